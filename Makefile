@@ -65,7 +65,7 @@ example-text: build docs/examples/node_modules/.package-lock.json ## write a tex
 dist: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
 dist: $(DIST_PROGRAMS) ## build the files of a release in ./dist: programs, images, .deb, the Lambda function, SBOMs, checksums
 	rm -rf $(DIST)
-	go -C infra/package run . $(DIST) $(VERSION) $^
+	go -C infra/release run . $(DIST) $(VERSION) $^
 
 # Without the tag, the library of AWS adds a protocol of older runtimes: 7 MB.
 .PHONY: $(DIST_PROGRAMS)
@@ -177,7 +177,7 @@ lint: ## check formatting, go vet and staticcheck
 	@unformatted=$$(gofmt -l cmd control core docs/*.go edge infra integration); \
 	    if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
 	go vet ./...
-	go -C infra/package vet ./...
+	go -C infra/release vet ./...
 	go -C infra/monitoring vet ./...
 	go run honnef.co/go/tools/cmd/staticcheck ./...
 

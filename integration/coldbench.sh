@@ -97,7 +97,7 @@ catchup() {
     done
     row "seconds to read 64 MiB through a node for the first time" "$(printf '%s\n' "${times[@]}" | sort -n | sed -n 5p)" "1.25 times Ranges"
     stop "$work/catchup"
-    go test ursula/infra/s3 -run '^$' -bench CatchUp/Ranges -benchtime 20x | grep Ranges
+    go test ursula/infra/aws/s3 -run '^$' -bench CatchUp/Ranges -benchtime 20x | grep Ranges
 }
 
 streams() {

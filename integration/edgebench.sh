@@ -109,7 +109,7 @@ catchup() {
     stop "$dir"
     printf '\nseconds to read 64 MiB through an edge for the first time: %s; goal: 1.25 times Ranges\n' \
         "$(printf '%s\n' "${times[@]}" | sort -n | sed -n 5p)"
-    go test ursula/infra/s3 -run '^$' -bench CatchUp/Ranges -benchtime 20x | grep Ranges
+    go test ursula/infra/aws/s3 -run '^$' -bench CatchUp/Ranges -benchtime 20x | grep Ranges
 }
 
 # lambda has the function's test tell its size, the time to start, and the memory after a read of 64 MiB.

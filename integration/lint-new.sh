@@ -4,7 +4,8 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-old=$(git ls-tree -r --name-only 070537e)
+# A file that has moved since the release is still old.
+old=$(git ls-tree -r --name-only 070537e && git diff -l0 --name-only --diff-filter=R 070537e -- '*.sh' '*.tf')
 
 # added PATTERN prints the new files that match, committed or not.
 added() { comm -23 <(git ls-files --cached --others --exclude-standard -- "$1" | sort) <(sort <<<"$old"); }

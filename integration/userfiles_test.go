@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// rawReaders lists the source files that read a file without core/textfile, each with the reason.
+// rawReaders lists the source files that read a file without core/base/textfile, each with the reason.
 func rawReaders() map[string]string {
 	return map[string]string{
 		"cmd/ursula/accesspolicy/accesspolicy.go": "the parsers decode, because a key file may be binary",
@@ -14,15 +14,15 @@ func rawReaders() map[string]string {
 		"cmd/ursula/agentcmd/objects.go":          "programs",
 		"cmd/ursula/tokencmd/mint.go":             "signedurl.ParseKeys decodes",
 		"cmd/ursula/tokencmd/new.go":              "it appends in the encoding of the file",
-		"core/textfile/textfile.go":               "the reader itself",
-		"infra/remotefile/remotefile.go":          "copies are exact, and are decoded where they are used",
+		"core/base/textfile/textfile.go":          "the reader itself",
+		"infra/aws/remotefile/remotefile.go":      "copies are exact, and are decoded where they are used",
 	}
 }
 
 func TestFilesThatPeopleWriteGoThroughTextfile(t *testing.T) {
 	raw := regexp.MustCompile(`\b(os\.(ReadFile|Open)|tls\.LoadX509KeyPair)\(|\.ReadInConfig\(`)
 	for _, file := range sourceTree(t) {
-		if file.test || matchesAny([]string{"ursula/integration/...", "ursula/infra/package/...", "ursula/docs/..."}, file.pkg) {
+		if file.test || matchesAny([]string{"ursula/integration/...", "ursula/infra/release/...", "ursula/infra/bench/...", "ursula/docs/..."}, file.pkg) {
 			continue
 		}
 		source, err := os.ReadFile("../" + file.path)

@@ -15,6 +15,6 @@ uri=$(aws ecr describe-repositories --repository-names "$repository" --query 're
 DOCKER_CONFIG=$(mktemp -d) # the password stays there
 export DOCKER_CONFIG
 trap 'rm -rf "$DOCKER_CONFIG"' EXIT
-crane() { go -C "$root/infra/package" tool crane "$@"; }
+crane() { go -C "$root/infra/release" tool crane "$@"; }
 aws ecr get-login-password | crane auth login --username AWS --password-stdin "${uri%%/*}"
 crane push "$image" "$uri:$version"

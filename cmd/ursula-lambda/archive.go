@@ -7,8 +7,8 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
-	"ursula/core/bucket/blockcache"
-	"ursula/core/protocol/store"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/edge/archive"
 )

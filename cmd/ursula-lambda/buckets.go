@@ -4,8 +4,8 @@ import (
 	"errors"
 	"net/http"
 
-	"ursula/core/access"
-	"ursula/core/protocol/store"
+	"ursula/core/httpapi/access"
+	"ursula/core/store"
 )
 
 // publicElsewhere is a policy that leaves the reads that it refuses to another server. The settings of a bucket may permit them, and the

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
-	"ursula/core/access"
-	"ursula/core/protocol/store"
+	"ursula/core/httpapi/access"
+	"ursula/core/store"
 )
 
 // refusing is a policy that refuses everything with an error.

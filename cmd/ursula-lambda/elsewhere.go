@@ -5,12 +5,12 @@ import (
 	"net/http"
 	"strconv"
 
-	"ursula/core/protocol"
+	"ursula/core/httpapi"
 	"ursula/core/stream"
 	"ursula/edge/proxy"
 )
 
-// elsewhere has another server answer, like protocol.Options.Elsewhere.
+// elsewhere has another server answer, like httpapi.Options.Elsewhere.
 type elsewhere = func(http.ResponseWriter, *http.Request) error
 
 // atMost has other servers send no more of a stream than fits into a response, if the client has set a limit.
@@ -42,7 +42,7 @@ func streamed(others *proxy.Proxy) elsewhere {
 // by record or of a subresource takes no limit of bytes.
 func isPage(r *http.Request) bool {
 	query := r.URL.Query()
-	return r.Method == http.MethodGet && protocol.IsStream(r.URL) && !query.Has("live") && !query.Has("record") && !query.Has("tail_records")
+	return r.Method == http.MethodGet && httpapi.IsStream(r.URL) && !query.Has("live") && !query.Has("record") && !query.Has("tail_records")
 }
 
 // isStreamed reports whether Lambda streams all of a response. JSON as lines has no length before it is written, but is shorter than its part of

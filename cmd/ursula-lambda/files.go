@@ -11,8 +11,8 @@ import (
 
 	"ursula/cmd/ursula/accesspolicy"
 	"ursula/cmd/ursula/config"
-	"ursula/infra/remotefile"
-	"ursula/infra/s3"
+	"ursula/infra/aws/remotefile"
+	"ursula/infra/aws/s3"
 )
 
 // files are what the access policy depends on. Requests keep them up to date: nothing runs in the

@@ -5,10 +5,10 @@ import (
 	"net/http"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access"
-	"ursula/core/access/guard"
-	"ursula/core/protocol"
-	"ursula/core/protocol/store"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/access/guard"
+	"ursula/core/store"
 	"ursula/edge/lambda"
 	"ursula/edge/proxy"
 )
@@ -36,7 +36,7 @@ func newHandler(c config.Config, g *guard.Guard, archive store.Reader, log *slog
 			o.Elsewhere = orOld(o, from)
 		}
 		o.Reader = from
-		return protocol.New(o)
+		return httpapi.New(o)
 	}
 	return &lambda.Handler{
 		Balancer: answer(lambda.Reader{Archive: archive, Limited: true}, lambda.MaxBalanced, others.Pass),
@@ -46,11 +46,11 @@ func newHandler(c config.Config, g *guard.Guard, archive store.Reader, log *slog
 }
 
 // orOld returns an Elsewhere that tells what the bucket has when no other server answers.
-func orOld(o protocol.Options, from lambda.Reader) elsewhere {
+func orOld(o httpapi.Options, from lambda.Reader) elsewhere {
 	pass := o.Elsewhere
 	from.Old = true
 	o.Reader, o.Elsewhere = from, func(http.ResponseWriter, *http.Request) error { return store.ErrElsewhere }
-	last := protocol.New(o)
+	last := httpapi.New(o)
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if pass(w, r) != nil {
 			clear(w.Header()) // last sets them again

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/protocol/protocoltest"
-	"ursula/core/protocol/store"
+	"ursula/core/httpapi/httpapitest"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -37,7 +37,7 @@ func TestStaleReads(t *testing.T) {
 }
 
 func testStaleReads(t *testing.T, forward string) {
-	streams := protocoltest.New()
+	streams := httpapitest.New()
 	t.Cleanup(streams.Close)
 	command := &stream.Command{Op: stream.OpCreate, Name: "v1/s", ContentType: "text/plain", Data: []byte("history"), Expiry: stream.Forever()}
 	if _, err := streams.Create(t.Context(), command); err != nil {
@@ -164,7 +164,7 @@ func (missing) Read(context.Context, stream.Name, store.ReadRequest) (*store.Pag
 
 // TestTheWayOnIsInTheBucket reads what an open stream does not retain any more.
 func TestTheWayOnIsInTheBucket(t *testing.T) {
-	streams := protocoltest.New()
+	streams := httpapitest.New()
 	t.Cleanup(streams.Close)
 	r, err := streams.Create(t.Context(), &stream.Command{Op: stream.OpCreate, Name: "v1/s", ContentType: "text/plain", Data: []byte("history"), Expiry: stream.Forever()})
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/core/protocol/problem"
+	"ursula/core/httpapi/problem"
 )
 
 func TestRefusalsHaveTheReasonAndAdvice(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/server"
-	"ursula/infra/remotefile"
-	"ursula/infra/s3"
+	"ursula/infra/aws/remotefile"
+	"ursula/infra/aws/s3"
 )
 
 // serve runs a server until ctx ends. It greets on standard output; everything

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/infra/secrets"
-	"ursula/infra/secrets/secretstest"
+	"ursula/infra/aws/secrets"
+	"ursula/infra/aws/secrets/secretstest"
 )
 
 // TestServersGetCopiesOfSecrets runs servers whose token file is a secret. The copy of an edge goes with it. A node

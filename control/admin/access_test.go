@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/core/access"
+	"ursula/core/httpapi/access"
 )
 
 // policy keeps what it was asked and refuses it.

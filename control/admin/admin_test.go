@@ -12,7 +12,7 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/admin/admintest"
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // serve returns the URL of a node's API, and a channel that hears of its stop.
@@ -45,7 +45,7 @@ func TestAChangeIsAcceptedAndAwaited(t *testing.T) {
 	cluster := admintest.New(3, 6)
 	url, _ := serve(t, cluster)
 	c := client(t, url)
-	four := member.Peer{ID: "4", Address: "127.0.0.4:5437"}
+	four := membership.Peer{ID: "4", Address: "127.0.0.4:5437"}
 	for _, step := range []struct {
 		name string
 		do   func() (uint64, error)
@@ -64,7 +64,7 @@ func TestAChangeIsAcceptedAndAwaited(t *testing.T) {
 			return c.Replace(t.Context(), "4", four)
 		}, func(v uint64) admin.Goal { return admin.Replaced("4", "4", v) }, "1:active 2:active 3:active 4:active"},
 		{"replace a node", func() (uint64, error) {
-			return c.Replace(t.Context(), "1", member.Peer{ID: "5", Address: "127.0.0.5:5437"})
+			return c.Replace(t.Context(), "1", membership.Peer{ID: "5", Address: "127.0.0.5:5437"})
 		}, func(v uint64) admin.Goal { return admin.Replaced("1", "5", v) }, "2:active 3:active 4:active 5:active"},
 		{"remove", func() (uint64, error) { return c.Remove(t.Context(), "2") },
 			func(v uint64) admin.Goal { return admin.Left("2", v) }, "3:active 4:active 5:active"},

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"ursula/control/admin"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 )
 
 // shelf has backups that are complete at once.

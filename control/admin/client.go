@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // Problem is a refusal by the server.
@@ -66,7 +66,7 @@ func (c *Client) Status(ctx context.Context) (s Status, err error) {
 
 // Add lets a node join. Like all changes of members it returns the version of the
 // member list that asks for it.
-func (c *Client) Add(ctx context.Context, p member.Peer) (list uint64, err error) {
+func (c *Client) Add(ctx context.Context, p membership.Peer) (list uint64, err error) {
 	return c.change(ctx, http.MethodPost, memberRequest(p))
 }
 
@@ -76,7 +76,7 @@ func (c *Client) Remove(ctx context.Context, id string) (list uint64, err error)
 }
 
 // Replace puts p in the place of member id.
-func (c *Client) Replace(ctx context.Context, id string, p member.Peer) (list uint64, err error) {
+func (c *Client) Replace(ctx context.Context, id string, p membership.Peer) (list uint64, err error) {
 	return c.change(ctx, http.MethodPost, memberRequest(p), id, "replace")
 }
 

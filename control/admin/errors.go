@@ -4,10 +4,10 @@ import (
 	"errors"
 	"net/http"
 
-	"ursula/control/member"
-	"ursula/core/bucket/moving"
-	"ursula/core/manifest"
-	"ursula/core/protocol/problem"
+	"ursula/control/membership"
+	"ursula/core/cold/manifest"
+	"ursula/core/httpapi/problem"
+	"ursula/core/objstore/moving"
 )
 
 // Refusals that are the handler's own.
@@ -58,13 +58,13 @@ func answers() []struct {
 		{manifest.ErrNone, http.StatusConflict, "no-manifest"},
 		{ErrNoFormerStore, http.StatusNotFound, "no-such-store"},
 		{moving.ErrNeeded, http.StatusConflict, "store-needed"},
-		{member.ErrInvalid, http.StatusBadRequest, "invalid-member"},
-		{member.ErrUnknown, http.StatusNotFound, "no-such-member"},
-		{member.ErrExists, http.StatusConflict, "member-exists"},
-		{member.ErrFull, http.StatusConflict, "too-many-members"},
-		{member.ErrStore, http.StatusConflict, "store-not-shared"},
-		{member.ErrState, http.StatusConflict, "wrong-state"},
-		{member.ErrTooFew, http.StatusConflict, "too-few-members"},
+		{membership.ErrInvalid, http.StatusBadRequest, "invalid-member"},
+		{membership.ErrUnknown, http.StatusNotFound, "no-such-member"},
+		{membership.ErrExists, http.StatusConflict, "member-exists"},
+		{membership.ErrFull, http.StatusConflict, "too-many-members"},
+		{membership.ErrStore, http.StatusConflict, "store-not-shared"},
+		{membership.ErrState, http.StatusConflict, "wrong-state"},
+		{membership.ErrTooFew, http.StatusConflict, "too-few-members"},
 	}
 }
 

@@ -3,8 +3,8 @@ package admin
 import (
 	"fmt"
 
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 // Goal is what somebody waits for: whether a status shows it, and in words how far
@@ -29,11 +29,11 @@ func Joined(id string, list uint64) Goal {
 		switch {
 		case !ok:
 			return false, fmt.Sprintf("node %s is not a member: it was removed meanwhile", id)
-		case m.State == member.Active:
+		case m.State == membership.Active:
 			return true, fmt.Sprintf("node %s is active: %s", id, share(m, len(s.Groups)))
-		case m.State == member.Joining && m.Disk == "":
+		case m.State == membership.Joining && m.Disk == "":
 			return false, fmt.Sprintf("node %s is joining: waiting for a node to connect from %s", id, m.Address)
-		case m.State == member.Joining && !m.Reachable:
+		case m.State == membership.Joining && !m.Reachable:
 			return false, fmt.Sprintf("node %s is joining: it does not answer", id)
 		}
 		progress := fmt.Sprintf("node %s is %s: a voter of %d of %d groups, catching up in %d",
@@ -69,7 +69,7 @@ func Left(id string, list uint64) Goal {
 // answers goes after those that come.
 func awaits(s Status, leaving place.MemberStatus) string {
 	for _, m := range s.Members {
-		if m.State == member.Joining && leaving.Reachable && leaving.Votes > 0 {
+		if m.State == membership.Joining && leaving.Reachable && leaving.Votes > 0 {
 			return fmt.Sprintf("; it stays until node %s has joined", m.ID)
 		}
 	}
@@ -91,7 +91,7 @@ func Replaced(old, by string, list uint64) Goal {
 func Drained(id string, list uint64) Goal {
 	return since(list, func(s Status) (bool, string) {
 		m, _ := s.Member(id)
-		return m.State == member.Draining && m.Leads == 0,
+		return m.State == membership.Draining && m.Leads == 0,
 			fmt.Sprintf("node %s is %s: leads %d of %d groups", id, m.State, m.Leads, len(s.Groups))
 	})
 }
@@ -100,6 +100,6 @@ func Drained(id string, list uint64) Goal {
 func Undrained(id string, list uint64) Goal {
 	return since(list, func(s Status) (bool, string) {
 		m, _ := s.Member(id)
-		return m.State == member.Active, fmt.Sprintf("node %s is %s", id, m.State)
+		return m.State == membership.Active, fmt.Sprintf("node %s is %s", id, m.State)
 	})
 }

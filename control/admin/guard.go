@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"ursula/core/access"
-	"ursula/core/protocol/problem"
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/problem"
 )
 
 // Guard serves the requests to an admin port that policy allows. Web pages that an

@@ -8,7 +8,7 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/admin/admintest"
-	"ursula/core/access"
+	"ursula/core/httpapi/access"
 )
 
 func TestGuardRefusesWebPages(t *testing.T) {

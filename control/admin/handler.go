@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 // Cluster is what the API administers. Methods may be called concurrently, and
@@ -24,7 +24,7 @@ type Cluster interface {
 	Status() place.Status
 	// Update replaces the member list by what change makes of it, again when somebody
 	// else was faster. The error of change is returned in the chain.
-	Update(ctx context.Context, change func(member.List) (member.List, error)) error
+	Update(ctx context.Context, change func(membership.List) (membership.List, error)) error
 	// Transfer makes a voter the leader of a group, and returns once it leads.
 	Transfer(ctx context.Context, group uint32, to string) error
 	// Runs says whether the process of a member answers, with the disk that the

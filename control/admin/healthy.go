@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 // Healthy is reached when every member answers, may lead or drains, has caught up as a
@@ -75,7 +75,7 @@ func groupsOf(s Status, id string) (n int) {
 
 func ailing(m place.MemberStatus, groups int) string {
 	switch {
-	case m.State != member.Active && m.State != member.Draining:
+	case m.State != membership.Active && m.State != membership.Draining:
 		return fmt.Sprintf("is %s", m.State)
 	case m.Unfit != "" && m.Unfit != place.StoreUnfit: // the latter as a member of an earlier release shows it
 		return fmt.Sprintf("is unfit: %s", m.Unfit)

@@ -7,8 +7,8 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/admin/admintest"
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 // Who may not lead would give the group away again at once, and the operator would have
@@ -32,7 +32,7 @@ func TestNobodyIsMadeALeaderWhoMayNotLead(t *testing.T) {
 // What explains the rest is told: a member that is away, or groups without a leader, and
 // not that some other member is behind.
 func TestTheCauseIsToldFirst(t *testing.T) {
-	well := place.MemberStatus{State: member.Active, Reachable: true, Votes: 2, CaughtUp: 2}
+	well := place.MemberStatus{State: membership.Active, Reachable: true, Votes: 2, CaughtUp: 2}
 	as := func(id string, change func(*place.MemberStatus)) place.MemberStatus {
 		m := well
 		m.ID = id

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode"
 
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 // Problems lists everything that needs an operator: what Healthy finds, and what is wrong with the

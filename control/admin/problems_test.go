@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"ursula/control/admin"
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 // threeInS3 is a healthy cluster whose members share a store.
@@ -15,7 +15,7 @@ func threeInS3() (s admin.Status) {
 	ids := []string{"1", "2", "3"}
 	for _, id := range ids {
 		s.Members = append(s.Members, place.MemberStatus{
-			ID: id, State: member.Active, Reachable: true, Votes: 1, CaughtUp: 1,
+			ID: id, State: membership.Active, Reachable: true, Votes: 1, CaughtUp: 1,
 			Cold: place.Cold{Store: "s3://bucket"}, Health: place.Health{Store: place.StoreOK, Lag: 900, LagLimit: 900},
 		})
 	}

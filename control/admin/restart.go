@@ -3,7 +3,7 @@ package admin
 import (
 	"slices"
 
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 // MayRestart is Healthy, except that members that are locked out of their object store do not stand

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/textfile"
+	"ursula/core/base/textfile"
 )
 
 // RecordKey names the record of the cluster that holds the secret.

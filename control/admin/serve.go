@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 func (h *handler) status(w http.ResponseWriter, _ *http.Request) error {
@@ -16,9 +16,9 @@ func (h *handler) status(w http.ResponseWriter, _ *http.Request) error {
 }
 
 // change writes a member list and answers with its version.
-func (h *handler) change(w http.ResponseWriter, r *http.Request, change func(member.List, time.Time) (member.List, error)) error {
+func (h *handler) change(w http.ResponseWriter, r *http.Request, change func(membership.List, time.Time) (membership.List, error)) error {
 	var asked accepted
-	err := h.cluster.Update(r.Context(), func(list member.List) (member.List, error) {
+	err := h.cluster.Update(r.Context(), func(list membership.List) (membership.List, error) {
 		if list.Version == 0 {
 			return list, errNotYet
 		}
@@ -37,13 +37,13 @@ func (h *handler) add(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(w, r, &body); err != nil {
 		return err
 	}
-	return h.change(w, r, func(list member.List, now time.Time) (member.List, error) {
-		return list.Add(member.Peer(body), now)
+	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
+		return list.Add(membership.Peer(body), now)
 	})
 }
 
 func (h *handler) remove(w http.ResponseWriter, r *http.Request) error {
-	return h.change(w, r, func(list member.List, now time.Time) (member.List, error) {
+	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
 		return list.Remove(r.PathValue("id"), now)
 	})
 }
@@ -58,24 +58,24 @@ func (h *handler) replace(w http.ResponseWriter, r *http.Request) error {
 		body.ID = id
 	}
 	runs := body.ID == id && h.cluster.Runs(r.Context(), id)
-	return h.change(w, r, func(list member.List, now time.Time) (member.List, error) {
-		if m, _ := list.Find(id); runs && m.State == member.Joining && m.Address == body.Address {
+	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
+		if m, _ := list.Find(id); runs && m.State == membership.Joining && m.Address == body.Address {
 			return list, nil // it has come already
 		} else if runs {
 			return list, fmt.Errorf("%w: stop node %s first, and see that nothing starts it with the disk that it has", errRuns, id)
 		}
-		return list.Replace(id, member.Peer(body), now)
+		return list.Replace(id, membership.Peer(body), now)
 	})
 }
 
 func (h *handler) drain(w http.ResponseWriter, r *http.Request) error {
-	return h.change(w, r, func(list member.List, now time.Time) (member.List, error) {
+	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
 		return list.Drain(r.PathValue("id"), now)
 	})
 }
 
 func (h *handler) undrain(w http.ResponseWriter, r *http.Request) error {
-	return h.change(w, r, func(list member.List, now time.Time) (member.List, error) {
+	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
 		return list.Undrain(r.PathValue("id"), now)
 	})
 }
@@ -113,7 +113,7 @@ func transferable(s place.Status, group uint32, to string) error {
 		case m.ID != to:
 		case !m.Reachable:
 			return fmt.Errorf("%w: node %s does not answer", errNoLead, to)
-		case m.State != member.Active:
+		case m.State != membership.Active:
 			return fmt.Errorf("%w: node %s is %s", errNoLead, to, m.State)
 		case m.Unfit != "":
 			return fmt.Errorf("%w: node %s is unfit: %s", errNoLead, to, m.Unfit)

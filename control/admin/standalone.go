@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 // StandalonePath is where a node that is no member of a cluster describes itself. /v1/cluster

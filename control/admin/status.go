@@ -1,6 +1,6 @@
 package admin
 
-import "ursula/control/place"
+import "ursula/control/placement/place"
 
 // Status is the cluster as one node sees it, and which node that is.
 type Status struct {

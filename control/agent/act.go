@@ -7,7 +7,7 @@ import (
 	"path"
 	"time"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 	"ursula/control/rollout"
 )
 
@@ -56,7 +56,7 @@ func (a *Agent) identify(ctx context.Context, v View) error {
 func newIdentity(node string, d Directory) Identity {
 	id := Identity{Node: node, Disk: d.Disk, Cluster: d.Cluster}
 	if id.Cluster == "" {
-		id.Cluster = member.ClusterID([]member.Founder{{ID: node, Disk: id.Disk}})
+		id.Cluster = membership.ClusterID([]membership.Founder{{ID: node, Disk: id.Disk}})
 	}
 	return id
 }
@@ -86,7 +86,7 @@ func (a *Agent) replaceFiles(v View, want Release) error {
 	return a.remember(func(s *state) { s.Installed = want })
 }
 
-func (a *Agent) changeMember(ctx context.Context, s Step, p member.Peer) error {
+func (a *Agent) changeMember(ctx context.Context, s Step, p membership.Peer) error {
 	client, err := a.client()
 	if err != nil {
 		return err

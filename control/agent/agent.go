@@ -10,8 +10,8 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/agent/datadir"
-	"ursula/core/bucket"
-	"ursula/core/vfs"
+	"ursula/core/objstore"
+	"ursula/core/storage/vfs"
 )
 
 // Disk is the node's data directory. The process may use it at the same time, except during
@@ -61,7 +61,7 @@ type Service interface {
 type Options struct {
 	Node    string
 	Own     Settings // of this machine, which go before those of the cluster
-	Bucket  bucket.Conditional
+	Bucket  objstore.Conditional
 	Wanted  string // key of cluster.json
 	Admin   string // URL of the node's admin port
 	Disk    Disk
@@ -183,4 +183,4 @@ func (a *Agent) client() (*admin.Client, error) {
 }
 
 // lost reports whether another agent was faster.
-func lost(err error) bool { return errors.Is(err, bucket.ErrConflict) }
+func lost(err error) bool { return errors.Is(err, objstore.ErrConflict) }

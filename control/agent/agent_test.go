@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/vfs"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs"
 )
 
 // fakeMachine is a member's machine as its agent sees it. Its process is down.
@@ -30,7 +30,7 @@ func (m *fakeMachine) Start(context.Context) error {
 
 // TestAMemberStartsWithoutTheBucket boots a machine while the bucket has nothing to say.
 func TestAMemberStartsWithoutTheBucket(t *testing.T) {
-	empty, err := dirbucket.Open(dirbucket.Options{FS: vfs.OS{}, Dir: t.TempDir()})
+	empty, err := dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"ursula/control/admin"
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 const (
@@ -27,7 +27,7 @@ func settled() View {
 	for _, id := range []string{"a", "b", "c"} {
 		v.Machines[id] = Machine{Disk: "disk-" + id, Program: older}
 		v.Status.Members = append(v.Status.Members, place.MemberStatus{
-			ID: id, Disk: "disk-" + id, State: member.Active, Reachable: true, Votes: 1, CaughtUp: 1,
+			ID: id, Disk: "disk-" + id, State: membership.Active, Reachable: true, Votes: 1, CaughtUp: 1,
 		})
 	}
 	v.Status.Groups = []place.GroupStatus{{Leader: "a", Voters: []string{"a", "b", "c"}, Settled: true}}
@@ -113,7 +113,7 @@ func TestDecide(t *testing.T) {
 		{"two were replaced: one after the other", settled, func(v *View) {
 			v.lose("b")
 			v.lose("c")
-			v.member("b").State, v.member("b").Replaced = member.Leaving, true
+			v.member("b").State, v.member("b").Replaced = membership.Leaving, true
 		}, Wait, "", false},
 		{"without a quorum nothing is replaced", settled, func(v *View) {
 			v.lose("b")
@@ -123,7 +123,7 @@ func TestDecide(t *testing.T) {
 		{"a node is to leave", settled, func(v *View) { v.Wanted.Nodes["b"] = Node{Leaving: true} }, Remove, "b", false},
 		{"it leaves", settled, func(v *View) {
 			v.Wanted.Nodes["b"] = Node{Leaving: true}
-			v.member("b").State = member.Leaving
+			v.member("b").State = membership.Leaving
 		}, Wait, "", false},
 		{"it has left", settled, func(v *View) {
 			v.Wanted.Nodes["c"] = Node{Leaving: true}
@@ -131,7 +131,7 @@ func TestDecide(t *testing.T) {
 		}, Idle, "", false},
 		{"one leaves after the other", settled, func(v *View) {
 			v.Wanted.Nodes["b"], v.Wanted.Nodes["c"] = Node{Leaving: true}, Node{Leaving: true}
-			v.member("b").State = member.Leaving
+			v.member("b").State = membership.Leaving
 		}, Wait, "", false},
 		{"a node was taken away", settled, func(v *View) {
 			delete(v.Wanted.Nodes, "c")

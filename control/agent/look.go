@@ -9,7 +9,7 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/rollout"
-	"ursula/core/bucket"
+	"ursula/core/objstore"
 )
 
 // leaseTimeout is how long the holder of the lease may be silent, and leaseBeat how often it
@@ -176,7 +176,7 @@ func (a *Agent) exchange(ctx context.Context, v *View) error {
 }
 
 // tell replaces what was told of this machine before, if that is another.
-func (a *Agent) tell(ctx context.Context, version bucket.Version, told, m Machine) (Machine, error) {
+func (a *Agent) tell(ctx context.Context, version objstore.Version, told, m Machine) (Machine, error) {
 	if m.Disk == "" || reflect.DeepEqual(m, told) {
 		return m, nil
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"ursula/control/admin"
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 // change adds members, and replaces and removes them one at a time, while every group has a leader. One agent
@@ -81,7 +81,7 @@ func (v View) leaving(id string) *Step {
 	node, named := v.Wanted.Nodes[id]
 	m, there := v.Status.Member(id)
 	switch {
-	case !there || m.State == member.Leaving:
+	case !there || m.State == membership.Leaving:
 		return nil
 	case node.Leaving:
 		return &Step{Do: Remove, Peer: id, Why: "cluster.json has it leave"}
@@ -120,7 +120,7 @@ func (v View) hindrance(s *Step) string {
 		return "there is no quorum: " + why
 	}
 	for _, m := range v.Status.Members {
-		if s.Do != Add && m.ID != s.Peer && (m.State == member.Joining || m.State == member.Leaving) {
+		if s.Do != Add && m.ID != s.Peer && (m.State == membership.Joining || m.State == membership.Leaving) {
 			return "node " + m.ID + " is " + string(m.State)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"ursula/control/member"
-	"ursula/core/bucket"
+	"ursula/control/membership"
+	"ursula/core/objstore"
 )
 
 // Keys of the objects, below the place of cluster.json.
@@ -41,8 +41,8 @@ type Machine struct {
 
 // Place is a member as the member list has it.
 type Place struct {
-	Disk  string       `json:"disk,omitempty"`
-	State member.State `json:"state"`
+	Disk  string           `json:"disk,omitempty"`
+	State membership.State `json:"state"`
 }
 
 // Lease is the content of lease.json: the node that may restart, "" for none.
@@ -52,12 +52,12 @@ type Lease struct {
 }
 
 // objects are those that agents share.
-type objects struct{ bucket bucket.Conditional }
+type objects struct{ bucket objstore.Conditional }
 
 // read returns version "" when there is no such object.
-func (o objects) read(ctx context.Context, key string, into any) (bucket.Version, error) {
+func (o objects) read(ctx context.Context, key string, into any) (objstore.Version, error) {
 	text, version, err := o.bucket.Read(ctx, key, maxObject)
-	if errors.Is(err, bucket.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		return "", nil
 	}
 	if err != nil {
@@ -70,7 +70,7 @@ func (o objects) read(ctx context.Context, key string, into any) (bucket.Version
 }
 
 // write replaces an object of this version, "" for none.
-func (o objects) write(ctx context.Context, key string, old bucket.Version, value any) error {
+func (o objects) write(ctx context.Context, key string, old objstore.Version, value any) error {
 	text, err := json.MarshalIndent(value, "", "  ")
 	if err != nil {
 		return err

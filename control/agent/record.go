@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ursula/core/bucket"
+	"ursula/core/objstore"
 )
 
 // recordKey lies below nodes/, because the machines' role may write there and may neither
@@ -87,5 +87,5 @@ func (o objects) updateRecord(ctx context.Context, change func(*Record) error) e
 			return err
 		}
 	}
-	return fmt.Errorf("%s: %w", recordKey, bucket.ErrConflict)
+	return fmt.Errorf("%s: %w", recordKey, objstore.ErrConflict)
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ursula/control/agent/datadir"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // Builder creates the data directory that starts the new cluster.

@@ -16,17 +16,17 @@ import (
 	"time"
 
 	"ursula/control/agent/datadir"
-	"ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/vfs"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // lostSite is the machine of node a in cluster "one", and the bucket. Its node.json holds
 // "DISK CLUSTER". It is killed, by a panic, before the change that fuse counts down to.
 type lostSite struct {
 	fakeMachine
-	bucket  bucket.Conditional
+	bucket  objstore.Conditional
 	t       *testing.T
 	options Options
 	fuse    int
@@ -63,7 +63,7 @@ func oldFiles() map[string]string {
 
 func newLostSite(t *testing.T, admin string) *lostSite {
 	t.Helper()
-	b, err := dirbucket.Open(dirbucket.Options{FS: faultfs.New(), Dir: "bucket"})
+	b, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "bucket"})
 	if err != nil {
 		t.Fatal(err)
 	}

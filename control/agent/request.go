@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 // Request is what an operator wants to recover. The zero value asks for the newest state that

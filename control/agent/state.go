@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ursula/control/rollout"
-	"ursula/core/bucket"
-	"ursula/core/vfs"
+	"ursula/core/objstore"
+	"ursula/core/storage/vfs"
 )
 
 // Files in the agent's directory.
@@ -72,6 +72,6 @@ func (a *Agent) plan() (p rollout.Plan, unfinished bool, err error) {
 
 // observed is the lease as this agent saw it. Its age is measured by the agent's own clock.
 type observed struct {
-	version bucket.Version
+	version objstore.Version
 	since   time.Time
 }

@@ -6,7 +6,7 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/agent/datadir"
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // View is all that a step is decided by.
@@ -61,7 +61,7 @@ const (
 // first reports whether the node is the one that changes the members: the first that answers.
 func (v View) first() bool {
 	for _, m := range v.Status.Members {
-		if m.Reachable && (m.State == member.Active || m.State == member.Draining) {
+		if m.Reachable && (m.State == membership.Active || m.State == membership.Draining) {
 			return m.ID == v.Node
 		}
 	}

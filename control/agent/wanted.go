@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"ursula/control/member"
-	"ursula/core/textfile"
+	"ursula/control/membership"
+	"ursula/core/base/textfile"
 )
 
 // Wanted is the content of cluster.json: what the cluster is to be.
@@ -57,7 +57,7 @@ func ParseWanted(text []byte) (w Wanted, err error) {
 		problems = append(problems, errors.New("edges: there is no secret with a CA that could sign their certificate"))
 	}
 	for _, id := range slices.Sorted(maps.Keys(w.Nodes)) {
-		problems = append(problems, member.ValidID(id), w.Nodes[id].validate(id))
+		problems = append(problems, membership.ValidID(id), w.Nodes[id].validate(id))
 	}
 	if err := errors.Join(problems...); err != nil {
 		return w, fmt.Errorf("cluster.json: %w", err)
@@ -83,12 +83,12 @@ func (n Node) validate(id string) error {
 }
 
 // Peer is how the cluster knows a node that Nodes has.
-func (w Wanted) Peer(id string) member.Peer {
+func (w Wanted) Peer(id string) membership.Peer {
 	address := w.Nodes[id].Address
 	if _, err := netip.ParseAddr(address); err == nil {
 		address = net.JoinHostPort(address, nodePort)
 	}
-	return member.Peer{ID: id, Address: address}
+	return membership.Peer{ID: id, Address: address}
 }
 
 // peers lists all nodes as `ursula serve --peers` wants it.

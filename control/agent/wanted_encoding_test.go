@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"ursula/core/textfile/textfiletest"
+	"ursula/core/base/textfile/textfiletest"
 )
 
 func TestParseWantedInEveryEncoding(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"net/http"
 	"strings"
 
-	"ursula/control/place"
-	"ursula/core/access"
+	"ursula/control/placement/place"
+	"ursula/core/httpapi/access"
 )
 
 // Root is the path below which the console is.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"ursula/control/console"
-	"ursula/control/place"
-	"ursula/core/access"
+	"ursula/control/placement/place"
+	"ursula/core/httpapi/access"
 )
 
 // streams plays the public protocol. It wants a token, and notes the paths that it is asked for.

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"ursula/core/protocol/problem"
+	"ursula/core/httpapi/problem"
 )
 
 // dataRoot is the path below which the scripts of the pages reach the public protocol.

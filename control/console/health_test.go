@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ursula/control/console"
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 // TestTheServersPageShowsHealth lists the problems of members and of the edge, with a store's error as text.

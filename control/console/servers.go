@@ -11,8 +11,8 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"ursula/control/admin"
-	"ursula/control/place"
-	"ursula/core/access"
+	"ursula/control/placement/place"
+	"ursula/core/httpapi/access"
 )
 
 // servers serves the page about what the cluster does.

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // RecordKey names the metadata entry of group 0 that holds the placement.
@@ -42,7 +42,7 @@ func (p Placement) Encode() ([]byte, error) {
 			position[id] = 0
 		}
 	}
-	e := encoded{Format: format, Version: p.Version, Nodes: slices.SortedFunc(maps.Keys(position), member.CompareIDs)}
+	e := encoded{Format: format, Version: p.Version, Nodes: slices.SortedFunc(maps.Keys(position), membership.CompareIDs)}
 	for i, id := range e.Nodes {
 		position[id] = i
 	}
@@ -86,14 +86,14 @@ func (e encoded) validate() error {
 	if e.Format != format {
 		return fmt.Errorf("%w: it has format %d, and this program reads %d", ErrInvalid, e.Format, format)
 	}
-	if len(e.Groups) > member.MaxGroups {
+	if len(e.Groups) > membership.MaxGroups {
 		return fmt.Errorf("%w: %d groups", ErrInvalid, len(e.Groups))
 	}
 	for i, id := range e.Nodes {
-		if err := member.ValidID(id); err != nil {
+		if err := membership.ValidID(id); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
-		if i > 0 && member.CompareIDs(e.Nodes[i-1], id) >= 0 {
+		if i > 0 && membership.CompareIDs(e.Nodes[i-1], id) >= 0 {
 			return fmt.Errorf("%w: nodes %s and %s are out of order", ErrInvalid, e.Nodes[i-1], id)
 		}
 	}

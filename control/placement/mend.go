@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // mend plans the most urgent change of a group's nodes: to replace one that leaves or is gone, to have the right number
@@ -62,7 +62,7 @@ func (p *planner) others(g int) (others []int) {
 
 // leaving returns those of the nodes that leave the cluster.
 func (p *planner) leaving(nodes []int) []int {
-	return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return p.nodes[n].State != member.Leaving })
+	return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return p.nodes[n].State != membership.Leaving })
 }
 
 // choose plans the best exchange of a node in out for one in "in". It plans nothing unless the number of pairs of nodes
@@ -86,7 +86,7 @@ func (p *planner) choose(g int, out, in []int, crowding int, why func(exchange) 
 
 func (p *planner) lost(x exchange) string {
 	n := p.nodes[x.out]
-	if n.State == member.Leaving {
+	if n.State == membership.Leaving {
 		return "node " + n.ID + " leaves"
 	}
 	return "node " + n.ID + " is gone"

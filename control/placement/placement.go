@@ -3,14 +3,14 @@ package placement
 import (
 	"slices"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // Placement says which nodes are to have a replica of which group. It is a value: its lists must not be
 // modified.
 type Placement struct {
 	Version uint64     // grows by one with each change; 0: there is no record yet
-	Groups  [][]string // by group: ids of nodes, in the order of member.CompareIDs; nil: every member has every group
+	Groups  [][]string // by group: ids of nodes, in the order of membership.CompareIDs; nil: every member has every group
 }
 
 // Of returns the nodes that are to have a replica of the group: all members if the placement has
@@ -26,8 +26,8 @@ func (p Placement) Of(group uint32, members []string) []string {
 }
 
 // Founded returns the placement that a cluster of these founders begins with.
-func Founded(founders []member.Founder, groups int) Placement {
-	replicas, some := member.Spread(founders)
+func Founded(founders []membership.Founder, groups int) Placement {
+	replicas, some := membership.Spread(founders)
 	if !some {
 		return Placement{}
 	}
@@ -45,7 +45,7 @@ func First(founders []string, groups, replicas int) Placement {
 	if len(founders) <= replicas {
 		return Placement{}
 	}
-	founders = slices.SortedFunc(slices.Values(founders), member.CompareIDs)
+	founders = slices.SortedFunc(slices.Values(founders), membership.CompareIDs)
 	ring := slices.Concat(founders, founders)
 	p := Placement{Version: 1, Groups: make([][]string, groups)}
 	for g := range p.Groups {
@@ -65,5 +65,5 @@ func copies(group uint32, replicas, nodes int) int {
 }
 
 func sorted(ids []string) []string {
-	return slices.SortedFunc(slices.Values(ids), member.CompareIDs)
+	return slices.SortedFunc(slices.Values(ids), membership.CompareIDs)
 }

@@ -3,7 +3,7 @@ package placement
 import (
 	"slices"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // Plan returns the placement that the cluster is to reach next, and the changes with their reasons. If nothing is to
@@ -37,7 +37,7 @@ func Plan(v View, now Placement) (next Placement, why []Change) {
 func (v View) lists() (lists [][]string) {
 	staying := 0
 	for _, n := range v.Nodes {
-		if n.State != member.Leaving && (n.Ready || n.State != member.Joining) { // a node that has not come yet may never do
+		if n.State != membership.Leaving && (n.Ready || n.State != membership.Joining) { // a node that has not come yet may never do
 			staying++
 		}
 	}
@@ -56,7 +56,7 @@ func (v View) list(lists [][]string) [][]string {
 	lists = slices.Clip(lists)
 	for _, g := range v.Groups[min(len(lists), len(v.Groups)):] {
 		voters := slices.DeleteFunc(sorted(g.Voters), func(id string) bool {
-			return slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.ID == id && n.State == member.Joining })
+			return slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.ID == id && n.State == membership.Joining })
 		})
 		if len(voters) == 0 || int(g.ID) != len(lists) {
 			break

@@ -3,7 +3,7 @@ package placement
 import (
 	"slices"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // planner changes lists, and keeps account of the load that each node has with them. It
@@ -31,7 +31,7 @@ func newPlanner(v View, lists [][]string) *planner {
 	p := &planner{replicas: v.Replicas, position: map[string]int{}, groups: make([]group, len(lists))}
 	for _, n := range v.Nodes {
 		p.add(n)
-		if n.State != member.Leaving {
+		if n.State != membership.Leaving {
 			p.staying++
 		}
 	}
@@ -64,7 +64,7 @@ func (p *planner) add(n Node) {
 func (p *planner) positions(ids []string) (list []int) {
 	for _, id := range ids {
 		if _, known := p.position[id]; !known { // it is not a member any more
-			p.add(Node{ID: id, State: member.Leaving})
+			p.add(Node{ID: id, State: membership.Leaving})
 		}
 		list = append(list, p.position[id])
 	}
@@ -73,11 +73,11 @@ func (p *planner) positions(ids []string) (list []int) {
 
 // counts reports whether a node is to have groups.
 func (n Node) counts() bool {
-	return !n.Gone && (n.State == member.Active || n.State == member.Draining)
+	return !n.Gone && (n.State == membership.Active || n.State == membership.Draining)
 }
 
 // takes reports whether a node can be given more groups.
-func (n Node) takes() bool { return n.Ready && !n.Full && !n.Gone && n.State == member.Active }
+func (n Node) takes() bool { return n.Ready && !n.Full && !n.Gone && n.State == membership.Active }
 
 // list returns the ids of a group's nodes.
 func (p *planner) list(g int) []string {

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 	"ursula/control/placement"
 )
 
@@ -32,10 +32,10 @@ func TestEveryPlacementIsMendedStepByStep(t *testing.T) {
 func drawCluster(t *rapid.T) *cluster {
 	c := &cluster{view: placement.View{Replicas: rapid.SampledFrom([]int{3, 5}).Draw(t, "replicas"), Shared: true}}
 	zone := rapid.SampledFrom([]string{"", "a", "a", "b", "c", "d"})
-	state := rapid.SampledFrom([]member.State{member.Active, member.Active, member.Active, member.Leaving})
+	state := rapid.SampledFrom([]membership.State{membership.Active, membership.Active, membership.Active, membership.Leaving})
 	names := ids(rapid.IntRange(2, 9).Draw(t, "nodes"))
 	for i, id := range names {
-		n := placement.Node{ID: id, Zone: zone.Draw(t, "zone"), State: member.Active, Ready: true}
+		n := placement.Node{ID: id, Zone: zone.Draw(t, "zone"), State: membership.Active, Ready: true}
 		if i > 0 {
 			n.State = state.Draw(t, "state")
 		}
@@ -44,7 +44,7 @@ func drawCluster(t *rapid.T) *cluster {
 	amount := rapid.Int64Range(0, 1<<40)
 	for g := range rapid.IntRange(1, 20).Draw(t, "groups") {
 		nodes := rapid.SliceOfNDistinct(rapid.SampledFrom(append(names, "gone")), 1, 5, rapid.ID).Draw(t, "on")
-		slices.SortFunc(nodes, member.CompareIDs)
+		slices.SortFunc(nodes, membership.CompareIDs)
 		c.put(placement.Group{ID: uint32(g), Settled: true, Voters: nodes, Bytes: amount.Draw(t, "bytes"), Streams: amount.Draw(t, "streams")}, nodes)
 	}
 	return c
@@ -64,7 +64,7 @@ func checkStep(t *rapid.T, before, after placement.Placement, changes []placemen
 		if c.Add != "" {
 			want = append(want, c.Add)
 		}
-		if slices.SortFunc(want, member.CompareIDs); !slices.Equal(after.Groups[g], want) {
+		if slices.SortFunc(want, membership.CompareIDs); !slices.Equal(after.Groups[g], want) {
 			t.Fatalf("%v became %v by %v", before.Groups[g], after.Groups[g], c)
 		}
 	}
@@ -73,7 +73,7 @@ func checkStep(t *rapid.T, before, after placement.Placement, changes []placemen
 func checkGroups(t *rapid.T, c *cluster) {
 	zones, nodes := map[string]int{}, map[string]string{}
 	for _, n := range c.view.Nodes {
-		if n.State == member.Active {
+		if n.State == membership.Active {
 			if n.Zone == "" {
 				n.Zone = fmt.Sprint("only ", n.ID)
 			}

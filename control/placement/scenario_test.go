@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 	"ursula/control/placement"
 	"ursula/integration/scenario"
 )
@@ -94,7 +94,7 @@ func (s *stage) setNodes(args []string) {
 	for _, arg := range args {
 		id, rest, _ := strings.Cut(arg, ":")
 		words := strings.Split(rest, ",")
-		n := placement.Node{ID: id, Zone: words[0], State: member.Active, Ready: true}
+		n := placement.Node{ID: id, Zone: words[0], State: membership.Active, Ready: true}
 		for _, word := range words[1:] {
 			switch word {
 			case "gone":
@@ -104,7 +104,7 @@ func (s *stage) setNodes(args []string) {
 			case "silent":
 				n.Ready = false
 			default:
-				n.State = member.State(word)
+				n.State = membership.State(word)
 			}
 		}
 		s.view.Nodes = append(s.view.Nodes, n)

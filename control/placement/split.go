@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // Split is a group that is to give half of its slots to a new group, or all of them.
@@ -29,7 +29,7 @@ const (
 // of them have the new group's state on disk. While the members move cold objects from one store to another, a new group would
 // get no list, and nodes would not know where to look for its objects.
 func NextSplit(v View, now Placement) (next Split, due bool) {
-	if v.Splitting || len(v.Groups) >= member.MaxGroups || now.Groups != nil && !v.Shared {
+	if v.Splitting || len(v.Groups) >= membership.MaxGroups || now.Groups != nil && !v.Shared {
 		return next, false
 	}
 	groups := slices.DeleteFunc(slices.Clone(v.Groups), func(g Group) bool { return !v.divisible(g, now) })

@@ -3,7 +3,7 @@ package placement
 import (
 	"fmt"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // View is what a plan is made from. Nodes are in the order of the member list, groups in that
@@ -21,7 +21,7 @@ type View struct {
 type Node struct {
 	ID    string
 	Zone  string // failure domain, "" if it is not known
-	State member.State
+	State membership.State
 	Ready bool // it answers
 	Full  bool // it has no room for more groups
 	Gone  bool // it has not answered for so long that its groups are to be elsewhere

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 	"ursula/control/placement"
 )
 
@@ -63,7 +63,7 @@ func newYear(t testing.TB, groups int) *year {
 // join adds a node to the smallest zone.
 func (y *year) join() placement.Node {
 	y.ids++
-	n := placement.Node{ID: fmt.Sprint(y.ids), Zone: "a", State: member.Active, Ready: true}
+	n := placement.Node{ID: fmt.Sprint(y.ids), Zone: "a", State: membership.Active, Ready: true}
 	for _, zone := range []string{"b", "c"} {
 		if len(y.zone(zone)) < len(y.zone(n.Zone)) {
 			n.Zone = zone

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // format is the version of the file (docs/formats/control.md).

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"ursula/control/rollout"
-	"ursula/core/vfs"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden file; it is another format then")

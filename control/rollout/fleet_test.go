@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"ursula/control/admin"
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 	"ursula/control/rollout"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // fleet is three nodes in a synctest bubble, with an executor that may be cut off
@@ -102,9 +102,9 @@ func (f *fleet) status() admin.Status {
 	s := admin.Status{}
 	for _, id := range []string{"1", "2", "3"} {
 		p := f.processes[id]
-		m := place.MemberStatus{ID: id, State: member.Active, Reachable: p.up, Votes: 6, CaughtUp: 6, Leads: p.leads}
+		m := place.MemberStatus{ID: id, State: membership.Active, Reachable: p.up, Votes: 6, CaughtUp: 6, Leads: p.leads}
 		if p.drains {
-			m.State = member.Draining
+			m.State = membership.Draining
 		}
 		if time.Now().Before(p.behind) {
 			m.CaughtUp = 5

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"ursula/control/admin"
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // Seen is what a step is judged by.
@@ -59,7 +59,7 @@ func Judge(v Verb, n Node, command bool, s Seen) Verdict {
 	case Verify:
 		return verified(s, n)
 	case Drain:
-		return turned(s, n, member.Draining, Drain)
+		return turned(s, n, membership.Draining, Drain)
 	case Stop:
 		return stopped(s, n)
 	case Start:
@@ -68,7 +68,7 @@ func Judge(v Verb, n Node, command bool, s Seen) Verdict {
 		ok, why := admin.Restarted(n.ID)(s.Node)
 		return Verdict{Done: ok, Why: why}
 	default:
-		return turned(s, n, member.Active, Undrain)
+		return turned(s, n, membership.Active, Undrain)
 	}
 }
 
@@ -80,14 +80,14 @@ func verified(s Seen, n Node) Verdict {
 	return Verdict{Done: ok, Why: why}
 }
 
-func turned(s Seen, n Node, to member.State, by Verb) Verdict {
+func turned(s Seen, n Node, to membership.State, by Verb) Verdict {
 	m, ok := s.Cluster.Member(n.ID)
 	switch {
 	case !ok:
 		return Verdict{Why: fmt.Sprintf("node %s is not a member any more", n.ID)}
 	case m.State != to:
 		return Verdict{Act: by, Why: fmt.Sprintf("node %s is %s", n.ID, m.State)}
-	case to == member.Draining && m.Leads > 0:
+	case to == membership.Draining && m.Leads > 0:
 		return Verdict{Why: fmt.Sprintf("node %s leads %d groups", n.ID, m.Leads)}
 	}
 	return Verdict{Done: true, Why: fmt.Sprintf("node %s is %s", n.ID, m.State)}
@@ -102,7 +102,7 @@ func stopped(s Seen, n Node) Verdict {
 	case n.Boot != "" && s.Node.Boot != n.Boot:
 		return Verdict{Done: true, Why: fmt.Sprintf("node %s has another process", n.ID)}
 	}
-	for _, v := range []Verdict{verified(s, n), turned(s, n, member.Draining, Drain)} {
+	for _, v := range []Verdict{verified(s, n), turned(s, n, membership.Draining, Drain)} {
 		if !v.Done {
 			return v // it was, before the plan was interrupted
 		}

@@ -3,7 +3,7 @@ package rollout
 import (
 	"slices"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // Verb is what a step does.
@@ -48,7 +48,7 @@ type Plan struct {
 // New plans a rollout over the nodes, in the order of their ids.
 func New(nodes []Node, command string) Plan {
 	p := Plan{Command: command, Nodes: slices.Clone(nodes)}
-	slices.SortFunc(p.Nodes, func(a, b Node) int { return member.CompareIDs(a.ID, b.ID) })
+	slices.SortFunc(p.Nodes, func(a, b Node) int { return membership.CompareIDs(a.ID, b.ID) })
 	for _, n := range p.Nodes {
 		for _, v := range verbs() {
 			p.Steps = append(p.Steps, Step{Node: n.ID, Do: v})

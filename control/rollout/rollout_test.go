@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 	"ursula/control/rollout"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // done says that each node has had exactly one new process and leads again.
@@ -137,7 +137,7 @@ func TestStepsAreJudgedByWhatIsSeen(t *testing.T) {
 		return s
 	}
 	asIs := seen(func(*rollout.Seen) {})
-	ready := seen(func(s *rollout.Seen) { s.Cluster.Members[1].State, s.Cluster.Members[1].Leads = member.Draining, 0 })
+	ready := seen(func(s *rollout.Seen) { s.Cluster.Members[1].State, s.Cluster.Members[1].Leads = membership.Draining, 0 })
 	blind := seen(func(s *rollout.Seen) { s.ClusterErr = errors.New("timeout") })
 	slow := seen(func(s *rollout.Seen) { s.NodeErr, s.ClusterErr = errors.New("timeout"), errors.New("timeout") })
 	down := seen(func(s *rollout.Seen) { s.NodeErr = rollout.ErrDown })

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"ursula/core/backoff"
+	"ursula/core/base/backoff"
 )
 
 // Retry says how often and how slowly failures that may pass are tried again.

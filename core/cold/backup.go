@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
 	"ursula/core/cold"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -55,7 +55,7 @@ func (w *world) checkBackups(t tester, all bool) (contents []map[stream.Name]str
 				continue
 			}
 			part, err := manifest.ReadBackup(t.Context(), w.bucket, n.BackupID, g.id)
-			if errors.Is(err, bucket.ErrNotFound) && g.inherited(n) {
+			if errors.Is(err, objstore.ErrNotFound) && g.inherited(n) {
 				continue
 			}
 			if err != nil || n.To == 0 {

@@ -7,17 +7,17 @@ import (
 	"maps"
 	"slices"
 
-	"ursula/core/bucket"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
 // neededBy returns the keys of all objects that a root needs: its tables, its metadata entries and the
 // bytes of its streams. It reads the tables.
-func neededBy(ctx context.Context, objects bucket.Bucket, root *manifest.Root) (map[string]bool, error) {
+func neededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) (map[string]bool, error) {
 	numbers := make(map[uint64]bool)
-	err := manifest.Each(bucket.ReadOnce(ctx), objects, root, func(name string, entry []byte) error {
+	err := manifest.Each(objstore.ReadOnce(ctx), objects, root, func(name string, entry []byte) error {
 		e, err := stream.DecodeEntry(entry)
 		if err != nil {
 			return fmt.Errorf("entry of %q: %w", name, err)
@@ -43,13 +43,13 @@ func neededBy(ctx context.Context, objects bucket.Bucket, root *manifest.Root) (
 // Inventory finds the objects that a store lacks. It lists each group's objects once, so it is only valid for
 // roots that were written before its first use.
 type Inventory struct {
-	objects bucket.Bucket
+	objects objstore.Store
 	listed  map[string]bool // prefixes
 	present map[string]bool // keys
 }
 
 // NewInventory returns an inventory of a store. It makes no request yet.
-func NewInventory(objects bucket.Bucket) *Inventory {
+func NewInventory(objects objstore.Store) *Inventory {
 	return &Inventory{objects: objects, listed: make(map[string]bool), present: make(map[string]bool)}
 }
 
@@ -83,10 +83,10 @@ func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string
 			return nil, err
 		}
 		if !v.present[key] && len(missing) == 0 {
-			bucket.Source{Bucket: v.objects, Key: key}.Forget() // a cache may remember an object that is gone
+			objstore.Source{Bucket: v.objects, Key: key}.Forget() // a cache may remember an object that is gone
 			if _, err := v.objects.Stat(ctx, key); err == nil {
 				v.present[key] = true
-			} else if !errors.Is(err, bucket.ErrNotFound) {
+			} else if !errors.Is(err, objstore.ErrNotFound) {
 				return nil, err
 			}
 		}
@@ -101,7 +101,7 @@ func (v *Inventory) list(ctx context.Context, prefix string) error {
 	if v.listed[prefix] {
 		return nil
 	}
-	for object, err := range v.objects.List(bucket.ListAll(ctx), prefix) {
+	for object, err := range v.objects.List(objstore.ListAll(ctx), prefix) {
 		if err != nil {
 			return err
 		}

@@ -8,30 +8,30 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/bucket/moving"
 	"ursula/core/cold"
-	"ursula/core/manifest"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/moving"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // countedStats counts the calls of Stat.
 type countedStats struct {
-	bucket.Bucket
+	objstore.Store
 	calls int
 }
 
-func (c *countedStats) Stat(ctx context.Context, key string) (bucket.Object, error) {
+func (c *countedStats) Stat(ctx context.Context, key string) (objstore.Object, error) {
 	c.calls++
-	return c.Bucket.Stat(ctx, key)
+	return c.Store.Stat(ctx, key)
 }
 
 // emptyListing misses every object, as a listing misses one that moves at that moment.
-type emptyListing struct{ bucket.Bucket }
+type emptyListing struct{ objstore.Store }
 
-func (emptyListing) List(context.Context, string) iter.Seq2[bucket.Object, error] {
-	return func(func(bucket.Object, error) bool) {}
+func (emptyListing) List(context.Context, string) iter.Seq2[objstore.Object, error] {
+	return func(func(objstore.Object, error) bool) {}
 }
 
 func TestInventoryFindsObjectsDuringAMove(t *testing.T) {
@@ -45,19 +45,19 @@ func TestInventoryFindsObjectsDuringAMove(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		present, err := dirbucket.Open(dirbucket.Options{FS: faultfs.New(), Dir: "new"})
+		present, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "new"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer present.Close()
-		both := &countedStats{Bucket: moving.New(moving.Options{Present: present, Former: w.bucket, Backups: manifest.BackupsPrefix})}
-		check := func(b bucket.Bucket, want ...string) {
+		both := &countedStats{Store: moving.New(moving.Options{Present: present, Former: w.bucket, Backups: manifest.BackupsPrefix})}
+		check := func(b objstore.Store, want ...string) {
 			t.Helper()
 			if missing, err := cold.NewInventory(b).Missing(t.Context(), root); err != nil || !slices.Equal(missing, want) {
 				t.Errorf("%T: missing %v, %v; want %v", b, missing, err, want)
 			}
 		}
-		settled := &countedStats{Bucket: w.bucket}
+		settled := &countedStats{Store: w.bucket}
 		check(settled)
 		if check(both); both.calls != settled.calls {
 			t.Errorf("%d calls of Stat during a move, and %d without one", both.calls, settled.calls)

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
-	"ursula/core/slot"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/stream/slot"
 )
 
 // backupPin is what a group's leader knows about the objects that one backup needs.
@@ -121,7 +121,7 @@ const partsCacheTime = time.Minute
 // neededOf returns the keys that a group must keep for a backup: all that its own part needs, including borrowed objects, and
 // its own objects that the parts of groups split from it need. Those groups keep their references as long as they need them, but a
 // restore forgets the references that no live stream uses.
-func (c *backupParts) neededOf(ctx context.Context, of *claim, objects bucket.Bucket, n BackupNote, group uint32) (map[string]bool, error) {
+func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, n BackupNote, group uint32) (map[string]bool, error) {
 	if err := c.load(ctx, of, n, group); err != nil {
 		return nil, err
 	}

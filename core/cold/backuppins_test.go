@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
 	"ursula/core/cold"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -127,7 +127,7 @@ func TestAFormerLeaderCannotReplaceAPart(t *testing.T) {
 		for _, step := range []struct {
 			to   uint64
 			want error
-		}{{5, nil}, {9, nil}, {7, bucket.ErrConflict}} {
+		}{{5, nil}, {9, nil}, {7, objstore.ErrConflict}} {
 			if err := manifest.AdvanceBackup(t.Context(), w.bucket, id, &manifest.BackupPart{To: step.to}); !errors.Is(err, step.want) {
 				t.Errorf("part up to %d: %v, want %v", step.to, err, step.want)
 			}

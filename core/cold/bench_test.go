@@ -4,15 +4,15 @@ import (
 	"context"
 	"testing"
 
-	"ursula/core/bucket/dirbucket"
 	"ursula/core/cold"
-	"ursula/core/coldobject"
-	"ursula/core/vfs"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs"
 )
 
 // osNode is a reader over a real directory that holds one cold object of 8 MiB.
 func osNode(b *testing.B) (*cold.Reader, error) {
-	store, err := dirbucket.Open(dirbucket.Options{FS: vfs.OS{}, Dir: b.TempDir()})
+	store, err := dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: b.TempDir()})
 	if err != nil {
 		return nil, err
 	}
@@ -22,7 +22,7 @@ func osNode(b *testing.B) (*cold.Reader, error) {
 
 // BenchmarkPutObject packs 8 MiB and makes them durable on a real disk.
 func BenchmarkPutObject(b *testing.B) {
-	store, err := dirbucket.Open(dirbucket.Options{FS: vfs.OS{}, Dir: b.TempDir()})
+	store, err := dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: b.TempDir()})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func BenchmarkPutObject(b *testing.B) {
 	}
 }
 
-func putObject(ctx context.Context, store *dirbucket.Bucket, object uint64) error {
+func putObject(ctx context.Context, store *dirstore.Store, object uint64) error {
 	data := make([]byte, 8<<20)
 	s, err := coldobject.Build(coldobject.ID{Group: 1, Object: object}, []coldobject.Range{
 		{Name: "v1/s", ID: 1, To: uint64(len(data)), Parts: [][]byte{data}, Ends: []uint64{uint64(len(data))}},

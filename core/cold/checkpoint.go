@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
 

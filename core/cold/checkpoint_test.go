@@ -14,12 +14,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket/dirbucket"
 	"ursula/core/cold"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 const (
@@ -32,7 +32,7 @@ var testStore = manifest.Identity{Store: "test", Epoch: 1, Groups: 1, Slots: 1}
 // world is a group whose manifest goes to a bucket on a disk that fails on demand.
 type world struct {
 	disk     *faultfs.FS
-	bucket   *dirbucket.Bucket
+	bucket   *dirstore.Store
 	budget   *cold.Budget
 	flusher  *cold.Flusher
 	group    *machineGroup
@@ -60,24 +60,24 @@ func (s *written) add(data []byte) {
 
 // slow is the world's bucket as the flusher sees it.
 type slow struct {
-	*dirbucket.Bucket
+	*dirstore.Store
 	pause *atomic.Int64
 }
 
 func (s slow) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
 	time.Sleep(time.Duration(s.pause.Load()))
-	return s.Bucket.Get(ctx, key, dst, offset)
+	return s.Store.Get(ctx, key, dst, offset)
 }
 
 func (s slow) Put(ctx context.Context, key string, parts ...[]byte) error {
 	time.Sleep(time.Duration(s.pause.Load()))
-	return s.Bucket.Put(ctx, key, parts...)
+	return s.Store.Put(ctx, key, parts...)
 }
 
 func newWorld(t tester) *world {
 	w := &world{disk: faultfs.New(), written: map[stream.Name]*written{}}
 	var err error
-	if w.bucket, err = dirbucket.Open(dirbucket.Options{FS: w.disk, Dir: "cold"}); err != nil {
+	if w.bucket, err = dirstore.Open(dirstore.Options{FS: w.disk, Dir: "cold"}); err != nil {
 		t.Fatal(err)
 	}
 	if w.budget, err = cold.NewBudget(testWatermarks); err != nil {

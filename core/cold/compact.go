@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/bucket"
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
-	"ursula/core/coldobject"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -149,7 +149,7 @@ func (f *Flusher) copyRanges(ctx context.Context, r *replica, l look) {
 		from := copier{source: source{f.bucket, r.ID()}, sizes: sizesIn(l.state, plan)}
 		sources = slices.Collect(maps.Keys(from.sizes))
 		l.state, marks.Size = nil, nil // reading takes long
-		ranges, err = from.read(bucket.ReadOnce(ctx), plan)
+		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
 		// A plan takes stale objects first, so one without any shows that none is left.

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -81,10 +81,10 @@ func TestFlushesWaitForTheirTurn(t *testing.T) {
 }
 
 // holds returns the names of streams in an object.
-func (w *world) holds(t tester, object bucket.Object) (names []stream.Name) {
+func (w *world) holds(t tester, object objstore.Object) (names []stream.Name) {
 	t.Helper()
 	id, _ := coldobject.ParseKey(object.Key)
-	index, err := coldobject.ReadIndex(t.Context(), bucket.Source{Bucket: w.bucket, Key: object.Key}, id, object.Size)
+	index, err := coldobject.ReadIndex(t.Context(), objstore.Source{Bucket: w.bucket, Key: object.Key}, id, object.Size)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"slices"
 
-	"ursula/core/bucket"
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
-	"ursula/core/coldobject"
+	"ursula/core/objstore"
 )
 
 // maxGap is how many bytes between two pieces of an object are read and thrown away, rather than to
@@ -30,14 +30,14 @@ func (p *piece) end() uint64 { return p.offset + p.to - p.from }
 
 // source is where the objects of a group are read to be compacted.
 type source struct {
-	bucket bucket.Bucket
+	bucket objstore.Store
 	group  uint32
 }
 
 func (s source) id(object uint64) coldobject.ID { return coldobject.Of(s.group, object) }
 
-func (s source) of(object uint64) bucket.Source {
-	return bucket.Source{Bucket: s.bucket, Key: s.id(object).Key()}
+func (s source) of(object uint64) objstore.Source {
+	return objstore.Source{Bucket: s.bucket, Key: s.id(object).Key()}
 }
 
 // index reads the index of an object. size is 0 if it is not known.
@@ -64,7 +64,7 @@ func (e *unreadable) Unwrap() error { return e.err }
 // lost says that an object will not be read later either.
 func lost(err error) bool {
 	damage := (*coldobject.CorruptionError)(nil)
-	return errors.As(err, &damage) || errors.Is(err, bucket.ErrNotFound) || errors.Is(err, ErrNoRange)
+	return errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrNoRange)
 }
 
 // copier reads ranges of a group that get another place. It takes as much memory as they have

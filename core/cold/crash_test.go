@@ -7,8 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // snapshot is the disk and the log at one moment of a flush.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"sync"
 
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
 )
 
 // Damage names a cold object that a read failed on, and the read if the object was there.

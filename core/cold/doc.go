@@ -17,6 +17,6 @@
 // mark.
 //
 // The package does not know Raft, HTTP, or how a group is implemented: it sees
-// groups through Group and the store through bucket.Bucket. DESIGN.md beside
+// groups through Group and the store through objstore.Store. DESIGN.md beside
 // this file says why it is built this way.
 package cold

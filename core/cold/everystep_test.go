@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
 	"ursula/core/cold"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -30,7 +30,7 @@ func (s *steps) take() error {
 
 // mortal is the store as such a process sees it.
 type mortal struct {
-	of    bucket.Conditional
+	of    objstore.Conditional
 	steps *steps
 }
 
@@ -48,14 +48,14 @@ func (m mortal) Delete(ctx context.Context, key string) error {
 	return m.of.Delete(ctx, key)
 }
 
-func (m mortal) Create(ctx context.Context, key string, parts ...[]byte) (bucket.Version, error) {
+func (m mortal) Create(ctx context.Context, key string, parts ...[]byte) (objstore.Version, error) {
 	if err := m.steps.take(); err != nil {
 		return "", err
 	}
 	return m.of.Create(ctx, key, parts...)
 }
 
-func (m mortal) Replace(ctx context.Context, key string, old bucket.Version, parts ...[]byte) (bucket.Version, error) {
+func (m mortal) Replace(ctx context.Context, key string, old objstore.Version, parts ...[]byte) (objstore.Version, error) {
 	if err := m.steps.take(); err != nil {
 		return "", err
 	}
@@ -68,19 +68,19 @@ func (m mortal) Get(ctx context.Context, key string, dst []byte, offset int64) (
 	return m.of.Get(ctx, key, dst, offset)
 }
 
-func (m mortal) Stat(ctx context.Context, key string) (bucket.Object, error) {
+func (m mortal) Stat(ctx context.Context, key string) (objstore.Object, error) {
 	return m.of.Stat(ctx, key)
 }
 
-func (m mortal) List(ctx context.Context, prefix string) iter.Seq2[bucket.Object, error] {
+func (m mortal) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return m.of.List(ctx, prefix)
 }
 
-func (m mortal) Read(ctx context.Context, key string, limit int64) ([]byte, bucket.Version, error) {
+func (m mortal) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
 	return m.of.Read(ctx, key, limit)
 }
 
-func (m mortal) ReadAged(ctx context.Context, key string, limit int64) ([]byte, bucket.Version, time.Duration, error) {
+func (m mortal) ReadAged(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, time.Duration, error) {
 	return m.of.ReadAged(ctx, key, limit)
 }
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/bucket"
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
-	"ursula/core/coldobject"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -75,7 +75,7 @@ func (f *Flusher) examine(ctx context.Context, r *replica, l look) {
 	var stale, unreadable []uint64
 	f.beside(func() error {
 		defer l.pin.Release()
-		ctx := bucket.ReadOnce(ctx)
+		ctx := objstore.ReadOnce(ctx)
 		for _, object := range objects {
 			index, err := from.index(ctx, object, l.state.ObjectSize(object))
 			if err != nil && !lost(err) {

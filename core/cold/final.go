@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/core/backoff"
-	"ursula/core/manifest"
+	"ursula/core/base/backoff"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
 

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/backoff"
-	"ursula/core/bucket"
+	"ursula/core/base/backoff"
+	"ursula/core/objstore"
 )
 
 // Defaults of Options.
@@ -22,7 +22,7 @@ const (
 
 // Options configure a Flusher. Bucket, Reader and Budget are required.
 type Options struct {
-	Bucket bucket.Bucket
+	Bucket objstore.Store
 	Reader *Reader // of the same bucket: its pins hold deletions back
 	Budget *Budget
 	Logger *slog.Logger // nil discards
@@ -39,7 +39,7 @@ type Options struct {
 // Flusher keeps a node's hot bytes within their budget. Run does the work on
 // one goroutine; the other methods may be called concurrently with it.
 type Flusher struct {
-	bucket      bucket.Bucket
+	bucket      objstore.Store
 	reader      *Reader
 	budget      *Budget
 	log         *slog.Logger

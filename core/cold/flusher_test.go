@@ -6,10 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket/observed"
 	"ursula/core/cold"
+	"ursula/core/objstore/observed"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 func TestNothingIsFlushedBelowTheMark(t *testing.T) {

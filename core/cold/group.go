@@ -3,7 +3,7 @@ package cold
 import (
 	"context"
 
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
 

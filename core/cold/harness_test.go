@@ -10,12 +10,12 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/bucket/observed"
 	"ursula/core/cold"
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/observed"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 var errFault = errors.New("injected fault")
@@ -41,7 +41,7 @@ type tester interface {
 // node is a cold tier over a disk that fails on demand.
 type node struct {
 	disk    *faultfs.FS
-	bucket  *observed.Bucket
+	bucket  *observed.Store
 	budget  *cold.Budget
 	reader  *cold.Reader
 	flusher *cold.Flusher
@@ -51,7 +51,7 @@ var testWatermarks = cold.Watermarks{Flush: 200_000, Evict: 300_000, Reject: 500
 
 func newNode(t tester, disk *faultfs.FS) *node {
 	t.Helper()
-	objects, err := dirbucket.Open(dirbucket.Options{FS: disk, Dir: "cold"})
+	objects, err := dirstore.Open(dirstore.Options{FS: disk, Dir: "cold"})
 	if err != nil {
 		t.Fatal(err)
 	}

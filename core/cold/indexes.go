@@ -4,7 +4,7 @@ import (
 	"container/list"
 	"sync"
 
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
 )
 
 // indexes keeps the most recently used object indexes, bounded by the memory

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ursula/core/cold"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
 

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"context"
 
-	"ursula/core/bucket"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -27,12 +27,12 @@ func (f *Flusher) storeMetadata(ctx context.Context, r *replica, cut *stream.Cut
 }
 
 // ReadMetadata returns the metadata entries that a root names, as stream.NewRebuild takes them.
-func ReadMetadata(ctx context.Context, b bucket.Bucket, root *manifest.Root) ([]byte, error) {
+func ReadMetadata(ctx context.Context, b objstore.Store, root *manifest.Root) ([]byte, error) {
 	if root.Metadata == 0 {
 		return nil, nil
 	}
 	id := coldobject.ID{Group: root.Group, Object: root.Metadata}
-	src := bucket.Source{Bucket: b, Key: id.PrivateKey()}
+	src := objstore.Source{Bucket: b, Key: id.PrivateKey()}
 	object, err := b.Stat(ctx, src.Key)
 	if err != nil {
 		return nil, err

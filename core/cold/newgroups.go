@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
 

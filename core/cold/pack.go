@@ -1,7 +1,7 @@
 package cold
 
 import (
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
 	"ursula/core/stream"
 )
 

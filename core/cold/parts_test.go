@@ -5,7 +5,7 @@ import (
 	"context"
 	"testing"
 
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
 	"ursula/core/stream"
 )
 

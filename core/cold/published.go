@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -43,13 +43,13 @@ func (m *Manifest) orDefault() *Manifest {
 
 // claim is the right to write the manifest of a store.
 type claim struct {
-	roots bucket.Conditional
+	roots objstore.Conditional
 	store manifest.Identity
 }
 
 // Claimed tells the flusher that the bucket is the store's own. Until then, if there is a
 // manifest, the flusher puts nothing there.
-func (f *Flusher) Claimed(roots bucket.Conditional, store manifest.Identity) {
+func (f *Flusher) Claimed(roots objstore.Conditional, store manifest.Identity) {
 	f.claim.Store(&claim{roots, store})
 	f.Kick()
 }
@@ -125,7 +125,7 @@ func (f *Flusher) publishFailed(ctx context.Context, r *replica, term uint64, er
 	if final && r.Confirm(ctx) == nil && r.Term() == term {
 		f.manifest.Outdated(err)
 	}
-	if errors.Is(err, bucket.ErrUnavailable) {
+	if errors.Is(err, objstore.ErrUnavailable) {
 		f.fails(ctx, &f.puts, "write the manifest", err)
 		return
 	}

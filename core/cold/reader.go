@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"iter"
 
-	"ursula/core/bucket"
-	"ursula/core/buffer"
-	"ursula/core/coldobject"
+	"ursula/core/base/buffer"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -21,7 +21,7 @@ var ErrNoRange = errors.New("range is not in the object")
 
 // Reader reads objects from a bucket. All methods may be called concurrently.
 type Reader struct {
-	bucket  bucket.Bucket
+	bucket  objstore.Store
 	indexes *indexes
 	buffers buffer.Pool
 	pins    *pins
@@ -31,7 +31,7 @@ type Reader struct {
 
 // NewReader returns a Reader that keeps object indexes in up to indexMemory
 // bytes; 0 means DefaultIndexMemory.
-func NewReader(b bucket.Bucket, indexMemory int) *Reader {
+func NewReader(b objstore.Store, indexMemory int) *Reader {
 	if indexMemory == 0 {
 		indexMemory = DefaultIndexMemory
 	}
@@ -62,7 +62,7 @@ func (p *Pin) Release() { p.reader.pins.leave(p.group, p.era) }
 // ReadSpan reads length bytes, at most coldobject.MaxRead, from a place that a
 // read plan named, and verifies them. Errors are
 // *coldobject.CorruptionError, coldobject.ErrLimit, and those of the bucket: with
-// bucket.ErrNotFound the plan is outdated and should be made again.
+// objstore.ErrNotFound the plan is outdated and should be made again.
 func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes, error) {
 	r, size := p.reader, uint64(max(length, 0))
 	if size > coldobject.MaxRead {
@@ -83,7 +83,7 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 // Ahead says that length bytes from a place on will be read soon. It does not wait.
 func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	from, size := coldobject.Place(at.Offset, length)
-	bucket.Source{Bucket: p.reader.bucket, Key: p.id(at.Object).Key()}.Ahead(ctx, from, size)
+	objstore.Source{Bucket: p.reader.bucket, Key: p.id(at.Object).Key()}.Ahead(ctx, from, size)
 }
 
 // RecordEnds returns the offsets within (from, to] at which records of a stream
@@ -125,7 +125,7 @@ func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index
 }
 
 func (r *Reader) source(id coldobject.ID) coldobject.Source {
-	return bucket.Source{Bucket: r.bucket, Key: id.Key()}
+	return objstore.Source{Bucket: r.bucket, Key: id.Key()}
 }
 
 // Bytes are the bytes of a span.

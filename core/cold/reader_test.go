@@ -8,11 +8,11 @@ import (
 
 	"pgregory.net/rapid"
 
-	"ursula/core/bucket"
 	"ursula/core/cold"
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // TestReadsEqualWhatWasFlushed appends, flushes, evicts and deletes at random,
@@ -110,10 +110,10 @@ func TestReadErrors(t *testing.T) {
 	n, _, span := flushed(t)
 	pin := n.reader.Pin(1)
 	defer pin.Release()
-	if _, err := pin.ReadSpan(t.Context(), stream.Cold{Object: 99}, 10); !errors.Is(err, bucket.ErrNotFound) {
+	if _, err := pin.ReadSpan(t.Context(), stream.Cold{Object: 99}, 10); !errors.Is(err, objstore.ErrNotFound) {
 		t.Errorf("missing object: %v", err)
 	}
-	if _, err := pin.RecordEnds(t.Context(), stream.Cold{Object: 99}, "v1/s", 0, 1); !errors.Is(err, bucket.ErrNotFound) {
+	if _, err := pin.RecordEnds(t.Context(), stream.Cold{Object: 99}, "v1/s", 0, 1); !errors.Is(err, objstore.ErrNotFound) {
 		t.Errorf("index of a missing object: %v", err)
 	}
 	if _, err := pin.ReadSpan(t.Context(), stream.Cold{Object: span.object}, coldobject.MaxRead+1); !errors.Is(err, coldobject.ErrLimit) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"ursula/core/backoff"
-	"ursula/core/coldobject"
+	"ursula/core/base/backoff"
+	"ursula/core/cold/coldobject"
 	"ursula/core/stream"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
 )
 
 // scrubPause is the time between attempts at a step of a scrub. It also replaces the grace period of objects.

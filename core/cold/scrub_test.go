@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/core/cold"
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
 	"ursula/core/stream"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -75,9 +75,9 @@ func withDeletedBytes(ctx context.Context, from source, keys []string, state *st
 		if !ok {
 			continue // metadata entries
 		}
-		index, err := from.index(bucket.ReadOnce(ctx), id.In(from.group), 0)
+		index, err := from.index(objstore.ReadOnce(ctx), id.In(from.group), 0)
 		switch {
-		case errors.Is(err, bucket.ErrNotFound):
+		case errors.Is(err, objstore.ErrNotFound):
 		case err != nil && !lost(err):
 			return nil, err
 		case err != nil || isStale(index, state, true):

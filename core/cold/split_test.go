@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/manifest"
-	"ursula/core/slot"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
+	"ursula/core/stream/slot"
 )
 
 // groups returns the first group, and those that came of splits.

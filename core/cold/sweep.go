@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
 )
 
 // The bounds of one step of sweeping, so that flushing is not kept waiting.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/bucket/observed"
+	"ursula/core/objstore/observed"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 func TestGarbageWaitsForItsReaders(t *testing.T) {

@@ -10,17 +10,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
 	"ursula/core/cold"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
 // distant is a bucket behind a bad network: calls take up to a minute on either way, and some
 // answers are lost after the bucket has acted.
 type distant struct {
-	bucket.Conditional
+	objstore.Conditional
 	mu     sync.Mutex
 	random *rand.Rand
 	worst  time.Duration
@@ -38,32 +38,32 @@ func (d *distant) travel() { time.Sleep(time.Duration(d.draw(int(d.worst)))) }
 func (d *distant) answer(err error) error {
 	d.travel()
 	if d.draw(8) == 0 {
-		return fmt.Errorf("%w: the answer was lost", bucket.ErrUnavailable)
+		return fmt.Errorf("%w: the answer was lost", objstore.ErrUnavailable)
 	}
 	return err
 }
 
-// Put implements bucket.Bucket. The call goes on when its caller has left.
+// Put implements objstore.Store. The call goes on when its caller has left.
 func (d *distant) Put(_ context.Context, key string, parts ...[]byte) error {
 	d.travel()
 	return d.answer(d.Conditional.Put(context.Background(), key, parts...))
 }
 
-// Delete implements bucket.Bucket.
+// Delete implements objstore.Store.
 func (d *distant) Delete(_ context.Context, key string) error {
 	d.travel()
 	return d.answer(d.Conditional.Delete(context.Background(), key))
 }
 
-// Create implements bucket.Conditional.
-func (d *distant) Create(_ context.Context, key string, parts ...[]byte) (bucket.Version, error) {
+// Create implements objstore.Conditional.
+func (d *distant) Create(_ context.Context, key string, parts ...[]byte) (objstore.Version, error) {
 	d.travel()
 	v, err := d.Conditional.Create(context.Background(), key, parts...)
 	return v, d.answer(err)
 }
 
-// Replace implements bucket.Conditional.
-func (d *distant) Replace(_ context.Context, key string, old bucket.Version, parts ...[]byte) (bucket.Version, error) {
+// Replace implements objstore.Conditional.
+func (d *distant) Replace(_ context.Context, key string, old objstore.Version, parts ...[]byte) (objstore.Version, error) {
 	d.travel()
 	v, err := d.Conditional.Replace(context.Background(), key, old, parts...)
 	return v, d.answer(err)

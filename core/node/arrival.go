@@ -3,8 +3,8 @@ package node
 import (
 	"fmt"
 
-	"ursula/core/forward"
-	"ursula/core/group"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 

@@ -3,7 +3,7 @@ package node
 import (
 	"ursula/core/cold"
 	"ursula/core/cold/audit"
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
 	"ursula/core/stream"
 )
 

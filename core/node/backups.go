@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"ursula/core/cold"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
 

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // behind is a cluster with a node that needs a snapshot of each of two groups.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
-	"ursula/core/forward"
-	"ursula/core/namespace"
-	"ursula/core/namespace/remote"
+	"ursula/core/node/buckets/remote"
+	"ursula/core/replication/forward"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

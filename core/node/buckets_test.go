@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/namespace"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

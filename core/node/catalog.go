@@ -4,14 +4,14 @@ import (
 	"context"
 	"fmt"
 
-	"ursula/core/bucket/peerbucket"
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore/peerstore"
 	"ursula/core/stream"
 )
 
-var _ peerbucket.Catalog = (*Node)(nil)
+var _ peerstore.Catalog = (*Node)(nil)
 
-// Prefixes implements peerbucket.Catalog.
+// Prefixes implements peerstore.Catalog.
 func (n *Node) Prefixes() (prefixes []string) {
 	for _, g := range n.replicas() {
 		prefixes = append(prefixes, coldobject.Prefix(g.id))
@@ -19,7 +19,7 @@ func (n *Node) Prefixes() (prefixes []string) {
 	return prefixes
 }
 
-// Named implements peerbucket.Catalog.
+// Named implements peerstore.Catalog.
 func (n *Node) Named(prefix string) (keys []string) {
 	for _, g := range n.replicas() {
 		if coldobject.Prefix(g.id) != prefix {
@@ -36,7 +36,7 @@ func (n *Node) Named(prefix string) (keys []string) {
 	return keys
 }
 
-// Forgotten implements peerbucket.Catalog. The numbers of objects only rise: one
+// Forgotten implements peerstore.Catalog. The numbers of objects only rise: one
 // that is not above the last and is not known counts for nothing, whatever is
 // still on its way (stream.Machine's flush).
 func (n *Node) Forgotten(key string) (forgotten bool) {
@@ -51,7 +51,7 @@ func (n *Node) Forgotten(key string) (forgotten bool) {
 	return forgotten
 }
 
-// Verify implements peerbucket.Catalog.
+// Verify implements peerstore.Catalog.
 func (n *Node) Verify(key string, content []byte) error {
 	id, ok := coldobject.ParseKey(key)
 	if !ok {

@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"time"
 
-	"ursula/core/manifest"
-	"ursula/core/slot"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
+	"ursula/core/stream/slot"
 )
 
 // identityKey is the metadata entry that says whose bucket the cold objects are in.

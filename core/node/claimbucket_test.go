@@ -10,23 +10,23 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/manifest"
-	"ursula/core/slot"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/stream/slot"
 )
 
 // shared is an object store that outlasts its nodes, as S3 does.
-type shared struct{ bucket.Conditional }
+type shared struct{ objstore.Conditional }
 
 // Close implements Objects.
 func (shared) Close() {}
 
 func newShared(t *testing.T, disk *faultfs.FS) shared {
 	t.Helper()
-	b, err := dirbucket.Open(dirbucket.Options{FS: disk, Dir: "bucket"})
+	b, err := dirstore.Open(dirstore.Options{FS: disk, Dir: "bucket"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +156,7 @@ func TestABucketThatComesLater(t *testing.T) {
 		defer closeNode(t, n)
 		writeSome(t, n)
 		settled()
-		if _, err := manifest.ReadIdentity(t.Context(), s); !errors.Is(err, bucket.ErrNotFound) {
+		if _, err := manifest.ReadIdentity(t.Context(), s); !errors.Is(err, objstore.ErrNotFound) {
 			t.Fatalf("identity: %v", err)
 		}
 		away.ClearRules()

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/forward"
+	"ursula/core/replication/forward"
 	"ursula/core/stream"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // journalist keeps what a node logs about clocks.

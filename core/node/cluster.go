@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"slices"
 
-	"ursula/core/forward"
-	"ursula/core/group"
-	"ursula/core/group/raftgroup"
-	"ursula/core/manifest"
-	"ursula/core/namespace"
-	"ursula/core/namespace/remote"
+	"ursula/core/cold/manifest"
+	"ursula/core/node/buckets/remote"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

@@ -12,16 +12,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/election"
-	"ursula/core/forward"
-	"ursula/core/forward/forwardtest"
-	"ursula/core/group"
-	"ursula/core/group/raftgroup"
-	"ursula/core/group/raftgroup/rafttest"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/replication/election"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/forward/forwardtest"
+	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/replication/raftgroup/rafttest"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // trio is a cluster of three nodes in one bubble: each with a disk and a clock of
@@ -30,7 +30,7 @@ type trio struct {
 	t       *testing.T
 	net     *rafttest.Network
 	calls   *forwardtest.Calls
-	objects *dirbucket.Bucket
+	objects *dirstore.Store
 	peers   []*peer
 	groups  int            // those of small when 0
 	place   placement      // everywhere when nil
@@ -54,7 +54,7 @@ type peer struct {
 }
 
 // together is the object store as one node has it.
-type together struct{ bucket.Bucket }
+type together struct{ objstore.Store }
 
 // Close implements Objects; the others still use the store.
 func (together) Close() {}
@@ -79,7 +79,7 @@ func onTrio(t *testing.T, adjust func(*trio), test func(t *testing.T, c *trio)) 
 func newTrio(t *testing.T) *trio {
 	net := rafttest.New(1)
 	net.Delay(5 * time.Millisecond)
-	objects, err := dirbucket.Open(dirbucket.Options{FS: faultfs.New(), Dir: "objects"})
+	objects, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "objects"})
 	if err != nil {
 		t.Fatal(err)
 	}

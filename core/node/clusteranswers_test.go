@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/protocol/store"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 

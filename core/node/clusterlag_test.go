@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/forward/forwardtest"
-	"ursula/core/group/raftgroup/rafttest"
-	"ursula/core/namespace"
-	"ursula/core/protocol/store"
+	"ursula/core/replication/forward/forwardtest"
+	"ursula/core/replication/raftgroup/rafttest"
+	"ursula/core/store"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

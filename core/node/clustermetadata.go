@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"ursula/core/group"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 

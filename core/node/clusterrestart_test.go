@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"ursula/core/cold"
-	"ursula/core/protocol/store"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // One node after the other is stopped or loses power while a producer writes.

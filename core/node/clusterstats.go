@@ -1,8 +1,8 @@
 package node
 
 import (
-	"ursula/core/forward"
-	"ursula/core/group/raftgroup"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/raftgroup"
 )
 
 // ClusterStats is what a member of a cluster has seen and done so far.

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"ursula/core/cold"
-	"ursula/core/group"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 

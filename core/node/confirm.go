@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"ursula/core/forward"
-	"ursula/core/trace"
+	"ursula/core/base/trace"
+	"ursula/core/replication/forward"
 )
 
 // confirm makes sure that what is read from the replica next is current. Without a replica here

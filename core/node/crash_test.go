@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // life is one process's time on a disk, from Open to a power cut.

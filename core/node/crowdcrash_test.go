@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // sender is a producer that appends numbered records to a stream of its own.

@@ -10,8 +10,8 @@ import (
 	"path"
 	"sync/atomic"
 
-	"ursula/core/manifest"
-	"ursula/core/vfs"
+	"ursula/core/cold/manifest"
+	"ursula/core/storage/vfs"
 )
 
 // Names in the data directory.

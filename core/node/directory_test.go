@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"ursula/core/cold"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // made is a data directory that some process left behind.

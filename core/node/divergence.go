@@ -4,8 +4,8 @@ import (
 	"context"
 	"io"
 
-	"ursula/core/page"
-	"ursula/core/protocol/store"
+	"ursula/core/store"
+	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 

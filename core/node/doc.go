@@ -2,7 +2,7 @@
 // the work that goes on beside requests.
 //
 // It owns the data directory, opens the groups of every shard with the engine
-// that was chosen, and implements the ports of core/protocol/store and
+// that was chosen, and implements the ports of core/store and
 // core/subscription on top of them: it stamps the clock into commands, finds the
 // group of a name, follows forks from group to group, and puts pages together
 // from memory and the cold store. It splits groups as the cluster's map of slots

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"ursula/core/forward"
-	"ursula/core/group"
-	"ursula/core/group/raftgroup"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
 )
 
 // DropReplica closes and deletes this node's replica of a group. The group's leader must agree, and does so once the group

@@ -3,9 +3,9 @@ package node
 import (
 	"errors"
 
-	"ursula/core/dirty"
-	"ursula/core/forward"
-	"ursula/core/route"
+	"ursula/core/base/dirty"
+	"ursula/core/replication/forward"
+	"ursula/core/routing"
 )
 
 // OpenEdge returns a node without a replica of any group, and without a data directory: it keeps
@@ -28,7 +28,7 @@ func OpenEdge(o Options) (*Node, error) {
 	n.expiry, n.forks, n.drives = newExpiry(n), newForkReconciler(n), newDrives()
 	n.settings = newBucketSettings(n)
 	n.newLeaders, n.splits = dirty.NewSet[uint32](), dirty.NewSet[uint32]()
-	n.slots.set(route.NewMap(uint32(o.Groups)))
+	n.slots.set(routing.NewMap(uint32(o.Groups)))
 	n.plans = forward.NewPlans(o.Cluster.Calls)
 	return n, nil
 }

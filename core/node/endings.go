@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
 

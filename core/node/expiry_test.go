@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/protocol/store"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // What expired is gone for clients at once, and its memory soon after, without

@@ -3,7 +3,7 @@ package node
 import (
 	"runtime"
 
-	"ursula/core/bucket/dirbucket"
+	"ursula/core/objstore/dirstore"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 // OpenFiles returns how many file descriptors a node on this machine may need for
 // its data directory. The server, which opens descriptors for clients, keeps that many back.
 func OpenFiles() int {
-	return segmentsOpen*DefaultShards() + dirbucket.DefaultMaxOpen + filesInUse
+	return segmentsOpen*DefaultShards() + dirstore.DefaultMaxOpen + filesInUse
 }
 
 // DefaultShards is the number of shards where none is asked for.

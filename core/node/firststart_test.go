@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // cut is the end of a start after one of its operations on the disk: the process is killed,

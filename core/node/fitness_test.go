@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"ursula/core/node/setup"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // A node that gave its groups away because the disk is nearly full does not take them

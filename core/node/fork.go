@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"ursula/core/forward"
-	"ursula/core/group"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 

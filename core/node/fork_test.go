@@ -10,10 +10,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/group"
-	"ursula/core/protocol/store"
+	"ursula/core/replication/group"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // interrupted is an engine that fails one kind of command once, before it is carried

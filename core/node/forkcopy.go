@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"ursula/core/cold"
-	"ursula/core/page"
-	"ursula/core/protocol/store"
+	"ursula/core/store"
+	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 

@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/namespace"
-	"ursula/core/protocol/store"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 func createBuckets(t *testing.T, n *Node, names ...string) {

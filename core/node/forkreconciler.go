@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"ursula/core/dirty"
-	"ursula/core/protocol/store"
+	"ursula/core/base/dirty"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"ursula/core/protocol/store"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // wrongClock is a node's that can be set.

@@ -7,13 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/coldobject"
-	"ursula/core/forward"
-	"ursula/core/group"
-	"ursula/core/group/raftgroup"
-	"ursula/core/snapshot"
+	"ursula/core/cold/coldobject"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/raftlog"
+	"ursula/core/storage/raftsnap"
 	"ursula/core/stream"
-	"ursula/core/wal"
 )
 
 // nodeGroup is one group as this node has it: a replica, or a way to the nodes that have one.
@@ -23,10 +23,10 @@ type nodeGroup struct {
 	engine group.Engine      // answers wherever the group is led
 	local  *raftgroup.Engine // this node's own; nil without replication
 	remote *forward.Remote   // of a group that this node has no replica of; it has no engine then
-	log    *wal.Log          // nil without a durable log, like snapshots
+	log    *raftlog.Log      // nil without a durable log, like snapshots
 	load   *load             // of the group's shard
 
-	snapshots *snapshot.Store
+	snapshots *raftsnap.Store
 	leads     atomic.Bool
 	leaving   atomic.Bool  // the replica is dropped, if the leader agrees
 	alone     atomic.Int64 // when no leader answered this node, in Unix nanoseconds; 0: never

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/core/group"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 

@@ -8,14 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/bucket/observed"
 	"ursula/core/cold"
-	"ursula/core/protocol/store"
-	"ursula/core/protocol/store/storetest"
-	"ursula/core/route"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/observed"
+	"ursula/core/routing"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
+	"ursula/core/store/storetest"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // The tests run in bubbles: what runs in the background is awaited with
@@ -38,7 +38,7 @@ func small(t *testing.T, fs *faultfs.FS, engine Engine) Options {
 // objectsOn opens a store beside the other files of a node.
 func objectsOn(fs *faultfs.FS, engine Engine) func() (Objects, error) {
 	return func() (Objects, error) {
-		b, err := dirbucket.Open(dirbucket.Options{FS: fs, Dir: "data/cold", Volatile: !engine.Durable()})
+		b, err := dirstore.Open(dirstore.Options{FS: fs, Dir: "data/cold", Volatile: !engine.Durable()})
 		if err != nil {
 			return nil, err
 		}
@@ -48,7 +48,7 @@ func objectsOn(fs *faultfs.FS, engine Engine) func() (Objects, error) {
 
 // countedObjects count what the node asks of them.
 type countedObjects struct {
-	*observed.Bucket
+	*observed.Store
 	of Objects
 }
 
@@ -192,7 +192,7 @@ func wantContent(t *testing.T, n *Node, name stream.Name, want string) {
 
 // inGroup returns a name with the prefix that lies in a group, before any split.
 func inGroup(n *Node, group uint32, prefix string) stream.Name {
-	slots := route.NewMap(uint32(n.id.Groups))
+	slots := routing.NewMap(uint32(n.id.Groups))
 	for i := 0; ; i++ {
 		if name := stream.Name(fmt.Sprintf("v1/%s%d", prefix, i)); slots.Group(name) == group {
 			return name

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"ursula/core/ask"
-	"ursula/core/manifest"
+	"ursula/core/base/ask"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
 

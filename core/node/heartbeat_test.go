@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // inOneBucket gives the nodes a bucket with a manifest, and lets them ask each other for statuses. The

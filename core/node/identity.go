@@ -10,7 +10,7 @@ import (
 	"path"
 	"runtime"
 
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 const (

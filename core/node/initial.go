@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"ursula/core/snapshot"
+	"ursula/core/storage/raftsnap"
 	"ursula/core/stream"
 )
 
@@ -40,7 +40,7 @@ func (n *Node) splitOff(folders []string) (groups []uint32, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("data directory: %w", err)
 		}
-		if slices.ContainsFunc(names, snapshot.IsSnapshot) {
+		if slices.ContainsFunc(names, raftsnap.IsSnapshot) {
 			groups = append(groups, uint32(id))
 		}
 	}

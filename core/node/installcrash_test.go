@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/forward/forwardtest"
-	"ursula/core/group/raftgroup/rafttest"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/replication/forward/forwardtest"
+	"ursula/core/replication/raftgroup/rafttest"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // A node that needs snapshots loses power after each operation on its disk, from the
@@ -60,7 +60,7 @@ func image(t *testing.T, lag func(*behind)) (from *behind) {
 
 // share has the nodes use an object store on this disk.
 func (c *trio) share(disk *faultfs.FS) {
-	objects, err := dirbucket.Open(dirbucket.Options{FS: disk, Dir: "objects"})
+	objects, err := dirstore.Open(dirstore.Options{FS: disk, Dir: "objects"})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func (c *trio) share(disk *faultfs.FS) {
 func (b *behind) again(t *testing.T) *behind {
 	net := rafttest.New(1)
 	net.Delay(5 * time.Millisecond)
-	objects, err := dirbucket.Open(dirbucket.Options{FS: b.shared.KillClone(), Dir: "objects"})
+	objects, err := dirstore.Open(dirstore.Options{FS: b.shared.KillClone(), Dir: "objects"})
 	if err != nil {
 		t.Fatal(err)
 	}

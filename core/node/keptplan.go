@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"ursula/core/forward"
-	"ursula/core/page"
+	"ursula/core/replication/forward"
+	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 

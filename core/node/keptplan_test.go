@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
-	"ursula/core/protocol/store"
-	"ursula/core/protocol/store/storetest"
+	"ursula/core/store"
+	"ursula/core/store/storetest"
 )
 
 // TestAColdReadElsewhereTakesFewCalls reads a stream of many pieces, most of them in cold objects, on a

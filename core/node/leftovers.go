@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/core/forward"
-	"ursula/core/namespace"
-	"ursula/core/protocol/store"
+	"ursula/core/replication/forward"
+	"ursula/core/store"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

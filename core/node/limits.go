@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"ursula/core/ask"
-	"ursula/core/namespace"
+	"ursula/core/base/ask"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

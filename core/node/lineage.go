@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"slices"
 
-	"ursula/core/group"
-	"ursula/core/group/raftgroup"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
+	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
 	"ursula/core/stream"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/core/forward"
+	"ursula/core/replication/forward"
 	"ursula/core/stream"
 )
 

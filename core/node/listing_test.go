@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"ursula/core/cold"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 const listedPage = 1000

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ursula/core/group/raftgroup"
+	"ursula/core/replication/raftgroup"
 )
 
 // checkLogs lets Cluster.Check judge the directory before it votes or answers.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"ursula/core/group"
-	"ursula/core/journal"
-	"ursula/core/shard"
+	"ursula/core/replication/group"
+	"ursula/core/storage/journal"
+	"ursula/core/storage/journal/shard"
 )
 
 // load is what is on its way to the journal of one shard.

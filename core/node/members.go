@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"ursula/core/group/raftgroup"
+	"ursula/core/replication/raftgroup"
 	"ursula/core/stream"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"ursula/core/forward"
-	"ursula/core/protocol/store"
+	"ursula/core/replication/forward"
+	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 
-	"ursula/core/migrate"
-	"ursula/core/vfs"
+	"ursula/core/node/migrate"
+	"ursula/core/storage/vfs"
 )
 
 // migrateDirectory converts a directory of release cdaa77f, or completes a conversion that was interrupted.

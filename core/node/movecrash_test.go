@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // powerCut takes the power from a node after some operation on its disk.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/group/raftgroup"
-	"ursula/core/protocol/store"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // moving is a cluster of five nodes with each group on three of them, which change.

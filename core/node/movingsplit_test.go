@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/namespace"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // A group splits while one of its nodes is away, on the word of a node without a replica. All nodes find the new group before

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/route"
+	"ursula/core/routing"
 	"ursula/core/stream"
 )
 
@@ -42,7 +42,7 @@ func (s *told) reset() (moved, still int) {
 func TestEveryNodeTellsOfANewLeader(t *testing.T) {
 	all := map[string]*told{"a": {}, "b": {}, "c": {}}
 	const moved = stream.Name("v1/a")
-	still, slots := moved, route.NewMap(4) // of small
+	still, slots := moved, routing.NewMap(4) // of small
 	for i := 0; slots.Group(still) == slots.Group(moved); i++ {
 		still = stream.Name(fmt.Sprint("v1/still", i))
 	}

@@ -8,14 +8,14 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"ursula/core/bucket"
+	"ursula/core/base/dirty"
 	"ursula/core/cold"
-	"ursula/core/dirty"
-	"ursula/core/forward"
-	"ursula/core/group/raftgroup"
-	"ursula/core/namespace"
-	"ursula/core/shard"
-	"ursula/core/wal"
+	"ursula/core/objstore"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/journal/shard"
+	"ursula/core/storage/raftlog"
+	"ursula/core/store/namespace"
 )
 
 // Node is an open data directory and the groups in it. All methods may be
@@ -27,10 +27,10 @@ type Node struct {
 	slots     slotMap
 	timers    raftgroup.Timers // of all groups
 
-	logs    *wal.Set // nil unless the engine is RaftWAL
+	logs    *raftlog.Set // nil unless the engine is RaftWAL
 	objects Objects
-	roots   bucket.Conditional // where the manifest goes; nil without one
-	guard   *storeGuard        // the same
+	roots   objstore.Conditional // where the manifest goes; nil without one
+	guard   *storeGuard          // the same
 	budget  *cold.Budget
 	reader  *cold.Reader
 	flusher *cold.Flusher

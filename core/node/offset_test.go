@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"ursula/core/protocol/store"
-	"ursula/core/protocol/store/storetest"
+	"ursula/core/store"
+	"ursula/core/store/storetest"
 	"ursula/core/stream"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/control/oldcopy"
-	"ursula/core/vfs/faultfs"
+	"ursula/control/membership/rollback"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // Members remember what a data directory has acknowledged. One that has dropped a replica is still the newest, also when it
@@ -32,11 +32,11 @@ func TestADirectoryThatDroppedAReplicaIsNoOldCopy(t *testing.T) {
 			t.Helper()
 			m.stop(p)
 			m.start(p)
-			converted := make([]oldcopy.LogEnd, len(ends[p.id]))
+			converted := make([]rollback.LogEnd, len(ends[p.id]))
 			for i, end := range ends[p.id] {
-				converted[i] = oldcopy.LogEnd(end)
+				converted[i] = rollback.LogEnd(end)
 			}
-			return oldcopy.Judge(map[uint32]oldcopy.LogEnd{group: oldcopy.LogEnd(acknowledged)}, converted)
+			return rollback.Judge(map[uint32]rollback.LogEnd{group: rollback.LogEnd(acknowledged)}, converted)
 		}
 		earlier := d.disk.KillClone()
 		acknowledged := b.Replica(group).LogEnd()
@@ -52,7 +52,7 @@ func TestADirectoryThatDroppedAReplicaIsNoOldCopy(t *testing.T) {
 		}
 		acknowledged = d.Replica(group).LogEnd()
 		m.setBack(d, earlier)
-		if err := judge(d, acknowledged); !errors.Is(err, oldcopy.ErrOldCopy) {
+		if err := judge(d, acknowledged); !errors.Is(err, rollback.ErrOldCopy) {
 			t.Errorf("a copy from before the replica: %v", err)
 		}
 	})

@@ -10,13 +10,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/core/forward"
-	"ursula/core/group/memgroup"
-	"ursula/core/group/raftgroup"
-	"ursula/core/slot"
-	"ursula/core/snapshot"
+	"ursula/core/base/trace"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/memgroup"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/raftsnap"
 	"ursula/core/stream"
-	"ursula/core/trace"
+	"ursula/core/stream/slot"
 )
 
 // openAtOnce bounds the groups that are opened at the same time. What they write
@@ -164,7 +164,7 @@ func (g *nodeGroup) open(options raftgroup.Options) error {
 
 // openLog gives the engine its log and snapshots on disk.
 func (g *nodeGroup) openLog(options *raftgroup.Options) (err error) {
-	if g.snapshots, err = snapshot.Open(g.node.options.FS, g.node.folder(g.id)); err != nil {
+	if g.snapshots, err = raftsnap.Open(g.node.options.FS, g.node.folder(g.id)); err != nil {
 		return fmt.Errorf("group %d: %w", g.id, err)
 	}
 	g.log = g.node.logs.Log(g.id)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"path"
 
-	"ursula/core/group/raftgroup"
+	"ursula/core/replication/raftgroup"
 )
 
 var errVolatile = errors.New("the engine keeps nothing on disk: it has no replicas that come and go")

@@ -9,16 +9,16 @@ import (
 	"sync"
 	"time"
 
-	"ursula/core/bucket"
+	"ursula/core/base/trace"
 	"ursula/core/cold"
-	"ursula/core/group"
-	"ursula/core/journal"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/node/setup"
-	"ursula/core/protocol/store"
+	"ursula/core/objstore"
+	"ursula/core/replication/group"
+	"ursula/core/storage/journal"
+	"ursula/core/storage/vfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/trace"
-	"ursula/core/vfs"
 )
 
 // Engine names how groups replicate.
@@ -64,7 +64,7 @@ type Options struct {
 	// may lie there. The node closes it before it gives the lock back.
 	Objects func() (Objects, error)
 	// CheckpointEvery is the time between checkpoints of a group that changes, for a store of
-	// the cold objects that is a bucket.Conditional. 0: none; the store is then good for
+	// the cold objects that is a objstore.Conditional. 0: none; the store is then good for
 	// nothing without this node's directory.
 	CheckpointEvery time.Duration
 	// CheckpointGrace is how long an object stays that a checkpoint does not need any more, for
@@ -76,7 +76,7 @@ type Options struct {
 	// checkpoints: false when it cannot be reached to ask, and true once it is certain.
 	// Until then nothing should be read from it: it may have other objects of the same names.
 	// An error keeps the store from being used. It ends the node if it wraps
-	// bucket.ErrUnconditional; otherwise the claim is repeated.
+	// objstore.ErrUnconditional; otherwise the claim is repeated.
 	Claimed func(ctx context.Context, own bool) error
 
 	Groups       int             // 0: what the directory says, or DefaultGroups
@@ -129,7 +129,7 @@ type Options struct {
 
 // Objects is an object store that a node closes.
 type Objects interface {
-	bucket.Bucket
+	objstore.Store
 	Close()
 }
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	places "ursula/control/placement"
-	"ursula/core/protocol/store"
-	"ursula/core/protocol/store/storetest"
+	"ursula/core/store"
+	"ursula/core/store/storetest"
 	"ursula/core/stream"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"ursula/core/forward"
-	"ursula/core/group"
-	"ursula/core/page"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
+	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 

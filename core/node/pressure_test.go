@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/protocol/store"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // crowd is writers that each append to a stream of their own, as fast as they

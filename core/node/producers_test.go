@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // A page that is loaded gets a producer id of its own, and writes a little. No number of

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/namespace"
-	"ursula/core/namespace/remote"
-	"ursula/core/protocol/store"
+	"ursula/core/node/buckets/remote"
+	"ursula/core/store"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

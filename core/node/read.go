@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"ursula/core/forward"
-	"ursula/core/page"
-	"ursula/core/protocol/store"
+	"ursula/core/replication/forward"
+	"ursula/core/store"
+	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"ursula/core/cold"
-	"ursula/core/protocol/store"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 )
 
 // BenchmarkRead is what the node does for a read of what is in memory.

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"ursula/core/protocol/store"
-	"ursula/core/protocol/store/storetest"
+	"ursula/core/store"
+	"ursula/core/store/storetest"
 	"ursula/core/stream"
 )
 

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"ursula/core/forward"
-	"ursula/core/group"
-	"ursula/core/page"
-	"ursula/core/protocol/store"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
+	"ursula/core/store"
+	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 

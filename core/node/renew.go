@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"ursula/core/group"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 

@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/group"
-	"ursula/core/protocol/store"
+	"ursula/core/replication/group"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // touches is what a test sees of the renewals that a node proposes, and does to them.

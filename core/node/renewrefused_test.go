@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/group"
-	"ursula/core/protocol/store"
+	"ursula/core/replication/group"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // Bytes that are there are read although the group takes no renewal. Where nobody knows

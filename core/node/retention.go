@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/core/namespace"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

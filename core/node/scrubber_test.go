@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/storage/vfs"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs"
-	"ursula/core/vfs/faultfs"
 )
 
 const erased = "ERASE-ME"

@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"path"
 
-	"ursula/core/group/raftgroup"
-	"ursula/core/journal"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/journal"
+	"ursula/core/storage/raftlog"
+	"ursula/core/storage/vfs"
 	"ursula/core/stream"
-	"ursula/core/vfs"
-	"ursula/core/wal"
 )
 
 // seedingFile is in a data directory while Seed fills it.
@@ -101,7 +101,7 @@ func (n *Node) install(ctx context.Context, group uint32, m *stream.Machine) err
 
 // setTerms lets the groups of a closed node know of a term.
 func setTerms(o *Options, groups int, term uint64) error {
-	logs, err := wal.Open(journal.Options{
+	logs, err := raftlog.Open(journal.Options{
 		FS: o.FS, Dir: path.Join(o.Dir, journalDir), Shards: o.Shards, SegmentBytes: o.SegmentBytes, OnFatal: o.OnFatal,
 	})
 	if err != nil {

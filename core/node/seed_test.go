@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // A restore installs the states of groups that came of splits, too. The node begins these groups, as there is nobody else.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"ursula/core/forward"
-	"ursula/core/page"
-	"ursula/core/protocol/store"
+	"ursula/core/replication/forward"
+	"ursula/core/store"
+	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ursula/core/protocol/store"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 

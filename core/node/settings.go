@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/namespace"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/group"
-	"ursula/core/namespace"
+	"ursula/core/replication/group"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 func configure(t *testing.T, n *Node, patch string) {

@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // wantCheckpointed checks that the roots have each of some() up to a tail, in objects that exist.

@@ -6,20 +6,20 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"ursula/core/route"
+	"ursula/core/routing"
 	"ursula/core/stream"
 )
 
 // slotMap is what a node knows of the map from slots to groups.
 type slotMap struct {
-	atomic.Pointer[route.Map] // by which requests go: the shared one, and what groups have told since
+	atomic.Pointer[routing.Map] // by which requests go: the shared one, and what groups have told since
 
-	mu     sync.Mutex                // held while shared changes, and the data directory notes it
-	shared atomic.Pointer[route.Map] // the newest that this node has read of the cluster's
+	mu     sync.Mutex                  // held while shared changes, and the data directory notes it
+	shared atomic.Pointer[routing.Map] // the newest that this node has read of the cluster's
 }
 
 // set takes a shared map over, if it is newer. It reports whether it is. The caller holds mu.
-func (s *slotMap) set(m *route.Map) (newer bool) {
+func (s *slotMap) set(m *routing.Map) (newer bool) {
 	if now := s.shared.Load(); now != nil && m.Version <= now.Version {
 		return false
 	}
@@ -29,11 +29,11 @@ func (s *slotMap) set(m *route.Map) (newer bool) {
 }
 
 // planned returns what the shared map says of a group, nothing if it does not know it yet.
-func (s *slotMap) planned(id uint32) route.Group {
+func (s *slotMap) planned(id uint32) routing.Group {
 	if m := s.shared.Load(); int(id) < m.Groups() {
 		return m.At(id)
 	}
-	return route.Group{}
+	return routing.Group{}
 }
 
 // hasNoted reports whether the shared map says that a group has given slots to a new one.
@@ -46,12 +46,12 @@ func (s *slotMap) hasNoted(from, to uint32) bool {
 const slotsFile = "slots.json"
 
 // Slots returns the newest map from slots to groups that this node has read. A cluster begins with one that needs no record.
-func (d *Directory) Slots() (*route.Map, error) {
+func (d *Directory) Slots() (*routing.Map, error) {
 	stored, err := d.Load(slotsFile)
 	if err != nil || stored == nil {
-		return route.NewMap(uint32(d.Identity().Groups)), err
+		return routing.NewMap(uint32(d.Identity().Groups)), err
 	}
-	m, err := route.DecodeMap(stored)
+	m, err := routing.DecodeMap(stored)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: delete it, and the node asks the others", slotsFile, err)
 	}
@@ -59,7 +59,7 @@ func (d *Directory) Slots() (*route.Map, error) {
 }
 
 // learnSlots takes over a map that the cluster shares.
-func (n *Node) learnSlots(m *route.Map) error {
+func (n *Node) learnSlots(m *routing.Map) error {
 	n.slots.mu.Lock()
 	defer n.slots.mu.Unlock()
 	if !n.slots.set(m) {
@@ -79,7 +79,7 @@ func (n *Node) learnSlots(m *route.Map) error {
 
 // noteSlots keeps a map, after which programs that know no splits refuse the directory. No group splits before the leader of it
 // has read the map.
-func (d *Directory) noteSlots(m *route.Map) error {
+func (d *Directory) noteSlots(m *routing.Map) error {
 	if id := d.Identity(); id.Version < splitVersion {
 		id.Version = splitVersion
 		if err := d.write(id); err != nil {
@@ -96,13 +96,13 @@ func (d *Directory) noteSlots(m *route.Map) error {
 // FollowSlots reads the map from slots to groups whenever it changes, until ctx is done. A node with replicas does so by
 // itself.
 func (n *Node) FollowSlots(ctx context.Context) {
-	for record, known := n.ClusterMetadata(route.RecordKey), uint64(0); ; {
+	for record, known := n.ClusterMetadata(routing.RecordKey), uint64(0); ; {
 		value, version, err := record.Next(ctx, known)
 		if err != nil {
 			return
 		}
 		known = version
-		m, err := route.DecodeMap(value)
+		m, err := routing.DecodeMap(value)
 		if err == nil {
 			err = n.learnSlots(m)
 		}
@@ -113,12 +113,12 @@ func (n *Node) FollowSlots(ctx context.Context) {
 }
 
 // changeSlots changes the map that all nodes share.
-func (n *Node) changeSlots(ctx context.Context, change func(*route.Map) (*route.Map, error)) error {
-	var next *route.Map
-	err := n.ClusterMetadata(route.RecordKey).Update(ctx, func(value []byte) ([]byte, error) {
-		now, err := route.NewMap(uint32(n.id.Groups)), error(nil)
+func (n *Node) changeSlots(ctx context.Context, change func(*routing.Map) (*routing.Map, error)) error {
+	var next *routing.Map
+	err := n.ClusterMetadata(routing.RecordKey).Update(ctx, func(value []byte) ([]byte, error) {
+		now, err := routing.NewMap(uint32(n.id.Groups)), error(nil)
 		if value != nil {
-			if now, err = route.DecodeMap(value); err != nil {
+			if now, err = routing.DecodeMap(value); err != nil {
 				return nil, err
 			}
 		}

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"ursula/core/forward"
-	"ursula/core/group"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 

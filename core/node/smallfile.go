@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"path"
 
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // maxSmallFile bounds what Load reads of a file, in bytes.

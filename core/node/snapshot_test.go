@@ -10,9 +10,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/protocol/store"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 )
 
 // messages reads a stream from a position on, message by message.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"ursula/core/bucket"
-	"ursula/core/page"
-	"ursula/core/protocol/store"
+	"ursula/core/objstore"
+	"ursula/core/store"
+	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 
@@ -62,9 +62,9 @@ func (g *nodeGroup) letGo(id uint64) {
 func (s *source) Fetch(ctx context.Context, from, to uint64) (store.Piece, error) {
 	s.renew(ctx)
 	piece, err := s.pages.Piece(ctx, page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to})
-	if errors.Is(err, bucket.ErrNotFound) && s.deleted(ctx) {
+	if errors.Is(err, objstore.ErrNotFound) && s.deleted(ctx) {
 		err = stream.ErrNotFound // and with it its cold objects
-	} else if errors.Is(err, bucket.ErrNotFound) {
+	} else if errors.Is(err, objstore.ErrNotFound) {
 		s.node.reader.CountMissing()
 	}
 	return piece, unavailable(err)

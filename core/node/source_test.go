@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/protocol/store"
-	"ursula/core/protocol/store/storetest"
+	"ursula/core/store"
+	"ursula/core/store/storetest"
 	"ursula/core/stream"
 )
 

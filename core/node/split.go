@@ -7,20 +7,20 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/forward"
-	"ursula/core/group/raftgroup"
-	"ursula/core/manifest"
-	"ursula/core/route"
+	"ursula/core/cold/manifest"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/routing"
 	"ursula/core/stream"
 )
 
 // Split has a group give half of its slots to a new one, or all of them, and returns the new group's number. The map that all
 // nodes share has the plan from then on, and the node that leads the group carries it out, whichever that is. It may be
-// repeated. The error wraps route.ErrFull if the group cannot be split.
+// repeated. The error wraps routing.ErrFull if the group cannot be split.
 func (n *Node) Split(ctx context.Context, id uint32, all bool) (number uint32, err error) {
-	err = n.changeSlots(ctx, func(m *route.Map) (*route.Map, error) {
+	err = n.changeSlots(ctx, func(m *routing.Map) (*routing.Map, error) {
 		if int(id) >= m.Groups() {
-			return nil, fmt.Errorf("%w: there is no group %d", route.ErrFull, id)
+			return nil, fmt.Errorf("%w: there is no group %d", routing.ErrFull, id)
 		}
 		if number = m.At(id).Into; number != 0 {
 			return m, nil
@@ -93,7 +93,7 @@ func (n *Node) completeSplit(ctx context.Context, id uint32) (done bool, err err
 
 // noteSplit has the map say that a group has given slots to a new one.
 func (n *Node) noteSplit(ctx context.Context, id, to uint32) error {
-	return n.changeSlots(ctx, func(m *route.Map) (*route.Map, error) {
+	return n.changeSlots(ctx, func(m *routing.Map) (*routing.Map, error) {
 		if m.At(id).Into != to { // it is noted, and another split may be planned
 			return m, nil
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/route"
+	"ursula/core/routing"
 	"ursula/core/stream"
 )
 
@@ -25,7 +25,7 @@ func (c *trio) split(group uint32, all bool) (number uint32) {
 				continue
 			}
 			number, err := p.Split(ctx, group, all)
-			if err == nil || errors.Is(err, route.ErrFull) {
+			if err == nil || errors.Is(err, routing.ErrFull) {
 				return number
 			}
 		}

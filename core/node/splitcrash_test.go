@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/route"
+	"ursula/core/routing"
 	"ursula/core/stream"
 )
 
@@ -83,7 +83,7 @@ func (m *moving) crashInSplit(leads bool, step int) bool {
 
 // halves are two streams of the first group, of which its first split gives one away.
 func halves() (names [2]stream.Name) {
-	reserved, _, _ := route.NewMap(1).Reserve(0, false) // it has all slots
+	reserved, _, _ := routing.NewMap(1).Reserve(0, false) // it has all slots
 	split := reserved.Split(0)
 	for i := 0; names[0] == "" || names[1] == ""; i++ {
 		name := stream.Name(fmt.Sprint("v1/s", i))

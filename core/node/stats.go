@@ -2,7 +2,7 @@ package node
 
 import (
 	"ursula/core/cold"
-	"ursula/core/journal"
+	"ursula/core/storage/journal"
 	"ursula/core/stream"
 )
 

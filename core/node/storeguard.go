@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/backoff"
-	"ursula/core/bucket"
-	"ursula/core/group"
-	"ursula/core/manifest"
+	"ursula/core/base/backoff"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/replication/group"
 )
 
 const (
@@ -83,7 +83,7 @@ func (s *storeGuard) open(ctx context.Context) {
 func (s *storeGuard) openUnlessAnswered(ctx context.Context) {
 	reading, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	if _, err := manifest.ReadIdentity(reading, s.node.roots); err != nil && !errors.Is(err, bucket.ErrNotFound) {
+	if _, err := manifest.ReadIdentity(reading, s.node.roots); err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		s.open(ctx)
 	}
 }
@@ -177,7 +177,7 @@ func (s *storeGuard) watch(ctx context.Context, id manifest.Identity) {
 			s.stop(err)
 			return
 		}
-		if errors.Is(err, bucket.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+		if errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
 			next.Reset(identityRetry)
 		}
 	}
@@ -204,7 +204,7 @@ func (s *storeGuard) heartbeat(ctx context.Context, id manifest.Identity, term u
 
 // mustStop reports whether an error rules out that the node goes on with its store.
 func mustStop(err error) bool {
-	return isSuperseded(err) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, bucket.ErrIncompatible)
+	return isSuperseded(err) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, objstore.ErrIncompatible)
 }
 
 // isSuperseded reports whether an error is about the data directory rather than the choice of store.

@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/manifest"
-	"ursula/core/manifest/manifesttest"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/cold/manifest"
+	"ursula/core/cold/manifest/manifesttest"
+	"ursula/core/objstore"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 // storeLink is one node's way to a shared store, which a test can break.
@@ -31,7 +31,7 @@ func (l *storeLink) pass(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if l.down.Load() {
-		return bucket.ErrUnavailable
+		return objstore.ErrUnavailable
 	}
 	return nil
 }
@@ -50,37 +50,37 @@ func (l *storeLink) Delete(ctx context.Context, key string) error {
 	return l.shared.Delete(ctx, key)
 }
 
-func (l *storeLink) Create(ctx context.Context, key string, parts ...[]byte) (bucket.Version, error) {
+func (l *storeLink) Create(ctx context.Context, key string, parts ...[]byte) (objstore.Version, error) {
 	if err := l.pass(ctx); err != nil {
 		return "", err
 	}
 	return l.shared.Create(ctx, key, parts...)
 }
 
-func (l *storeLink) Replace(ctx context.Context, key string, old bucket.Version, parts ...[]byte) (bucket.Version, error) {
+func (l *storeLink) Replace(ctx context.Context, key string, old objstore.Version, parts ...[]byte) (objstore.Version, error) {
 	if err := l.pass(ctx); err != nil {
 		return "", err
 	}
 	return l.shared.Replace(ctx, key, old, parts...)
 }
 
-func (l *storeLink) Read(ctx context.Context, key string, limit int64) ([]byte, bucket.Version, error) {
+func (l *storeLink) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
 	if err := l.pass(ctx); err != nil {
 		return nil, "", err
 	}
 	return l.shared.Read(ctx, key, limit)
 }
 
-func (l *storeLink) ReadAged(ctx context.Context, key string, limit int64) ([]byte, bucket.Version, time.Duration, error) {
+func (l *storeLink) ReadAged(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, time.Duration, error) {
 	if err := l.pass(ctx); err != nil {
 		return nil, "", 0, err
 	}
 	return l.shared.ReadAged(ctx, key, limit)
 }
 
-func (l *storeLink) List(ctx context.Context, prefix string) iter.Seq2[bucket.Object, error] {
+func (l *storeLink) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	if err := l.pass(ctx); err != nil {
-		return func(yield func(bucket.Object, error) bool) { yield(bucket.Object{}, err) }
+		return func(yield func(objstore.Object, error) bool) { yield(objstore.Object{}, err) }
 	}
 	return l.shared.List(ctx, prefix)
 }

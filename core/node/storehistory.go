@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/core/bucket"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 )
 
 // rootsAtOnce bounds the roots that a start reads at the same time.
@@ -79,7 +79,7 @@ func (h storeHistory) root(ctx context.Context, group uint32) (*manifest.Root, e
 
 // unanswered drops the errors of documents that are missing or damaged.
 func unanswered(err error) error {
-	if errors.Is(err, bucket.ErrNotFound) || errors.Is(err, manifest.ErrDamaged) {
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged) {
 		return nil
 	}
 	return err

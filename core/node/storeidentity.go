@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 )
 
 // ReadStoreIdentity returns the identity with which a node's cluster claims object stores. It is

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"path"
 
-	"ursula/core/bucket"
 	"ursula/core/cold"
-	"ursula/core/journal"
-	"ursula/core/shard"
-	"ursula/core/wal"
+	"ursula/core/objstore"
+	"ursula/core/storage/journal"
+	"ursula/core/storage/journal/shard"
+	"ursula/core/storage/raftlog"
 )
 
 func (n *Node) openStores() (err error) {
@@ -32,7 +32,7 @@ func (n *Node) openStores() (err error) {
 	for range o.Shards {
 		n.compactors = append(n.compactors, shard.NewCompactor(o.JournalBytes, o.Logger))
 	}
-	n.logs, err = wal.Open(journal.Options{
+	n.logs, err = raftlog.Open(journal.Options{
 		FS: o.FS, Dir: path.Join(o.Dir, journalDir), Shards: o.Shards,
 		SegmentBytes: o.SegmentBytes, KeepFree: n.largestSnapshot,
 		OnFatal: o.OnFatal, OnSync: o.OnSync, OnSegment: n.compactJournal,
@@ -42,7 +42,7 @@ func (n *Node) openStores() (err error) {
 
 // manifest returns how checkpoints are made, or nil where there are none.
 func (n *Node) manifest(objects Objects) *cold.Manifest {
-	roots, shared := objects.(bucket.Conditional)
+	roots, shared := objects.(objstore.Conditional)
 	if n.options.CheckpointEvery == 0 || !shared {
 		return nil
 	}

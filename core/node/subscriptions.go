@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"ursula/core/namespace"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 )

@@ -10,13 +10,13 @@ import (
 	"slices"
 	"syscall"
 
-	"ursula/core/group/raftgroup"
-	"ursula/core/manifest"
-	"ursula/core/slot"
-	"ursula/core/snapshot"
+	"ursula/core/cold/manifest"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/raftlog"
+	"ursula/core/storage/raftsnap"
+	"ursula/core/storage/vfs"
 	"ursula/core/stream"
-	"ursula/core/vfs"
-	"ursula/core/wal"
+	"ursula/core/stream/slot"
 )
 
 // Survivor is the data directory of a stopped node, opened for recovery. Nothing in it is changed,
@@ -72,7 +72,7 @@ func (s *Survivor) Close() error {
 // Replicas replays the groups of the directory, and returns their states by number. damage lists
 // what could not be read: a group is then missing, or older than it was.
 func (s *Survivor) Replicas() (replicas map[uint32]*raftgroup.Replayed, damage []error, err error) {
-	logs, err := wal.OpenReadOnly(s.files, path.Join(s.Dir, journalDir))
+	logs, err := raftlog.OpenReadOnly(s.files, path.Join(s.Dir, journalDir))
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", s.Dir, err)
 	}
@@ -96,7 +96,7 @@ func (s *Survivor) Replicas() (replicas map[uint32]*raftgroup.Replayed, damage [
 		if int(group) < s.Identity.Groups {
 			share = slot.First(uint32(s.Identity.Groups), group)
 		}
-		snapshots := raftgroup.NewSnapshots(snapshot.OpenReadOnly(s.files, path.Join(s.Dir, groupsDir, name)))
+		snapshots := raftgroup.NewSnapshots(raftsnap.OpenReadOnly(s.files, path.Join(s.Dir, groupsDir, name)))
 		r, err := raftgroup.Replay(group, share, first, logs.Log(group), snapshots)
 		if err != nil && !errors.Is(err, raftgroup.ErrNoState) {
 			damage = append(damage, fmt.Errorf("%s: group %d: %w", s.Dir, group, err))

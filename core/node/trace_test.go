@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/base/trace"
+	"ursula/core/base/trace/tracetest"
 	"ursula/core/stream"
-	"ursula/core/trace"
-	"ursula/core/trace/tracetest"
 )
 
 // follow has all nodes of a cluster follow requests.

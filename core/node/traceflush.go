@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"ursula/core/trace"
+	"ursula/core/base/trace"
 )
 
 // maxTracedWrites bounds the writes to a group to which a flush links.

@@ -5,30 +5,30 @@ import (
 	"fmt"
 	"iter"
 
-	"ursula/core/bucket"
+	"ursula/core/objstore"
 )
 
 // untouched are the objects of a node that does not know yet which of them its groups need:
 // it must delete none.
 type untouched struct{ Objects }
 
-var errUntouched = fmt.Errorf("%w: the data directory is being made", bucket.ErrUnavailable)
+var errUntouched = fmt.Errorf("%w: the data directory is being made", objstore.ErrUnavailable)
 
-// Put implements bucket.Bucket.
+// Put implements objstore.Store.
 func (untouched) Put(context.Context, string, ...[]byte) error { return errUntouched }
 
-// Get implements bucket.Bucket.
+// Get implements objstore.Store.
 func (untouched) Get(context.Context, string, []byte, int64) (int, error) { return 0, errUntouched }
 
-// Stat implements bucket.Bucket.
-func (untouched) Stat(context.Context, string) (bucket.Object, error) {
-	return bucket.Object{}, errUntouched
+// Stat implements objstore.Store.
+func (untouched) Stat(context.Context, string) (objstore.Object, error) {
+	return objstore.Object{}, errUntouched
 }
 
-// Delete implements bucket.Bucket.
+// Delete implements objstore.Store.
 func (untouched) Delete(context.Context, string) error { return errUntouched }
 
-// List implements bucket.Bucket.
-func (untouched) List(context.Context, string) iter.Seq2[bucket.Object, error] {
-	return func(yield func(bucket.Object, error) bool) { yield(bucket.Object{}, errUntouched) }
+// List implements objstore.Store.
+func (untouched) List(context.Context, string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) { yield(objstore.Object{}, errUntouched) }
 }

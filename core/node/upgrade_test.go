@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ursula/core/namespace"
-	"ursula/core/protocol/store"
+	"ursula/core/store"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

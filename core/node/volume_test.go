@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/protocol/store"
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 )
 
 // smallVolume is less than the journal may take by its own limit.

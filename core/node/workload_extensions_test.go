@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/core/namespace"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 

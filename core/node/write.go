@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"ursula/core/bucket"
 	"ursula/core/cold"
-	"ursula/core/group"
-	"ursula/core/protocol/store"
+	"ursula/core/objstore"
+	"ursula/core/replication/group"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -133,7 +133,7 @@ func answer(r stream.Result, err error) (stream.Result, error) {
 func unavailable(err error) error {
 	for _, transient := range []error{
 		group.ErrUnknownOutcome, cold.ErrOverBudget, group.ErrOverloaded, group.ErrNoSpace, group.ErrNoLeader,
-		group.ErrShutdown, bucket.ErrUnavailable,
+		group.ErrShutdown, objstore.ErrUnavailable,
 	} {
 		if errors.Is(err, transient) {
 			return &refusal{reason: transient, cause: err}

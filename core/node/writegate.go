@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"ursula/core/group"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 

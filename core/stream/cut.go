@@ -3,7 +3,7 @@ package stream
 import (
 	"slices"
 
-	"ursula/core/slot"
+	"ursula/core/stream/slot"
 )
 
 // Cut is a group's state at one moment, for the manifest in the object store

@@ -1,6 +1,6 @@
 package stream
 
-// Only core/migrate writes OpImport and OpImportProducer, in the place of log entries of release cdaa77f.
+// Only core/node/migrate writes OpImport and OpImportProducer, in the place of log entries of release cdaa77f.
 
 // nextIncarnation returns the incarnation of a new stream. An imported one keeps its number,
 // which cold objects, forks and subscriptions refer to.

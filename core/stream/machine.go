@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"ursula/core/slot"
+	"ursula/core/stream/slot"
 )
 
 // Machine is the state of one group. See the package comment for its rules.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"ursula/core/slot"
+	"ursula/core/stream/slot"
 )
 
 // slotMove moves slots, with all that belongs to them, from one machine to another. Everything waits meanwhile, so it visits

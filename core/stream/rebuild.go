@@ -3,7 +3,7 @@ package stream
 import (
 	"bytes"
 
-	"ursula/core/slot"
+	"ursula/core/stream/slot"
 )
 
 // Rebuild makes a group's state from a cut: what Cut.State and Cut.Metadata returned, and the

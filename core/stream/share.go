@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ursula/core/slot"
+	"ursula/core/stream/slot"
 )
 
 // ErrMoved says that the slot of a stream or of a metadata entry belongs to another group. It

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"ursula/core/slot"
+	"ursula/core/stream/slot"
 )
 
 // Snapshot is a machine's replicated state at one moment. It may be written

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"ursula/core/slot"
+	"ursula/core/stream/slot"
 )
 
 // A split gives half of a group's slots to a new group, with all that belongs to them: streams

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"ursula/core/slot"
+	"ursula/core/stream/slot"
 )
 
 // What a snapshot says of splits.

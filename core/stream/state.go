@@ -3,7 +3,7 @@ package stream
 import (
 	"slices"
 
-	"ursula/core/ring"
+	"ursula/core/stream/ring"
 )
 
 // state is the state of one stream.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ursula/core/ring"
+	"ursula/core/stream/ring"
 )
 
 // A transaction is several appends to streams of one affinity: all of them or none. Each is a command of its own, which

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/feed/changes"
 	"ursula/core/stream"
-	"ursula/core/subscription/changes"
 	"ursula/core/subscription/keys"
 )
 

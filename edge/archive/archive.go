@@ -15,21 +15,21 @@ import (
 	"context"
 	"time"
 
-	"ursula/core/bucket"
 	"ursula/core/cold"
-	"ursula/core/manifest"
-	"ursula/core/page"
-	"ursula/core/protocol/store"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/store"
+	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 
 // Options say what to read from.
 type Options struct {
-	Roots      bucket.Conditional // of the store
-	Objects    bucket.Bucket      // the same, perhaps through a cache
-	Now        func() time.Time   // nil: time.Now
-	StaleReads StaleReads         // what to do when the heartbeat is old
-	PieceBytes uint64             // of a page that is in memory at a time; 0: store.PieceBytes
+	Roots      objstore.Conditional // of the store
+	Objects    objstore.Store       // the same, perhaps through a cache
+	Now        func() time.Time     // nil: time.Now
+	StaleReads StaleReads           // what to do when the heartbeat is old
+	PieceBytes uint64               // of a page that is in memory at a time; 0: store.PieceBytes
 	// HeartbeatEvery is the time between two heartbeats of the nodes; 0: manifest.HeartbeatEvery.
 	HeartbeatEvery time.Duration
 }

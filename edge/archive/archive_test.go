@@ -11,29 +11,29 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/bucket/observed"
 	"ursula/core/cold"
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
 	"ursula/core/node"
-	"ursula/core/protocol/store"
-	"ursula/core/protocol/store/storetest"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/observed"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
+	"ursula/core/store/storetest"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 	"ursula/edge/archive"
 )
 
 // shared is a bucket that outlasts its node.
-type shared struct{ bucket.Conditional }
+type shared struct{ objstore.Conditional }
 
 // Close implements node.Objects.
 func (shared) Close() {}
 
 // written is a bucket with the checkpoints of a node that is gone.
-func written(t *testing.T, write func(*node.Node)) bucket.Conditional {
+func written(t *testing.T, write func(*node.Node)) objstore.Conditional {
 	t.Helper()
-	b, err := dirbucket.Open(dirbucket.Options{FS: faultfs.New(), Dir: "bucket"})
+	b, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "bucket"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,10 +153,12 @@ func TestTheFirstByteIsNear(t *testing.T) {
 }
 
 // away is a bucket that does not answer.
-type away struct{ bucket.Conditional }
+type away struct{ objstore.Conditional }
 
-// Get implements bucket.Bucket.
-func (away) Get(context.Context, string, []byte, int64) (int, error) { return 0, bucket.ErrUnavailable }
+// Get implements objstore.Store.
+func (away) Get(context.Context, string, []byte, int64) (int, error) {
+	return 0, objstore.ErrUnavailable
+}
 
 func TestABucketThatIsAwayHidesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -165,7 +167,7 @@ func TestABucketThatIsAwayHidesNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.Head(t.Context(), "v1/a"); !errors.Is(err, bucket.ErrUnavailable) {
+		if _, err := r.Head(t.Context(), "v1/a"); !errors.Is(err, objstore.ErrUnavailable) {
 			t.Errorf("Head: %v", err)
 		}
 	})
@@ -173,14 +175,14 @@ func TestABucketThatIsAwayHidesNothing(t *testing.T) {
 
 // partly is a bucket that does not answer for the objects of one group.
 type partly struct {
-	bucket.Conditional
+	objstore.Conditional
 	away string // what their keys begin with
 }
 
-// Get implements bucket.Bucket.
+// Get implements objstore.Store.
 func (p partly) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
 	if strings.HasPrefix(key, p.away) {
-		return 0, bucket.ErrUnavailable
+		return 0, objstore.ErrUnavailable
 	}
 	return p.Conditional.Get(ctx, key, dst, offset)
 }

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/namespace"
-	"ursula/core/protocol/store"
+	"ursula/core/store"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 	"ursula/edge/archive"
 	"ursula/edge/lambda"

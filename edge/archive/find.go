@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/manifest"
-	"ursula/core/protocol/store"
-	"ursula/core/slot"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/core/stream/slot"
 )
 
 // StaleAfter is the age from which on what the nodes confirmed is old.
@@ -131,7 +131,7 @@ func reaches(info *stream.Info, r *store.ReadRequest) error {
 
 // unavailable puts failures of the store into the terms of the protocol.
 func unavailable(err error) error {
-	if errors.Is(err, bucket.ErrUnavailable) {
+	if errors.Is(err, objstore.ErrUnavailable) {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
 	return err

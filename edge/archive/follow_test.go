@@ -6,15 +6,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/bucket/blockcache"
 	"ursula/core/cold"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/node"
-	"ursula/core/protocol/store"
-	"ursula/core/restore"
+	"ursula/core/node/restore"
+	"ursula/core/objstore"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 	"ursula/edge/archive"
 )
 
@@ -50,7 +50,7 @@ func TestACachingReaderFollowsRestores(t *testing.T) {
 	})
 }
 
-func restoredNode(t *testing.T, b bucket.Conditional) *node.Node {
+func restoredNode(t *testing.T, b objstore.Conditional) *node.Node {
 	t.Helper()
 	o := node.Options{
 		FS: faultfs.New(), Dir: "data", Engine: node.RaftWAL, Shards: 1, SegmentBytes: 1 << 20,
@@ -93,7 +93,7 @@ func TestAReaderFollowsOnlyAChildOfItsStore(t *testing.T) {
 }
 
 // replaceStore empties the object store, and gives it the manifest of a cluster without streams.
-func replaceStore(t *testing.T, b bucket.Conditional, id manifest.Identity) {
+func replaceStore(t *testing.T, b objstore.Conditional, id manifest.Identity) {
 	t.Helper()
 	var errs []error
 	for object, err := range b.List(t.Context(), "") {

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/protocol/store"
+	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/edge/archive"
 )

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/manifest"
-	"ursula/core/protocol/store"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -28,7 +28,7 @@ type heartbeat struct {
 // heartbeats keep the newest heartbeat that was seen. It is renewed when somebody asks for it, and not in
 // the background: a process that was suspended does not answer by an old one.
 type heartbeats struct {
-	bucket bucket.Conditional
+	bucket objstore.Conditional
 	store  string        // belongs to who has the turn
 	renew  time.Duration // age from which on there should be a newer one in the bucket
 	newest atomic.Pointer[heartbeat]
@@ -36,7 +36,7 @@ type heartbeats struct {
 	looked time.Time     // belongs to that one
 }
 
-func newHeartbeats(b bucket.Conditional, store string, every time.Duration) *heartbeats {
+func newHeartbeats(b objstore.Conditional, store string, every time.Duration) *heartbeats {
 	return &heartbeats{bucket: b, store: store, renew: every + time.Second, turn: make(chan struct{}, 1)}
 }
 
@@ -78,7 +78,7 @@ func (h *heartbeats) read(ctx context.Context) (*heartbeat, error) {
 	asked := time.Now()
 	found, age, err := manifest.ReadHeartbeat(ctx, h.bucket)
 	switch {
-	case errors.Is(err, bucket.ErrNotFound):
+	case errors.Is(err, objstore.ErrNotFound):
 		return nil, errNoHeartbeat
 	case err != nil:
 		return nil, err

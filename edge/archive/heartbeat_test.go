@@ -9,24 +9,24 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/bucket/observed"
 	"ursula/core/cold"
-	"ursula/core/manifest"
-	"ursula/core/manifest/manifesttest"
+	"ursula/core/cold/manifest"
+	"ursula/core/cold/manifest/manifesttest"
 	"ursula/core/node"
-	"ursula/core/protocol/store"
-	"ursula/core/route"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/observed"
+	"ursula/core/routing"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 	"ursula/edge/archive"
 )
 
 // living is a node that goes on, and a bucket that has its checkpoints.
 func living(t *testing.T, checkpoints time.Duration) (*node.Node, *observed.Conditional) {
 	t.Helper()
-	b, err := dirbucket.Open(dirbucket.Options{FS: faultfs.New(), Dir: "bucket"})
+	b, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "bucket"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func stop(t *testing.T, n *node.Node) {
 	}
 }
 
-func read(t *testing.T, b bucket.Conditional, stale archive.StaleReads) *archive.Reader {
+func read(t *testing.T, b objstore.Conditional, stale archive.StaleReads) *archive.Reader {
 	t.Helper()
 	r, err := archive.Open(t.Context(), archive.Options{Roots: b, Objects: b, StaleReads: stale})
 	if err != nil {
@@ -80,7 +80,7 @@ func TestAReaderSeesWhatWasThereAMomentAgo(t *testing.T) {
 		history, said := make(map[stream.Name][]*lives), make(map[string]int)
 		for number := range 1000 {
 			if number%100 == 50 {
-				if _, err := n.Split(t.Context(), rng.Uint32N(uint32(3+number/100)), rng.IntN(4) == 0); err != nil && !errors.Is(err, route.ErrFull) {
+				if _, err := n.Split(t.Context(), rng.Uint32N(uint32(3+number/100)), rng.IntN(4) == 0); err != nil && !errors.Is(err, routing.ErrFull) {
 					t.Fatal(err)
 				}
 			}
@@ -390,7 +390,7 @@ func TestARestoredStore(t *testing.T) {
 	})
 }
 
-func identity(t *testing.T, b bucket.Conditional) manifest.Identity {
+func identity(t *testing.T, b objstore.Conditional) manifest.Identity {
 	t.Helper()
 	id, err := manifest.ReadIdentity(t.Context(), b)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/manifest"
-	"ursula/core/protocol/store"
+	"ursula/core/cold/manifest"
+	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/edge/archive"
 )

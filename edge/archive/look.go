@@ -5,9 +5,9 @@ import (
 	"errors"
 	"sync"
 
-	"ursula/core/manifest"
-	"ursula/core/slot"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
+	"ursula/core/stream/slot"
 )
 
 // found is what the bucket says of a stream.

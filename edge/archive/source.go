@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"ursula/core/bucket"
-	"ursula/core/page"
-	"ursula/core/protocol/store"
+	"ursula/core/objstore"
+	"ursula/core/store"
+	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 
@@ -23,7 +23,7 @@ type source struct {
 func (s *source) Fetch(ctx context.Context, from, to uint64) (store.Piece, error) {
 	of := page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to}
 	piece, err := s.pages.Piece(ctx, of)
-	if errors.Is(err, bucket.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		clear(s.known)
 		piece, err = s.pages.Piece(ctx, of)
 	}

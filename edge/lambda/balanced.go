@@ -10,7 +10,7 @@ import (
 
 	"github.com/aws/aws-lambda-go/events"
 
-	"ursula/core/protocol/problem"
+	"ursula/core/httpapi/problem"
 )
 
 // MaxBalanced is the number of bytes that a handler may send in a response to a load balancer. In

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"ursula/core/protocol/store"
+	"ursula/core/feed"
+	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/core/tail"
 	"ursula/edge/archive"
 )
 
@@ -72,8 +72,8 @@ func elsewhere(err error) error {
 // Tails leaves all live readers to another server.
 type Tails struct{}
 
-// Watch implements protocol.Tails.
-func (Tails) Watch(stream.Name) (*tail.Watch, error) { return nil, store.ErrElsewhere }
+// Watch implements httpapi.Tails.
+func (Tails) Watch(stream.Name) (*feed.Watch, error) { return nil, store.ErrElsewhere }
 
-// WakeAll implements protocol.Tails.
+// WakeAll implements httpapi.Tails.
 func (Tails) WakeAll() {}

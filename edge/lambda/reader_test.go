@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"ursula/core/protocol/store"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 

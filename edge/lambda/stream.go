@@ -8,7 +8,7 @@ import (
 
 	"github.com/aws/aws-lambda-go/events"
 
-	"ursula/core/protocol/problem"
+	"ursula/core/httpapi/problem"
 )
 
 // errBroken ends a response that its handler has broken off. Lambda then breaks the connection.

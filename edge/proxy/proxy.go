@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"ursula/core/protocol/store"
+	"ursula/core/store"
 )
 
 const (

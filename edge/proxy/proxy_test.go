@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ursula/core/protocol/store"
+	"ursula/core/store"
 	"ursula/edge/proxy"
 )
 

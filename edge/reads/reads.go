@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/core/protocol/store"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/protocol/store"
+	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/edge/reads"
 )

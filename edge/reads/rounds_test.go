@@ -12,14 +12,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	objects "ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
 	"ursula/core/cold"
 	"ursula/core/node"
-	"ursula/core/protocol/store"
-	"ursula/core/protocol/store/storetest"
+	objects "ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
+	"ursula/core/store/storetest"
 	"ursula/core/stream"
-	"ursula/core/vfs/faultfs"
 	"ursula/edge/archive"
 	"ursula/edge/reads"
 )
@@ -72,7 +72,7 @@ func TestStreamsAreMadeAgainUnderReaders(t *testing.T) {
 
 // open opens the node, its bucket, and the edge.
 func (r *rounds) open() (end func()) {
-	b, err := dirbucket.Open(dirbucket.Options{FS: faultfs.New(), Dir: "bucket"})
+	b, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "bucket"})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -216,13 +216,13 @@ type documents struct {
 	*rounds
 }
 
-// Read implements bucket.Conditional.
+// Read implements objstore.Conditional.
 func (d documents) Read(ctx context.Context, key string, limit int64) ([]byte, objects.Version, error) {
 	data, version, _, err := d.ReadAged(ctx, key, limit)
 	return data, version, err
 }
 
-// ReadAged implements bucket.Conditional.
+// ReadAged implements objstore.Conditional.
 func (d documents) ReadAged(ctx context.Context, key string, limit int64) ([]byte, objects.Version, time.Duration, error) {
 	if d.cut.Load() {
 		return nil, "", 0, fmt.Errorf("%w: %w", objects.ErrUnavailable, errCut)

@@ -7,16 +7,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 // withOrigin is a cluster that tells its origin.
 type withOrigin struct {
 	*cluster
-	origin member.Origin
+	origin membership.Origin
 }
 
-func (c withOrigin) Hello(ctx context.Context, id string, known uint64) (member.Hello, error) {
+func (c withOrigin) Hello(ctx context.Context, id string, known uint64) (membership.Hello, error) {
 	h, err := c.cluster.Hello(ctx, id, known)
 	h.Origin = c.origin
 	return h, err
@@ -24,41 +24,41 @@ func (c withOrigin) Hello(ctx context.Context, id string, known uint64) (member.
 
 // stranger is another cluster at all addresses.
 type stranger struct {
-	origin     member.Origin
+	origin     membership.Origin
 	unreadable bool
 }
 
-func (s stranger) Visit(context.Context, string, string) (member.Hello, error) {
-	return member.Hello{List: &member.List{Cluster: "other", Version: 1}, Origin: s.origin}, nil
+func (s stranger) Visit(context.Context, string, string) (membership.Hello, error) {
+	return membership.Hello{List: &membership.List{Cluster: "other", Version: 1}, Origin: s.origin}, nil
 }
 
-func (s stranger) Reads(context.Context, member.Origin) bool { return !s.unreadable }
+func (s stranger) Reads(context.Context, membership.Origin) bool { return !s.unreadable }
 
-func viewOf(own, want member.Origin) *View {
+func viewOf(own, want membership.Origin) *View {
 	c := &cluster{nodes: map[string]string{"x:1": "a"}, list: list(1, at("a", "x:1"))}
 	return New(Options{Nodes: withOrigin{c, own}, Addresses: []string{"x:1"}, Origin: want, Log: slog.New(slog.DiscardHandler)})
 }
 
 func TestWhichClustersAnEdgeFollows(t *testing.T) {
-	own, copied := member.Origin{Store: "s", Epoch: 2}, member.Origin{Store: "t", Epoch: 1, Parent: "s"}
+	own, copied := membership.Origin{Store: "s", Epoch: 2}, membership.Origin{Store: "t", Epoch: 1, Parent: "s"}
 	for name, c := range map[string]struct {
-		own           member.Origin
+		own           membership.Origin
 		found         stranger
 		lost, follows bool
 	}{
-		"restored":                         {own, stranger{origin: member.Origin{Store: "s", Epoch: 3}}, true, true},
-		"restored, and old members answer": {own, stranger{origin: member.Origin{Store: "s", Epoch: 3}}, false, true},
+		"restored":                         {own, stranger{origin: membership.Origin{Store: "s", Epoch: 3}}, true, true},
+		"restored, and old members answer": {own, stranger{origin: membership.Origin{Store: "s", Epoch: 3}}, false, true},
 		"recovered into another store":     {own, stranger{origin: copied}, true, true},
 		"a copy beside the original":       {own, stranger{origin: copied}, false, false},
 		"a store that the edge lacks":      {own, stranger{origin: copied, unreadable: true}, true, false},
-		"the cluster before":               {own, stranger{origin: member.Origin{Store: "s", Epoch: 1}}, true, false},
+		"the cluster before":               {own, stranger{origin: membership.Origin{Store: "s", Epoch: 1}}, true, false},
 		"the original of a copy":           {copied, stranger{origin: own}, true, false},
 		"the same epoch":                   {own, stranger{origin: own}, true, false},
-		"foreign":                          {own, stranger{origin: member.Origin{Store: "u", Epoch: 9}}, true, false},
-		"no origins":                       {member.Origin{}, stranger{origin: member.Origin{Epoch: 1}}, true, false},
+		"foreign":                          {own, stranger{origin: membership.Origin{Store: "u", Epoch: 9}}, true, false},
+		"no origins":                       {membership.Origin{}, stranger{origin: membership.Origin{Epoch: 1}}, true, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			v := viewOf(c.own, member.Origin{})
+			v := viewOf(c.own, membership.Origin{})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			if err := v.Find(ctx); err != nil {
@@ -75,8 +75,8 @@ func TestWhichClustersAnEdgeFollows(t *testing.T) {
 }
 
 func TestAnEdgeThatFollowsDoesNotGoBack(t *testing.T) {
-	want := member.Origin{Store: "s", Epoch: 2}
-	for told, accepted := range map[member.Origin]bool{
+	want := membership.Origin{Store: "s", Epoch: 2}
+	for told, accepted := range map[membership.Origin]bool{
 		want: true, {Store: "s", Epoch: 3}: true, {Store: "s", Epoch: 1}: false, {Store: "u", Epoch: 2}: false, {}: false,
 	} {
 		v := viewOf(told, want)

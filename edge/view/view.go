@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 	"ursula/control/placement"
 )
 
@@ -24,7 +24,7 @@ type Nodes interface {
 	Find(ctx context.Context, address string) (id string, err error)
 	// Hello asks a node that Reach has named what it knows of the cluster. The answer may leave out the placement
 	// of a version that the edge knows.
-	Hello(ctx context.Context, id string, known uint64) (member.Hello, error)
+	Hello(ctx context.Context, id string, known uint64) (membership.Hello, error)
 	// Reach names all nodes that are to be asked from now on, and where they are.
 	Reach(addresses map[string]string)
 }
@@ -34,15 +34,15 @@ type Options struct {
 	Nodes     Nodes
 	Addresses []string // of some nodes, for as long as no member answers
 	Log       *slog.Logger
-	Origin    member.Origin // if set, Find accepts only this cluster and those that replace it
+	Origin    membership.Origin // if set, Find accepts only this cluster and those that replace it
 }
 
 // View is the newest list. Its methods may be called concurrently, but Find and Run by one goroutine.
 type View struct {
 	options Options
-	list    atomic.Pointer[member.List]
+	list    atomic.Pointer[membership.List]
 	placed  atomic.Pointer[placement.Placement]
-	origin  atomic.Pointer[member.Origin]
+	origin  atomic.Pointer[membership.Origin]
 	told    atomic.Pointer[time.Time] // when a member answered last
 	next    int                       // of the members, to ask
 }
@@ -50,14 +50,14 @@ type View struct {
 // New returns a view without a list.
 func New(o Options) *View {
 	v := &View{options: o}
-	v.list.Store(&member.List{})
+	v.list.Store(&membership.List{})
 	v.placed.Store(&placement.Placement{})
 	v.origin.Store(&o.Origin)
 	return v
 }
 
 // List returns the newest list, of version 0 before Find has returned.
-func (v *View) List() member.List { return *v.list.Load() }
+func (v *View) List() membership.List { return *v.list.Load() }
 
 // IDs returns the members' ids. The caller may change the slice.
 func (v *View) IDs() (ids []string) {
@@ -195,7 +195,7 @@ func (v *View) ask(ctx context.Context, id string) error {
 
 // learn takes a newer list over. The number of groups decides where a stream is, so a list of
 // another cluster is refused.
-func (v *View) learn(list member.List) error {
+func (v *View) learn(list membership.List) error {
 	known := v.List()
 	switch {
 	case known.Version != 0 && known.Cluster != list.Cluster:

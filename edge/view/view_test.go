@@ -10,14 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 	"ursula/control/placement"
 )
 
 // cluster is some nodes by address, which all know the same list.
 type cluster struct {
 	nodes   map[string]string // id, by address
-	list    member.List
+	list    membership.List
 	placed  placement.Placement
 	reached map[string]string // what Reach was told last
 	asked   []string
@@ -32,7 +32,7 @@ func (c *cluster) Find(_ context.Context, address string) (string, error) {
 	return "", errGone
 }
 
-func (c *cluster) Hello(_ context.Context, id string, known uint64) (h member.Hello, err error) {
+func (c *cluster) Hello(_ context.Context, id string, known uint64) (h membership.Hello, err error) {
 	c.asked = append(c.asked, id)
 	if c.nodes[c.reached[id]] != id {
 		return h, errGone
@@ -46,11 +46,11 @@ func (c *cluster) Hello(_ context.Context, id string, known uint64) (h member.He
 
 func (c *cluster) Reach(addresses map[string]string) { c.reached = addresses }
 
-func list(version uint64, members ...member.Member) member.List {
-	return member.List{Cluster: "c", Groups: 3, Version: version, Members: members}
+func list(version uint64, members ...membership.Member) membership.List {
+	return membership.List{Cluster: "c", Groups: 3, Version: version, Members: members}
 }
 
-func at(id, address string) member.Member { return member.Member{ID: id, Address: address} }
+func at(id, address string) membership.Member { return membership.Member{ID: id, Address: address} }
 
 // newView returns a view that has found the cluster.
 func newView(t *testing.T, c *cluster, addresses ...string) *View {
@@ -110,7 +110,7 @@ func settle(t *testing.T, v *View, version uint64) {
 func TestAnotherClusterIsRefused(t *testing.T) {
 	c := &cluster{nodes: map[string]string{"a": "1"}, list: list(1, at("1", "a"))}
 	v := newView(t, c, "a")
-	c.list = member.List{Cluster: "other", Groups: 5, Version: 9, Members: c.list.Members}
+	c.list = membership.List{Cluster: "other", Groups: 5, Version: 9, Members: c.list.Members}
 	settle(t, v, 1)
 }
 

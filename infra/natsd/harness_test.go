@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/socket/sockettest"
+	"ursula/core/base/socket/sockettest"
 	"ursula/core/stream"
 	"ursula/infra/natsd"
 )

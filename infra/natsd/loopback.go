@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"ursula/core/backoff"
+	"ursula/core/base/backoff"
 )
 
 // The server dials a loopback listener to reach a peer. Any process on this machine can dial

@@ -12,7 +12,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
 	"go.opentelemetry.io/otel/trace"
 
-	"ursula/core/redact"
+	"ursula/core/base/redact"
 )
 
 // routeKey tells live readers from others of the same http.route.

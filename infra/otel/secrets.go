@@ -9,7 +9,7 @@ import (
 	"github.com/go-logr/logr"
 	global "go.opentelemetry.io/otel"
 
-	"ursula/core/redact"
+	"ursula/core/base/redact"
 )
 
 // routeSDKLog sends the SDK's own errors to log. By default it writes them to standard error together

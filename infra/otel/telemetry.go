@@ -13,7 +13,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/exemplar"
 	"go.opentelemetry.io/otel/sdk/resource"
 
-	port "ursula/core/trace"
+	port "ursula/core/base/trace"
 )
 
 // scope names the instruments' origin to OpenTelemetry.

@@ -9,7 +9,7 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
-	port "ursula/core/trace"
+	port "ursula/core/base/trace"
 )
 
 // tracer lets the core add spans to the traces of requests.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/trace"
+	"ursula/core/base/trace"
 	"ursula/infra/otel/oteltest"
 )
 

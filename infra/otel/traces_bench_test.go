@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	port "ursula/core/trace"
+	port "ursula/core/base/trace"
 )
 
 // BenchmarkTracedAppend is what a traced append costs more than another one: its spans, and

@@ -35,7 +35,7 @@ func newPipe(from, to net.Conn, link *link, bulk *atomic.Bool) *pipe {
 // isBulk says whether a connection that begins with these bytes is for tail events, snapshots and
 // cold objects. With TLS nobody can tell.
 func isBulk(hello []byte) bool {
-	const class, classBulk = 6, 3 // infra/transport/wire
+	const class, classBulk = 6, 3 // infra/rpc/transport/wire
 	return bytes.HasPrefix(hello, []byte("URSN")) && len(hello) > class && hello[class] == classBulk
 }
 

@@ -142,5 +142,5 @@ func rootOnly(t *testing.T) {
 // TestMachinesHaveTheSameService compares the service of the package with the copy in the module of
 // Terraform, which must hold all files that machines need.
 func TestMachinesHaveTheSameService(t *testing.T) {
-	run(t, "diff", "../../infra/package/ursula.service", "../../terraform/modules/nodes/boot/ursula.service")
+	run(t, "diff", "../../infra/release/ursula.service", "../../terraform/modules/nodes/boot/ursula.service")
 }

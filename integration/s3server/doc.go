@@ -6,6 +6,6 @@
 // with any S3. The folder versitygw pins the server's version in a module of its own, so
 // that its dependencies are not Ursula's. The first use builds it, which takes minutes.
 //
-// It does not know what Ursula stores. Package infra/s3/s3test opens buckets for the tests
+// It does not know what Ursula stores. Package infra/aws/s3/s3test opens buckets for the tests
 // of the product's packages.
 package s3server

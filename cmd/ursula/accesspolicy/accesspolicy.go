@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access/guard"
-	"ursula/core/access/policy"
-	"ursula/core/access/signedurl"
-	"ursula/core/access/tokenfile"
-	"ursula/infra/jwt"
-	"ursula/infra/reload"
+	"ursula/core/httpapi/access/guard"
+	"ursula/core/httpapi/access/policy"
+	"ursula/core/httpapi/access/signedurl"
+	"ursula/core/httpapi/access/tokenfile"
+	"ursula/infra/credentials/jwt"
+	"ursula/infra/credentials/reload"
 )
 
 // Options say what a policy is made of. All but IsPublic are required.

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access"
-	"ursula/core/access/tokenfile"
-	"ursula/core/textfile/textfiletest"
+	"ursula/core/base/textfile/textfiletest"
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/access/tokenfile"
 )
 
 func TestFilesAreReloadedInEveryEncoding(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"ursula/cmd/ursula/accesspolicy"
 	"ursula/cmd/ursula/config"
-	"ursula/core/access"
-	"ursula/core/access/tokenfile"
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/access/tokenfile"
 )
 
 // issuer is a provider with discovery.

@@ -23,7 +23,7 @@ import (
 
 	"ursula/cmd/ursula/accesspolicy"
 	"ursula/cmd/ursula/config"
-	"ursula/core/access"
+	"ursula/core/httpapi/access"
 )
 
 // now is the time of the servers in these tests: 2027-01-15T08:00:00Z.

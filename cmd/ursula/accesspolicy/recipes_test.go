@@ -13,7 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access"
+	"ursula/core/httpapi/access"
 )
 
 // recipe describes a provider as its own documentation does. The flags and the policy come from

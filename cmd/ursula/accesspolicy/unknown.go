@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access/claims"
-	"ursula/core/access/guard"
-	"ursula/core/access/policy"
+	"ursula/core/httpapi/access/claims"
+	"ursula/core/httpapi/access/guard"
+	"ursula/core/httpapi/access/policy"
 )
 
 // unknown returns the last authenticator. It refuses what no other has recognised, and says what

@@ -13,7 +13,7 @@ import (
 
 	"ursula/cmd/ursula/accesspolicy"
 	"ursula/cmd/ursula/config"
-	"ursula/core/access"
+	"ursula/core/httpapi/access"
 )
 
 // urlReader is a live read with a signed URL.

@@ -18,9 +18,9 @@ import (
 	"ursula/control/agent"
 	"ursula/control/agent/ca"
 	"ursula/control/agent/datadir"
-	"ursula/control/member"
-	"ursula/core/quantity"
-	"ursula/core/vfs"
+	"ursula/control/membership"
+	"ursula/core/base/quantity"
+	"ursula/core/storage/vfs"
 )
 
 const defaultState = "/var/lib/ursula-agent"
@@ -98,7 +98,7 @@ func (f *flags) run(cmd *cobra.Command) error {
 }
 
 func (f *flags) machine(cmd *cobra.Command) (machine, error) {
-	if err := member.ValidID(f.node); err != nil {
+	if err := membership.ValidID(f.node); err != nil {
 		return machine{}, usage.Errorf("--node: %w", err)
 	}
 	if f.interval <= 0 || f.busy <= 0 {

@@ -14,9 +14,9 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/storecmd"
 	"ursula/control/agent"
-	"ursula/core/bucket"
-	"ursula/core/manifest"
-	"ursula/core/restore"
+	"ursula/core/cold/manifest"
+	"ursula/core/node/restore"
+	"ursula/core/objstore"
 )
 
 // builder creates the new data directory with `ctl restore` or `ctl recover`.
@@ -77,7 +77,7 @@ func (b builder) StoreIdentity(ctx context.Context, s agent.Settings) (string, e
 	}
 	defer store.Close()
 	switch id, err := manifest.ReadIdentity(ctx, store); {
-	case errors.Is(err, bucket.ErrNotFound):
+	case errors.Is(err, objstore.ErrNotFound):
 		return "none", nil
 	case errors.Is(err, manifest.ErrDamaged):
 		return "damaged", nil

@@ -10,9 +10,9 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/control/agent"
 	"ursula/control/agent/ca"
-	"ursula/core/bucket"
-	"ursula/infra/secrets"
-	"ursula/infra/transport/nodetls"
+	"ursula/core/objstore"
+	"ursula/infra/aws/secrets"
+	"ursula/infra/rpc/transport/nodetls"
 )
 
 // certificates are the TLS files between nodes.
@@ -90,19 +90,19 @@ func openSecret(ctx context.Context, name, file, region string) (ca.Secret, erro
 
 // object is a secret in a directory that all machines share.
 type object struct {
-	bucket.Conditional
+	objstore.Conditional
 	key string
 }
 
 const maxObject = 1 << 20
 
 // Read implements ca.Secret.
-func (o object) Read(ctx context.Context) ([]byte, bucket.Version, error) {
+func (o object) Read(ctx context.Context) ([]byte, objstore.Version, error) {
 	return o.Conditional.Read(ctx, o.key, maxObject)
 }
 
 // Write implements ca.Secret.
-func (o object) Write(ctx context.Context, old bucket.Version, value []byte) (err error) {
+func (o object) Write(ctx context.Context, old objstore.Version, value []byte) (err error) {
 	if old == "" {
 		_, err = o.Create(ctx, o.key, value)
 	} else {

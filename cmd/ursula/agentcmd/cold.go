@@ -8,7 +8,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/control/agent"
-	"ursula/core/restore"
+	"ursula/core/node/restore"
 )
 
 // coldStore is the store of cold objects. Its value says how the agent reaches S3, which

@@ -10,12 +10,12 @@ import (
 	"syscall"
 
 	"ursula/control/agent"
-	"ursula/control/member"
-	"ursula/control/memberlist"
+	"ursula/control/membership"
+	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
+	"ursula/core/base/textfile"
 	"ursula/core/node"
-	"ursula/core/textfile"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // disk is the data directory of a node.
@@ -48,12 +48,12 @@ func (d disk) Bootstrap(id agent.Identity, w agent.Wanted) error {
 		if groups == 0 {
 			groups = node.DefaultGroups()
 		}
-		members, err := memberlist.Open(dir, func(member.List) {}, func(placement.Placement) {})
+		members, err := memberlist.Open(dir, func(membership.List) {}, func(placement.Placement) {})
 		if err != nil {
 			return err
 		}
-		first := member.Founder{ID: d.node, Address: w.Peer(d.node).Address, Disk: id.Disk}
-		if err := members.SetFounders([]member.Founder{first}, placement.Placement{}); err != nil {
+		first := membership.Founder{ID: d.node, Address: w.Peer(d.node).Address, Disk: id.Disk}
+		if err := members.SetFounders([]membership.Founder{first}, placement.Placement{}); err != nil {
 			return err
 		}
 		return dir.Form(id.Cluster, groups, []string{d.node})

@@ -17,7 +17,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/control/agent"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // files are those that the service uses.

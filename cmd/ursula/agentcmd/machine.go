@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // machineFile, in the agent's directory, has the arguments that the agent was last started with.

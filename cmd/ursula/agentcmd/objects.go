@@ -13,41 +13,41 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
-	"ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/vfs"
-	"ursula/infra/s3"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs"
+	"ursula/infra/aws/s3"
 )
 
 // openObjects opens the place of cluster.json.
-func openObjects(ctx context.Context, d coldstore.Description) (bucket.Conditional, error) {
+func openObjects(ctx context.Context, d coldstore.Description) (objstore.Conditional, error) {
 	dir, ok := strings.CutPrefix(d.URL, "dir:")
 	if !ok {
 		return coldstore.Open(ctx, d)
 	}
-	b, err := dirbucket.Open(dirbucket.Options{FS: vfs.OS{}, Dir: dir, Reading: true})
+	b, err := dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: dir, Reading: true})
 	return &shared{b, filepath.Join(dir, ".lock")}, err
 }
 
 // shared is a directory that the agents of several nodes write to.
 type shared struct {
-	*dirbucket.Bucket
+	*dirstore.Store
 	lock string
 }
 
-// Create implements bucket.Conditional.
-func (s *shared) Create(ctx context.Context, key string, parts ...[]byte) (v bucket.Version, err error) {
+// Create implements objstore.Conditional.
+func (s *shared) Create(ctx context.Context, key string, parts ...[]byte) (v objstore.Version, err error) {
 	err = s.alone(ctx, func() error {
-		v, err = s.Bucket.Create(ctx, key, parts...)
+		v, err = s.Store.Create(ctx, key, parts...)
 		return err
 	})
 	return v, err
 }
 
-// Replace implements bucket.Conditional.
-func (s *shared) Replace(ctx context.Context, key string, old bucket.Version, parts ...[]byte) (v bucket.Version, err error) {
+// Replace implements objstore.Conditional.
+func (s *shared) Replace(ctx context.Context, key string, old objstore.Version, parts ...[]byte) (v objstore.Version, err error) {
 	err = s.alone(ctx, func() error {
-		v, err = s.Bucket.Replace(ctx, key, old, parts...)
+		v, err = s.Store.Replace(ctx, key, old, parts...)
 		return err
 	})
 	return v, err

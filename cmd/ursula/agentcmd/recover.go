@@ -14,7 +14,7 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/control/agent"
 	"ursula/core/node"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // recoverFlags are those of `agent recover`.

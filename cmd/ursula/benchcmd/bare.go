@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
-	"ursula/integration/bench"
+	"ursula/infra/bench"
 )
 
 // bareHandler is the hidden command that startBare runs as a child.

@@ -1,4 +1,4 @@
-// Package benchcmd is `ursula bench`: flags in, a workload of integration/bench, and
+// Package benchcmd is `ursula bench`: flags in, a workload of infra/bench, and
 // its report out. It knows no workload beyond the names of its parameters.
 package benchcmd
 

@@ -15,7 +15,7 @@ import (
 
 	"ursula/cmd/ursula/usage"
 	"ursula/core/client/clienttest"
-	"ursula/integration/bench"
+	"ursula/infra/bench"
 )
 
 // TestMain lets this test program be the child process that runs the bare handler.

@@ -7,8 +7,8 @@ import (
 
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/usage"
-	"ursula/core/quantity"
-	"ursula/integration/bench"
+	"ursula/core/base/quantity"
+	"ursula/infra/bench"
 )
 
 // newReadyCommand waits for a cluster.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
-	"ursula/integration/bench"
+	"ursula/infra/bench"
 )
 
 // compareFlags say what is compared.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"ursula/cmd/ursula/usage"
-	"ursula/core/quantity"
-	"ursula/integration/bench"
+	"ursula/core/base/quantity"
+	"ursula/infra/bench"
 )
 
 // runFlags are the flags of every workload.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ursula/cmd/ursula/config"
-	"ursula/integration/bench"
+	"ursula/infra/bench"
 )
 
 // serverFlags name what is loaded.

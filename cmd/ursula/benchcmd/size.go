@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"ursula/core/quantity"
+	"ursula/core/base/quantity"
 )
 
 // size is the flag value of a number of bytes in an int.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ursula/core/quantity"
-	"ursula/integration/bench"
+	"ursula/core/base/quantity"
+	"ursula/infra/bench"
 )
 
 // A workload is a command that runs one kind of load. flags defines the parameters and

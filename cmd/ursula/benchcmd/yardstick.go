@@ -4,8 +4,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
-	"ursula/integration/bench"
-	"ursula/integration/bench/goals"
+	"ursula/infra/bench"
+	"ursula/infra/bench/goals"
 )
 
 // newDatasyncCommand measures a disk.

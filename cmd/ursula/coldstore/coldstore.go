@@ -15,10 +15,10 @@ import (
 	"regexp"
 	"strings"
 
-	"ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/vfs"
-	"ursula/infra/s3"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs"
+	"ursula/infra/aws/s3"
 )
 
 // Description says which store to open, and how to reach it.
@@ -50,7 +50,7 @@ func (d Description) Shared() bool { return strings.HasPrefix(d.URL, "s3:") }
 
 // Store is an open store. Close ends the use of what it holds open.
 type Store interface {
-	bucket.Conditional
+	objstore.Conditional
 	Close()
 }
 
@@ -106,7 +106,7 @@ func OpenForReading(ctx context.Context, d Description) (Store, error) {
 	if err != nil || dir == "" {
 		return Open(ctx, d)
 	}
-	b, err := dirbucket.Open(dirbucket.Options{FS: vfs.OS{}, Dir: dir, Reading: true})
+	b, err := dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: dir, Reading: true})
 	return b, err
 }
 
@@ -121,7 +121,7 @@ func openDirectory(files vfs.FS, dir string) (Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock directory of cold objects: %w", err)
 	}
-	b, err := dirbucket.Open(dirbucket.Options{FS: files, Dir: dir})
+	b, err := dirstore.Open(dirstore.Options{FS: files, Dir: dir})
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
@@ -130,12 +130,12 @@ func openDirectory(files vfs.FS, dir string) (Store, error) {
 
 // directory is a bucket in a directory that this process has locked.
 type directory struct {
-	*dirbucket.Bucket
+	*dirstore.Store
 	lock io.Closer
 }
 
 // Close implements Store. A lock that cannot be given back ends with the process.
 func (d directory) Close() {
-	d.Bucket.Close()
+	d.Store.Close()
 	_ = d.lock.Close()
 }

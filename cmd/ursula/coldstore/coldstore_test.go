@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/coldstore"
-	"ursula/core/bucket"
-	"ursula/core/bucket/buckettest"
+	"ursula/core/objstore"
+	"ursula/core/objstore/objstoretest"
 )
 
 func open(t *testing.T, url string) coldstore.Store {
@@ -21,7 +21,7 @@ func open(t *testing.T, url string) coldstore.Store {
 }
 
 func TestDirectoryIsABucket(t *testing.T) {
-	buckettest.Run(t, func(t *testing.T) bucket.Bucket { return open(t, "dir:"+t.TempDir()) })
+	objstoretest.Run(t, func(t *testing.T) objstore.Store { return open(t, "dir:"+t.TempDir()) })
 }
 
 func TestDirectoryBelongsToOneProcess(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // HistoryFile is the name of the file of a History in a data directory.

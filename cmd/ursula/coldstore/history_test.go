@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden file")

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ursula/core/vfs/faultfs"
+	"ursula/core/storage/vfs/faultfs"
 )
 
 func TestKeptStoresAreRememberedUntilTheyReturn(t *testing.T) {

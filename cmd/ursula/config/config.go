@@ -17,12 +17,12 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
-	"ursula/core/journal"
+	"ursula/core/feed"
+	"ursula/core/httpapi"
 	"ursula/core/node/setup"
-	"ursula/core/protocol"
+	"ursula/core/storage/journal"
 	"ursula/core/stream"
-	"ursula/core/tail"
-	"ursula/infra/jwt"
+	"ursula/infra/credentials/jwt"
 )
 
 // LogFormat is the encoding of log records.
@@ -235,24 +235,24 @@ func Default() Config {
 		AdminListen:     "127.0.0.1:4438",
 		HTTPFront:       HTTPFast,
 		Console:         ConsoleAuto,
-		CORSOrigin:      protocol.AllOrigins,
+		CORSOrigin:      httpapi.AllOrigins,
 		Cache:           CachePublic,
 		Stale:           StaleRefuse,
 		Compress:        CompressOn,
 		Data:            "./data",
 		Engine:          setup.RaftWAL,
 		SegmentBytes:    journal.DefaultSegmentBytes,
-		LongPollTimeout: protocol.DefaultLongPoll,
-		SSERotate:       protocol.DefaultRotate,
-		SSEHeartbeat:    protocol.DefaultHeartbeat,
+		LongPollTimeout: httpapi.DefaultLongPoll,
+		SSERotate:       httpapi.DefaultRotate,
+		SSEHeartbeat:    httpapi.DefaultHeartbeat,
 		ExpiryGrace:     24 * time.Hour,
 		DrainTimeout:    10 * time.Second,
 		Hot:             Hot{Bytes: 256 * mib, FlushAt: 0.5, EvictAt: 0.75, RejectAt: 1},
 		Cold:            Cold{Interval: 5 * time.Minute, Grace: time.Hour, CacheBytes: gib},
 		Limits: Limits{
-			Body: protocol.DefaultMaxBody, InflightBytes: protocol.DefaultInFlight, HeaderBytes: 64 * kib,
-			PageBytes: protocol.DefaultPageBytes, AnswerBytes: protocol.DefaultAnswers,
-			Waiters: tail.DefaultWatches, Streams: 1_000_000, Producers: stream.DefaultMaxProducers,
+			Body: httpapi.DefaultMaxBody, InflightBytes: httpapi.DefaultInFlight, HeaderBytes: 64 * kib,
+			PageBytes: httpapi.DefaultPageBytes, AnswerBytes: httpapi.DefaultAnswers,
+			Waiters: feed.DefaultWatches, Streams: 1_000_000, Producers: stream.DefaultMaxProducers,
 		},
 		Access:  Access{Auth: AuthNone, Subject: "sub", Groups: "groups", AudienceClaim: "aud", KeysRefresh: jwt.DefaultRefresh, Leeway: defaultLeeway},
 		Cluster: Cluster{NodeID: setup.DefaultNodeID, Replicas: 3, ReplaceAfter: 10 * time.Minute},

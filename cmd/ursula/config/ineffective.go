@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
 
-	"ursula/infra/remotefile"
+	"ursula/infra/aws/remotefile"
 )
 
 // warnOfIneffective adds a warning for each setting that was given and has no effect. These are not errors, because

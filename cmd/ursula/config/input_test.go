@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ursula/core/textfile/textfiletest"
+	"ursula/core/base/textfile/textfiletest"
 )
 
 func TestSettingsFileInEveryEncoding(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/quantity"
-	"ursula/infra/jwt"
+	"ursula/core/base/quantity"
+	"ursula/infra/credentials/jwt"
 )
 
 // NoLeeway is the Leeway of an Access that allows no difference between clocks. The zero value

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
 
-	"ursula/core/textfile"
+	"ursula/core/base/textfile"
 )
 
 // fileFlag names the flag, and with URSULA_ the variable, that gives the TOML file.

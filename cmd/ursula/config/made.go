@@ -4,8 +4,8 @@ import (
 	"io"
 	"log/slog"
 
-	"ursula/core/protocol"
-	"ursula/core/redact"
+	"ursula/core/base/redact"
+	"ursula/core/httpapi"
 )
 
 // Logger returns a logger that writes to w. It removes queries and user information from all URLs.
@@ -29,8 +29,8 @@ func redactURLs(texts redact.Texts) func([]string, slog.Attr) slog.Attr {
 }
 
 // Responses returns the options of the protocol that say how responses look, for nodes, edges and the Lambda alike.
-func (c Config) Responses() protocol.Options {
-	return protocol.Options{
+func (c Config) Responses() httpapi.Options {
+	return httpapi.Options{
 		Private: c.Cache == CachePrivate, Uncached: c.Cache == CacheOff, Uncompressed: c.Compress == CompressOff,
 		Origins: c.CORSOrigins(), Credentials: c.CORSCredentials, PublicURL: c.PublicURL,
 	}

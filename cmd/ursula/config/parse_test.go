@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"ursula/core/quantity"
+	"ursula/core/base/quantity"
 )
 
 func TestParseSize(t *testing.T) {

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"ursula/core/base/quantity"
+	"ursula/core/base/redact"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/origins"
+	"ursula/core/httpapi/proxies"
 	"ursula/core/node/setup"
-	"ursula/core/protocol"
-	"ursula/core/protocol/origins"
-	"ursula/core/protocol/proxies"
-	"ursula/core/quantity"
-	"ursula/core/redact"
 	"ursula/core/stream"
 )
 
@@ -64,7 +64,7 @@ func (c Config) validateAddresses() error {
 // validateOrigins refuses what no browser sends as Origin.
 func (c Config) validateOrigins() error {
 	allowed := c.CORSOrigins()
-	if len(allowed) == 1 && allowed[0] == protocol.AllOrigins {
+	if len(allowed) == 1 && allowed[0] == httpapi.AllOrigins {
 		if c.CORSCredentials {
 			return errors.New("cors-credentials: any page could act for its visitors: name the origins in cors-origin")
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"ursula/core/quantity"
+	"ursula/core/base/quantity"
 )
 
 // A value is a field of a Config that can be read and written as text. It is the

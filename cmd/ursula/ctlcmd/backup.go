@@ -15,7 +15,7 @@ import (
 	"ursula/cmd/ursula/storecmd"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 )
 
 func newBackup(c *connection) *cobra.Command {

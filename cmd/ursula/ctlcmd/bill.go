@@ -6,7 +6,7 @@ import (
 	"text/tabwriter"
 
 	"ursula/control/admin"
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 // printBills lists what the members have asked of an object store that charges for it, or the sum if they are many.

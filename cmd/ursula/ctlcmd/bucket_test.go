@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/core/access"
-	"ursula/core/protocol"
-	"ursula/core/protocol/protocoltest"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/httpapitest"
 )
 
 func TestBuckets(t *testing.T) {
-	store := protocoltest.New()
-	server := httptest.NewServer(protocol.New(protocol.Options{
+	store := httpapitest.New()
+	server := httptest.NewServer(httpapi.New(httpapi.Options{
 		Access: access.AllowAll{}, Writer: store, Reader: store, Tails: store, Buckets: store.Buckets(),
 	}))
 	defer server.Close()

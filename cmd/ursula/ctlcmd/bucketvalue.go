@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"ursula/core/quantity"
+	"ursula/core/base/quantity"
 )
 
 // settingValue converts the value of a bucket's setting to JSON. A size or duration with a unit is converted to the unit

@@ -9,7 +9,7 @@ import (
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
-	"ursula/control/member"
+	"ursula/control/membership"
 )
 
 func newCluster(c *connection) *cobra.Command {
@@ -74,7 +74,7 @@ func (c *connection) ofMember(use, short string, ask func(*admin.Client, context
 		return change{
 			ask:  func(ctx context.Context, a *admin.Client) (uint64, error) { return ask(a, ctx, args[0]) },
 			goal: func(list uint64) admin.Goal { return goal(args[0], list) },
-		}, usage.Wrap(member.ValidID(args[0]))
+		}, usage.Wrap(membership.ValidID(args[0]))
 	})
 }
 
@@ -84,7 +84,7 @@ func newRemove(c *connection) *cobra.Command {
 			ask:     func(ctx context.Context, a *admin.Client) (uint64, error) { return a.Remove(ctx, args[0]) },
 			goal:    func(list uint64) admin.Goal { return admin.Left(args[0], list) },
 			warning: "Removing node " + args[0] + " from",
-		}, usage.Wrap(member.ValidID(args[0]))
+		}, usage.Wrap(membership.ValidID(args[0]))
 	})
 	confirm.AddFlag(cmd)
 	return cmd
@@ -99,7 +99,7 @@ func newReplace(c *connection) *cobra.Command {
 				old = args[0]
 			}
 			if err == nil {
-				err = usage.Wrap(member.ValidID(old))
+				err = usage.Wrap(membership.ValidID(old))
 			}
 			return change{
 				ask:     func(ctx context.Context, a *admin.Client) (uint64, error) { return a.Replace(ctx, old, p) },
@@ -134,7 +134,7 @@ func newTransfer(c *connection) *cobra.Command {
 		if err != nil {
 			return usage.Errorf("%q is not the number of a group", args[0])
 		}
-		if err := member.ValidID(args[1]); err != nil {
+		if err := membership.ValidID(args[1]); err != nil {
 			return usage.Wrap(err)
 		}
 		client, err := c.open()

@@ -17,9 +17,9 @@ import (
 	"ursula/cmd/ursula/storecmd"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
-	"ursula/control/member"
-	"ursula/core/quantity"
-	"ursula/core/textfile"
+	"ursula/control/membership"
+	"ursula/core/base/quantity"
+	"ursula/core/base/textfile"
 )
 
 // New returns the command with its subcommands.
@@ -111,7 +111,7 @@ func (w *waiting) await(cmd *cobra.Command, client *admin.Client, goal admin.Goa
 }
 
 // parsePeer reads ID=HOST:PORT.
-func parsePeer(text string) (member.Peer, error) {
-	p, err := member.ParsePeer(text)
+func parsePeer(text string) (membership.Peer, error) {
+	p, err := membership.ParsePeer(text)
 	return p, usage.Wrap(err)
 }

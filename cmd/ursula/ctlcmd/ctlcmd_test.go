@@ -16,7 +16,7 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
 	"ursula/control/admin/admintest"
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 // node is a node's admin port. When it is stopped, its supervisor starts it again.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ursula/cmd/ursula/usage"
-	"ursula/core/textfile"
+	"ursula/core/base/textfile"
 )
 
 // checkFlags runs before every command. It refuses flags that would make the command act on the

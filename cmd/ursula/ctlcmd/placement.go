@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
-	"ursula/control/member"
+	"ursula/control/membership"
 	"ursula/control/placement"
 )
 
@@ -50,20 +50,20 @@ func suppose(v *placement.View, add, remove []string) error {
 	}
 	for _, text := range add {
 		id, zone, _ := strings.Cut(text, "=")
-		if err := member.ValidID(id); err != nil {
+		if err := membership.ValidID(id); err != nil {
 			return usage.Wrap(err)
 		}
 		if find(id) >= 0 {
 			return usage.Errorf("node %s is a member already", id)
 		}
-		v.Nodes = append(v.Nodes, placement.Node{ID: id, Zone: zone, State: member.Active, Ready: true})
+		v.Nodes = append(v.Nodes, placement.Node{ID: id, Zone: zone, State: membership.Active, Ready: true})
 	}
 	for _, id := range remove {
 		i := find(id)
 		if i < 0 {
 			return usage.Errorf("node %s is not a member of this cluster", id)
 		}
-		v.Nodes[i].State = member.Leaving
+		v.Nodes[i].State = membership.Leaving
 	}
 	return nil
 }

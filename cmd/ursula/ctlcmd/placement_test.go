@@ -8,15 +8,15 @@ import (
 
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin/admintest"
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 // threeOfThree is a cluster in which every member has every group, and that can grow.
 func threeOfThree(groups int) place.Status {
 	s := place.Status{PerGroup: 3}
 	for i, zone := range []string{"a", "b", "c"} {
-		s.Members = append(s.Members, place.MemberStatus{ID: fmt.Sprint(i + 1), Zone: zone, State: member.Active, Reachable: true})
+		s.Members = append(s.Members, place.MemberStatus{ID: fmt.Sprint(i + 1), Zone: zone, State: membership.Active, Reachable: true})
 	}
 	for g := range groups {
 		s.Groups = append(s.Groups, place.GroupStatus{

@@ -9,7 +9,7 @@ import (
 
 	"ursula/cmd/ursula/usage"
 	"ursula/control/rollout"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 func (r *rolloutFlags) plan() *cobra.Command {

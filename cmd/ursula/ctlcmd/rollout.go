@@ -14,8 +14,8 @@ import (
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/rollout"
-	"ursula/core/quantity"
-	"ursula/core/vfs"
+	"ursula/core/base/quantity"
+	"ursula/core/storage/vfs"
 )
 
 func newRollout(c *connection) *cobra.Command {

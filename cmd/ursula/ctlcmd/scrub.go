@@ -15,7 +15,7 @@ import (
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
-	"ursula/core/quantity"
+	"ursula/core/base/quantity"
 )
 
 func newScrub(c *connection) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 func newStatus(c *connection) *cobra.Command {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"ursula/control/admin"
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 func TestTheStatusTellsOfSplits(t *testing.T) {

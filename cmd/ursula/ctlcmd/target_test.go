@@ -12,7 +12,7 @@ import (
 
 	"ursula/cmd/ursula/confirm/confirmtest"
 	"ursula/control/rollout"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // counting starts a server that refuses every request, and counts them.

@@ -13,7 +13,7 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
 	"ursula/control/rollout"
-	"ursula/core/quantity"
+	"ursula/core/base/quantity"
 )
 
 func newVerify(c *connection) *cobra.Command {

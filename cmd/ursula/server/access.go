@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/accesspolicy"
-	"ursula/infra/jwt"
+	"ursula/infra/credentials/jwt"
 )
 
 // openAccess makes the policy of both ports from the configuration.

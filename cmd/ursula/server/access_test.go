@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access"
+	"ursula/core/httpapi/access"
 	"ursula/integration/wire"
 )
 

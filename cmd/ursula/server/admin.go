@@ -8,8 +8,8 @@ import (
 	"net/http/pprof"
 
 	"ursula/control/admin"
-	"ursula/core/protocol/conns"
-	"ursula/core/protocol/pace"
+	"ursula/core/httpapi/conns"
+	"ursula/core/httpapi/pace"
 )
 
 // openAdmin begins to answer on the admin port, where a start that takes long

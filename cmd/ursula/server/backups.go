@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"ursula/control/admin"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
+	"ursula/core/httpapi/problem"
 	"ursula/core/node"
-	"ursula/core/protocol/problem"
 )
 
 // backupsPort is the node as the admin API for backups sees it.

@@ -8,8 +8,8 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
-	"ursula/core/manifest"
-	"ursula/core/restore"
+	"ursula/core/cold/manifest"
+	"ursula/core/node/restore"
 )
 
 // A backup that one member is asked for has the parts of all groups, of every leader, without

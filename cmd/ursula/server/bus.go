@@ -5,17 +5,17 @@ import (
 	"fmt"
 	"net"
 
-	"ursula/control/member"
-	"ursula/core/poll"
+	"ursula/control/membership"
+	"ursula/core/feed"
+	"ursula/core/feed/poll"
 	"ursula/core/stream"
-	"ursula/core/tail"
 	"ursula/infra/natsd"
 )
 
 // openBus begins to bring tail events of streams that are led elsewhere to those
 // who wait for them here. Nothing depends on it: this node's own replicas publish
 // the same events a little later, and the leaders of other groups are asked.
-func (c *cluster) openBus(hub *tail.Hub, tune func(*natsd.Options)) (*remoteTails, error) {
+func (c *cluster) openBus(hub *feed.Hub, tune func(*natsd.Options)) (*remoteTails, error) {
 	poller := poll.New(poll.Options{
 		Hub: hub, Reader: c.node, Here: c.node, Hears: c.hears,
 		Whole: func() bool { return true }, // or Lost is called
@@ -48,7 +48,7 @@ func (c *cluster) hears(name stream.Name) bool {
 }
 
 // reachBus tells the bus who the others are.
-func (c *cluster) reachBus(r member.List) {
+func (c *cluster) reachBus(r membership.List) {
 	bus := c.bus.Load()
 	if bus == nil || r.Version == 0 {
 		return

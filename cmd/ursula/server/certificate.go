@@ -5,8 +5,8 @@ import (
 	"crypto/tls"
 	"fmt"
 
-	"ursula/infra/certificate"
-	"ursula/infra/reload"
+	"ursula/infra/credentials/certificate"
+	"ursula/infra/credentials/reload"
 )
 
 // openCertificate returns the TLS side of the port for clients, nil without one. It reads

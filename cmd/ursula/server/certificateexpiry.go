@@ -4,8 +4,8 @@ import (
 	"crypto/x509"
 	"time"
 
-	"ursula/control/place"
-	"ursula/infra/certificate"
+	"ursula/control/placement/place"
+	"ursula/infra/credentials/certificate"
 )
 
 // urgentCertificate describes the certificate in use that needs attention first: one that is

@@ -11,23 +11,23 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
-	"ursula/control/bootstrap"
-	"ursula/control/memberlist"
-	"ursula/control/oldcopy"
-	"ursula/control/place"
-	"ursula/control/reconciler"
-	"ursula/core/dirty"
-	"ursula/core/election"
-	"ursula/core/forward"
-	"ursula/core/group/raftgroup"
+	"ursula/control/membership/bootstrap"
+	"ursula/control/membership/memberlist"
+	"ursula/control/membership/rollback"
+	"ursula/control/placement/place"
+	"ursula/control/placement/reconciler"
+	"ursula/core/base/dirty"
+	"ursula/core/base/trace"
+	"ursula/core/feed/changes"
 	"ursula/core/node"
+	"ursula/core/replication/election"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/vfs"
 	"ursula/core/subscription"
-	"ursula/core/subscription/changes"
-	"ursula/core/trace"
-	"ursula/core/vfs"
 	"ursula/infra/natsd"
-	"ursula/infra/rafttransport"
-	"ursula/infra/transport"
+	"ursula/infra/rpc/rafttransport"
+	"ursula/infra/rpc/transport"
 )
 
 // cluster is what a member of a cluster has beside a standalone node: links to
@@ -42,9 +42,9 @@ type cluster struct {
 	where     atomic.Pointer[whereabouts]
 	bootstrap *bootstrap.Bootstrap
 	secret    *admin.Secret
-	memory    *oldcopy.Memory // of what other members' directories have acknowledged
-	check     oldcopy.Check   // of this directory
-	fail      func(error)     // ends the server
+	memory    *rollback.Memory // of what other members' directories have acknowledged
+	check     rollback.Check   // of this directory
+	fail      func(error)      // ends the server
 	bill      func() place.Bill
 	volume    func() place.Volume
 	monitor   *healthMonitor

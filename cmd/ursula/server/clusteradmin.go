@@ -11,10 +11,10 @@ import (
 
 	"ursula/cmd/ursula/release"
 	"ursula/control/admin"
-	"ursula/control/member"
-	"ursula/control/place"
-	"ursula/core/group"
-	"ursula/core/protocol/problem"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
+	"ursula/core/httpapi/problem"
+	"ursula/core/replication/group"
 )
 
 var _ admin.Cluster = adminPort{}
@@ -26,7 +26,7 @@ type adminPort struct{ cluster *cluster }
 func (p adminPort) Status() place.Status { return p.cluster.reconciler.Load().Status() }
 
 // Update implements admin.Cluster.
-func (p adminPort) Update(ctx context.Context, change func(member.List) (member.List, error)) error {
+func (p adminPort) Update(ctx context.Context, change func(membership.List) (membership.List, error)) error {
 	return p.cluster.list().Update(ctx, change)
 }
 

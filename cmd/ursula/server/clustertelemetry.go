@@ -1,11 +1,11 @@
 package server
 
 import (
-	"ursula/core/bucket/peerbucket"
 	"ursula/core/node"
+	"ursula/core/objstore/peerstore"
 	"ursula/infra/natsd"
 	"ursula/infra/otel"
-	"ursula/infra/transport"
+	"ursula/infra/rpc/transport"
 )
 
 // clusterSnapshot is what a member or an edge tells about itself and the members.
@@ -76,7 +76,7 @@ func tellGroups(n node.ClusterStats) otel.Cluster {
 	}
 }
 
-func tellMirror(m peerbucket.MirrorStats) otel.Mirror {
+func tellMirror(m peerstore.MirrorStats) otel.Mirror {
 	return otel.Mirror{Missing: m.Missing, Lost: m.Lost, Fetched: int64(m.Fetched), Failures: int64(m.Failures)}
 }
 

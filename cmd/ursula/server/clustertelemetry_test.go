@@ -4,13 +4,13 @@ import (
 	"reflect"
 	"testing"
 
-	"ursula/core/bucket/peerbucket"
-	"ursula/core/forward"
-	"ursula/core/group/raftgroup"
 	"ursula/core/node"
+	"ursula/core/objstore/peerstore"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/raftgroup"
 	"ursula/infra/natsd"
 	"ursula/infra/otel"
-	"ursula/infra/transport"
+	"ursula/infra/rpc/transport"
 )
 
 // TestTellCluster gives every figure of a member that is told a number of its own.
@@ -25,7 +25,7 @@ func TestTellCluster(t *testing.T) {
 			Forward: otel.Forward{Done: 5, NoLeader: 6, Unknown: 7, Refused: 8, Repeated: 9},
 			Reads:   otel.Reads{Requests: 10, Calls: 11},
 		}},
-		{tellMirror(peerbucket.MirrorStats{Missing: 1, Lost: 2, Fetched: 3, Failures: 4}),
+		{tellMirror(peerstore.MirrorStats{Missing: 1, Lost: 2, Fetched: 3, Failures: 4}),
 			otel.Mirror{Missing: 1, Lost: 2, Fetched: 3, Failures: 4}},
 		{tellTails(natsd.Stats{Routes: 1, Published: 2, Received: 3, Dropped: 4}),
 			otel.Tails{Routes: 1, Sent: 2, Received: 3, Dropped: 4}},

@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
-	"ursula/core/bucket"
-	"ursula/core/bucket/claimed"
-	"ursula/core/bucket/moving"
 	"ursula/core/node"
-	"ursula/core/vfs"
+	"ursula/core/objstore"
+	"ursula/core/objstore/claimed"
+	"ursula/core/objstore/moving"
+	"ursula/core/storage/vfs"
 )
 
 // withinData is the directory in the data directory that has the cold objects where no store
@@ -31,9 +31,9 @@ const withinData = "cold"
 // Invariant: a store is in the history before it has objects, and never if it is another's.
 type coldStores struct {
 	history *coldstore.History
-	present bucket.Copies
-	claim   *claimed.Bucket    // the same, closed until it is known to be ours; nil if there is no doubt
-	records bucket.Conditional // for what the present store says about itself; nil: nothing
+	present objstore.Copies
+	claim   *claimed.Store       // the same, closed until it is known to be ours; nil if there is no doubt
+	records objstore.Conditional // for what the present store says about itself; nil: nothing
 	moves   []move
 	closers []func() // of what is open, in this order
 
@@ -46,7 +46,7 @@ type coldStores struct {
 
 // localObjects are those of this node alone, or of a store that all nodes share.
 type localObjects struct {
-	bucket.Copies
+	objstore.Copies
 	stores *coldStores
 }
 
@@ -64,7 +64,7 @@ func (s *Server) openColdStores() (node.Objects, error) {
 	return localObjects{objects, &s.stores}, nil
 }
 
-func (s *Server) chainStores() (objects bucket.Copies, err error) {
+func (s *Server) chainStores() (objects objstore.Copies, err error) {
 	c, present := &s.stores, s.config.Cold.Store
 	if c.history, err = coldstore.OpenHistory(vfs.OS{}, filepath.Join(s.config.Data, coldstore.HistoryFile)); err != nil {
 		return nil, err
@@ -147,7 +147,7 @@ func (s *Server) useStore() error {
 func (s *Server) claimed(ctx context.Context, own bool) error {
 	if own {
 		if d := s.config.Cold.Store; d.Shared() && s.stores.history.Present() != d {
-			if err := bucket.CheckConditions(ctx, s.stores.records); err != nil {
+			if err := objstore.CheckConditions(ctx, s.stores.records); err != nil {
 				return fmt.Errorf("%s: %w", d, err)
 			}
 		}

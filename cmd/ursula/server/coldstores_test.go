@@ -14,9 +14,9 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
-	"ursula/core/bucket"
-	"ursula/core/manifest"
-	"ursula/infra/s3/s3test"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/infra/aws/s3/s3test"
 	"ursula/integration/harness"
 	"ursula/integration/s3proxy"
 	"ursula/integration/s3server"
@@ -157,7 +157,7 @@ func TestStoreThatLosesRacesIsRefused(t *testing.T) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set("ETag", `"1"`)
 	}})
-	if err := newServer(k, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard); !errors.Is(err, bucket.ErrUnconditional) {
+	if err := newServer(k, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard); !errors.Is(err, objstore.ErrUnconditional) {
 		t.Errorf("the server ends with %v", err)
 	}
 	proxy.Set()

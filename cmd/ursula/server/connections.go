@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
+	"ursula/core/httpapi/conns"
+	"ursula/core/httpapi/problem"
 	"ursula/core/node"
-	"ursula/core/protocol/conns"
-	"ursula/core/protocol/problem"
 	"ursula/core/subscription/webhook"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/console"
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 // consoles serve people with a browser at the two ports. Each is nil until the server is open, or for good.
@@ -77,7 +77,7 @@ func (s *Server) status() (place.Status, bool) {
 	report := place.NewReport(0, s.node.Unfit(), place.Cold{}, own)
 	report.Bill, report.Volume = s.bill(), s.volume()
 	report.Health = s.monitor.health()
-	list := member.List{Groups: s.node.Groups(), Members: []member.Member{{ID: id, Address: s.config.Listen, State: member.Active}}}
+	list := membership.List{Groups: s.node.Groups(), Members: []membership.Member{{ID: id, Address: s.config.Listen, State: membership.Active}}}
 	view := place.Assemble(list, groups.Slots(), own, map[string]place.Report{id: report})
 	status := place.Summarize(list, view, place.DefaultLimits())
 	status.Standalone = true

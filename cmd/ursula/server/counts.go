@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
-	"ursula/core/namespace"
+	"ursula/core/store/namespace"
 )
 
 // count asks a member what buckets have in the groups that it leads, and tells it what they have in all.

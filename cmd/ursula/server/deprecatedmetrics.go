@@ -1,7 +1,7 @@
 package server
 
 import (
-	"ursula/core/bucket/observed"
+	"ursula/core/objstore/observed"
 	"ursula/infra/otel"
 )
 

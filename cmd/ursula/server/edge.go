@@ -10,15 +10,15 @@ import (
 	"sync"
 
 	"ursula/cmd/ursula/config"
-	"ursula/control/member"
+	"ursula/control/membership"
+	"ursula/core/httpapi/problem"
 	"ursula/core/node"
-	"ursula/core/protocol/problem"
 	"ursula/edge/archive"
 	"ursula/edge/reads"
 	"ursula/edge/view"
 	"ursula/infra/natsd"
-	"ursula/infra/objecthttp"
-	"ursula/infra/transport"
+	"ursula/infra/rpc/objecthttp"
+	"ursula/infra/rpc/transport"
 )
 
 // edge is what an edge has beside a node without replicas: links to the members of the cluster, and
@@ -77,7 +77,7 @@ func (s *Server) openEdge(ctx context.Context) (err error) {
 	return s.openTails(s.edge.openBus(s.hub, s.node, s.tuneEdge))
 }
 
-func newEdge(c *config.Config, origin member.Origin, log *slog.Logger) (*edge, error) {
+func newEdge(c *config.Config, origin membership.Origin, log *slog.Logger) (*edge, error) {
 	e := &edge{id: c.Cluster.NodeID, log: log}
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	e.view = view.New(view.Options{Nodes: edgeNodes{e}, Addresses: c.NodeAddresses(), Origin: origin, Log: log})
@@ -102,8 +102,8 @@ func (e *edge) identity() transport.Identity {
 
 // admit judges a node that has answered.
 func (e *edge) admit(peer transport.Identity, _ transport.Class) error {
-	err := member.Admit(e.view.List(), member.Identity(e.identity()), member.Identity(peer))
-	if errors.Is(err, member.ErrNewcomer) {
+	err := membership.Admit(e.view.List(), membership.Identity(e.identity()), membership.Identity(peer))
+	if errors.Is(err, membership.ErrNewcomer) {
 		return nil // it is the edge that does not know its cluster yet
 	}
 	return err
@@ -149,21 +149,21 @@ func (n edgeNodes) Find(ctx context.Context, address string) (string, error) {
 }
 
 // Hello implements view.Nodes.
-func (n edgeNodes) Hello(ctx context.Context, id string, known uint64) (member.Hello, error) {
-	return askHello(ctx, n.edge.links, id, member.Hello{Node: n.edge.id, Known: known})
+func (n edgeNodes) Hello(ctx context.Context, id string, known uint64) (membership.Hello, error) {
+	return askHello(ctx, n.edge.links, id, membership.Hello{Node: n.edge.id, Known: known})
 }
 
 // askHello exchanges hellos with a node.
-func askHello(ctx context.Context, links *transport.Transport, id string, own member.Hello) (member.Hello, error) {
+func askHello(ctx context.Context, links *transport.Transport, id string, own membership.Hello) (membership.Hello, error) {
 	hello, err := own.Encode()
 	if err != nil {
-		return member.Hello{}, err
+		return membership.Hello{}, err
 	}
 	answer, err := calls{links}.Call(ctx, id, methodHello, hello)
 	if err != nil {
-		return member.Hello{}, err
+		return membership.Hello{}, err
 	}
-	return member.DecodeHello(answer)
+	return membership.DecodeHello(answer)
 }
 
 // Reach implements view.Nodes.

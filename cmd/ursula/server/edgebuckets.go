@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access"
-	"ursula/core/namespace/remote"
-	"ursula/core/protocol/store"
+	"ursula/core/httpapi/access"
+	"ursula/core/node/buckets/remote"
+	"ursula/core/store"
 )
 
 // buckets returns the buckets as an edge has them: members carry out what is to be done.

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/control/member"
-	"ursula/core/access"
-	"ursula/core/access/tokenfile"
-	"ursula/core/protocol/store"
+	"ursula/control/membership"
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/access/tokenfile"
+	"ursula/core/store"
 	"ursula/edge/view"
 )
 
@@ -61,8 +61,8 @@ type once struct{}
 
 func (once) Find(context.Context, string) (string, error) { return "a", nil }
 func (once) Reach(map[string]string)                      {}
-func (once) Hello(context.Context, string, uint64) (member.Hello, error) {
-	return member.Hello{List: &member.List{Version: 1}}, nil
+func (once) Hello(context.Context, string, uint64) (membership.Hello, error) {
+	return membership.Hello{List: &membership.List{Version: 1}}, nil
 }
 
 // TestSettingsDoNotHoldForEver at an edge that no node answers: a bucket may be public no more.

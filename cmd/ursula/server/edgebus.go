@@ -8,16 +8,16 @@ import (
 	"net"
 	"time"
 
-	"ursula/control/member"
+	"ursula/control/membership"
+	"ursula/core/feed"
+	"ursula/core/feed/poll"
 	"ursula/core/node"
-	"ursula/core/poll"
 	"ursula/core/stream"
-	"ursula/core/tail"
 	"ursula/infra/natsd"
 )
 
 // openBus begins to hear tail events from the nodes, and to ask them where events may be missing.
-func (e *edge) openBus(hub *tail.Hub, nodes *node.Node, tune func(*natsd.EdgeOptions)) (*remoteTails, error) {
+func (e *edge) openBus(hub *feed.Hub, nodes *node.Node, tune func(*natsd.EdgeOptions)) (*remoteTails, error) {
 	poller := poll.New(poll.Options{
 		Hub: hub, Reader: nodes, Whole: e.whole,
 		Hears: func(name stream.Name) bool { return e.bus.Hears(name) && e.bus.Reaches(nodes.KnownLeader(name)) },
@@ -41,7 +41,7 @@ func (e *edge) openBus(hub *tail.Hub, nodes *node.Node, tune func(*natsd.EdgeOpt
 // tellers implements natsd.EdgeOptions' Nodes. With three active members each group has three voters or more, and what
 // is acknowledged is on two of them.
 func (e *edge) tellers() (ids []string, spare int) {
-	if e.view.List().Count(member.Active) >= 3 {
+	if e.view.List().Count(membership.Active) >= 3 {
 		spare = 1
 	}
 	return e.view.IDs(), spare
@@ -53,7 +53,7 @@ func (e *edge) whole() bool {
 	return ok
 }
 
-// isTail implements protocol.Options' IsTail.
+// isTail implements httpapi.Options' IsTail.
 func (s *Server) isTail(name stream.Name, at stream.Offset) bool {
 	return s.edge.reads.MayWait(name, at.Incarnation) && s.tails.Load().poller.IsTail(name, at)
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/forward"
+	"ursula/core/replication/forward"
 	"ursula/core/stream"
 	"ursula/integration/harness"
 	"ursula/integration/wire"

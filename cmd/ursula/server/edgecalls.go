@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 
-	"ursula/core/forward"
-	"ursula/core/group"
 	"ursula/core/node"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
-	"ursula/infra/transport"
+	"ursula/infra/rpc/transport"
 )
 
 // edgeRights are what a member answers to edges: who the members are, which group has a stream, who leads it, commands of

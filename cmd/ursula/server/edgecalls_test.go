@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"ursula/control/admin"
-	"ursula/control/member"
-	"ursula/core/coldobject"
-	"ursula/core/forward"
+	"ursula/control/membership"
+	"ursula/core/cold/coldobject"
+	"ursula/core/replication/forward"
 	"ursula/core/stream"
-	"ursula/infra/transport"
+	"ursula/infra/rpc/transport"
 )
 
 // TestEdgesProposeWhatClientsAskFor counts the operations that an edge may propose: a new one needs a
@@ -37,7 +37,7 @@ func TestEdgesReadNoMetadata(t *testing.T) {
 			t.Errorf("edges may call method %d", m)
 		}
 	}
-	for _, key := range []string{admin.RecordKey, member.RecordKey} {
+	for _, key := range []string{admin.RecordKey, membership.RecordKey} {
 		if _, err := (&cluster{}).answerMetadata(t.Context(), transport.EdgeID("1"), []byte(`{"key":"`+key+`"}`)); !errors.Is(err, errOwnMetadata) {
 			t.Errorf("an edge asks for %s: %v", key, err)
 		}

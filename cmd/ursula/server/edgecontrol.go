@@ -3,7 +3,7 @@ package server
 import (
 	"net/http"
 
-	"ursula/core/protocol/problem"
+	"ursula/core/httpapi/problem"
 )
 
 // edgeControlHandler has nodes answer requests about subscriptions, of which an edge has no part:

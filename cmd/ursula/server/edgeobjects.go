@@ -11,12 +11,12 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
-	"ursula/core/bucket"
-	"ursula/core/bucket/blockcache"
-	"ursula/core/bucket/fallback"
-	"ursula/core/bucket/peerbucket"
 	"ursula/core/node"
-	"ursula/core/vfs"
+	"ursula/core/objstore"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/objstore/fallback"
+	"ursula/core/objstore/peerstore"
+	"ursula/core/storage/vfs"
 	"ursula/edge/archive"
 )
 
@@ -24,7 +24,7 @@ import (
 // of it, and otherwise from the members.
 type edgeObjects struct {
 	node.Objects
-	copies bucket.Copies
+	copies objstore.Copies
 	close  func()
 }
 
@@ -34,10 +34,10 @@ func (o edgeObjects) Close() {
 	o.close()
 }
 
-// Forget implements bucket.Copies.
+// Forget implements objstore.Copies.
 func (o edgeObjects) Forget(key string) { o.copies.Forget(key) }
 
-// Ahead implements bucket.Copies.
+// Ahead implements objstore.Copies.
 func (o edgeObjects) Ahead(ctx context.Context, key string, offset, length int64) {
 	o.copies.Ahead(ctx, key, offset, length)
 }
@@ -47,10 +47,10 @@ func (s *Server) openEdgeObjects() (node.Objects, error) {
 	if err != nil {
 		return nil, err
 	}
-	members := peerbucket.New(peerbucket.Options{
+	members := peerstore.New(peerstore.Options{
 		Local: noObjects{}, Remote: s.edge.objects, Peers: func(string) []string { return s.edge.view.IDs() }, Logger: s.log,
 	})
-	store = &fallback.Bucket{Copies: store, Peers: members, Usable: func() bool {
+	store = &fallback.Store{Copies: store, Peers: members, Usable: func() bool {
 		return s.config.Cold.Store.URL != "" && s.edge.reachable() != ""
 	}}
 	if s.edge.archive.Objects != nil {
@@ -63,29 +63,29 @@ func (s *Server) openEdgeObjects() (node.Objects, error) {
 // them without a store, and some while the cluster moves them there.
 type storeFirst struct {
 	node.Objects // the members'
-	store        bucket.Bucket
+	store        objstore.Store
 }
 
-// Get implements bucket.Bucket.
+// Get implements objstore.Store.
 func (o storeFirst) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
 	n, err := o.store.Get(ctx, key, dst, offset)
-	if errors.Is(err, bucket.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		return o.Objects.Get(ctx, key, dst, offset)
 	}
 	return n, err
 }
 
-// Stat implements bucket.Bucket.
-func (o storeFirst) Stat(ctx context.Context, key string) (bucket.Object, error) {
+// Stat implements objstore.Store.
+func (o storeFirst) Stat(ctx context.Context, key string) (objstore.Object, error) {
 	object, err := o.store.Stat(ctx, key)
-	if errors.Is(err, bucket.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		return o.Objects.Stat(ctx, key)
 	}
 	return object, err
 }
 
 // openEdgeStore opens the store that the configuration names.
-func (s *Server) openEdgeStore() (bucket.Copies, error) {
+func (s *Server) openEdgeStore() (objstore.Copies, error) {
 	d := s.config.Cold.Store
 	if d.URL == "" {
 		return uncached{noObjects{}}, nil
@@ -107,7 +107,7 @@ func (s *Server) openEdgeStore() (bucket.Copies, error) {
 }
 
 // guardEdgeStore keeps copies of what the store answers in a temporary file, if there is room for one.
-func (s *Server) guardEdgeStore(store coldstore.Store) (bucket.Copies, bucket.Conditional, error) {
+func (s *Server) guardEdgeStore(store coldstore.Store) (objstore.Copies, objstore.Conditional, error) {
 	var copies blockcache.Options
 	if size := s.config.Cold.CacheBytes; size > 0 {
 		file, err := newUnnamed(os.TempDir())
@@ -142,58 +142,58 @@ func (unnamed) Remove(string) error { return nil }
 
 // readOnly is a bucket of which edges read cold objects, and nothing else: others have metadata entries, with
 // the admin secret among them.
-type readOnly struct{ bucket.Bucket }
+type readOnly struct{ objstore.Store }
 
 // Refusals of what edges may not do.
 var (
-	errReadOnly = fmt.Errorf("%w: edges must not change objects", bucket.ErrKey)
-	errPrivate  = fmt.Errorf("%w: edges read cold objects only", bucket.ErrKey)
+	errReadOnly = fmt.Errorf("%w: edges must not change objects", objstore.ErrKey)
+	errPrivate  = fmt.Errorf("%w: edges read cold objects only", objstore.ErrKey)
 )
 
-// Get implements bucket.Bucket.
+// Get implements objstore.Store.
 func (b readOnly) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
 	if !isColdObject(key) {
 		return 0, errPrivate
 	}
-	return b.Bucket.Get(ctx, key, dst, offset)
+	return b.Store.Get(ctx, key, dst, offset)
 }
 
-// Stat implements bucket.Bucket.
-func (b readOnly) Stat(ctx context.Context, key string) (bucket.Object, error) {
+// Stat implements objstore.Store.
+func (b readOnly) Stat(ctx context.Context, key string) (objstore.Object, error) {
 	if !isColdObject(key) {
-		return bucket.Object{}, errPrivate
+		return objstore.Object{}, errPrivate
 	}
-	return b.Bucket.Stat(ctx, key)
+	return b.Store.Stat(ctx, key)
 }
 
-// Put implements bucket.Bucket.
+// Put implements objstore.Store.
 func (readOnly) Put(context.Context, string, ...[]byte) error { return errReadOnly }
 
-// Delete implements bucket.Bucket.
+// Delete implements objstore.Store.
 func (readOnly) Delete(context.Context, string) error { return errReadOnly }
 
 // noObjects is a bucket that has none.
 type noObjects struct{}
 
-var _ bucket.Bucket = noObjects{}
+var _ objstore.Store = noObjects{}
 
-// Put implements bucket.Bucket.
+// Put implements objstore.Store.
 func (noObjects) Put(context.Context, string, ...[]byte) error { return errReadOnly }
 
-// Get implements bucket.Bucket.
+// Get implements objstore.Store.
 func (noObjects) Get(context.Context, string, []byte, int64) (int, error) {
-	return 0, bucket.ErrNotFound
+	return 0, objstore.ErrNotFound
 }
 
-// Stat implements bucket.Bucket.
-func (noObjects) Stat(context.Context, string) (bucket.Object, error) {
-	return bucket.Object{}, bucket.ErrNotFound
+// Stat implements objstore.Store.
+func (noObjects) Stat(context.Context, string) (objstore.Object, error) {
+	return objstore.Object{}, objstore.ErrNotFound
 }
 
-// Delete implements bucket.Bucket.
+// Delete implements objstore.Store.
 func (noObjects) Delete(context.Context, string) error { return errReadOnly }
 
-// List implements bucket.Bucket.
-func (noObjects) List(context.Context, string) iter.Seq2[bucket.Object, error] {
-	return func(func(bucket.Object, error) bool) {}
+// List implements objstore.Store.
+func (noObjects) List(context.Context, string) iter.Seq2[objstore.Object, error] {
+	return func(func(objstore.Object, error) bool) {}
 }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"testing"
 
-	"ursula/core/bucket"
-	"ursula/core/bucket/blockcache"
+	"ursula/core/objstore"
+	"ursula/core/objstore/blockcache"
 )
 
 // answering is a bucket whose reads all end in the same way.
@@ -17,7 +17,7 @@ type answering struct {
 	reads *int
 }
 
-// Get implements bucket.Bucket.
+// Get implements objstore.Store.
 func (a answering) Get(_ context.Context, _ string, dst []byte, _ int64) (int, error) {
 	*a.reads++
 	return len(dst), a.err
@@ -28,11 +28,11 @@ func (answering) Close() {}
 
 // TestAnEdgeSparesTheMembers reads from a store that has an object, lacks it, or fails.
 func TestAnEdgeSparesTheMembers(t *testing.T) {
-	for _, fault := range []error{nil, fmt.Errorf("get: %w", bucket.ErrNotFound), bucket.ErrUnavailable} {
+	for _, fault := range []error{nil, fmt.Errorf("get: %w", objstore.ErrNotFound), objstore.ErrUnavailable} {
 		var asked, read int
 		o := storeFirst{answering{reads: &asked}, answering{err: fault, reads: &read}}
 		_, err := o.Get(t.Context(), "g00001/a.cold", make([]byte, 1), 0)
-		if missing := errors.Is(fault, bucket.ErrNotFound); (asked == 1) != missing || !missing && !errors.Is(err, fault) {
+		if missing := errors.Is(fault, objstore.ErrNotFound); (asked == 1) != missing || !missing && !errors.Is(err, fault) {
 			t.Errorf("after %v: %d reads from members, %v", fault, asked, err)
 		}
 	}

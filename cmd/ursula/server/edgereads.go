@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ursula/core/node"
-	"ursula/core/protocol/store"
+	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/edge/archive"
 	"ursula/edge/reads"

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 // statusTimeout is how long an edge waits for members to describe the cluster.

@@ -8,14 +8,14 @@ import (
 	"log/slog"
 
 	"ursula/cmd/ursula/config"
-	"ursula/control/member"
-	"ursula/core/manifest"
+	"ursula/control/membership"
+	"ursula/core/cold/manifest"
 	"ursula/edge/view"
-	"ursula/infra/transport"
+	"ursula/infra/rpc/transport"
 )
 
 // successorError ends the server of an edge whose cluster has been restored or recovered.
-type successorError struct{ origin member.Origin }
+type successorError struct{ origin membership.Origin }
 
 // Error implements error.
 func (e successorError) Error() string {
@@ -79,18 +79,18 @@ func newScout(e *edge, tls config.TLSFiles) (scout, error) {
 }
 
 // Visit implements view.Scout.
-func (s scout) Visit(ctx context.Context, address, own string) (member.Hello, error) {
+func (s scout) Visit(ctx context.Context, address, own string) (membership.Hello, error) {
 	who, err := s.links.Probe(ctx, address)
 	if err != nil || who.Cluster == own || who.Cluster == "" {
-		return member.Hello{}, err
+		return membership.Hello{}, err
 	}
 	s.links.SetPeers(map[string]string{who.Node: address})
 	defer s.links.SetPeers(nil)
-	return askHello(ctx, s.links, who.Node, member.Hello{Node: s.edge.id})
+	return askHello(ctx, s.links, who.Node, membership.Hello{Node: s.edge.id})
 }
 
 // Reads implements view.Scout. An edge that reads from an object store needs that to be the cluster's.
-func (s scout) Reads(ctx context.Context, o member.Origin) bool {
+func (s scout) Reads(ctx context.Context, o membership.Origin) bool {
 	if s.edge.archive.Roots == nil {
 		return true
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/infra/transport"
+	"ursula/infra/rpc/transport"
 )
 
 func TestAScoutsVisitEndsNoCallOfItsEdge(t *testing.T) {

@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
-	"ursula/control/detector"
-	"ursula/control/oldcopy"
-	"ursula/core/election"
-	"ursula/core/forward"
-	"ursula/core/group/raftgroup"
+	"ursula/control/membership/detector"
+	"ursula/control/membership/rollback"
 	"ursula/core/node"
-	"ursula/infra/transport"
+	"ursula/core/replication/election"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/raftgroup"
+	"ursula/infra/rpc/transport"
 )
 
 // detector watches the links to the other members.
@@ -61,9 +61,9 @@ func (p linksPort) Probe(ctx context.Context, address string) error {
 }
 
 // acknowledged gives note what other members have acknowledged to this process.
-func (c *cluster) acknowledged(note func(directory string, group uint32, end oldcopy.LogEnd)) {
+func (c *cluster) acknowledged(note func(directory string, group uint32, end rollback.LogEnd)) {
 	for _, a := range c.raft.Acknowledged() {
-		note(a.Disk, a.Group, oldcopy.LogEnd{Term: a.Term, Index: a.Index})
+		note(a.Disk, a.Group, rollback.LogEnd{Term: a.Term, Index: a.Index})
 	}
 }
 
@@ -72,28 +72,28 @@ func (c *cluster) answerAcknowledged(_ context.Context, _ string, directory []by
 	return c.memory.Answer(string(directory))
 }
 
-// askAcknowledged is oldcopy.Ask.
+// askAcknowledged is rollback.Ask.
 func (c *cluster) askAcknowledged(ctx context.Context, peer, directory string) ([]byte, error) {
 	return calls{c.links}.Call(ctx, peer, methodAcknowledged, []byte(directory))
 }
 
 // checkLogs implements node.Cluster's Check.
 func (c *cluster) checkLogs(ctx context.Context, ends []node.LogEnd) error {
-	c.check = oldcopy.Check{Node: c.config.NodeID, Directory: c.directory.Identity().Disk, Ask: c.askAcknowledged}
+	c.check = rollback.Check{Node: c.config.NodeID, Directory: c.directory.Identity().Disk, Ask: c.askAcknowledged}
 	return c.check.Start(ctx, c.peerIDs(), converted(ends))
 }
 
-func converted(ends []node.LogEnd) []oldcopy.LogEnd {
-	converted := make([]oldcopy.LogEnd, len(ends))
+func converted(ends []node.LogEnd) []rollback.LogEnd {
+	converted := make([]rollback.LogEnd, len(ends))
 	for i, end := range ends {
-		converted[i] = oldcopy.LogEnd(end)
+		converted[i] = rollback.LogEnd(end)
 	}
 	return converted
 }
 
 // finishCheck asks the members that were away when this node started.
 func (c *cluster) finishCheck(ctx context.Context) {
-	err := c.check.Finish(ctx, c.links.Changed, func() []oldcopy.LogEnd {
+	err := c.check.Finish(ctx, c.links.Changed, func() []rollback.LogEnd {
 		ends, err := c.node.LogEnds()
 		if err != nil {
 			c.fail(err)

@@ -12,10 +12,10 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/control/admin"
-	"ursula/core/bucket"
-	"ursula/core/bucket/moving"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/node"
+	"ursula/core/objstore"
+	"ursula/core/objstore/moving"
 )
 
 // purgeSlice is how long one admin request deletes objects.
@@ -26,7 +26,7 @@ type formerStores struct {
 	stores  *coldStores
 	node    *node.Node
 	data    string // the data directory
-	options func(d coldstore.Description, former, present bucket.Bucket) moving.Options
+	options func(d coldstore.Description, former, present objstore.Store) moving.Options
 	log     *slog.Logger
 	turn    chan struct{} // has an element during a purge
 }
@@ -85,7 +85,7 @@ func (f *formerStores) retire(ctx context.Context, m move) error {
 }
 
 // holdsData reports whether a store has anything that a purge would delete.
-func holdsData(ctx context.Context, b bucket.Bucket) (bool, error) {
+func holdsData(ctx context.Context, b objstore.Store) (bool, error) {
 	for object, err := range b.List(ctx, "") {
 		if err != nil || manifest.IsStoreKey(object.Key) {
 			return err == nil, err
@@ -128,7 +128,7 @@ func (f *formerStores) Purge(ctx context.Context, r admin.PurgeRequest) (done ad
 	if err := f.checkOwner(ctx, k.Description, store); err != nil {
 		return done, err
 	}
-	for _, b := range []bucket.Bucket{store, f.stores.present} {
+	for _, b := range []objstore.Store{store, f.stores.present} {
 		if err := manifest.CheckOverlap(ctx, b); errors.Is(err, manifest.ErrOverlap) {
 			return done, fmt.Errorf("%w: %w", moving.ErrNeeded, err)
 		} else if err != nil {
@@ -163,7 +163,7 @@ func (f *formerStores) find(name string) (coldstore.Kept, error) {
 }
 
 // open returns a former store. One that a move has opened is reused, because a directory stays locked.
-func (f *formerStores) open(ctx context.Context, d coldstore.Description) (_ bucket.Conditional, release func(), _ error) {
+func (f *formerStores) open(ctx context.Context, d coldstore.Description) (_ objstore.Conditional, release func(), _ error) {
 	for _, m := range f.stores.moves {
 		if m.from.URL == d.URL && m.records != nil {
 			return m.records, func() {}, nil
@@ -184,9 +184,9 @@ func (f *formerStores) open(ctx context.Context, d coldstore.Description) (_ buc
 }
 
 // checkOwner refuses a store that another cluster has taken over, for example by a restore.
-func (f *formerStores) checkOwner(ctx context.Context, d coldstore.Description, store bucket.Conditional) error {
+func (f *formerStores) checkOwner(ctx context.Context, d coldstore.Description, store objstore.Conditional) error {
 	theirs, err := manifest.ReadIdentity(ctx, store)
-	if errors.Is(err, bucket.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		if !d.Shared() { // the directories of members have no identity
 			return nil
 		}

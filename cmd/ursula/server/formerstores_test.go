@@ -20,11 +20,11 @@ import (
 	"ursula/cmd/ursula/confirm/confirmtest"
 	"ursula/cmd/ursula/ctlcmd"
 	"ursula/control/admin"
-	"ursula/control/place"
-	"ursula/core/bucket"
-	"ursula/core/manifest/manifesttest"
-	"ursula/core/restore"
-	"ursula/infra/s3/s3test"
+	"ursula/control/placement/place"
+	"ursula/core/cold/manifest/manifesttest"
+	"ursula/core/node/restore"
+	"ursula/core/objstore"
+	"ursula/infra/aws/s3/s3test"
 )
 
 // mockStore starts a store in memory that ends with the test.
@@ -230,7 +230,7 @@ func TestIncompatibleStoreIsRefusedBeforeServing(t *testing.T) {
 	} {
 		k := plain(t)
 		k.Cold.Store, _ = mockStore(t, quirks)
-		if err := refusedStart(t, k); !errors.Is(err, bucket.ErrIncompatible) || !strings.Contains(err.Error(), cause) {
+		if err := refusedStart(t, k); !errors.Is(err, objstore.ErrIncompatible) || !strings.Contains(err.Error(), cause) {
 			t.Errorf("%s: the server stops with %v", cause, err)
 		}
 	}

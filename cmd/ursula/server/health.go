@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/http"
 
-	"ursula/core/protocol/conns"
+	"ursula/core/httpapi/conns"
 )
 
 // openHealth answers load balancers on an address of its own, if there is one. It tells

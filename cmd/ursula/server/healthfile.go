@@ -9,8 +9,8 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/audit"
-	"ursula/core/group"
 	"ursula/core/node"
+	"ursula/core/replication/group"
 )
 
 const (

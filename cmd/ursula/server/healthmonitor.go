@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"ursula/control/admin"
-	"ursula/control/place"
-	"ursula/core/bucket"
-	"ursula/core/bucket/monitored"
+	"ursula/control/placement/place"
 	"ursula/core/cold/audit"
-	"ursula/core/coldobject"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
+	"ursula/core/objstore/monitored"
 	"ursula/infra/otel"
 )
 
@@ -27,7 +27,7 @@ const (
 // healthMonitor finds out what is wrong with the server's object store and certificates.
 type healthMonitor struct {
 	server  *Server
-	store   *monitored.Bucket // the present store; nil if there is none
+	store   *monitored.Store // the present store; nil if there is none
 	auditor audit.Auditor
 	lag     atomic.Pointer[storeLag] // nil without checkpoints, and until start
 
@@ -37,7 +37,7 @@ type healthMonitor struct {
 
 // watch returns the store with its calls observed. The first store that is opened is the present
 // one; former ones are returned as they are.
-func (m *healthMonitor) watch(store bucket.Conditional) bucket.Conditional {
+func (m *healthMonitor) watch(store objstore.Conditional) objstore.Conditional {
 	if m.store != nil {
 		return store
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access"
+	"ursula/core/httpapi/access"
 )
 
 // issuer is an identity provider with one key.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/access/tokenfile"
+	"ursula/core/httpapi/access/tokenfile"
 )
 
 func TestAServerWithoutTheIssuersKeysSaysSo(t *testing.T) {

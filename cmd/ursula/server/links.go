@@ -7,11 +7,11 @@ import (
 	"net"
 
 	"ursula/cmd/ursula/config"
-	"ursula/control/member"
-	"ursula/core/forward"
-	"ursula/infra/rafttransport"
-	"ursula/infra/transport"
-	"ursula/infra/transport/nodetls"
+	"ursula/control/membership"
+	"ursula/core/replication/forward"
+	"ursula/infra/rpc/rafttransport"
+	"ursula/infra/rpc/transport"
+	"ursula/infra/rpc/transport/nodetls"
 )
 
 // openLinks begins to listen for the other nodes. Whom it admits follows the
@@ -36,9 +36,9 @@ func (c *cluster) openLinks() (err error) {
 }
 
 // identity is what this node says of itself on connections.
-func (c *cluster) identity() member.Identity {
+func (c *cluster) identity() membership.Identity {
 	id := c.directory.Identity()
-	return member.Identity{Cluster: id.Cluster, Node: id.NodeID, Disk: id.Disk}
+	return membership.Identity{Cluster: id.Cluster, Node: id.NodeID, Disk: id.Disk}
 }
 
 func tlsFiles(t config.TLSFiles) *nodetls.Files {
@@ -49,22 +49,22 @@ func tlsFiles(t config.TLSFiles) *nodetls.Files {
 }
 
 func (c *cluster) admit(peer transport.Identity, class transport.Class) error {
-	err := member.Admit(c.members.List(), c.identity(), member.Identity(peer))
-	if errors.Is(err, member.ErrNewcomer) && class == transport.ClassCall {
+	err := membership.Admit(c.members.List(), c.identity(), membership.Identity(peer))
+	if errors.Is(err, membership.ErrNewcomer) && class == transport.ClassCall {
 		return nil
 	}
 	return err
 }
 
 // reach tells the transport where the others are.
-func (c *cluster) reach(r member.List) {
+func (c *cluster) reach(r membership.List) {
 	addresses := c.addresses(r)
 	delete(addresses, c.config.NodeID)
 	c.links.SetPeers(addresses)
 }
 
 // addresses are those of the members by the member list, or by --peers as long as there is none.
-func (c *cluster) addresses(r member.List) map[string]string {
+func (c *cluster) addresses(r membership.List) map[string]string {
 	addresses := c.config.Peers.Addresses()
 	if r.Version > 0 {
 		addresses = make(map[string]string)

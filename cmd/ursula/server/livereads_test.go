@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access/tokenfile"
+	"ursula/core/httpapi/access/tokenfile"
 	"ursula/integration/harness"
 )
 

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"ursula/infra/transport/wire"
+	"ursula/infra/rpc/transport/wire"
 )
 
 // What a cluster stores of the longest body can reach all nodes, also if it is JSON whose messages are as short as can be.

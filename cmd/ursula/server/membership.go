@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/control/bootstrap"
-	"ursula/control/member"
-	"ursula/control/memberlist"
-	"ursula/control/oldcopy"
+	"ursula/control/membership"
+	"ursula/control/membership/bootstrap"
+	"ursula/control/membership/memberlist"
+	"ursula/control/membership/rollback"
 	"ursula/core/node"
 )
 
@@ -18,7 +18,7 @@ func (c *cluster) openMembership(ctx context.Context, groups int, steps *startin
 	if c.members, err = memberlist.Open(c.directory, c.changed, c.placed); err != nil {
 		return err
 	}
-	if c.memory, err = oldcopy.Open(c.directory, c.members.List, c.log); err != nil {
+	if c.memory, err = rollback.Open(c.directory, c.members.List, c.log); err != nil {
 		return err
 	}
 	if groups == 0 {
@@ -42,11 +42,11 @@ func (c *cluster) openMembership(ctx context.Context, groups int, steps *startin
 type directoryPort struct{ *node.Directory }
 
 // Describe implements bootstrap.Directory.
-func (d directoryPort) Describe() member.Hello {
+func (d directoryPort) Describe() membership.Hello {
 	id, store := d.Identity(), d.Store()
-	return member.Hello{
+	return membership.Hello{
 		Node: id.NodeID, Disk: id.Disk, Cluster: id.Cluster, Groups: id.Groups, Empty: !id.Begun,
-		Origin: member.Origin{Store: store.Store, Epoch: store.Epoch, Parent: store.Parent},
+		Origin: membership.Origin{Store: store.Store, Epoch: store.Epoch, Parent: store.Parent},
 	}
 }
 
@@ -63,9 +63,9 @@ func (p bootstrapPort) Join(ctx context.Context, peer string, hello []byte) ([]b
 	return calls{p.cluster.links}.Call(ctx, peer, methodJoin, hello)
 }
 
-func peers(c config.Cluster) (peers []member.Peer) {
+func peers(c config.Cluster) (peers []membership.Peer) {
 	for id, address := range c.Peers.Addresses() {
-		peers = append(peers, member.Peer{ID: id, Address: address})
+		peers = append(peers, membership.Peer{ID: id, Address: address})
 	}
 	return peers
 }
@@ -80,13 +80,13 @@ func address(c config.Cluster) string {
 
 // first is the member list that the cluster begins with, of version 0 on a node that is no
 // founder.
-func (c *cluster) first() member.List {
+func (c *cluster) first() membership.List {
 	founders := c.members.Founders()
 	if len(founders) == 0 {
-		return member.List{}
+		return membership.List{}
 	}
 	id := c.directory.Identity()
-	r, err := member.First(id.Cluster, id.Groups, founders, time.Now())
+	r, err := membership.First(id.Cluster, id.Groups, founders, time.Now())
 	if err != nil {
 		c.log.Error("cluster: first member list", "error", err) // Decide has judged the founders
 	}
@@ -94,7 +94,7 @@ func (c *cluster) first() member.List {
 }
 
 // changed follows the member list.
-func (c *cluster) changed(r member.List) {
+func (c *cluster) changed(r membership.List) {
 	c.locate()
 	if c.links != nil {
 		c.reach(r)

@@ -6,8 +6,8 @@ import (
 	"errors"
 
 	"ursula/core/node"
-	"ursula/core/route"
-	"ursula/infra/transport"
+	"ursula/core/routing"
+	"ursula/infra/rpc/transport"
 )
 
 // metadataRequest is the body of methodMetadata, and metadataAnswer the answer.
@@ -45,7 +45,7 @@ func (c *cluster) answerMetadata(ctx context.Context, from string, payload []byt
 	if err := json.Unmarshal(payload, &r); err != nil {
 		return nil, err
 	}
-	if transport.IsEdge(from) && r.Key != route.RecordKey && r.Key != node.BucketsChanged && r.Key != scrubbedKey {
+	if transport.IsEdge(from) && r.Key != routing.RecordKey && r.Key != node.BucketsChanged && r.Key != scrubbedKey {
 		return nil, errOwnMetadata
 	}
 	if c.reconciler.Load() == nil {

@@ -1,6 +1,6 @@
 package server
 
-import "ursula/core/forward"
+import "ursula/core/replication/forward"
 
 // method says what a call between nodes asks for (docs/formats/forward.md lists
 // all of them).

@@ -7,25 +7,25 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/control/admin"
-	"ursula/core/bucket"
-	"ursula/core/bucket/moving"
-	"ursula/core/bucket/peerbucket"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/objstore/moving"
+	"ursula/core/objstore/peerstore"
 )
 
 // move is one from a former store.
 type move struct {
-	*moving.Bucket
+	*moving.Store
 	from    coldstore.Description
-	store   bucket.Bucket      // the former store, including what the move has hidden
-	records bucket.Conditional // the same; nil for the data directory
+	store   objstore.Store       // the former store, including what the move has hidden
+	records objstore.Conditional // the same; nil for the data directory
 }
 
-func (s *Server) moveFrom(d coldstore.Description, former, present bucket.Bucket) moving.Options {
+func (s *Server) moveFrom(d coldstore.Description, former, present objstore.Store) moving.Options {
 	o := moving.Options{
 		Present: present, Former: former, FormerFirst: !d.Shared(), First: s.leadsGroupOf,
-		Moves: isColdObject, Records: isRecord, MaxObject: peerbucket.DefaultMaxObject, Backups: manifest.BackupsPrefix,
+		Moves: isColdObject, Records: isRecord, MaxObject: peerstore.DefaultMaxObject, Backups: manifest.BackupsPrefix,
 		Owns: manifest.IsStoreKey, Logger: s.log.With("from", d.String(), "to", s.config.Cold.Store.String()),
 	}
 	if s.recorded() {

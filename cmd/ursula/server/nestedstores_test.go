@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/core/restore"
-	"ursula/infra/s3/s3test"
+	"ursula/core/node/restore"
+	"ursula/infra/aws/s3/s3test"
 )
 
 func TestPurgeSparesNestedStoresAndForeignFiles(t *testing.T) {

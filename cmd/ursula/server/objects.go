@@ -8,26 +8,26 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
-	"ursula/control/member"
-	"ursula/control/place"
-	"ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/bucket/peerbucket"
-	"ursula/core/coldobject"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
+	"ursula/core/cold/coldobject"
 	"ursula/core/node"
-	"ursula/core/vfs"
-	"ursula/infra/objecthttp"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/peerstore"
+	"ursula/core/storage/vfs"
+	"ursula/infra/rpc/objecthttp"
 )
 
 // objects is the part of the cold store that this node serves to the others, and
 // what brings it the rest.
 type objects struct {
-	local  bucket.Bucket
+	local  objstore.Store
 	client *objecthttp.Client
 	server *objecthttp.Server
-	reads  *objecthttp.Server                // for edges
-	mirror atomic.Pointer[peerbucket.Mirror] // nil until the node is open
-	idle   atomic.Bool                       // the mirror was, when it was looked at last
+	reads  *objecthttp.Server               // for edges
+	mirror atomic.Pointer[peerstore.Mirror] // nil until the node is open
+	idle   atomic.Bool                      // the mirror was, when it was looked at last
 }
 
 func (o *objects) close() error {
@@ -51,7 +51,7 @@ func (s *Server) openObjects() (node.Objects, error) {
 		objects = s.cluster.shareObjects(local)
 	}
 	objects = s.observe(objects)
-	if copies, ok := local.(bucket.Copies); ok && s.recorded() {
+	if copies, ok := local.(objstore.Copies); ok && s.recorded() {
 		return recordedObjects{objects, s.stores.records, copies}, nil
 	}
 	return objects, nil
@@ -65,20 +65,20 @@ func (s *Server) recorded() bool {
 // openLocalObjects opens the stores of this node alone.
 func (s *Server) openLocalObjects() (node.Objects, error) {
 	if !s.config.Engine.Durable() {
-		return dirbucket.Open(dirbucket.Options{FS: vfs.OS{}, Dir: filepath.Join(s.config.Data, "volatile"), Volatile: true})
+		return dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: filepath.Join(s.config.Data, "volatile"), Volatile: true})
 	}
 	return s.openColdStores()
 }
 
 // sharedObjects are closed before the directory below them.
 type sharedObjects struct {
-	*peerbucket.Bucket
+	*peerstore.Store
 	local node.Objects
 }
 
 // Close implements node.Objects.
 func (o sharedObjects) Close() {
-	o.Bucket.Close()
+	o.Store.Close()
 	o.local.Close()
 }
 
@@ -90,19 +90,19 @@ func (c *cluster) shareObjects(local node.Objects) node.Objects {
 			return c.links.Open(ctx, peer, serviceObjects)
 		},
 	})
-	served := bucket.Bucket(local)
+	served := objstore.Store(local)
 	if c.store.Shared() {
 		served = pushed{local}
 	}
 	o.server = c.serveObjects(serviceObjects, served)
 	o.reads = c.serveObjects(serviceReads, readOnly{served})
 	return sharedObjects{
-		peerbucket.New(peerbucket.Options{Local: c.withPeerReads(local), Remote: o.client, Peers: c.holders, Logger: c.log}), local,
+		peerstore.New(peerstore.Options{Local: c.withPeerReads(local), Remote: o.client, Peers: c.holders, Logger: c.log}), local,
 	}
 }
 
 // serveObjects serves a bucket to those who open streams to a service.
-func (c *cluster) serveObjects(service string, b bucket.Bucket) *objecthttp.Server {
+func (c *cluster) serveObjects(service string, b objstore.Store) *objecthttp.Server {
 	server := objecthttp.NewServer(objecthttp.ServerOptions{Bucket: b, Logger: c.log})
 	go func() {
 		if err := server.Serve(c.links.Service(service)); err != nil && !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
@@ -113,7 +113,7 @@ func (c *cluster) serveObjects(service string, b bucket.Bucket) *objecthttp.Serv
 }
 
 func (c *cluster) mirrorObjects(n *node.Node) {
-	c.objects.mirror.Store(peerbucket.NewMirror(peerbucket.MirrorOptions{
+	c.objects.mirror.Store(peerstore.NewMirror(peerstore.MirrorOptions{
 		Local: c.ownCopies(), Remote: c.objects.client, Peers: c.holders, Catalog: mirrored{n, c}, Logger: c.log,
 		Pushed: func() bool { return !c.joins() },
 	}))
@@ -123,7 +123,7 @@ func (c *cluster) mirrorObjects(n *node.Node) {
 // objects to it yet.
 func (c *cluster) joins() bool {
 	m, _ := c.members.List().Find(c.config.NodeID)
-	return m.State == member.Joining
+	return m.State == membership.Joining
 }
 
 // cold is how far this node's copies are. One that joins is not counted on before it
@@ -186,7 +186,7 @@ func (c *cluster) voters() (ids []string) {
 		return c.founders()
 	}
 	for _, m := range c.members.List().Members {
-		if m.ID != c.config.NodeID && m.State != member.Joining {
+		if m.ID != c.config.NodeID && m.State != membership.Joining {
 			ids = append(ids, m.ID)
 		}
 	}

@@ -5,28 +5,28 @@ import (
 	"path/filepath"
 
 	"ursula/cmd/ursula/coldstore"
-	"ursula/core/bucket"
-	"ursula/core/bucket/blockcache"
-	"ursula/core/bucket/breaker"
-	"ursula/core/bucket/dirbucket"
-	"ursula/core/bucket/observed"
-	"ursula/core/vfs"
+	"ursula/core/objstore"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/objstore/breaker"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/observed"
+	"ursula/core/storage/vfs"
 )
 
 // uncached is a store that keeps no copies.
-type uncached struct{ bucket.Bucket }
+type uncached struct{ objstore.Store }
 
-// Forget implements bucket.Copies.
+// Forget implements objstore.Copies.
 func (uncached) Forget(string) {}
 
-// Ahead implements bucket.Copies.
+// Ahead implements objstore.Copies.
 func (uncached) Ahead(context.Context, string, int64, int64) {}
 
 // openStore opens a store for cold objects, and for its records unless it is the directory
 // within the data directory, which is locked with that.
-func (s *Server) openStore(d coldstore.Description, cacheBytes int64) (bucket.Copies, bucket.Conditional, error) {
+func (s *Server) openStore(d coldstore.Description, cacheBytes int64) (objstore.Copies, objstore.Conditional, error) {
 	if d.URL == "" {
-		b, err := dirbucket.Open(dirbucket.Options{FS: vfs.OS{}, Dir: filepath.Join(s.config.Data, withinData)})
+		b, err := dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: filepath.Join(s.config.Data, withinData)})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -47,7 +47,7 @@ func (s *Server) openStore(d coldstore.Description, cacheBytes int64) (bucket.Co
 
 // guardStore counts what a store in S3 is asked, spares it when it fails, and keeps copies
 // of what it answers.
-func (s *Server) guardStore(store coldstore.Store, copies blockcache.Options) (bucket.Copies, bucket.Conditional, error) {
+func (s *Server) guardStore(store coldstore.Store, copies blockcache.Options) (objstore.Copies, objstore.Conditional, error) {
 	counted := observed.NewConditional(store, s.observing())
 	guarded := s.monitor.watch(breaker.New(counted, s.log))
 	copies.KeepFree = s.config.Room.OrDefault(s.config.SegmentBytes, s.hotMark(s.config.Hot.FlushAt)).High
@@ -57,7 +57,7 @@ func (s *Server) guardStore(store coldstore.Store, copies blockcache.Options) (b
 		return nil, nil, err
 	}
 	if s.store == nil && s.config.Cold.Store.Shared() { // and not a former one
-		s.store, s.copies = counted.Bucket, cache
+		s.store, s.copies = counted.Store, cache
 	}
 	s.stores.closers = append(s.stores.closers, cache.Close, store.Close)
 	return cache, guarded, nil

@@ -1,22 +1,22 @@
 package server
 
 import (
-	"ursula/control/place"
-	"ursula/core/bucket"
-	"ursula/core/bucket/fallback"
-	"ursula/core/bucket/peerbucket"
+	"ursula/control/placement/place"
+	"ursula/core/objstore"
+	"ursula/core/objstore/fallback"
+	"ursula/core/objstore/peerstore"
 )
 
 // withPeerReads lets a member whose shared store fails read cold objects through the others.
 // What it serves to them must not be wrapped like this, or requests could circle.
-func (c *cluster) withPeerReads(local bucket.Bucket) bucket.Bucket {
+func (c *cluster) withPeerReads(local objstore.Store) objstore.Store {
 	if !c.store.Shared() || c.monitor.store == nil {
 		return local
 	}
-	peers := peerbucket.New(peerbucket.Options{
+	peers := peerstore.New(peerstore.Options{
 		Local: noObjects{}, Remote: c.objects.client, Peers: func(string) []string { return c.storeReaders() }, Logger: c.log,
 	})
-	return &fallback.Bucket{Copies: uncached{local}, Peers: peers, Usable: func() bool {
+	return &fallback.Store{Copies: uncached{local}, Peers: peers, Usable: func() bool {
 		return c.monitor.store.Status().Failure != nil && len(c.storeReaders()) > 0
 	}}
 }

@@ -5,14 +5,14 @@ import (
 	"maps"
 	"slices"
 
-	"ursula/control/member"
+	"ursula/control/membership"
 	"ursula/control/placement"
 	"ursula/core/stream"
 )
 
 // traits are what this node says of itself in the member list.
-func (c *cluster) traits() member.Traits {
-	t := member.Traits{Zone: c.config.Zone, Replicas: c.config.Replicas, Splits: true, Extensions: true, Settings: true, Level: stream.Level}
+func (c *cluster) traits() membership.Traits {
+	t := membership.Traits{Zone: c.config.Zone, Replicas: c.config.Replicas, Splits: true, Extensions: true, Settings: true, Level: stream.Level}
 	if c.store.Shared() && (c.stores == nil || c.stores.moved()) { // until then it has objects that no other member has
 		t.Store = c.store.URL
 	}
@@ -26,7 +26,7 @@ func (c *cluster) level() uint64 { return c.versions().CommonLevel() }
 func (c *cluster) configurable() bool { return c.versions().Configurable() }
 
 // versions is the member list for questions about what all members know. The founders do not wait for the first one.
-func (c *cluster) versions() member.List {
+func (c *cluster) versions() membership.List {
 	if l := c.members.List(); l.Version > 0 {
 		return l
 	}
@@ -55,7 +55,7 @@ type whereabouts struct {
 func (c *cluster) locate() {
 	l := c.members.List()
 	w := whereabouts{placement: c.members.Placement(), everyone: c.others(slices.Collect(maps.Keys(c.addresses(l))))}
-	if self, _ := l.Find(c.config.NodeID); self.State != member.Joining || !l.Spread() { // else it gets its share as soon as there is a placement
+	if self, _ := l.Find(c.config.NodeID); self.State != membership.Joining || !l.Spread() { // else it gets its share as soon as there is a placement
 		w.everyone = append(w.everyone, c.config.NodeID)
 	}
 	c.where.Store(&w)

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"testing"
 
-	"ursula/control/member"
-	"ursula/control/memberlist"
+	"ursula/control/membership"
+	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
 	"ursula/core/node"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // TestFirstVotersDoNotChange has a founder open its groups for the first time when one of them has moved.
@@ -19,14 +19,14 @@ func TestFirstVotersDoNotChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	members, err := memberlist.Open(d, func(member.List) {}, func(placement.Placement) {})
+	members, err := memberlist.Open(d, func(membership.List) {}, func(placement.Placement) {})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var founders []member.Founder
+	var founders []membership.Founder
 	ids := []string{"1", "2", "3", "4"}
 	for _, id := range ids {
-		founders = append(founders, member.Founder{ID: id, Disk: "disk " + id, Traits: member.Traits{Store: "s3://bucket", Replicas: 3}})
+		founders = append(founders, membership.Founder{ID: id, Disk: "disk " + id, Traits: membership.Traits{Store: "s3://bucket", Replicas: 3}})
 	}
 	first := placement.Founded(founders, 4)
 	moved := placement.Placement{Version: 2, Groups: slices.Clone(first.Groups)}

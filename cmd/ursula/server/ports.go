@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"time"
 
-	"ursula/control/member"
-	"ursula/control/memberlist"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
-	"ursula/control/reconciler"
-	"ursula/core/group"
-	"ursula/core/group/raftgroup"
+	"ursula/control/placement/place"
+	"ursula/control/placement/reconciler"
 	"ursula/core/node"
+	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
 )
 
 // The control plane's ports, over a node and its links.
@@ -25,7 +25,7 @@ var (
 // list is the member list that the cluster shares.
 func (c *cluster) list() memberlist.Replicated {
 	return memberlist.Replicated{
-		Store: c.members, Members: c.node.ClusterMetadata(member.RecordKey), Placements: c.node.ClusterMetadata(placement.RecordKey),
+		Store: c.members, Members: c.node.ClusterMetadata(membership.RecordKey), Placements: c.node.ClusterMetadata(placement.RecordKey),
 	}
 }
 

@@ -7,12 +7,12 @@ import (
 	"net/http"
 	"time"
 
-	"ursula/core/protocol"
-	"ursula/core/protocol/conns"
-	"ursula/core/protocol/control"
-	"ursula/core/protocol/lean"
-	"ursula/core/protocol/pace"
-	"ursula/core/protocol/writev"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/conns"
+	"ursula/core/httpapi/control"
+	"ursula/core/httpapi/lean"
+	"ursula/core/httpapi/pace"
+	"ursula/core/httpapi/writev"
 )
 
 const (
@@ -39,7 +39,7 @@ func (s *Server) publicServer(h http.Handler) *http.Server {
 		MaxHeaderBytes:    int(s.config.Limits.HeaderBytes),
 		ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout:       idleTimeout,
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: protocol.MaxStreams},
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: httpapi.MaxStreams},
 		ConnContext:       connContext,
 		ConnState:         conns.TrackState,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
@@ -48,10 +48,10 @@ func (s *Server) publicServer(h http.Handler) *http.Server {
 }
 
 func connContext(ctx context.Context, conn net.Conn) context.Context {
-	return protocol.ConnContext(writev.Context(ctx, conn))
+	return httpapi.ConnContext(writev.Context(ctx, conn))
 }
 
-func (s *Server) protocolOptions() protocol.Options {
+func (s *Server) protocolOptions() httpapi.Options {
 	c := &s.config
 	o := c.Responses()
 	o.Reader, o.Writer = s.streams()

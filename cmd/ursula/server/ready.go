@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"time"
 
-	"ursula/control/detector"
-	"ursula/core/group/raftgroup"
+	"ursula/control/membership/detector"
+	"ursula/core/replication/raftgroup"
 )
 
 // readyz says whether the server takes requests: not while it recovers, not once it

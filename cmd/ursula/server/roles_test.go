@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access/signedurl"
-	"ursula/core/access/tokenfile"
+	"ursula/core/httpapi/access/signedurl"
+	"ursula/core/httpapi/access/tokenfile"
 	"ursula/integration/harness"
 	"ursula/integration/wire"
 )

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"ursula/control/admin"
-	"ursula/core/bucket/blockcache"
-	"ursula/core/vfs"
-	"ursula/infra/transport"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/storage/vfs"
+	"ursula/infra/rpc/transport"
 )
 
 // scrubbedKey is the metadata entry that changes after each scrub. Edges follow it.

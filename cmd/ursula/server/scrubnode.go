@@ -7,9 +7,9 @@ import (
 	"sync"
 
 	"ursula/control/admin"
-	"ursula/core/bucket/blockcache"
 	"ursula/core/cold"
 	"ursula/core/node"
+	"ursula/core/objstore/blockcache"
 )
 
 // maxScrubJobs bounds the requests that a node remembers. A forgotten one starts again when it is asked for.

@@ -21,22 +21,22 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
-	"ursula/control/member"
-	"ursula/core/access"
-	"ursula/core/bucket/blockcache"
-	"ursula/core/bucket/observed"
+	"ursula/control/membership"
+	"ursula/core/feed"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/conns"
+	"ursula/core/httpapi/lean"
+	"ursula/core/httpapi/pace"
 	"ursula/core/node"
-	"ursula/core/protocol"
-	"ursula/core/protocol/conns"
-	"ursula/core/protocol/lean"
-	"ursula/core/protocol/pace"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/objstore/observed"
 	"ursula/core/subscription"
 	"ursula/core/subscription/webhook"
-	"ursula/core/tail"
-	"ursula/infra/jwt"
+	"ursula/infra/credentials/jwt"
 	"ursula/infra/natsd"
 	"ursula/infra/otel"
-	"ursula/infra/transport"
+	"ursula/infra/rpc/transport"
 )
 
 // Server is a server that has not ended yet.
@@ -47,18 +47,18 @@ type Server struct {
 	access access.Policy // asked by both ports
 	issuer *jwt.Issuer   // nil without one
 
-	hub           *tail.Hub
+	hub           *feed.Hub
 	tails         atomic.Pointer[remoteTails] // nil on a standalone node, and until the cluster is found
 	stores        coldStores
 	node          *node.Node
-	store         *observed.Bucket  // of the cold objects
+	store         *observed.Store   // of the cold objects
 	copies        *blockcache.Cache // of those in S3; nil when they are elsewhere
 	cluster       *cluster          // nil on a standalone node
 	edge          *edge             // nil on a node
-	origin        member.Origin     // of the restored cluster that an edge follows; zero at first
+	origin        membership.Origin // of the restored cluster that an edge follows; zero at first
 	subscriptions atomic.Pointer[subscription.Manager]
 	webhooks      *webhook.Client
-	handler       *protocol.Handler
+	handler       *httpapi.Handler
 	telemetry     *otel.Telemetry
 	monitor       *healthMonitor
 	starting      starting

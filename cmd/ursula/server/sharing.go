@@ -5,10 +5,10 @@ import (
 	"iter"
 	"strings"
 
-	"ursula/control/place"
-	"ursula/core/bucket"
-	"ursula/core/bucket/peerbucket"
+	"ursula/control/placement/place"
 	"ursula/core/node"
+	"ursula/core/objstore"
+	"ursula/core/objstore/peerstore"
 )
 
 // Members may put cold objects into one store that they share, or onto their own disks. While
@@ -58,7 +58,7 @@ func (c *cluster) seen() []place.MemberStatus {
 func (c *cluster) idle() bool { return c.store.Shared() && (len(c.seen()) == 0 || c.shares()) }
 
 // wake has the mirror look at everything when it was idle and is not any more.
-func (c *cluster) wake(m *peerbucket.Mirror) {
+func (c *cluster) wake(m *peerstore.Mirror) {
 	if idle := c.idle(); c.objects.idle.Swap(idle) && !idle {
 		for _, prefix := range c.node.Prefixes() {
 			m.Kick(prefix)
@@ -72,7 +72,7 @@ type mirrored struct {
 	cluster *cluster
 }
 
-// Prefixes implements peerbucket.Catalog. A new mirror counts all groups.
+// Prefixes implements peerstore.Catalog. A new mirror counts all groups.
 func (m mirrored) Prefixes() []string {
 	if m.cluster.objects.mirror.Load() != nil && m.cluster.idle() {
 		return nil
@@ -82,7 +82,7 @@ func (m mirrored) Prefixes() []string {
 
 // ownCopies is where this member's copies are: in the store that it uses, and not in one that
 // it leaves.
-func (c *cluster) ownCopies() bucket.Bucket {
+func (c *cluster) ownCopies() objstore.Store {
 	switch {
 	case c.store.Shared():
 		return unlisted{c.objects.local}
@@ -95,28 +95,28 @@ func (c *cluster) ownCopies() bucket.Bucket {
 // unlisted is a store that members share, as the mirror sees it. The mirror deletes objects that
 // the state has forgotten, which is right only for a member's own disk: a root or a named backup
 // in a shared store may still need them.
-type unlisted struct{ bucket.Bucket }
+type unlisted struct{ objstore.Store }
 
-// List implements bucket.Bucket.
-func (unlisted) List(context.Context, string) iter.Seq2[bucket.Object, error] {
-	return func(func(bucket.Object, error) bool) {}
+// List implements objstore.Store.
+func (unlisted) List(context.Context, string) iter.Seq2[objstore.Object, error] {
+	return func(func(objstore.Object, error) bool) {}
 }
 
-// Delete implements bucket.Bucket. It does nothing, because a leader that does not use the store
+// Delete implements objstore.Store. It does nothing, because a leader that does not use the store
 // forgets objects without regard to its manifest. The next leader that does collects them as orphans.
 func (unlisted) Delete(context.Context, string) error { return nil }
 
 // pushed is a store that members share, as the others see it who push copies to this one.
-type pushed struct{ bucket.Bucket }
+type pushed struct{ objstore.Store }
 
-// Put implements bucket.Bucket. An object that is there needs no second request to write it.
+// Put implements objstore.Store. An object that is there needs no second request to write it.
 func (p pushed) Put(ctx context.Context, key string, parts ...[]byte) error {
 	if _, err := p.Stat(ctx, key); err == nil {
 		return nil
 	}
-	return p.Bucket.Put(ctx, key, parts...)
+	return p.Store.Put(ctx, key, parts...)
 }
 
-// Delete implements bucket.Bucket. A leader that does not use the store does not know its
+// Delete implements objstore.Store. A leader that does not use the store does not know its
 // manifest, which may need the object. The next one that does cleans up.
 func (pushed) Delete(context.Context, string) error { return nil }

@@ -11,8 +11,8 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
-	"ursula/control/place"
-	"ursula/infra/s3/s3test"
+	"ursula/control/placement/place"
+	"ursula/infra/aws/s3/s3test"
 	"ursula/integration/harness"
 )
 

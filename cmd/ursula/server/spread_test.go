@@ -12,7 +12,7 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
-	"ursula/control/member"
+	"ursula/control/membership"
 	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
@@ -97,8 +97,8 @@ func join(t *testing.T, id string, k config.Config, of running) running {
 	k.Cluster.Peers = config.Peers(strings.Join([]string{
 		id + "=" + k.Cluster.Listen, of.config.Cluster.NodeID + "=" + of.config.Cluster.Listen,
 	}, ","))
-	err := adminPort{of.cluster}.Update(t.Context(), func(l member.List) (member.List, error) {
-		return l.Add(member.Peer{ID: id, Address: k.Cluster.Listen}, time.Now())
+	err := adminPort{of.cluster}.Update(t.Context(), func(l membership.List) (membership.List, error) {
+		return l.Add(membership.Peer{ID: id, Address: k.Cluster.Listen}, time.Now())
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -193,13 +193,13 @@ func groupsOnSome(t *testing.T, store coldstore.Description) {
 		t.Fatal("every node has group 0")
 	}
 	port := adminPort{nodes[without].cluster}
-	change := func(change func(member.List) (member.List, error)) {
+	change := func(change func(membership.List) (membership.List, error)) {
 		t.Helper()
 		if err := port.Update(t.Context(), change); err != nil {
 			t.Fatal(err)
 		}
 	}
-	change(func(l member.List) (member.List, error) { return l.Remove("1", time.Now()) })
+	change(func(l membership.List) (membership.List, error) { return l.Remove("1", time.Now()) })
 	awaitGoal(t, nodes[without], admin.Left("1", port.cluster.members.List().Version))
 	nodes[0].end()
 	rest := nodes[1:]

@@ -6,7 +6,7 @@ import (
 
 	"ursula/cmd/ursula/release"
 	"ursula/control/admin"
-	"ursula/control/place"
+	"ursula/control/placement/place"
 )
 
 // standaloneStatus returns the handler that describes a node without a cluster.

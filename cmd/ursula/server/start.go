@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/group"
+	"ursula/core/feed"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/conns"
+	"ursula/core/httpapi/lean"
+	"ursula/core/httpapi/pace"
+	"ursula/core/httpapi/proxies"
+	"ursula/core/httpapi/writev"
 	"ursula/core/node"
-	"ursula/core/protocol"
-	"ursula/core/protocol/conns"
-	"ursula/core/protocol/lean"
-	"ursula/core/protocol/pace"
-	"ursula/core/protocol/proxies"
-	"ursula/core/protocol/writev"
-	"ursula/core/tail"
+	"ursula/core/replication/group"
 )
 
 // pollsAgain is how long the next request of a client that polls may take.
@@ -26,7 +26,7 @@ const pollsAgain = time.Second
 // open starts everything behind the public listener.
 func (s *Server) open(ctx context.Context) (err error) {
 	s.connections = s.connectionLimit()
-	s.hub = tail.NewHub(tail.Options{Watches: s.waiters(), Linger: pollsAgain, Watched: s.watched, Missed: s.missed})
+	s.hub = feed.NewHub(feed.Options{Watches: s.waiters(), Linger: pollsAgain, Watched: s.watched, Missed: s.missed})
 	if s.telemetry, err = newTelemetry(s); err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 		return err
 	}
 	policy.Follow(ctx, s.directory())
-	s.handler = protocol.New(s.protocolOptions())
+	s.handler = httpapi.New(s.protocolOptions())
 	s.pacer = pace.New(pace.Default(), s.bodies())
 	trusted, err := proxies.Parse(s.config.TrustedProxies)
 	if err != nil {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 )
 
 // statuses asks a member what it confirms for the manifest's heartbeat.

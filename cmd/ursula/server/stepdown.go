@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"ursula/control/reconciler"
+	"ursula/control/placement/reconciler"
 )
 
 // stepDownTimeout bounds that. It takes a fraction of a second, or does not

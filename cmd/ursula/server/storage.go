@@ -5,7 +5,7 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/node"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // nodeOptions translates the configuration into the node's terms.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"ursula/control/place"
-	"ursula/core/bucket"
-	"ursula/core/bucket/observed"
+	"ursula/control/placement/place"
 	"ursula/core/node"
+	"ursula/core/objstore"
+	"ursula/core/objstore/observed"
 )
 
 func (s *Server) observing() observed.Options {
@@ -20,7 +20,7 @@ func (s *Server) observing() observed.Options {
 // ownedObjects are the node's. Requests are counted where they reach the store: here, or
 // behind the cache of a store in S3.
 type ownedObjects struct {
-	*observed.Bucket
+	*observed.Store
 	of node.Objects
 }
 
@@ -39,36 +39,36 @@ func (s *Server) observe(objects node.Objects) node.Objects {
 // recordedObjects are those of a store that also has a manifest.
 type recordedObjects struct {
 	node.Objects
-	records bucket.Conditional
-	copies  bucket.Copies
+	records objstore.Conditional
+	copies  objstore.Copies
 }
 
-var _ bucket.Conditional = recordedObjects{}
+var _ objstore.Conditional = recordedObjects{}
 
-// Create implements bucket.Conditional.
-func (o recordedObjects) Create(ctx context.Context, key string, parts ...[]byte) (bucket.Version, error) {
+// Create implements objstore.Conditional.
+func (o recordedObjects) Create(ctx context.Context, key string, parts ...[]byte) (objstore.Version, error) {
 	return o.records.Create(ctx, key, parts...)
 }
 
-// Replace implements bucket.Conditional.
-func (o recordedObjects) Replace(ctx context.Context, key string, old bucket.Version, parts ...[]byte) (bucket.Version, error) {
+// Replace implements objstore.Conditional.
+func (o recordedObjects) Replace(ctx context.Context, key string, old objstore.Version, parts ...[]byte) (objstore.Version, error) {
 	return o.records.Replace(ctx, key, old, parts...)
 }
 
-// Read implements bucket.Conditional.
-func (o recordedObjects) Read(ctx context.Context, key string, limit int64) ([]byte, bucket.Version, error) {
+// Read implements objstore.Conditional.
+func (o recordedObjects) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
 	return o.records.Read(ctx, key, limit)
 }
 
-// ReadAged implements bucket.Conditional.
-func (o recordedObjects) ReadAged(ctx context.Context, key string, limit int64) ([]byte, bucket.Version, time.Duration, error) {
+// ReadAged implements objstore.Conditional.
+func (o recordedObjects) ReadAged(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, time.Duration, error) {
 	return o.records.ReadAged(ctx, key, limit)
 }
 
-// Forget implements bucket.Copies.
+// Forget implements objstore.Copies.
 func (o recordedObjects) Forget(key string) { o.copies.Forget(key) }
 
-// Ahead implements bucket.Copies.
+// Ahead implements objstore.Copies.
 func (o recordedObjects) Ahead(ctx context.Context, key string, offset, length int64) {
 	o.copies.Ahead(ctx, key, offset, length)
 }

@@ -11,9 +11,9 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
-	"ursula/control/place"
-	"ursula/core/bucket"
-	"ursula/core/manifest"
+	"ursula/control/placement/place"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 )
 
 // identityObject is the key of the record that says whose store it is.
@@ -49,7 +49,7 @@ func endpointOf(d coldstore.Description) string { return cmp.Or(d.Endpoint, "the
 
 // guard keeps the node from claiming an empty store in the place of one that has its objects.
 // That would scatter the objects over two stores of the same name.
-func (c storeChange) guard(records bucket.Conditional) bucket.Conditional {
+func (c storeChange) guard(records objstore.Conditional) objstore.Conditional {
 	d, used := c.cold.Store, c.history.Present()
 	if used.URL != d.URL {
 		former := c.history.Former()
@@ -69,22 +69,22 @@ func (c storeChange) guard(records bucket.Conditional) bucket.Conditional {
 
 // usedStore is a store whose identity must exist already.
 type usedStore struct {
-	bucket.Conditional
+	objstore.Conditional
 	refusal error
 }
 
-// Create implements bucket.Conditional. It never creates the identity.
-func (u usedStore) Create(ctx context.Context, key string, parts ...[]byte) (bucket.Version, error) {
+// Create implements objstore.Conditional. It never creates the identity.
+func (u usedStore) Create(ctx context.Context, key string, parts ...[]byte) (objstore.Version, error) {
 	if key != identityObject {
 		return u.Conditional.Create(ctx, key, parts...)
 	}
 	switch _, err := u.Stat(ctx, key); {
-	case errors.Is(err, bucket.ErrNotFound):
+	case errors.Is(err, objstore.ErrNotFound):
 		return "", u.refusal
 	case err != nil:
 		return "", err
 	}
-	return "", fmt.Errorf("create %s: %w", key, bucket.ErrConflict)
+	return "", fmt.Errorf("create %s: %w", key, objstore.ErrConflict)
 }
 
 const (

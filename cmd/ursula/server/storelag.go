@@ -3,9 +3,9 @@ package server
 import (
 	"time"
 
-	"ursula/control/place"
-	"ursula/core/group"
+	"ursula/control/placement/place"
 	"ursula/core/node"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/json"
 
-	"ursula/core/forward"
-	"ursula/core/subscription/changes"
-	"ursula/infra/transport"
+	"ursula/core/feed/changes"
+	"ursula/core/replication/forward"
+	"ursula/infra/rpc/transport"
 )
 
 // openListener has other nodes tell the subscriptions of this one what changes in groups without a replica here.

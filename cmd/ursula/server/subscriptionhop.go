@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"strings"
 
-	"ursula/core/protocol/control"
-	"ursula/core/protocol/problem"
+	"ursula/core/httpapi/control"
+	"ursula/core/httpapi/problem"
 	"ursula/core/subscription"
 )
 

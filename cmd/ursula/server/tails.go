@@ -1,7 +1,7 @@
 package server
 
 import (
-	"ursula/core/poll"
+	"ursula/core/feed/poll"
 	"ursula/core/stream"
 )
 

@@ -4,11 +4,11 @@ import (
 	"net/http"
 	"strings"
 
-	"ursula/core/access/guard"
-	"ursula/core/bucket/blockcache"
-	"ursula/core/bucket/observed"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/access/guard"
 	"ursula/core/node"
-	"ursula/core/protocol"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/objstore/observed"
 	"ursula/infra/otel"
 )
 
@@ -119,8 +119,8 @@ func routes() otel.Routes {
 // routeOf tells requests apart by how long they may take: a live reader waits
 // as long as nothing happens.
 func routeOf(r *http.Request) int {
-	path, builtIn := strings.CutPrefix(r.URL.Path, protocol.Root)
-	below, inBucket := protocol.CutBucket(r.URL.Path)
+	path, builtIn := strings.CutPrefix(r.URL.Path, httpapi.Root)
+	below, inBucket := httpapi.CutBucket(r.URL.Path)
 	switch {
 	case !builtIn && !inBucket:
 		return routeOther
@@ -134,7 +134,7 @@ func routeOf(r *http.Request) int {
 
 // templateOf returns the path of a request without the names in it, "" for one outside the protocol.
 func templateOf(r *http.Request) string {
-	below, inBucket := protocol.CutBucket(r.URL.Path)
+	below, inBucket := httpapi.CutBucket(r.URL.Path)
 	switch route := routeOf(r); {
 	case route == routeOther:
 		return ""
@@ -143,9 +143,9 @@ func templateOf(r *http.Request) string {
 	case inBucket:
 		return "/{bucket}/{path}"
 	case route == routeControl:
-		return protocol.Root + "__ds/{path}"
+		return httpapi.Root + "__ds/{path}"
 	}
-	return protocol.Root + "{path}"
+	return httpapi.Root + "{path}"
 }
 
 // asksLive looks for the parameter without parsing the query, which the

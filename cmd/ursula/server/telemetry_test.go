@@ -9,13 +9,13 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/control/place"
-	"ursula/core/access"
-	"ursula/core/bucket/blockcache"
-	"ursula/core/bucket/observed"
+	"ursula/control/placement/place"
 	"ursula/core/cold"
-	"ursula/core/journal"
+	"ursula/core/httpapi/access"
 	"ursula/core/node"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/objstore/observed"
+	"ursula/core/storage/journal"
 	"ursula/infra/otel"
 )
 

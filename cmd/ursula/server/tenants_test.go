@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/access/tokenfile"
+	"ursula/core/httpapi/access/tokenfile"
 )
 
 const tenantRules = `

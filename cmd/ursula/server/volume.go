@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"ursula/cmd/ursula/config"
-	"ursula/control/place"
+	"ursula/control/placement/place"
 	"ursula/core/node"
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // The shares of a volume that a segment of each shard, and the recent bytes, may take. A journal

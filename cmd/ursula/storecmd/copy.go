@@ -8,7 +8,7 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
-	"ursula/core/restore"
+	"ursula/core/node/restore"
 )
 
 // NewCopyBackup returns `backup copy`.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/coldobject"
-	"ursula/core/restore"
+	"ursula/core/cold/coldobject"
+	"ursula/core/node/restore"
 )
 
 func TestADryRunFailsOnLosses(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ursula/core/bucket"
-	"ursula/infra/s3/s3test"
+	"ursula/core/objstore"
+	"ursula/infra/aws/s3/s3test"
 )
 
 func TestRestoreChecksTheStoreThatItContinuesIn(t *testing.T) {
@@ -23,7 +23,7 @@ func TestRestoreChecksTheStoreThatItContinuesIn(t *testing.T) {
 		}
 	})
 	for quirks, want := range map[s3test.Quirks]error{
-		{IgnoresConditions: true}: bucket.ErrUnconditional,
+		{IgnoresConditions: true}: objstore.ErrUnconditional,
 		{RejectsQuotedETag: true}: nil,
 	} {
 		store := s3test.NewMock(quirks)

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/coldstore"
-	"ursula/core/restore"
+	"ursula/core/node/restore"
 )
 
 // ListBackups carries out `backup list --from`. The command must have the flags of config.AddStoreFlags.

@@ -15,8 +15,8 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/node"
-	"ursula/core/restore"
-	"ursula/core/vfs"
+	"ursula/core/node/restore"
+	"ursula/core/storage/vfs"
 )
 
 // NewRecover returns `recover`.

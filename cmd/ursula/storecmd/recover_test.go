@@ -14,10 +14,10 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/confirm/confirmtest"
 	"ursula/core/cold"
-	"ursula/core/manifest"
+	"ursula/core/cold/manifest"
 	"ursula/core/node"
+	"ursula/core/storage/vfs"
 	"ursula/core/stream"
-	"ursula/core/vfs"
 )
 
 // startWithStore starts a node that has one stream of five bytes, which are not in its store yet.

@@ -10,7 +10,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/core/node"
-	"ursula/core/restore"
+	"ursula/core/node/restore"
 	"ursula/core/stream"
 )
 

@@ -1,6 +1,6 @@
 // Package storecmd has the commands of `ursula ctl` that work on a store of cold objects, or on
 // data directories, without a server. Results go to standard output. The work is done by
-// core/restore and core/manifest; this package joins it to flags.
+// core/node/restore and core/cold/manifest; this package joins it to flags.
 package storecmd
 
 import (
@@ -16,12 +16,12 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/usage"
-	"ursula/core/bucket"
-	"ursula/core/bucket/dirbucket"
 	"ursula/core/cold"
 	"ursula/core/node"
-	"ursula/core/restore"
-	"ursula/core/vfs"
+	"ursula/core/node/restore"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs"
 )
 
 // NewRestore returns `restore`.
@@ -95,7 +95,7 @@ func (r *restoration) restore(cmd *cobra.Command, source coldstore.Description) 
 	if err != nil {
 		return err
 	}
-	var from bucket.Conditional
+	var from objstore.Conditional
 	var store coldstore.Store // of the new node
 	if source.URL != "" {
 		open := coldstore.OpenForReading
@@ -151,7 +151,7 @@ func (r *restoration) target(cmd *cobra.Command, source coldstore.Description) (
 	return target, nil
 }
 
-func (r *restoration) execute(cmd *cobra.Command, from bucket.Conditional, source, target coldstore.Description) error {
+func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, source, target coldstore.Description) error {
 	ctx, out := cmd.Context(), cmd.OutOrStdout()
 	plan, err := restore.Prepare(ctx, from, r.options)
 	if err != nil {
@@ -172,7 +172,7 @@ func (r *restoration) execute(cmd *cobra.Command, from bucket.Conditional, sourc
 		}
 	}
 	if target != source && target.Shared() { // the new node trusts the store that its directory names
-		if err := bucket.CheckConditions(ctx, r.options.To); err != nil {
+		if err := objstore.CheckConditions(ctx, r.options.To); err != nil {
 			return fmt.Errorf("%s: %w", target, err)
 		}
 	}
@@ -198,7 +198,7 @@ func (r *restoration) newNode(target coldstore.Description, store coldstore.Stor
 		FS: vfs.OS{}, Dir: r.dir, NodeID: r.nodeID, Watermarks: cold.Watermarks{Flush: 1 << 40, Evict: 2 << 40, Reject: 4 << 40},
 		Objects: func() (node.Objects, error) {
 			if store == nil {
-				return dirbucket.Open(dirbucket.Options{FS: vfs.OS{}, Dir: filepath.Join(r.dir, coldDir)})
+				return dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: filepath.Join(r.dir, coldDir)})
 			}
 			history, err := coldstore.OpenHistory(vfs.OS{}, filepath.Join(r.dir, coldstore.HistoryFile))
 			if err != nil {

@@ -13,8 +13,8 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/core/cold"
 	"ursula/core/node"
+	"ursula/core/storage/vfs"
 	"ursula/core/stream"
-	"ursula/core/vfs"
 )
 
 // run runs a command as a shell would.

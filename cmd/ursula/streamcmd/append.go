@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
+	"ursula/core/base/textfile"
 	"ursula/core/client"
-	"ursula/core/textfile"
 )
 
 // maxWhole is how much input is read before a request starts, and the default body limit of a server.

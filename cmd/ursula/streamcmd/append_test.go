@@ -14,10 +14,10 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"ursula/core/access"
-	"ursula/core/protocol"
-	"ursula/core/protocol/protocoltest"
-	"ursula/core/textfile/textfiletest"
+	"ursula/core/base/textfile/textfiletest"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/httpapitest"
 )
 
 const (
@@ -39,8 +39,8 @@ type testServer struct {
 }
 
 func newServer(t *testing.T, maxBody int64) *testServer {
-	store, s := protocoltest.New(), &testServer{t: t}
-	handler := protocol.New(protocol.Options{
+	store, s := httpapitest.New(), &testServer{t: t}
+	handler := httpapi.New(httpapi.Options{
 		Access: access.AllowAll{}, Writer: store, Reader: store, Records: store, Tails: store, Buckets: store.Buckets(), MaxBody: maxBody,
 	})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

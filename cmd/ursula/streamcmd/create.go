@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
+	"ursula/core/base/quantity"
+	"ursula/core/base/textfile"
 	"ursula/core/client"
-	"ursula/core/quantity"
-	"ursula/core/textfile"
 )
 
 // createFlags are the settings of a new stream.

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
+	"ursula/core/base/quantity"
 	"ursula/core/client"
-	"ursula/core/quantity"
 )
 
 // readFlags say from where to read and how to print.

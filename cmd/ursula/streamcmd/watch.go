@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ursula/cmd/ursula/usage"
+	"ursula/core/base/quantity"
 	"ursula/core/client"
-	"ursula/core/quantity"
 	"ursula/core/subscription/wake"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
-	"ursula/core/access/signedurl"
-	"ursula/core/protocol"
-	"ursula/core/quantity"
+	"ursula/core/base/quantity"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/access/signedurl"
 	"ursula/core/stream"
 )
 
@@ -87,7 +87,7 @@ func parseURL(rawURL string) (*url.URL, stream.Name, error) {
 	if _, err := url.ParseQuery(u.RawQuery); err != nil {
 		return nil, "", usage.Errorf("the query of the URL: %w", err)
 	}
-	name, err := protocol.StreamOf(u)
+	name, err := httpapi.StreamOf(u)
 	if err != nil {
 		return nil, "", usage.Errorf("%v: give the URL of a stream, %s", err, examples)
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/usage"
-	"ursula/core/access/signedurl"
+	"ursula/core/httpapi/access/signedurl"
 )
 
 func TestMintAcceptsEveryURLOfAStream(t *testing.T) {

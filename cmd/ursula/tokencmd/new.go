@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
-	"ursula/core/access/tokenfile"
-	"ursula/core/quantity"
-	"ursula/core/textfile"
+	"ursula/core/base/quantity"
+	"ursula/core/base/textfile"
+	"ursula/core/httpapi/access/tokenfile"
 )
 
 // newFlags describe a new token.

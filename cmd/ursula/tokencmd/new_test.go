@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/access/tokenfile"
-	"ursula/core/textfile/textfiletest"
+	"ursula/core/base/textfile/textfiletest"
+	"ursula/core/httpapi/access/tokenfile"
 )
 
 func TestNewAppendsInTheEncodingOfTheFile(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/usage"
-	"ursula/core/access/signedurl"
-	"ursula/core/access/tokenfile"
+	"ursula/core/httpapi/access/signedurl"
+	"ursula/core/httpapi/access/tokenfile"
 )
 
 // shell runs `token ARGS` and returns what it prints.

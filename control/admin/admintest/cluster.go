@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"ursula/control/member"
-	"ursula/control/place"
+	"ursula/control/membership"
+	"ursula/control/placement/place"
 )
 
 // ErrNoMajority is what a Cluster answers while Broken.
@@ -21,7 +21,7 @@ var ErrNoMajority = errors.New("group 0 has no majority")
 // Cluster implements admin.Cluster. Methods may be called concurrently.
 type Cluster struct {
 	mu      sync.Mutex
-	list    member.List
+	list    membership.List
 	leaders []string
 	down    map[string]bool
 	broken  bool
@@ -30,12 +30,12 @@ type Cluster struct {
 // New returns a cluster of active members 1 to nodes, which share the groups.
 func New(nodes, groups int) *Cluster {
 	c := &Cluster{down: map[string]bool{}}
-	var founders []member.Founder
+	var founders []membership.Founder
 	for i := range nodes {
 		id := fmt.Sprint(i + 1)
-		founders = append(founders, member.Founder{ID: id, Address: "127.0.0." + id + ":5437", Disk: "disk-" + id})
+		founders = append(founders, membership.Founder{ID: id, Address: "127.0.0." + id + ":5437", Disk: "disk-" + id})
 	}
-	list, err := member.First("test", groups, founders, time.Unix(0, 0))
+	list, err := membership.First("test", groups, founders, time.Unix(0, 0))
 	if err != nil {
 		panic(err) // the test asks for nonsense
 	}
@@ -47,7 +47,7 @@ func New(nodes, groups int) *Cluster {
 }
 
 // List returns the member list.
-func (c *Cluster) List() member.List {
+func (c *Cluster) List() membership.List {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.list
@@ -68,7 +68,7 @@ func (c *Cluster) SetBroken(broken bool) {
 }
 
 // Update implements admin.Cluster.
-func (c *Cluster) Update(_ context.Context, change func(member.List) (member.List, error)) error {
+func (c *Cluster) Update(_ context.Context, change func(membership.List) (membership.List, error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.broken {
@@ -112,7 +112,7 @@ func (c *Cluster) view() (v place.View) {
 	lag := map[string]uint64{}
 	for _, m := range c.list.Members {
 		v.Members = append(v.Members, place.Member{ID: m.ID, State: m.State, Reachable: !c.down[m.ID]})
-		if m.State != member.Joining {
+		if m.State != membership.Joining {
 			voters = append(voters, m.ID)
 		}
 		if !c.down[m.ID] {
@@ -138,11 +138,11 @@ func (c *Cluster) step() {
 	next, err := c.list, error(nil)
 	for _, m := range c.list.Members {
 		switch {
-		case m.State == member.Joining && m.Disk == "":
-			next, err = c.list.Join(member.Peer{ID: m.ID, Address: m.Address}, "disk-"+m.ID, member.Traits{})
-		case m.State == member.Joining:
+		case m.State == membership.Joining && m.Disk == "":
+			next, err = c.list.Join(membership.Peer{ID: m.ID, Address: m.Address}, "disk-"+m.ID, membership.Traits{})
+		case m.State == membership.Joining:
 			next, err = c.list.Activate(m.ID, time.Unix(0, 0))
-		case m.State == member.Leaving:
+		case m.State == membership.Leaving:
 			next, err = c.list.Removed(m, time.Unix(0, 0))
 		}
 	}
@@ -153,7 +153,7 @@ func (c *Cluster) step() {
 
 func (c *Cluster) able() (ids []string) {
 	for _, m := range c.list.Members {
-		if m.State == member.Active && !c.down[m.ID] {
+		if m.State == membership.Active && !c.down[m.ID] {
 			ids = append(ids, m.ID)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/bucket"
+	"ursula/core/objstore"
 )
 
 // Edges is the certificate that the edges of a cluster share. They read it from a secret of its own,
@@ -30,7 +30,7 @@ func (e Edges) Refresh(ctx context.Context, now time.Time) error {
 		return err
 	}
 	current, version, err := e.Secret.Read(ctx)
-	if err != nil && !errors.Is(err, bucket.ErrNotFound) {
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return err
 	}
 	if !Due(current, now) && bytes.HasSuffix(current, all.Trusted()) {
@@ -41,7 +41,7 @@ func (e Edges) Refresh(ctx context.Context, now time.Time) error {
 		return err
 	}
 	err = e.Secret.Write(ctx, version, slices.Concat(certificate, key, all.Trusted()))
-	if errors.Is(err, bucket.ErrConflict) {
+	if errors.Is(err, objstore.ErrConflict) {
 		return nil // another agent was faster
 	}
 	return err

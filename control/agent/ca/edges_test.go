@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/bucket"
+	"ursula/core/objstore"
 )
 
 // memory is a secret.
@@ -17,16 +17,16 @@ type memory struct {
 	writes int
 }
 
-func (m *memory) Read(context.Context) ([]byte, bucket.Version, error) {
+func (m *memory) Read(context.Context) ([]byte, objstore.Version, error) {
 	if m.writes == 0 {
-		return nil, "", bucket.ErrNotFound
+		return nil, "", objstore.ErrNotFound
 	}
-	return m.value, bucket.Version(strconv.Itoa(m.writes)), nil
+	return m.value, objstore.Version(strconv.Itoa(m.writes)), nil
 }
 
-func (m *memory) Write(_ context.Context, old bucket.Version, value []byte) error {
+func (m *memory) Write(_ context.Context, old objstore.Version, value []byte) error {
 	if _, current, _ := m.Read(context.Background()); old != current {
-		return bucket.ErrConflict
+		return objstore.ErrConflict
 	}
 	m.value, m.writes = slices.Clone(value), m.writes+1
 	return nil

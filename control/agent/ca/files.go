@@ -11,17 +11,17 @@ import (
 	"path"
 	"time"
 
-	"ursula/core/bucket"
-	"ursula/core/textfile"
-	"ursula/core/vfs"
+	"ursula/core/base/textfile"
+	"ursula/core/objstore"
+	"ursula/core/storage/vfs"
 )
 
 // Secret keeps the authorities for all nodes.
 type Secret interface {
-	// Read returns the value and its version, or an error that wraps bucket.ErrNotFound.
-	Read(ctx context.Context) ([]byte, bucket.Version, error)
-	// Write replaces a version, "" for none, or returns an error that wraps bucket.ErrConflict.
-	Write(ctx context.Context, old bucket.Version, value []byte) error
+	// Read returns the value and its version, or an error that wraps objstore.ErrNotFound.
+	Read(ctx context.Context) ([]byte, objstore.Version, error)
+	// Write replaces a version, "" for none, or returns an error that wraps objstore.ErrConflict.
+	Write(ctx context.Context, old objstore.Version, value []byte) error
 }
 
 // Names of the files of one node, all PEM.
@@ -46,7 +46,7 @@ var errGone = errors.New("the secret with the CA is gone, and this node has cert
 // and the files.
 func (f Files) Refresh(ctx context.Context, s Secret, now time.Time) error {
 	all, err := f.share(ctx, s, now)
-	if errors.Is(err, bucket.ErrConflict) {
+	if errors.Is(err, objstore.ErrConflict) {
 		all, err = f.share(ctx, s, now) // what the other node has written
 	}
 	if err != nil {
@@ -96,9 +96,9 @@ func (f Files) share(ctx context.Context, s Secret, now time.Time) (Authorities,
 	var all Authorities
 	value, version, err := s.Read(ctx)
 	switch {
-	case errors.Is(err, bucket.ErrNotFound) && f.Complete():
+	case errors.Is(err, objstore.ErrNotFound) && f.Complete():
 		return nil, errGone
-	case errors.Is(err, bucket.ErrNotFound):
+	case errors.Is(err, objstore.ErrNotFound):
 	case err != nil:
 		return nil, err
 	default:

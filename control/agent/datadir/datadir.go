@@ -16,7 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"ursula/core/vfs"
+	"ursula/core/storage/vfs"
 )
 
 // Names in the data directory.

@@ -16,10 +16,10 @@ import (
 	"sync"
 	"time"
 
-	"ursula/core/bucket"
 	"ursula/core/cold"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 )
 
 const (
@@ -46,9 +46,9 @@ type Groups interface {
 // Options say what is audited. All but Roots are required.
 type Options struct {
 	Groups  Groups
-	Objects bucket.Bucket      // as reads see them
-	Roots   bucket.Conditional // nil without a manifest; there are no samples then
-	Every   time.Duration      // between samples, and between checks of the findings
+	Objects objstore.Store       // as reads see them
+	Roots   objstore.Conditional // nil without a manifest; there are no samples then
+	Every   time.Duration        // between samples, and between checks of the findings
 	Log     *slog.Logger
 }
 

@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/bucket/dirbucket"
 	"ursula/core/cold"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
-	"ursula/core/vfs"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs"
 )
 
 const every = 30 * time.Second
@@ -43,9 +43,9 @@ func (l *leader) Refers(id coldobject.ID) bool { return slices.Contains(l.Object
 func (l *leader) TakeDamage() []cold.Damage    { return nil }
 
 // audited runs an auditor on an empty store.
-func audited(t *testing.T, l *leader) (*Auditor, *dirbucket.Bucket) {
+func audited(t *testing.T, l *leader) (*Auditor, *dirstore.Store) {
 	t.Helper()
-	store, err := dirbucket.Open(dirbucket.Options{FS: vfs.OS{}, Dir: t.TempDir()})
+	store, err := dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: t.TempDir()})
 	must(t, err)
 	a := new(Auditor)
 	ctx, stop := context.WithCancel(t.Context())

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/bucket"
 	"ursula/core/cold"
-	"ursula/core/coldobject"
-	"ursula/core/manifest"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 )
 
 // checkTimeout bounds the check of one object or root.
@@ -76,14 +76,14 @@ func (c *checker) recheckObjects(ctx context.Context) {
 
 // lost reports whether an object is needed and cannot be read. An error means that the store cannot tell.
 func (c *checker) lost(ctx context.Context, d cold.Damage) (bool, error) {
-	ctx, cancel := context.WithTimeout(bucket.ReadOnce(ctx), checkTimeout)
+	ctx, cancel := context.WithTimeout(objstore.ReadOnce(ctx), checkTimeout)
 	defer cancel()
 	id, _ := coldobject.ParseAnyKey(d.Key)
 	if needed, err := c.needed(ctx, id, d.Key); !needed {
 		return false, err
 	}
 	err := c.read(ctx, id, d)
-	if damage := new(coldobject.CorruptionError); errors.As(err, &damage) || errors.Is(err, bucket.ErrNotFound) || err == io.EOF {
+	if damage := new(coldobject.CorruptionError); errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || err == io.EOF {
 		return true, nil
 	}
 	return false, err
@@ -106,7 +106,7 @@ func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (boo
 
 // read repeats the read that found the damage, or reads one byte. The context bypasses caches.
 func (c *checker) read(ctx context.Context, id coldobject.ID, d cold.Damage) error {
-	source := bucket.Source{Bucket: c.Options.Objects, Key: d.Key}
+	source := objstore.Source{Bucket: c.Options.Objects, Key: d.Key}
 	switch {
 	case d.Index:
 		object, err := source.Bucket.Stat(ctx, d.Key)
@@ -163,7 +163,7 @@ func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, 
 	if err != nil && !unreadable(err) {
 		return nil, err
 	}
-	lost := err != nil && (written || !errors.Is(err, bucket.ErrNotFound))
+	lost := err != nil && (written || !errors.Is(err, objstore.ErrNotFound))
 	c.mu.Lock()
 	known := c.roots[group]
 	if delete(c.roots, group); lost {
@@ -189,19 +189,19 @@ func (c *checker) readRoot(ctx context.Context, group uint32) (*manifest.Root, e
 
 // answering remembers whether the store has returned an object.
 type answering struct {
-	bucket.Conditional
+	objstore.Conditional
 	answered bool
 }
 
-// Read implements bucket.Conditional.
-func (a *answering) Read(ctx context.Context, key string, limit int64) ([]byte, bucket.Version, error) {
+// Read implements objstore.Conditional.
+func (a *answering) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
 	content, version, err := a.Conditional.Read(ctx, key, limit)
 	a.answered = err == nil
 	return content, version, err
 }
 
 func unreadable(err error) bool {
-	return errors.Is(err, manifest.ErrDamaged) || errors.Is(err, bucket.ErrNotFound) || errors.Is(err, bucket.ErrTooLarge)
+	return errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrTooLarge)
 }
 
 // sample looks for one object of a root and one of its group's streams.
@@ -213,10 +213,10 @@ func (c *checker) sample(ctx context.Context, root *manifest.Root) {
 	if all := c.Groups.Objects(root.Group); len(all) > 0 {
 		keys = append(keys, all[rand.N(len(all))].Key())
 	}
-	ctx, cancel := context.WithTimeout(bucket.ReadOnce(ctx), checkTimeout)
+	ctx, cancel := context.WithTimeout(objstore.ReadOnce(ctx), checkTimeout)
 	defer cancel()
 	for _, key := range slices.Compact(keys) {
-		if err := c.read(ctx, coldobject.ID{}, cold.Damage{Key: key}); errors.Is(err, bucket.ErrNotFound) || err == io.EOF {
+		if err := c.read(ctx, coldobject.ID{}, cold.Damage{Key: key}); errors.Is(err, objstore.ErrNotFound) || err == io.EOF {
 			c.NotFound(key)
 		}
 	}

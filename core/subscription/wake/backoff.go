@@ -3,7 +3,7 @@ package wake
 import (
 	"time"
 
-	"ursula/core/backoff"
+	"ursula/core/base/backoff"
 )
 
 // Backoff is the delay in milliseconds before the next webhook request, after failed

@@ -1,0 +1,104 @@
+package reconciler_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/control/membership"
+	"ursula/control/placement/place"
+)
+
+// fakeSplit is the plan of a split, which the leader of the group carries out.
+type fakeSplit struct {
+	group uint32
+	all   bool
+}
+
+// Slots also does what the node's leaders do when they read the map of slots.
+func (p port) Slots() place.Slots {
+	p.w.mu.Lock()
+	defer p.w.mu.Unlock()
+	if s := p.w.split; s != nil && p.w.up(p.id) && p.w.groups[s.group].leader == p.id {
+		p.w.carryOut(*s)
+	}
+	slots := place.Slots{Of: slices.Clone(p.w.slots), Into: make([]uint32, len(p.w.slots))}
+	if s := p.w.split; s != nil {
+		slots.Into[s.group] = uint32(len(p.w.slots) - 1)
+	}
+	return slots
+}
+
+func (p port) Split(_ context.Context, group uint32, all bool) error {
+	return p.do(func() error {
+		if p.w.split != nil {
+			p.w.t.Errorf("group %d splits while group %d does", group, p.w.split.group)
+			return nil
+		}
+		p.w.split = &fakeSplit{group, all}
+		p.w.slots = append(p.w.slots, 0)
+		return nil
+	})
+}
+
+// carryOut has a new group begin on the nodes of the old one.
+func (w *world) carryOut(s fakeSplit) {
+	given := w.slots[s.group] / 2
+	if s.all {
+		given = w.slots[s.group]
+	}
+	w.slots[s.group] -= given
+	w.slots[len(w.slots)-1] = given
+	w.groups = append(w.groups, w.groups[s.group].clone())
+	w.split = nil
+}
+
+// A cluster of six gets four groups for each node, and the member list a group without streams.
+func TestAGrowingClusterSplitsItsGroups(t *testing.T) {
+	for _, at := range []int{0, 30, 60, 90, 120} { // the change at which a reconciler crashes
+		synctest.Test(t, func(t *testing.T) {
+			w := sharing(t, 3)
+			w.slots, w.crashAt = []int{64, 64, 64}, at
+			growWide(w)
+			w.await("25 groups on three of six nodes", func() bool {
+				return len(w.groups) == 25 && w.slots[0] == 0 && w.split == nil && w.spread("1", "2", "3", "4", "5", "6")()
+			})
+			total := 0
+			for _, slots := range w.slots {
+				total += slots
+			}
+			if total != 3*64 || slices.Contains(w.slots[1:], 0) {
+				t.Errorf("the groups have %v slots", w.slots)
+			}
+		})
+	}
+}
+
+// While a member has an earlier version, no group splits.
+func TestGroupsWaitForTheUpgradeOfAllMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := sharing(t, 3)
+		w.slots = []int{64, 64, 64}
+		splits := false
+		all := w.traits
+		w.traits = func(id string) membership.Traits {
+			traits := all(id)
+			traits.Splits = splits || id != "1"
+			return traits
+		}
+		w.start("1")
+		w.await("the first list", w.settled("1"))
+		w.joins("2", "3", "4", "5")
+		w.await("groups on three of five nodes", w.spread("1", "2", "3", "4", "5"))
+		time.Sleep(time.Minute)
+		w.mu.Lock()
+		if len(w.groups) != 3 {
+			t.Errorf("%d groups", len(w.groups))
+		}
+		splits = true
+		w.mu.Unlock()
+		w.await("more groups", func() bool { return len(w.groups) == 25 })
+	})
+}

@@ -1,0 +1,62 @@
+package reconciler
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"ursula/control/membership"
+	"ursula/control/placement/place"
+)
+
+// ErrNoCandidate says that the member list has nobody else who may lead.
+var ErrNoCandidate = errors.New("no other member may lead")
+
+// StepDown gives every leadership of this node away, and takes none until the
+// process ends. It returns nil once none is left, ErrNoCandidate at once when there is
+// nobody to give them to, and the cause of ctx when that ends first. The reconciler
+// must be running.
+func (k *Reconciler) StepDown(ctx context.Context) error {
+	k.stopLeading()
+	for slices.ContainsFunc(k.Groups.View(), func(r place.Replica) bool { return r.Leads }) {
+		if !k.hasCandidate() {
+			return ErrNoCandidate
+		}
+		finished := k.nextRound()
+		k.Wake()
+		select {
+		case <-finished:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+func (k *Reconciler) stopLeading() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.leaving = true
+}
+
+func (k *Reconciler) nextRound() (finished <-chan struct{}) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.finished
+}
+
+func (k *Reconciler) hasCandidate() bool {
+	return slices.ContainsFunc(k.Members.List().Members, func(m membership.Member) bool {
+		return m.ID != k.Self && m.State == membership.Active
+	})
+}
+
+func (k *Reconciler) unfit() string {
+	k.mu.Lock()
+	leaving := k.leaving
+	k.mu.Unlock()
+	if leaving {
+		return "it is stopping"
+	}
+	return k.Unfit()
+}

@@ -1,0 +1,209 @@
+package reconciler_test
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"ursula/control/membership"
+	"ursula/control/placement"
+	"ursula/control/placement/place"
+	"ursula/control/placement/reconciler"
+)
+
+// How long a new learner takes to get the log, and the cold objects.
+const (
+	catchUp = 3 * time.Second
+	fetch   = 5 * time.Second
+)
+
+// world is a cluster whose Raft is replaced by its outcome. It runs in a synctest
+// bubble.
+type world struct {
+	t         *testing.T
+	mu        sync.Mutex
+	list      membership.List
+	placement placement.Placement
+	traits    func(id string) membership.Traits // nil: nodes say nothing of themselves
+	groups    []*fakeGroup
+	slots     []int      // by group; none: groups do not split
+	split     *fakeSplit // that is planned
+	running   map[string]*process
+	unfit     map[string]string
+	lost      map[string]place.Cold // objects that will not come
+	cut       map[[2]string]bool    // whom a node gets no answer from
+
+	crashing sync.WaitGroup
+	buried   map[string]bool // killed by the story, not to come back by themselves
+
+	changes int  // of groups and member list so far
+	crashAt int  // the reconciler that makes this change crashes
+	late    bool // after the change, not before
+}
+
+// process is a node that runs.
+type process struct {
+	reconciler *reconciler.Reconciler
+	stop       context.CancelFunc
+	ended      chan struct{}
+}
+
+// newWorld is made for node 1, which leads everything once it is started.
+func newWorld(t *testing.T, groups int) *world {
+	w := &world{t: t, running: map[string]*process{}, unfit: map[string]string{}, lost: map[string]place.Cold{}, cut: map[[2]string]bool{}, buried: map[string]bool{}}
+	for range groups {
+		w.groups = append(w.groups, &fakeGroup{
+			leader: "1", term: 1, voters: []string{"1"}, since: map[string]time.Time{"1": time.Now().Add(-time.Hour)}, open: map[string]bool{"1": true},
+		})
+	}
+	t.Cleanup(w.end)
+	return w
+}
+
+func (w *world) end() {
+	w.mu.Lock()
+	w.crashAt = 0
+	running := w.running
+	w.mu.Unlock()
+	w.crashing.Wait()
+	for id := range running {
+		w.kill(id)
+	}
+}
+
+func (w *world) start(id string) {
+	first, err := membership.First("c", len(w.groups), []membership.Founder{{ID: "1", Address: address("1"), Disk: "disk-1"}}, time.Now())
+	if err != nil {
+		w.t.Error(err)
+	}
+	if id != "1" {
+		first = membership.List{}
+	}
+	p := port{w, id}
+	o := reconciler.Options{Self: id, Members: p, Groups: p, Peers: p, First: first, Unfit: p.Unfit, Cold: p.Cold}
+	if w.traits != nil {
+		o.Traits = func() membership.Traits {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.traits(id)
+		}
+	}
+	k := reconciler.New(o)
+	ctx, stop := context.WithCancel(context.Background())
+	run := &process{k, stop, make(chan struct{})}
+	w.mu.Lock()
+	w.running[id], w.buried[id] = run, false
+	w.elect()
+	w.mu.Unlock()
+	go func() {
+		defer close(run.ended)
+		k.Run(ctx)
+	}()
+}
+
+// kill ends a node for good, unless the story starts it again.
+func (w *world) kill(id string) {
+	w.mu.Lock()
+	w.buried[id] = true
+	w.mu.Unlock()
+	w.halt(id)
+}
+
+// halt ends a node and waits for its goroutine.
+func (w *world) halt(id string) {
+	w.mu.Lock()
+	run := w.running[id]
+	delete(w.running, id)
+	w.elect()
+	w.mu.Unlock()
+	if run != nil {
+		run.stop()
+		<-run.ended
+	}
+}
+
+// crash ends a node in the middle of what it does, and starts it again later.
+func (w *world) crash(id string) {
+	w.running[id].stop()
+	w.crashing.Go(func() {
+		w.halt(id)
+		time.Sleep(2 * time.Second)
+		w.mu.Lock()
+		buried := w.buried[id]
+		w.mu.Unlock()
+		if !buried {
+			w.start(id)
+		}
+	})
+}
+
+func (w *world) elect() {
+	for _, g := range w.groups {
+		if w.up(g.leader) && slices.Contains(g.voters, g.leader) && w.quorum(g.voters) {
+			continue
+		}
+		g.leader = ""
+		for _, id := range g.voters {
+			if g.leader == "" && w.up(id) && w.quorum(g.voters) && g.has(id) {
+				g.leader = id
+				g.term++
+			}
+		}
+	}
+}
+
+func (w *world) up(id string) bool { return w.running[id] != nil }
+
+func (w *world) quorum(voters []string) bool {
+	n := 0
+	for _, id := range voters {
+		if w.up(id) {
+			n++
+		}
+	}
+	return 2*n > len(voters)
+}
+
+// count returns how many changes there were.
+func (w *world) count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.changes
+}
+
+// command changes the member list as an operator does.
+func (w *world) command(change func(membership.List) (membership.List, error)) {
+	w.t.Helper()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	r, err := change(w.list)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.set(r)
+}
+
+// set writes a member list. An empty disk must not take a place that a group still
+// counts on.
+func (w *world) set(r membership.List) {
+	for _, m := range w.list.Members {
+		next, ok := r.Find(m.ID)
+		if m.State == membership.Leaving && (!ok || next.State != membership.Leaving) && w.holds(m.ID) {
+			w.t.Errorf("node %s is said to have left and has not", m.ID)
+		}
+		if next.Disk != m.Disk { // it has gone, or is empty
+			for _, g := range w.groups {
+				delete(g.open, m.ID)
+			}
+		}
+	}
+	w.list = r
+}
+
+func (w *world) holds(id string) bool {
+	return slices.ContainsFunc(w.groups, func(g *fakeGroup) bool { return slices.Contains(g.members(), id) })
+}
+
+func address(id string) string { return "host-" + id + ":1" }

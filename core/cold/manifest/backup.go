@@ -1,0 +1,147 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
+)
+
+// BackupsPrefix begins the keys of named backups.
+const BackupsPrefix = "backups/"
+
+// BackupID names a backup. No request is used twice, so that what is late of an earlier backup
+// does not touch another one of its name.
+type BackupID struct {
+	Name    string `json:"name"`
+	Request string `json:"request"` // begins with the time, as 20261222T160512Z
+}
+
+// BackupPart is the part of one group in a backup.
+type BackupPart struct {
+	To   uint64 `json:"to"` // greatest number that an object it needs may have
+	Root Root   `json:"root"`
+	BackupDamage
+}
+
+// BackupDamage describes the objects that a part needed and the store lacked when the part was made.
+type BackupDamage struct {
+	Missing      int    `json:"missing,omitempty"`       // number of objects
+	FirstMissing string `json:"first_missing,omitempty"` // key of one of them
+}
+
+// Check refuses what cannot be a part of a key.
+func (id BackupID) Check() error {
+	for _, s := range []string{id.Name, id.Request} {
+		if objstore.CheckKey(s+".json") != nil || strings.Contains(s, "/") || len(s) > 64 {
+			return fmt.Errorf("%w, and not %q", ErrBackupName, s)
+		}
+	}
+	return nil
+}
+
+func (id BackupID) key(group uint32) string {
+	return BackupsPrefix + id.Name + "/" + id.Request + "/" + strings.TrimSuffix(coldobject.Prefix(group), "/") + ".json"
+}
+
+// WriteBackup puts the part of a group into the bucket, in the place of an earlier one.
+func WriteBackup(ctx context.Context, b objstore.Store, id BackupID, part *BackupPart) error {
+	data, err := seal(part)
+	if err != nil {
+		return err
+	}
+	return b.Put(ctx, id.key(part.Root.Group), data)
+}
+
+// AdvanceBackup is WriteBackup for a group's leader. It never replaces the part of a later leader, which has a greater To: the
+// objects that only the earlier root needs may be deleted already. The error wraps objstore.ErrConflict then.
+func AdvanceBackup(ctx context.Context, b objstore.Conditional, id BackupID, part *BackupPart) error {
+	data, err := seal(part)
+	if err != nil {
+		return err
+	}
+	key := id.key(part.Root.Group)
+	if _, err = b.Create(ctx, key, data); !errors.Is(err, objstore.ErrConflict) {
+		return err
+	}
+	stored, version, err := b.Read(ctx, key, maxBackupPart)
+	if err != nil {
+		return err
+	}
+	var earlier BackupPart
+	if open(key, stored, &earlier) == nil && earlier.To > part.To {
+		return fmt.Errorf("%w: a later leader has written %s", objstore.ErrConflict, key)
+	}
+	_, err = b.Replace(ctx, key, version, data)
+	return err
+}
+
+// maxBackupPart bounds an encoded part, in bytes.
+const maxBackupPart = MaxRoot + 1<<10
+
+// ReadBackup returns the part of a group. The error wraps objstore.ErrNotFound when there is
+// none, and ErrDamaged for one that cannot be trusted.
+func ReadBackup(ctx context.Context, b objstore.Conditional, id BackupID, group uint32) (*BackupPart, error) {
+	key := id.key(group)
+	data, _, err := b.Read(ctx, key, maxBackupPart)
+	if err != nil {
+		return nil, err
+	}
+	part := new(BackupPart)
+	if err := open(key, data, part); err != nil {
+		return nil, err
+	}
+	if part.Root.Group != group {
+		return nil, fmt.Errorf("%w: %s is of group %d", ErrDamaged, key, part.Root.Group)
+	}
+	return part, nil
+}
+
+// DeleteBackup removes the part of a group. A missing one is no error.
+func DeleteBackup(ctx context.Context, b objstore.Store, id BackupID, group uint32) error {
+	return b.Delete(ctx, id.key(group))
+}
+
+// ReadBackupParts returns the parts that there are of a backup, in the order of groups.
+func ReadBackupParts(ctx context.Context, b objstore.Conditional, id BackupID) (parts []*BackupPart, err error) {
+	prefix := BackupsPrefix + id.Name + "/" + id.Request + "/"
+	for object, err := range b.List(ctx, prefix) {
+		if err != nil {
+			return nil, err
+		}
+		name, _ := strings.CutSuffix(strings.TrimPrefix(object.Key, prefix), ".json")
+		group, ok := ParseRootKey(name + "/root.json")
+		if !ok {
+			continue
+		}
+		part, err := ReadBackup(ctx, b, id, group)
+		if err != nil {
+			return nil, fmt.Errorf("group %d: %w", group, err)
+		}
+		parts = append(parts, part)
+	}
+	return parts, nil
+}
+
+// Backups lists the backups that have parts of at least so many groups, by name and time. They are complete if these have all
+// slots.
+func Backups(ctx context.Context, b objstore.Store, groups int) (found []BackupID, err error) {
+	parts := make(map[BackupID]int)
+	for object, err := range b.List(ctx, BackupsPrefix) {
+		if err != nil {
+			return nil, err
+		}
+		names := strings.Split(object.Key, "/")
+		if len(names) != 4 {
+			continue
+		}
+		id := BackupID{names[1], names[2]}
+		if parts[id]++; parts[id] == groups {
+			found = append(found, id)
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,20 @@
+// Package manifesttest has what tests of several packages do to a manifest.
+package manifesttest
+
+import (
+	"context"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+)
+
+// TakeOver starts the next epoch in a store, as a restore does, and returns the new identity.
+func TakeOver(ctx context.Context, b objstore.Conditional) (manifest.Identity, error) {
+	old, err := manifest.ReadIdentity(ctx, b)
+	if err != nil {
+		return old, err
+	}
+	next := old
+	next.Epoch++
+	return next, manifest.Succeed(ctx, b, old, next)
+}

@@ -1,0 +1,97 @@
+package feed_test
+
+import (
+	"sync"
+	"testing"
+
+	"ursula/core/feed"
+)
+
+// sleeper is a reader without a goroutine, which follows a stream of single bytes.
+type sleeper struct {
+	watch  *feed.Watch
+	offset uint64
+	end    uint64
+	done   *sync.WaitGroup
+}
+
+// Wake reads and sleeps again. A wake for nothing does no harm.
+func (s *sleeper) Wake() {
+	for {
+		entries, status := s.watch.Next(nil, 1, s.offset)
+		if status == feed.Ready {
+			s.offset = entries[len(entries)-1].To
+		}
+		if s.offset == s.end {
+			s.done.Done()
+			return
+		}
+		if s.watch.Sleep(s, 1, s.offset) {
+			return
+		}
+	}
+}
+
+// TestSleepersMissNothing has other goroutines rouse readers while events come. Each reader belongs to one
+// goroutine at a time, which the race detector checks.
+func TestSleepersMissNothing(t *testing.T) {
+	const events = 500
+	h := newHub(t, feed.Options{WindowEvents: events})
+	var done sync.WaitGroup
+	var all []*sleeper
+	for range 200 {
+		s := &sleeper{watch: watch(t, h), end: events, done: &done}
+		done.Add(1)
+		all = append(all, s)
+		s.Wake()
+	}
+	var others sync.WaitGroup
+	for range 2 {
+		others.Go(func() {
+			for range 20 {
+				for _, s := range all {
+					if s.watch.Rouse() {
+						s.Wake()
+					}
+				}
+			}
+		})
+	}
+	for i := range uint64(events) {
+		publish(h, event(i, 1))
+	}
+	done.Wait()
+	others.Wait()
+	for _, s := range all {
+		if s.watch.Rouse() {
+			t.Fatal("a reader that has everything sleeps")
+		}
+		s.watch.Close()
+	}
+}
+
+func TestNobodySleepsBeforeAnEvent(t *testing.T) {
+	h := newHub(t, feed.Options{})
+	w := watch(t, h)
+	publish(h, event(0, 4))
+	if w.Sleep(nil, 1, 0) {
+		t.Error("asleep before the event")
+	}
+	s := &sleeper{watch: w, offset: 4}
+	if !w.Sleep(s, 1, 4) {
+		t.Error("awake behind the event")
+	}
+	h.WakeStream("v1/other")
+	if !w.Rouse() || w.Rouse() {
+		t.Error("a reader is roused once")
+	}
+}
+
+func TestStaleReadersDoNotSleep(t *testing.T) {
+	h := newHub(t, feed.Options{})
+	w := watch(t, h)
+	h.WakeAll()
+	if w.Sleep(nil, 1, 0) {
+		t.Error("asleep although events may be missing")
+	}
+}

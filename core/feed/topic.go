@@ -1,0 +1,153 @@
+package feed
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/stream"
+)
+
+// topic is the hub's state of one watched stream.
+type topic struct {
+	hub     *Hub
+	name    stream.Name
+	watches atomic.Int32 // changes under the shard's lock
+	left    time.Time    // when the last one ended; belongs to the shard's lock
+	lingers bool         // a timer will look whether to remove the topic; the same
+
+	mu       sync.Mutex
+	version  uint64    // counts changes
+	at       time.Time // of the newest change
+	resynced uint64    // version of the last resync, before which events may be missing
+	last     last
+	window   []*Entry // adjacent, oldest first
+	bytes    int      // data in window
+	changed  chan struct{}
+	sleepers []*Watch
+	night    uint64 // counts how often all sleepers were woken
+	queued   bool   // in the waker's queue
+}
+
+func (t *topic) publish(e *stream.Event) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.last.before(e) {
+		t.add(e)
+	}
+}
+
+// add makes e the newest event; t.mu is held.
+func (t *topic) add(e *stream.Event) {
+	t.change()
+	t.keep(e)
+	t.last = last{id: e.ID, end: e.To, stage: stageOf(e)}
+	t.wake()
+}
+
+func (t *topic) resync() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.change()
+	t.resynced = t.version
+	t.wake()
+}
+
+func (t *topic) change() {
+	t.version++
+	t.at = time.Now()
+}
+
+// keep adds the event to the window. An event that does not follow the window's end
+// replaces it. One that has no data or no readers, or is too large, leaves the window empty;
+// readers then read the stream.
+func (t *topic) keep(e *stream.Event) {
+	if len(t.window) > 0 && (t.last.id != e.ID || t.last.end != e.From) {
+		t.drop(len(t.window))
+	}
+	if e.Gone || t.watches.Load() == 0 || !whole(e) || !t.makeRoom(len(e.Data)) {
+		t.drop(len(t.window))
+		return
+	}
+	t.bytes += len(e.Data)
+	t.window = append(t.window, &Entry{Event: *e})
+}
+
+func (t *topic) makeRoom(n int) bool {
+	opts := &t.hub.opts
+	if n > opts.WindowBytes {
+		return false
+	}
+	surplus := 0
+	for kept := t.bytes; surplus < len(t.window); surplus++ {
+		if kept+n <= opts.WindowBytes && len(t.window)-surplus < opts.WindowEvents {
+			break
+		}
+		kept -= len(t.window[surplus].Data)
+	}
+	t.drop(surplus)
+	if t.hub.bytes.Add(int64(n)) > int64(opts.TotalBytes) {
+		t.hub.bytes.Add(-int64(n))
+		return false
+	}
+	return true
+}
+
+// drop removes the n oldest entries.
+func (t *topic) drop(n int) {
+	freed := 0
+	for _, e := range t.window[:n] {
+		freed += len(e.Data)
+	}
+	clear(t.window[:n])
+	t.window = t.window[n:]
+	t.bytes -= freed
+	t.hub.bytes.Add(-int64(freed))
+}
+
+// empty frees the window of a topic that has no watches. It gets no events until there are some.
+func (t *topic) empty() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.drop(len(t.window))
+}
+
+// find returns the part of the window that begins at offset of incarnation id, or nil.
+// It searches from the end, because most readers need the newest entry.
+func (t *topic) find(id, offset uint64) []*Entry {
+	for i := len(t.window) - 1; i >= 0; i-- {
+		e := t.window[i]
+		if e.ID != id || e.To < offset {
+			return nil
+		}
+		if e.From == offset && (e.To > offset || e.Closed) {
+			return t.window[i:]
+		}
+	}
+	return nil
+}
+
+// inlineWakes is the highest number of watches that Publish wakes itself. The waker
+// does it for more, so that the cost of Publish does not grow with their number.
+const inlineWakes = 8
+
+func (t *topic) wake() {
+	switch {
+	case t.changed == nil && len(t.sleepers) == 0 || t.queued:
+	case t.watches.Load() <= inlineWakes:
+		t.release()
+	default:
+		t.queued = true
+		t.hub.waker.add(t)
+	}
+}
+
+func (t *topic) release() {
+	if t.changed != nil {
+		close(t.changed)
+		t.changed = nil
+	}
+	if len(t.sleepers) > 0 {
+		t.wakeSleepers()
+	}
+}

@@ -1,0 +1,94 @@
+package feed
+
+import "time"
+
+// Status is the result of Next.
+type Status int
+
+const (
+	Idle  Status = iota // nothing new
+	Ready               // entries follow
+	Stale               // events are missing: read the stream
+)
+
+// Watch is one reader's subscription to a stream's events. It belongs to one goroutine;
+// only Close may be called by another.
+//
+// A reader calls Mark, reads the stream to its tail, then calls Next and waits for
+// Changed in turn. After Stale it begins again with Mark.
+type Watch struct {
+	topic *topic
+	seen  uint64    // version that the reader has seen
+	began time.Time // when the watch began
+
+	// Of the last Sleep, guarded by topic.mu. The watch sleeps while night is the topic's.
+	sleeper Sleeper
+	night   uint64
+	place   int // in topic.sleepers
+}
+
+// Mark must be called before the stream is read: the read will show all events
+// published so far. So does a read that another reader began after the returned time,
+// which is not before that of the watch.
+func (w *Watch) Mark() (since time.Time) {
+	w.topic.mu.Lock()
+	defer w.topic.mu.Unlock()
+	w.seen = w.topic.version
+	if w.topic.at.After(w.began) {
+		return w.topic.at
+	}
+	return w.began
+}
+
+// Next looks for events after offset of incarnation id, the reader's position. With
+// Ready it returns dst extended by all entries from there on: at least one, and at most
+// Options.WindowEvents.
+func (w *Watch) Next(dst []*Entry, id, offset uint64) ([]*Entry, Status) {
+	t := w.topic
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if w.idle(id, offset) {
+		return dst, Idle
+	}
+	if t.resynced > w.seen {
+		return dst, Stale
+	}
+	if entries := t.find(id, offset); entries != nil {
+		return append(dst, entries...), Ready
+	}
+	return dst, Stale
+}
+
+// idle reports whether there is nothing new for a reader at offset; topic.mu is held.
+func (w *Watch) idle(id, offset uint64) bool {
+	t := w.topic
+	if l := t.last; t.resynced <= w.seen && l.id == id && l.end <= offset && l.stage == open {
+		w.seen = t.version
+	}
+	return t.version == w.seen
+}
+
+// Changed returns a channel that is closed by the first event after the last Mark or
+// the last Next that returned Idle. It may be closed without an event.
+func (w *Watch) Changed() <-chan struct{} {
+	t := w.topic
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.version != w.seen {
+		return closed
+	}
+	if t.changed == nil {
+		t.changed = make(chan struct{})
+	}
+	return t.changed
+}
+
+// Close ends the watch. It must be called once.
+func (w *Watch) Close() { w.topic.hub.leave(w.topic) }
+
+// closed is a channel that is always closed.
+var closed = func() chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()

@@ -1,0 +1,210 @@
+package guard
+
+import (
+	"cmp"
+	"hash/maphash"
+	"math"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/access/policy"
+)
+
+// account names a budget. A subject has one for each rule, whatever credentials it uses.
+type account struct {
+	rule   *limitRule
+	holder policy.Identity // zero for a shared limit
+	bucket string          // "" for all buckets together
+}
+
+// budget is what is left of a limit. The lock of its shard protects it.
+type budget struct {
+	shard *budgetShard
+	limit *policy.Limit // whose numbers rate has
+	rate  *rate.Limiter // nil: any
+	open  int           // requests that have not ended
+}
+
+// adopt changes the numbers of a budget, and keeps what has been used of it.
+func (b *budget) adopt(l *policy.Limit, now time.Time) {
+	if b.limit == l {
+		return
+	}
+	b.limit = l
+	burst := cmp.Or(l.Burst, int(math.Ceil(min(l.Rate, math.MaxInt32))))
+	switch {
+	case l.Rate == 0:
+		b.rate = nil
+	case b.rate == nil:
+		b.rate = rate.NewLimiter(rate.Limit(l.Rate), burst)
+	default:
+		b.rate.SetLimitAt(now, rate.Limit(l.Rate))
+		b.rate.SetBurstAt(now, burst)
+	}
+}
+
+// spent returns the fraction of the burst that is used up.
+func (b *budget) spent(now time.Time) float64 {
+	if b.rate == nil {
+		return 0
+	}
+	return 1 - b.rate.TokensAt(now)/float64(b.rate.Burst())
+}
+
+// entry is one request's share of a budget.
+type entry struct {
+	budget   *budget
+	reserved *rate.Reservation // nil without a rate
+}
+
+func (e entry) leave() {
+	e.budget.shard.Lock()
+	defer e.budget.shard.Unlock()
+	e.budget.open--
+}
+
+const (
+	// maxBudgets bounds the budgets without a request in progress. The others are never evicted; the
+	// server's limits on connections and live reads bound them.
+	maxBudgets = 100_000
+
+	// evictionSample is how many budgets an eviction compares.
+	evictionSample = 16
+
+	// retryConcurrent is when a request may succeed that came beside too many others.
+	retryConcurrent = time.Second
+)
+
+// budgets holds all budgets of a guard. It outlives a Reset.
+type budgets struct {
+	seed   maphash.Seed
+	shards [shards]budgetShard
+}
+
+type budgetShard struct {
+	sync.Mutex
+	of map[account]*budget
+}
+
+func newBudgets() *budgets {
+	all := &budgets{seed: maphash.MakeSeed()}
+	for i := range all.shards {
+		all.shards[i].of = make(map[account]*budget)
+	}
+	return all
+}
+
+// enter takes a request about name from all of a client's accounts that cover its bucket, or from none.
+// The function that it returns must be called when the request has ended. It is nil if none does.
+func (all *budgets) enter(accounts []account, name string, clock func() time.Time) (leave func(), err error) {
+	if len(accounts) == 0 {
+		return nil, nil
+	}
+	now := clock()
+	bucket, _, _ := strings.Cut(name, "/")
+	var entries []entry
+	for _, a := range accounts {
+		if a.bucket == policy.EachBucket && bucket != "" {
+			a.bucket = bucket
+		}
+		if a.bucket != "" && a.bucket != bucket {
+			continue
+		}
+		e, wait := all.shards[maphash.Comparable(all.seed, a)%shards].enter(a, now)
+		if wait > 0 {
+			refund(entries, now)
+			return nil, &access.Throttled{After: wait}
+		}
+		entries = append(entries, e)
+	}
+	return leaveAll(entries), nil
+}
+
+func leaveAll(entries []entry) func() {
+	if len(entries) == 0 {
+		return nil
+	}
+	return func() {
+		for _, e := range entries {
+			e.leave()
+		}
+	}
+}
+
+// refund undoes the entries of a request that another limit has refused.
+func refund(entries []entry, now time.Time) {
+	for _, e := range entries {
+		if e.reserved != nil {
+			e.reserved.CancelAt(now)
+		}
+		e.leave()
+	}
+}
+
+// enter takes a request from a budget, or returns after what time there may be room.
+func (s *budgetShard) enter(a account, now time.Time) (entry, time.Duration) {
+	s.Lock()
+	defer s.Unlock()
+	b := s.of[a]
+	if b == nil {
+		for len(s.of) >= maxBudgets/shards && s.evict(now) {
+		}
+		b = &budget{shard: s}
+		a.bucket = strings.Clone(a.bucket) // or the table would keep the whole name
+		s.of[a] = b
+	}
+	b.adopt(a.rule.limit.Load(), now)
+	if most := b.limit.Concurrent; most > 0 && b.open >= most {
+		return entry{}, retryConcurrent
+	}
+	e := entry{budget: b}
+	if b.rate != nil {
+		e.reserved = b.rate.ReserveN(now, 1)
+		if wait := e.reserved.DelayFrom(now); wait > 0 {
+			e.reserved.CancelAt(now)
+			return entry{}, wait
+		}
+	}
+	b.open++
+	return e, 0
+}
+
+// evict deletes the least used of some budgets without a request in progress. It reports whether there
+// was one.
+func (s *budgetShard) evict(now time.Time) bool {
+	var victim account
+	least, seen := math.Inf(1), 0
+	for a, b := range s.of {
+		if b.open > 0 {
+			continue
+		}
+		if spent := b.spent(now); spent < least {
+			victim, least = a, spent
+		}
+		if seen++; seen == evictionSample || least <= 0 {
+			break
+		}
+	}
+	delete(s.of, victim)
+	return victim.rule != nil
+}
+
+// keep deletes the budgets of all other rules than these, and gives the rest their rules' new numbers.
+func (all *budgets) keep(rules limitRules, now time.Time) {
+	for i := range all.shards {
+		s := &all.shards[i]
+		s.Lock()
+		for a, b := range s.of {
+			if l := a.rule.limit.Load(); rules[l] == a.rule {
+				b.adopt(l, now)
+			} else {
+				delete(s.of, a)
+			}
+		}
+		s.Unlock()
+	}
+}

@@ -1,0 +1,133 @@
+package guard
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/access/claims"
+	"ursula/core/httpapi/access/policy"
+)
+
+// client is what the guard knows about the holder of a credential.
+type client struct {
+	subject  string
+	until    time.Time // zero: for ever
+	grants   *policy.Grants
+	accounts []account
+}
+
+func (c *client) expired(now time.Time) bool { return !c.until.IsZero() && !now.Before(c.until) }
+
+// client applies the rules to a principal.
+func (s *state) client(p *policy.Principal) *client {
+	c := &client{grants: s.rules.Grants(p), accounts: s.accounts(p)}
+	if p != nil {
+		c.subject, c.until = p.Subject, p.Until
+	}
+	return c
+}
+
+// maxCredential bounds the bytes of a credential that is looked at.
+const maxCredential = 16 << 10
+
+// identify returns the client that sent a request. Errors are *access.Unauthenticated, or wrap
+// an *access.Throttled or access.ErrUnverifiable.
+func (g *Guard) identify(s *state, r *http.Request) (*client, error) {
+	credential := access.Credential(r)
+	if credential == "" {
+		return nil, missing(r)
+	}
+	return g.holder(s, credential, g.options.Now())
+}
+
+// holder returns the client whose credential is valid at now. Errors are as in identify.
+func (g *Guard) holder(s *state, credential string, now time.Time) (*client, error) {
+	if len(credential) > maxCredential {
+		return nil, invalid(fmt.Errorf("the token is too long: it has %d bytes, and the limit is %d", len(credential), maxCredential))
+	}
+	hash := hashOf(credential)
+	if c := s.known.find(&hash); c != nil && !c.expired(now) {
+		return c, nil
+	}
+	p, err := g.authenticate(credential, now)
+	if err != nil {
+		return nil, err
+	}
+	c := s.client(p)
+	if c.expired(now) {
+		return nil, invalid(errors.New("the token has expired: " + claims.Times("expires", c.until, now)))
+	}
+	s.known.add(&hash, c)
+	return c, nil
+}
+
+// hashOf does without an allocation for usual credentials.
+func hashOf(credential string) [sha256.Size]byte {
+	var usual [2048]byte
+	if len(credential) <= len(usual) {
+		return sha256.Sum256(usual[:copy(usual[:], credential)])
+	}
+	return sha256.Sum256([]byte(credential))
+}
+
+func (g *Guard) authenticate(credential string, now time.Time) (*policy.Principal, error) {
+	for _, authenticate := range g.options.Authenticators {
+		p, err := authenticate(credential, now)
+		if errors.Is(err, access.ErrThrottled) || errors.Is(err, access.ErrUnverifiable) {
+			return nil, err
+		}
+		if err != nil {
+			return nil, invalid(err)
+		}
+		if p != nil {
+			return p, nil
+		}
+	}
+	return nil, invalid(errors.New("the token is not known"))
+}
+
+// Known clients are spread over shards, so that requests do not wait for each other.
+const (
+	shards   = 64
+	perShard = 256
+)
+
+// clients finds clients by the hashes of their credentials.
+type clients [shards]struct {
+	sync.RWMutex
+	of map[[sha256.Size]byte]*client
+}
+
+func newClients() *clients {
+	known := new(clients)
+	for i := range known {
+		known[i].of = make(map[[sha256.Size]byte]*client)
+	}
+	return known
+}
+
+func (k *clients) find(hash *[sha256.Size]byte) *client {
+	shard := &k[hash[0]%shards]
+	shard.RLock()
+	defer shard.RUnlock()
+	return shard.of[*hash]
+}
+
+// add forgets any other client if there are too many: its next request authenticates again.
+func (k *clients) add(hash *[sha256.Size]byte, c *client) {
+	shard := &k[hash[0]%shards]
+	shard.Lock()
+	defer shard.Unlock()
+	for other := range shard.of {
+		if len(shard.of) < perShard {
+			break
+		}
+		delete(shard.of, other)
+	}
+	shard.of[*hash] = c
+}

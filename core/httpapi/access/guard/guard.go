@@ -1,0 +1,192 @@
+// Package guard is the access.Policy of a server with authentication. It finds out who has
+// sent a request, asks the rules of package policy, and holds clients to their limits.
+//
+// What is known about a client is kept until its credential expires, or until Reset, which
+// must follow each change of the rules and of what the authenticators accept. A request with
+// a known credential costs a hash and two look-ups. Budgets outlive a Reset, and reads in
+// progress are decided again.
+package guard
+
+import (
+	"crypto/subtle"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/access/policy"
+)
+
+// Authenticator returns the principal of a credential that is valid at now, or nil if it does
+// not know this kind of credential. The error is a reason for the client that does not contain the
+// credential. It means 401, unless it wraps an *access.Throttled or access.ErrUnverifiable. It may be
+// called concurrently.
+type Authenticator func(credential string, now time.Time) (*policy.Principal, error)
+
+// Options configure a Guard. All but IsPublic are required.
+type Options struct {
+	Authenticators []Authenticator // asked in this order
+	Rules          func() *policy.Rules
+	AdminSecret    func() string            // also admits to the admin port; "" is none
+	IsPublic       func(bucket string) bool // reports whether reading the bucket's streams takes no credential; it must not wait
+	Now            func() time.Time
+	Log            *slog.Logger // of refusals
+}
+
+// Guard decides about requests.
+type Guard struct {
+	options  Options
+	state    atomic.Pointer[state]
+	refusals refusals
+	budgets  *budgets
+	leases   *leases
+	reset    sync.Mutex // files and keys change independently
+}
+
+// state is what follows from the rules and credentials in force. Reset replaces it.
+type state struct {
+	generation uint64 // counts the calls of Reset
+	rules      *policy.Rules
+	public     *client // all clients without a credential
+	known      *clients
+	limits     limitRules
+}
+
+// New returns a Guard.
+func New(o Options) *Guard {
+	g := &Guard{options: o, refusals: newRefusals(o.Log), budgets: newBudgets()}
+	g.leases = &leases{guard: g, all: make(map[*lease]struct{})}
+	g.state.Store(new(state))
+	g.Reset()
+	return g
+}
+
+// Reset makes the guard forget all clients. It keeps the budgets of the limits that still exist.
+func (g *Guard) Reset() {
+	g.reset.Lock()
+	defer g.reset.Unlock()
+	old := g.state.Load()
+	s := &state{generation: old.generation + 1, rules: g.options.Rules(), known: newClients()}
+	s.limits = old.limits.succeed(s.rules.AllLimits())
+	s.public = s.client(nil)
+	g.state.Store(s)
+	g.leases.outdate()
+	g.budgets.keep(s.limits, g.options.Now())
+}
+
+// Refused returns the number of requests that were refused.
+func (g *Guard) Refused() int64 { return g.refusals.total.Load() }
+
+// Allow implements access.Policy.
+func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access.Grant, error) {
+	s := g.state.Load()
+	if g.open(s, r, op, name) {
+		return access.Grant{}, nil
+	}
+	var who *client
+	grant, err := access.Grant{}, error(nil)
+	read := permit{name: name, at: g.options.Now()}
+	if g.isPublic(s, op, name) {
+		who = g.publicReader(s, r, read.at)
+	} else {
+		if who, err = g.identify(s, r); err != nil {
+			return access.Grant{}, g.refusals.note("", op, name, err)
+		}
+		grant = access.Grant{Until: who.until, Private: true, Signed: who.grants.Signed(), Subscriptions: who.grants.Subscriptions()}
+		read.credential, read.until = access.Credential(r), who.until
+		err = who.grants.Decide(op, name)
+	}
+	if err == nil && (begins(r, op) || cuts(r, op)) && !isOperation(r, name) {
+		grant.Done, err = g.budgets.enter(who.accounts, name, g.options.Now)
+	}
+	if err != nil {
+		return access.Grant{}, g.refusals.note(who.subject, op, name, err)
+	}
+	if op == access.Read && r.Method == http.MethodGet {
+		grant.Watch = g.leases.watch(s, read)
+	}
+	return grant, nil
+}
+
+// publicReader returns the client whose limits count for a read of a public stream. Without a valid
+// credential the read is still allowed, as an anonymous one.
+func (g *Guard) publicReader(s *state, r *http.Request, now time.Time) *client {
+	if len(s.limits) == 0 {
+		return s.public
+	}
+	if credential := access.Credential(r); credential != "" {
+		if who, err := g.holder(s, credential, now); err == nil {
+			return who
+		}
+	}
+	return s.public
+}
+
+// isPublic reports whether everyone may read a stream, because of a rule or the settings of its bucket.
+func (g *Guard) isPublic(s *state, op access.Operation, name string) bool {
+	if op != access.Read {
+		return false
+	}
+	bucket, _, _ := strings.Cut(name, "/")
+	return s.public.grants.Decide(op, name) == nil || g.options.IsPublic != nil && g.options.IsPublic(bucket)
+}
+
+// open reports whether a request needs no credential of this guard.
+func (g *Guard) open(s *state, r *http.Request, op access.Operation, name string) bool {
+	switch op {
+	case access.Administer:
+		return !s.rules.Administered() || g.hasSecret(r)
+	case access.Subscribe:
+		return isKeySet(r, name) || hasWakeToken(r, name)
+	}
+	return false
+}
+
+func (g *Guard) hasSecret(r *http.Request) bool {
+	secret := g.options.AdminSecret()
+	return secret != "" && subtle.ConstantTimeCompare([]byte(secret), []byte(access.Credential(r))) == 1
+}
+
+// subscriptions is the path of requests that also ask to append, because of a wake stream.
+const subscriptions = "/v1/stream/__ds/subscriptions/"
+
+// cuts reports whether a request publishes a snapshot of a stream, or deletes what lies before one.
+func cuts(r *http.Request, op access.Operation) bool {
+	return r.Method == http.MethodPut && (op == access.Append || op == access.Delete) && !strings.HasPrefix(r.URL.Path, subscriptions)
+}
+
+const transaction = "/$transaction"
+
+// isOperation reports whether a question is about one of the streams of a transaction, which counts as one request.
+func isOperation(r *http.Request, name string) bool {
+	return strings.HasSuffix(r.URL.Path, transaction) && !strings.HasSuffix(name, transaction)
+}
+
+// isKeySet reports whether a webhook's receiver reads the keys that sign its wakes.
+func isKeySet(r *http.Request, name string) bool {
+	return strings.HasSuffix(name, "/__ds/jwks.json") && (r.Method == http.MethodGet || r.Method == http.MethodHead)
+}
+
+// hasWakeToken reports whether the credential of a request is the token of a wake, which its
+// handler checks.
+func hasWakeToken(r *http.Request, name string) bool {
+	action := name[strings.LastIndexByte(name, '/')+1:]
+	return r.Method == http.MethodPost && (action == "ack" || action == "callback" || action == "release")
+}
+
+// begins reports whether this is the first question about a request. A fork's source and the
+// streams of a subscription are asked for, too, and count as one request with it.
+func begins(r *http.Request, op access.Operation) bool {
+	switch r.Method {
+	case http.MethodGet, http.MethodHead:
+		return op != access.Scope
+	case http.MethodPost:
+		return op == access.Append || op == access.Subscribe
+	case http.MethodPut:
+		return op == access.Create || op == access.Manage || op == access.Subscribe
+	}
+	return true
+}

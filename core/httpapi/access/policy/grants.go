@@ -1,0 +1,128 @@
+package policy
+
+import (
+	"strings"
+
+	"ursula/core/httpapi/access"
+)
+
+// operations is a set of operations on streams.
+type operations uint8
+
+const (
+	read operations = 1 << iota
+	appends
+	create
+	remove
+	manage
+)
+
+// operation returns the set with one operation, or none for those that are not about a
+// stream or bucket.
+func operation(op access.Operation) operations {
+	switch op {
+	case access.Read, access.ReadAll:
+		return read
+	case access.Append:
+		return appends
+	case access.Create:
+		return create
+	case access.Delete:
+		return remove
+	case access.Manage:
+		return manage
+	}
+	return 0
+}
+
+type grant struct {
+	place
+	may operations
+}
+
+// Grants are what one principal may do.
+type Grants struct {
+	streams       []grant
+	subscriptions []string // ids, or beginnings of ids that end in "*"
+	administer    bool
+	single        bool // they are about one stream, whose name may look like a pattern
+}
+
+// Decide returns nil, access.ErrDenied or access.ErrHidden. Op and name are as for
+// access.Policy.
+//
+// A principal that may do anything with a stream may know that it exists. Refusals to
+// create streams and to read all that match a pattern say nothing about any stream.
+func (g *Grants) Decide(op access.Operation, name string) error {
+	switch op {
+	case access.Administer:
+		return allowedIf(g.administer)
+	case access.Scope:
+		return allowedIf(len(g.subscriptions) > 0)
+	case access.Subscribe:
+		return allowedIf(g.maySubscribe(name))
+	case access.ReadAll:
+		if g.single {
+			return access.ErrDenied
+		}
+	case access.Manage:
+		if name == DefaultBucket {
+			return allowedIf(g.mayConfigureBuiltIn())
+		}
+	}
+	visible := op == access.Create || op == access.ReadAll || op == access.Manage
+	for _, granted := range g.streams {
+		if granted.covers(name) {
+			if granted.may&operation(op) != 0 {
+				return nil
+			}
+			visible = true
+		}
+	}
+	if visible {
+		return access.ErrDenied
+	}
+	return access.ErrHidden
+}
+
+// mayConfigureBuiltIn decides about the settings of the built-in bucket, which can publish and trim all its streams. In release
+// 070537e a rule to manage all buckets gave no power over those, so it counts only for principals that may read and delete them.
+func (g *Grants) mayConfigureBuiltIn() bool {
+	var may operations
+	for _, granted := range g.streams {
+		if !granted.covers(DefaultBucket) {
+			continue
+		}
+		if granted.name == DefaultBucket && granted.may&manage != 0 {
+			return true
+		}
+		may |= granted.may
+	}
+	const needed = manage | read | remove
+	return may&needed == needed
+}
+
+func allowedIf(allowed bool) error {
+	if allowed {
+		return nil
+	}
+	return access.ErrDenied
+}
+
+// maySubscribe decides about "bucket/__ds/subscriptions/ID" and what is below it, and about the list of subscriptions.
+func (g *Grants) maySubscribe(name string) bool {
+	if name == DefaultBucket+"/__ds/subscriptions" {
+		return len(g.subscriptions) > 0
+	}
+	_, id, _ := strings.Cut(name, "/__ds/subscriptions/")
+	id, _, _ = strings.Cut(id, "/")
+	if id == "" {
+		return false
+	}
+	for _, known := range g.subscriptions {
+		if beginning, open := strings.CutSuffix(known, "*"); id == known || open && strings.HasPrefix(id, beginning) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,141 @@
+package policy
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pelletier/go-toml/v2"
+
+	"ursula/core/base/textfile"
+	"ursula/core/httpapi/access"
+)
+
+// file is the policy file.
+type file struct {
+	Public []Public `toml:"public"`
+	Allow  []Allow  `toml:"allow"`
+	Limit  []Limit  `toml:"limit"`
+}
+
+// Parse reads a policy file. The error joins all that is wrong with its rules.
+func Parse(text []byte) (*Rules, error) {
+	f, numbers, err := DecodeLists[file](text, Lists{
+		Items: []string{"may", "streams", "subscriptions"}, Alternatives: []string{"credential", "subject", "group", "bucket"},
+	})
+	if err != nil {
+		return nil, err
+	}
+	r := &Rules{limits: f.Limit, warnings: f.warnings(numbers)}
+	var problems []error
+	note := func(kind string, i int, err error) {
+		if err == nil {
+			return
+		}
+		err = fmt.Errorf("[[%s]] %d: %w", kind, numbers.Of(kind, i), err)
+		if !slices.ContainsFunc(problems, func(other error) bool { return other.Error() == err.Error() }) { // alternatives repeat it
+			problems = append(problems, err)
+		}
+	}
+	for i, rule := range f.Public {
+		places, err := grants(rule.Bucket, rule.Streams, read)
+		if strings.Contains(strings.Join(rule.Streams, ""), open) {
+			err = errors.New("clients without a credential have no subject and no claims")
+		}
+		r.public = append(r.public, places...)
+		note("public", i, err)
+	}
+	for i := range f.Allow {
+		checked, err := f.Allow[i].check()
+		r.allow = append(r.allow, checked)
+		r.administered = r.administered || checked.administer
+		note("allow", i, err)
+	}
+	for i := range f.Limit {
+		note("limit", i, f.Limit[i].Who.check())
+		note("limit", i, f.Limit[i].check())
+	}
+	return r, errors.Join(problems...)
+}
+
+// Decode reads TOML in any encoding and refuses unknown keys. Errors say where they are.
+func Decode(raw []byte, into any) error {
+	text, err := textfile.Decode(raw)
+	if err != nil {
+		return err
+	}
+	err = toml.NewDecoder(bytes.NewReader(text)).DisallowUnknownFields().Decode(into)
+	if strict, ok := errors.AsType[*toml.StrictMissingError](err); ok {
+		err = &strict.Errors[0]
+	}
+	at, ok := errors.AsType[*toml.DecodeError](err)
+	if !ok {
+		return err
+	}
+	row, column := at.Position()
+	if key := strings.Join(at.Key(), "."); key != "" {
+		return fmt.Errorf("line %d: %s: %w", row, key, at)
+	}
+	return fmt.Errorf("line %d: %w%s", row, at, textfile.Hint(text, row, column))
+}
+
+func grants(bucket string, streams []string, may operations) (all []grant, err error) {
+	if len(streams) == 0 {
+		return nil, errors.New(`streams is empty: "a/b" is one stream, "a/**" all below a, "**" all`)
+	}
+	for _, text := range streams {
+		p, err := parsePlace(bucket, text)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, grant{p, may})
+	}
+	return all, nil
+}
+
+func (a *Allow) check() (rule allowance, err error) {
+	if err := a.Who.check(); err != nil {
+		return rule, err
+	}
+	if a.Credential == SignedURL {
+		return rule, errors.New("credential: a signed URL permits only what its claims say; only [[limit]] applies to it")
+	}
+	rule = allowance{who: a.Who, subscriptions: a.Subscriptions}
+	if a.none() {
+		return rule, errors.New(`nobody is named: give a subject, a group, claims or a credential; subject = "*" is each valid credential`)
+	}
+	var may operations
+	for _, word := range a.May {
+		bit := operation(access.Operation(word))
+		switch {
+		case access.Operation(word) == access.Administer:
+			rule.administer = true
+		case bit == 0 || access.Operation(word) == access.ReadAll:
+			return rule, fmt.Errorf("may: %q is none of read, append, create, delete, manage, administer", word)
+		}
+		may |= bit
+	}
+	switch {
+	case may != 0:
+		rule.streams, err = grants(a.Bucket, a.Streams, may)
+	case len(a.Streams) > 0:
+		err = errors.New("may does not say what is allowed with streams: read, append, create, delete or manage")
+	case !rule.administer && len(a.Subscriptions) == 0:
+		err = errors.New("may and subscriptions are empty: nothing is allowed")
+	}
+	return rule, err
+}
+
+func (l *Limit) check() error {
+	switch {
+	case l.none() != l.Public:
+		return errors.New(`name a subject, a group, claims or a credential, or public = true, and not both; subject = "*" is each valid credential`)
+	case l.Rate < 0 || l.Burst < 0 || l.Concurrent < 0:
+		return errors.New("a limit is below zero")
+	case l.Rate == 0 && l.Concurrent == 0:
+		return errors.New("requests-per-second and concurrent are missing: nothing is limited")
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package signedurl
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"unicode"
+
+	"ursula/core/base/textfile"
+)
+
+const (
+	minSecret  = 32 // bytes, as the hash
+	maxSecrets = 8
+)
+
+// ErrNoSecret is the error of ParseKeys for a file with only comments and empty lines.
+var ErrNoSecret = errors.New("0 secrets")
+
+// Keys are the secrets of a key file. The first signs, and each is accepted.
+type Keys [][]byte
+
+// ParseKeys reads a key file in any encoding: a secret in each line. The text itself is the secret.
+//
+// Earlier releases took a BOM before a secret for a part of it, and so may a backend that reads the same file. The
+// secret with its BOM is therefore accepted too, and never signs.
+func ParseKeys(raw []byte) (Keys, error) {
+	text, err := textfile.DecodeSecrets(raw)
+	if err != nil {
+		return nil, err
+	}
+	var keys, marked Keys
+	for i, line := range bytes.Split(text, []byte("\n")) {
+		secret := textfile.TrimLine(line)
+		if len(secret) == 0 || isComment(secret) {
+			continue
+		}
+		if len(secret) < minSecret {
+			return nil, fmt.Errorf("line %d: secret %d has %d characters, want at least %d", i+1, len(keys)+1, len(secret), minSecret)
+		}
+		keys = append(keys, bytes.Clone(secret))
+		if line = bytes.TrimSpace(line); len(line) > len(secret) {
+			marked = append(marked, bytes.Clone(line))
+		}
+	}
+	if len(keys) == 0 {
+		return nil, fmt.Errorf("%w, want 1 to %d, each in a line", ErrNoSecret, maxSecrets)
+	}
+	if len(keys) > maxSecrets {
+		return nil, fmt.Errorf("%d secrets, want 1 to %d, each in a line", len(keys), maxSecrets)
+	}
+	return append(keys, marked...), nil
+}
+
+// isComment reports whether a line looks like a comment in an editor, which hides characters such as the zero-width space.
+func isComment(line []byte) bool {
+	invisible := func(c rune) bool { return unicode.Is(unicode.Cf, c) || unicode.IsSpace(c) }
+	return bytes.HasPrefix(bytes.TrimLeftFunc(line, invisible), []byte("#"))
+}

@@ -1,0 +1,75 @@
+package signedurl
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"ursula/core/base/textfile/textfiletest"
+)
+
+const (
+	longComment = "# Secrets of signed URLs, the newest first"
+	plainSecret = "0123456789abcdefghijklmnopqrstuvwxyz"
+)
+
+func expectKeys(t *testing.T, name string, raw []byte, want ...string) {
+	t.Helper()
+	keys, err := ParseKeys(raw)
+	if err != nil || !slices.EqualFunc(keys, want, func(got []byte, want string) bool { return string(got) == want }) {
+		t.Errorf("%s: %q, %v; want %q", name, keys, err, want)
+	}
+}
+
+func TestKeyFileInEveryEncoding(t *testing.T) {
+	chinese := strings.Repeat("密钥", 20)
+	for text, secret := range map[string]string{longComment + "\n" + plainSecret + "\n": plainSecret, "#" + chinese + "\n" + chinese + "\n": chinese} {
+		for name, raw := range textfiletest.Variants(text) {
+			expectKeys(t, name, raw, secret)
+			expectKeys(t, name+", concatenated", slices.Concat(raw, raw), secret, secret)
+		}
+	}
+}
+
+func TestKeyFileWithCRLineEndings(t *testing.T) {
+	other := strings.ToUpper(plainSecret)
+	expectKeys(t, "comment first", []byte(longComment+"\r"+plainSecret+"\r"), plainSecret)
+	expectKeys(t, "two secrets", []byte(plainSecret+"\r"+longComment+"\r"+other), plainSecret, other)
+}
+
+func TestInvisibleCharactersDoNotTurnACommentIntoAKey(t *testing.T) {
+	for _, before := range []string{"\uFEFF\uFEFF", " \uFEFF ", "\u200B", "ï»¿"} {
+		expectKeys(t, before, []byte(plainSecret+"\n"+before+longComment+"\n"), plainSecret)
+	}
+}
+
+func TestKeyFileOfMixedEncodingsIsRefused(t *testing.T) {
+	plain := []byte(longComment + "\n" + plainSecret + "\n")
+	for name, raw := range textfiletest.Variants(string(plain)) {
+		for _, mixed := range [][]byte{slices.Concat(raw, plain), slices.Concat(plain, raw)} {
+			if keys, err := ParseKeys(mixed); strings.HasPrefix(name, "UTF-16") && (err == nil || !strings.Contains(err.Error(), "UTF-16")) {
+				t.Errorf("%s: %q, %v", name, keys, err)
+			}
+		}
+	}
+}
+
+func TestSecretWithABOMSignsWithoutItAndIsAcceptedWithIt(t *testing.T) {
+	expectKeys(t, "BOM", []byte("\uFEFF"+plainSecret+"\r\n"), plainSecret, "\uFEFF"+plainSecret)
+}
+
+func TestBinarySecretsKeepTheirBytes(t *testing.T) {
+	random := rand.NewChaCha8([32]byte{})
+	for _, start := range []string{"\xff\xfe", "\xfe\xff", "a\x00", "\x00a", "\xff\xfe\x00\x00", "a\rb"} {
+		for range 100 {
+			secret := make([]byte, 32)
+			random.Read(secret)
+			secret = bytes.ReplaceAll(slices.Concat([]byte(start), secret, []byte("zz")), []byte("\n"), []byte("n"))
+			for _, end := range []string{"", "\n", "\r\n"} {
+				expectKeys(t, "binary", slices.Concat(secret, []byte(end)), string(secret))
+			}
+		}
+	}
+}

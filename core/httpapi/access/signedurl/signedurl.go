@@ -1,0 +1,108 @@
+// Package signedurl makes and checks the tokens of signed URLs: JWTs, signed by HMAC with a
+// secret that the servers share with an application's backend. A token permits some
+// operations on one stream until it expires, whatever the policy file says.
+//
+// The claims are "may", "exp", for logs and limits "sub", and the name of the stream: "stream" in the built-in
+// bucket, or "bucket" and "path" in any other. Any JWT library can make them.
+//
+// A token for a bucket has no claim "stream" on purpose. Servers that predate "bucket" ignore unknown claims, so they
+// would open the stream with the same path in the built-in bucket. Without "stream" they refuse the token.
+package signedurl
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+
+	"ursula/core/httpapi/access/claims"
+	"ursula/core/httpapi/access/policy"
+)
+
+// Refusals of a token.
+var (
+	errSignature = errors.New("the signed URL has no valid signature: no secret of this server has signed it")
+	errClaims    = errors.New(`the signed URL needs the claims "stream" (or "bucket" and "path"), "may" (a list of read, append, create, delete) and "exp"`)
+	errAmbiguous = errors.New(`the signed URL has both "bucket" and "stream": name a stream in a bucket with "bucket" and "path"`)
+	errBucket    = errors.New(`the claim "bucket" of the signed URL is not the name of a bucket; name a stream below /v1/stream/ with "stream"`)
+)
+
+// Permission is the content of a token. It has either Stream, or Bucket and Path. Paths are not percent-encoded.
+type Permission struct {
+	Stream  string   `json:"stream,omitempty"` // path below /v1/stream/
+	Bucket  string   `json:"bucket,omitempty"`
+	Path    string   `json:"path,omitempty"` // below /{bucket}/, with the affinity key if there is one
+	May     []string `json:"may"`            // read, append, create, delete
+	Subject string   `json:"sub,omitempty"`
+
+	Expiry    *jwt.NumericDate `json:"exp"`
+	NotBefore *jwt.NumericDate `json:"nbf,omitempty"`
+}
+
+// check reports whether p is complete, and names exactly one stream.
+func (p *Permission) check() error {
+	known := []string{"read", "append", "create", "delete"}
+	unknown := func(word string) bool { return !slices.Contains(known, word) }
+	switch {
+	case p.Stream == "" && (p.Bucket == "" || p.Path == ""):
+		return fmt.Errorf("%w; it names no stream", errClaims)
+	case len(p.May) == 0, slices.ContainsFunc(p.May, unknown):
+		return fmt.Errorf("%w; may is %s", errClaims, claims.Quote(p.May...))
+	case p.Expiry == nil:
+		return fmt.Errorf("%w; exp is missing", errClaims)
+	case p.Stream != "" && p.Bucket != "" && p.Bucket != policy.DefaultBucket:
+		return errAmbiguous
+	case p.Stream == "" && (p.Bucket == policy.DefaultBucket || strings.ContainsAny(p.Bucket, "/*")):
+		return errBucket // backends fill the claim with a tenant's name, which must not reach any other bucket
+	}
+	return nil
+}
+
+// principal returns the holder of a token that has passed check.
+func (p *Permission) principal() *policy.Principal {
+	only, name := &policy.Only{Stream: p.Stream, May: p.May}, p.Stream
+	if p.Stream == "" {
+		only.Bucket, only.Stream, name = p.Bucket, p.Path, "/"+p.Bucket+"/"+p.Path
+	}
+	return &policy.Principal{Kind: policy.SignedURL, Subject: cmp.Or(p.Subject, "url:"+name), Until: p.Expiry.Time(), Only: only}
+}
+
+// Sign returns a token that is valid until expiry, to the second.
+func (k Keys) Sign(p Permission, expiry time.Time) (string, error) {
+	p.Expiry = jwt.NewNumericDate(expiry)
+	if err := p.check(); err != nil {
+		return "", err
+	}
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.HS256, Key: k[0]}, (&jose.SignerOptions{}).WithType("JWT"))
+	if err != nil {
+		return "", fmt.Errorf("sign a URL: %w", err)
+	}
+	return jwt.Signed(signer).Claims(p).Serialize()
+}
+
+// Verify returns the principal of a token that is valid at now, or nil if the token is no JWT
+// with an HMAC. The error is for the client.
+func (k Keys) Verify(token string, now time.Time) (*policy.Principal, error) {
+	parsed, err := jwt.ParseSigned(token, []jose.SignatureAlgorithm{jose.HS256})
+	if err != nil {
+		return nil, nil
+	}
+	signer := slices.IndexFunc(k, func(secret []byte) bool { return parsed.Claims(secret) == nil })
+	if signer < 0 {
+		return nil, signatureError(parsed)
+	}
+	var all claims.Set
+	if parsed.Claims(k[signer], &all) != nil {
+		return nil, fmt.Errorf("the signed URL %w", claims.ErrPayload)
+	}
+	p, err := permission(all, now)
+	if err != nil {
+		return nil, err
+	}
+	return p.principal(), nil
+}

@@ -1,0 +1,121 @@
+// Package tokenfile knows clients by random tokens. Its file has their hashes, so that
+// nobody who reads the file can use them.
+package tokenfile
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pelletier/go-toml/v2"
+
+	"ursula/core/httpapi/access/policy"
+)
+
+// maxTokens bounds the time of a look-up.
+const maxTokens = 10_000
+
+// Entry is a token in a file.
+type Entry struct {
+	Subject string    `toml:"subject"`
+	SHA256  string    `toml:"sha256"` // in hexadecimal digits
+	Groups  []string  `toml:"groups,omitempty"`
+	Expires time.Time `toml:"expires,omitempty"` // zero: never
+}
+
+// file is the file with the entries.
+type file struct {
+	Token []Entry `toml:"token"`
+}
+
+// TOML returns the entry as the end of a file. The error says what is wrong with it.
+func (e Entry) TOML() ([]byte, error) {
+	if _, err := e.token(); err != nil {
+		return nil, err
+	}
+	text, err := toml.Marshal(file{[]Entry{e}})
+	if !e.Expires.IsZero() { // go-toml omits every time
+		text = fmt.Appendf(text, "expires = %s\n", e.Expires.UTC().Format(time.RFC3339))
+	}
+	return append([]byte("\n"), text...), err
+}
+
+// Tokens is the content of a file.
+type Tokens struct{ known []token }
+
+type token struct {
+	hash [sha256.Size]byte
+	who  policy.Principal
+}
+
+// New returns a random token, and the hash for its entry.
+func New() (text, hash string) {
+	var random [32]byte
+	_, _ = rand.Read(random[:]) // never fails
+	text = "ursula_" + base64.RawURLEncoding.EncodeToString(random[:])
+	sum := sha256.Sum256([]byte(text))
+	return text, hex.EncodeToString(sum[:])
+}
+
+// Parse reads a file.
+func Parse(text []byte) (*Tokens, error) {
+	f, _, err := policy.DecodeLists[file](text, policy.Lists{Items: []string{"groups"}})
+	if err != nil {
+		return nil, err
+	}
+	if len(f.Token) > maxTokens {
+		return nil, fmt.Errorf("%d tokens are more than %d: use --auth jwt", len(f.Token), maxTokens)
+	}
+	t := &Tokens{}
+	for i, e := range f.Token {
+		known, err := e.token()
+		if err != nil {
+			return nil, fmt.Errorf("[[token]] %d: %w", i+1, err)
+		}
+		t.known = append(t.known, known)
+	}
+	return t, nil
+}
+
+// Warnings lists the entries that have no effect. They are no errors, because earlier releases accept them.
+func (t *Tokens) Warnings() (all []string) {
+	numbers := map[[sha256.Size]byte]int{}
+	for i, known := range t.known {
+		if earlier := numbers[known.hash]; earlier > 0 {
+			all = append(all, fmt.Sprintf("[[token]] %d is ignored: [[token]] %d has the same sha256", earlier, i+1))
+		}
+		numbers[known.hash] = i + 1
+	}
+	return all
+}
+
+func (e *Entry) token() (t token, err error) {
+	hash, err := hex.DecodeString(e.SHA256)
+	if err != nil || len(hash) != sha256.Size {
+		return t, errors.New("sha256 is not the SHA-256 hash of a token in 64 hexadecimal digits")
+	}
+	if e.Subject == "" || e.Subject == policy.Everyone {
+		return t, errors.New("subject must name the client")
+	}
+	copy(t.hash[:], hash)
+	t.who = policy.Principal{Kind: policy.FileToken, Subject: e.Subject, Groups: e.Groups, Until: e.Expires}
+	return t, nil
+}
+
+// Find returns the client with a token, or nil. The time that it takes tells nothing about
+// the tokens.
+func (t *Tokens) Find(text string) *policy.Principal {
+	hash := sha256.Sum256([]byte(text))
+	var found *policy.Principal
+	for i := range t.known {
+		if subtle.ConstantTimeCompare(hash[:], t.known[i].hash[:]) == 1 {
+			found = &t.known[i].who
+		}
+	}
+	return found
+}

@@ -1,0 +1,146 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/stream"
+)
+
+var errAttributes = errors.New("invalid attributes")
+
+// attributes serves the attributes of a stream.
+func (h *Handler) attributes(w http.ResponseWriter, r *http.Request, t target) error {
+	switch r.Method {
+	case http.MethodGet, http.MethodHead:
+		return h.granted(r, access.Read, t.name, func() error { return h.getAttributes(w, r, t) })
+	case http.MethodPut: // they are part of what a creator says
+		return h.granted(r, access.Create, t.name, func() error { return h.putAttributes(w, r, t) })
+	}
+	return notAllowed(w, "GET, HEAD, PUT, OPTIONS")
+}
+
+func (h *Handler) getAttributes(w http.ResponseWriter, r *http.Request, t target) error {
+	info, err := h.opts.Present.Head(r.Context(), t.name)
+	if err != nil {
+		return err
+	}
+	match, err := headerTags(r.Header, hIfMatch)
+	if err != nil {
+		return err
+	}
+	head, tag := w.Header(), stream.AttributesTag(info.Present(), info.Attributes)
+	setETag(head, tag)
+	if err := (&stream.Condition{Match: match}).Check(tag); err != nil {
+		return err
+	}
+	head["Cache-Control"] = noStore
+	advertiseRecords(head, &info)
+	if matches(r.Header[hIfNoneMatch], tag) {
+		w.WriteHeader(http.StatusNotModified)
+		return nil
+	}
+	setContentType(head, "application/json")
+	_, _ = io.WriteString(w, cmp.Or(info.Attributes, "{}"))
+	return nil
+}
+
+func (h *Handler) putAttributes(w http.ResponseWriter, r *http.Request, t target) error {
+	contentType, err := parseContentType(r.Header)
+	if err == nil && !stream.IsJSON(contentType) {
+		err = fmt.Errorf("%w: they need Content-Type: application/json, not %q", errAttributes, contentType)
+	}
+	if err != nil {
+		return err
+	}
+	condition, err := attributesCondition(r.Header)
+	if err != nil {
+		return err
+	}
+	b := h.newBody()
+	defer b.release(true)
+	if err := b.read(r, stream.MaxAttributes); errors.Is(err, errBodyTooLong) {
+		return errLongAttributes
+	} else if err != nil {
+		return err
+	}
+	c := stream.Command{Op: stream.OpAttributes, Name: t.name, If: condition}
+	if c.Attributes, err = parseAttributes(b.data); err != nil {
+		return err
+	}
+	result, err := h.opts.Writer.Change(r.Context(), &c)
+	if errors.Is(err, stream.ErrPrecondition) && result.Info != nil {
+		setETag(w.Header(), stream.AttributesTag(result.Info.Present(), result.Info.Attributes))
+	}
+	if err != nil {
+		return err
+	}
+	if result.Info != nil { // a leader of release 070537e sends none
+		setETag(w.Header(), stream.AttributesTag(result.Info.Present(), string(c.Attributes)))
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+var errLongAttributes = fmt.Errorf("%w: longer than %d bytes", errAttributes, stream.MaxAttributes)
+
+// knownAttributes are the fields that the extension knows. Others are dropped.
+type knownAttributes struct {
+	Title    *string        `json:"title,omitempty"`
+	Metadata map[string]any `json:"metadata,omitempty"`
+}
+
+// parseAttributes returns the normal form of a JSON text, which shares no memory with it: the
+// known fields, with sorted keys and without white space, or nothing if they are empty.
+func parseAttributes(text []byte) ([]byte, error) {
+	if len(text) > stream.MaxAttributes {
+		return nil, errLongAttributes
+	}
+	if _, err := stream.FrameJSON(nil, text, true); err != nil { // stricter than package json
+		return nil, fmt.Errorf("%w: %v", errAttributes, err)
+	}
+	known, err := decodeAttributes(text)
+	if err != nil {
+		return nil, fmt.Errorf("%w: an object is expected, with a string \"title\" and an object \"metadata\", both optional", errAttributes)
+	}
+	if known.Title == nil && len(known.Metadata) == 0 {
+		return nil, nil
+	}
+	var normal bytes.Buffer
+	e := json.NewEncoder(&normal)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(known); err != nil {
+		return nil, fmt.Errorf("%w: %v", errAttributes, err)
+	}
+	if normal.Len()-1 > stream.MaxAttributes {
+		return nil, errLongAttributes
+	}
+	return bytes.TrimSuffix(normal.Bytes(), []byte("\n")), nil
+}
+
+func decodeAttributes(text []byte) (known knownAttributes, err error) {
+	var fields map[string]json.RawMessage // a struct would take "Title" for "title"
+	if err = decode(text, &fields); err != nil || fields == nil {
+		return known, errAttributes
+	}
+	if title := fields["title"]; title != nil {
+		err = decode(title, &known.Title)
+	}
+	if metadata := fields["metadata"]; metadata != nil && err == nil {
+		err = decode(metadata, &known.Metadata)
+	}
+	return known, err
+}
+
+// decode keeps numbers as they are.
+func decode(text []byte, value any) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	return d.Decode(value)
+}

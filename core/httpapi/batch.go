@@ -1,0 +1,202 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/stream"
+)
+
+const (
+	maxFrames     = 512
+	maxBatchBytes = 32 << 20
+	frameHeader   = 4 // bytes of a frame's length
+)
+
+var errTooManyFrames = fmt.Errorf("a batch has at most %d frames", maxFrames)
+
+// appendBatch serves a POST of many appends in one body. They are one command to the stream's group.
+func (h *Handler) appendBatch(w http.ResponseWriter, r *http.Request, t target) error {
+	if r.Method != http.MethodPost {
+		return notAllowed(w, "POST, OPTIONS")
+	}
+	grant, err := Ask(h.opts.Access, r, access.Append, string(t.name))
+	if err != nil {
+		return err
+	}
+	defer grant.End()
+	c, err := batchCommand(r.Header, t.name)
+	if err != nil {
+		return err
+	}
+	b := h.newBody()
+	b.appends = c
+	if err = b.read(r, min(h.opts.MaxBody, maxBatchBytes)); err != nil {
+		b.release(true)
+		h.fail(w, r, err, stream.Result{Next: b.tail})
+		return nil
+	}
+	return h.carryOutBatch(w, r, b, c)
+}
+
+func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
+	condition, err := ifMatch(head)
+	if err != nil {
+		return nil, err
+	}
+	contentType, err := parseContentType(head)
+	if err == nil && contentType == "" {
+		err = fmt.Errorf("%w: Content-Type is missing", errHeader)
+	}
+	return &stream.Command{Op: stream.OpAppend, Name: name, ContentType: contentType, If: condition}, err
+}
+
+// carryOutBatch appends the frames of a body that are valid, and releases the body.
+func (h *Handler) carryOutBatch(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
+	answers, err := b.unframe(r.Context(), stream.IsJSON(c.ContentType))
+	if err != nil {
+		b.release(true)
+		return err
+	}
+	c.Data = b.data
+	if ends := batchEnds(answers); len(ends) > 1 && !stream.IsJSON(c.ContentType) {
+		c.Ends = ends[:len(ends)-1]
+	}
+	var result stream.Result
+	if len(c.Data) > 0 {
+		result, err = h.opts.Writer.Append(r.Context(), c)
+	}
+	if err != nil && isTemporary(answerTo(err).status) {
+		b.release(false)
+		return err
+	}
+	if errors.Is(err, stream.ErrPrecondition) {
+		b.release(false)
+		h.fail(w, r, err, result)
+		return nil
+	}
+	if err == nil && len(c.Data) > 0 {
+		setETag(w.Header(), resultTag(&result))
+	}
+	answerFrames(answers, c.Data, &result, err)
+	b.release(err == nil)
+	setRecords(w.Header(), result.Records)
+	setContentType(w.Header(), "application/json")
+	return json.NewEncoder(w).Encode(answers)
+}
+
+// frameAnswer is the answer to one append of a batch.
+type frameAnswer struct {
+	Status      int     `json:"status"`
+	NextOffset  string  `json:"stream_next_offset,omitempty"`
+	Closed      bool    `json:"stream_closed,omitempty"`
+	RecordStart *uint64 `json:"stream_record_start,omitempty"`
+	RecordNext  *uint64 `json:"stream_record_next,omitempty"`
+	ETag        string  `json:"etag,omitempty"` // of an operation of a transaction with if_match
+	Code        string  `json:"error_code,omitempty"`
+	Error       string  `json:"error,omitempty"`
+
+	end int // of its data in that of the batch; 0 if it was refused before
+}
+
+func (a *frameAnswer) refuse(err error) {
+	answer := answerTo(err)
+	a.Status, a.Code, a.Error = answer.status, answer.code, answer.detail(err)
+}
+
+// unframe replaces a body of frames, each behind its length, by their data in stored form. Messages that are no JSON are
+// refused and left out.
+func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameAnswer, error) {
+	frames, err := cutFrames(b.data)
+	if err != nil {
+		return nil, err
+	}
+	data := b.data[:0] // what is stored of bytes is shorter
+	if isJSON {
+		if err := b.share.raise(ctx, b.share.all+int64(len(b.data))); err != nil {
+			return nil, err
+		}
+		data = b.h.buffers.Get(len(b.data) + 64)
+	}
+	answers := make([]*frameAnswer, len(frames))
+	for i, frame := range frames {
+		answers[i] = &frameAnswer{}
+		if !isJSON {
+			data = append(data, frame...)
+		} else if data, err = stream.FrameJSON(data, frame, false); err != nil {
+			answers[i].refuse(err)
+			continue
+		}
+		answers[i].end = len(data)
+	}
+	if isJSON {
+		b.h.buffers.Put(b.data)
+	}
+	b.data = data
+	return answers, nil
+}
+
+// cutFrames returns the payloads of a batch.
+func cutFrames(body []byte) (frames [][]byte, err error) {
+	for len(body) > 0 {
+		if len(body) < frameHeader {
+			return nil, fmt.Errorf("%w: %d bytes follow frame %d", errFrames, len(body), len(frames))
+		}
+		size := uint64(binary.BigEndian.Uint32(body))
+		body = body[frameHeader:]
+		if size == 0 || size > uint64(len(body)) {
+			return nil, fmt.Errorf("%w: frame %d of %d bytes, and %d follow", errFrames, len(frames)+1, size, len(body))
+		}
+		frames, body = append(frames, body[:size]), body[size:]
+		if len(frames) > maxFrames {
+			return nil, errTooManyFrames
+		}
+	}
+	if len(frames) == 0 {
+		return nil, fmt.Errorf("%w: there is none", errFrames)
+	}
+	return frames, nil
+}
+
+var errFrames = errors.New("body is not a sequence of frames, each behind its length in four bytes")
+
+// batchEnds returns where the data of the accepted frames ends.
+func batchEnds(answers []*frameAnswer) (ends []uint64) {
+	for _, a := range answers {
+		if a.end > 0 {
+			ends = append(ends, uint64(a.end))
+		}
+	}
+	return ends
+}
+
+// answerFrames completes the answers to frames that were appended together, or refused together with err.
+func answerFrames(answers []*frameAnswer, data []byte, result *stream.Result, err error) {
+	from, record, first := 0, result.Records.From, result.Next.Position-uint64(len(data))
+	for _, a := range answers {
+		if a.end == 0 {
+			continue
+		}
+		a.Closed = result.Closed
+		if err != nil {
+			a.refuse(err)
+			if result.Next != (stream.Offset{}) {
+				a.NextOffset = result.Next.String()
+			}
+			continue
+		}
+		a.Status = http.StatusNoContent
+		a.NextOffset = stream.Offset{Position: first + uint64(a.end), Incarnation: result.Next.Incarnation}.String()
+		if result.Records.Counted {
+			next := record + stream.CountRecords(data[from:a.end])
+			a.RecordStart, a.RecordNext = new(record), new(next)
+			record = next
+		}
+		from = a.end
+	}
+}

@@ -1,0 +1,168 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+
+	"ursula/core/stream"
+)
+
+// body is a request body in memory.
+type body struct {
+	h     *Handler
+	data  []byte
+	share share
+
+	// appends is the append that the body belongs to, or nil. It is prechecked before
+	// more than smallBody bytes are read; tail is the tail of a closed stream.
+	appends *stream.Command
+	tail    stream.Offset
+}
+
+func (h *Handler) newBody() *body { return &body{h: h, share: share{memory: h.bodies}} }
+
+// read reads the whole body of r, up to most bytes, and decompresses it. The caller
+// releases b, also after an error.
+func (b *body) read(r *http.Request, most int64) error {
+	switch {
+	case r.ContentLength == 0:
+		return nil
+	case r.ContentLength > most:
+		return fmt.Errorf("%w; this one has %d", b.tooLong(most), r.ContentLength)
+	}
+	isGzip, err := contentCoding(r.Header)
+	if err != nil {
+		return err
+	}
+	err = b.readFrom(r.Context(), r.Body, r.ContentLength, most)
+	if b.share.arrived() {
+		return errEvicted
+	}
+	if err == nil && isGzip {
+		err = b.gunzip(r.Context(), most)
+	}
+	return err
+}
+
+// tooLong returns the refusal of a body above most bytes, with the flag if that limit is the server's.
+func (b *body) tooLong(most int64) error {
+	if most == b.h.opts.MaxBody {
+		return fmt.Errorf("%w: --max-body allows %d bytes", errBodyTooLong, most)
+	}
+	return fmt.Errorf("%w: this kind of request allows %d bytes", errBodyTooLong, most)
+}
+
+// readFrom reads length bytes, or to the end if length is negative.
+func (b *body) readFrom(ctx context.Context, source io.Reader, length, most int64) error {
+	for marked := 0; ; {
+		if size := b.sizeFor(length); size > cap(b.data) {
+			if err := b.grow(ctx, size, length); err != nil {
+				return err
+			}
+			b.share.advance(source)
+		}
+		n, err := source.Read(b.data[len(b.data):b.limit(length)])
+		b.data = b.data[:len(b.data)+n]
+		switch {
+		case int64(len(b.data)) > most:
+			return b.tooLong(most)
+		case int64(len(b.data)) == length || err == io.EOF && length < 0:
+			return nil
+		case err != nil:
+			return broken(err)
+		case len(b.data)-marked >= smallBody:
+			marked = len(b.data)
+			b.share.advance(source)
+		}
+	}
+}
+
+// sizeFor returns the size that the buffer should have now. It grows with the bytes that
+// have arrived and not with the announced length, so a silent client holds little memory.
+func (b *body) sizeFor(length int64) int {
+	size, known := cap(b.data), length >= 0
+	switch {
+	case size == 0 && known:
+		return int(min(length, freeBody))
+	case size == 0:
+		return freeBody
+	case known && size <= freeBody && len(b.data) >= size/2:
+		return int(min(length, smallBody))
+	case len(b.data) < size:
+		return size
+	case known:
+		return int(min(length, max(smallBody, 2*int64(size))))
+	}
+	return 2 * size
+}
+
+// limit returns the index in the buffer up to which the body may be read.
+func (b *body) limit(length int64) int {
+	if length < 0 {
+		return cap(b.data)
+	}
+	return int(min(length, int64(cap(b.data))))
+}
+
+// broken returns the refusal for a body that failed to be read.
+func broken(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return errBodySlow
+	}
+	return fmt.Errorf("%w: %w", errBodyBroken, err)
+}
+
+// grow moves the data to a buffer of at least size bytes. The body's length may be
+// unknown, and negative then.
+func (b *body) grow(ctx context.Context, size int, length int64) error {
+	if max(int64(size), length) > smallBody && !b.share.long {
+		if err := b.becomeLong(ctx); err != nil {
+			return err
+		}
+	}
+	if err := b.share.raise(ctx, int64(size)); err != nil {
+		return err
+	}
+	larger := append(b.h.buffers.Get(size), b.data...)
+	b.h.buffers.Put(b.data)
+	b.data = larger
+	return nil
+}
+
+func (b *body) becomeLong(ctx context.Context) (err error) {
+	b.share.long = true
+	if b.appends != nil {
+		b.tail, err = b.h.precheck(ctx, b.appends)
+	}
+	return err
+}
+
+// frameJSON replaces JSON text by its stored form.
+func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
+	if size := int64(len(b.data)); size > freeBody {
+		if err := b.share.raise(ctx, b.share.all+size); err != nil {
+			return err
+		}
+	}
+	framed, err := stream.FrameJSON(b.h.buffers.Get(len(b.data)+64), b.data, allowEmpty)
+	if err != nil {
+		return err
+	}
+	b.h.buffers.Put(b.data)
+	b.data = framed
+	return nil
+}
+
+// release returns the body's share of memory and, if reuse allows it, its buffer. Without
+// reuse a failed write or a proxy may still hold the data.
+func (b *body) release(reuse bool) {
+	b.share.release()
+	if reuse {
+		b.h.buffers.Put(b.data)
+	}
+	b.data = nil
+}

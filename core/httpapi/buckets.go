@@ -1,0 +1,192 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/store/namespace"
+	"ursula/core/stream"
+)
+
+// Buckets are the buckets of the server. Errors are those of package namespace, and as in store.Writer.
+type Buckets interface {
+	Create(ctx context.Context, bucket string, s namespace.Settings) error
+	// Configure changes the settings of a bucket by a JSON merge patch, and returns all.
+	Configure(ctx context.Context, bucket string, patch []byte) (namespace.Settings, error)
+	Get(ctx context.Context, bucket string) (namespace.Bucket, error)
+	Delete(ctx context.Context, bucket string) error
+	// List returns the buckets whose names begin with a prefix, in order.
+	List(ctx context.Context, prefix string) ([]namespace.Bucket, error)
+	Usage(ctx context.Context, bucket string) (stream.BucketUsage, error)
+	// Streams returns at most limit streams whose names begin with a prefix and come after a name, in order, and
+	// whether there are more.
+	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
+}
+
+// serveBucket serves a request for a bucket. Errors are as in route.
+func (h *Handler) serveBucket(w http.ResponseWriter, r *http.Request, t target) error {
+	op, name := access.Manage, t.bucket
+	purges := r.Method == http.MethodDelete && r.URL.Query().Get("purge") == "true"
+	switch {
+	case r.Method == http.MethodGet || r.Method == http.MethodHead:
+		op, name = access.ReadAll, t.bucket+"/**"
+	case purges: // only for administrators of all buckets
+		name = "*"
+	}
+	grant, err := Ask(h.opts.Access, r, op, name)
+	if err != nil {
+		return err
+	}
+	defer grant.End()
+	methods := "GET, HEAD, PUT, PATCH, DELETE, OPTIONS"
+	if t.bucket == stream.DefaultBucket {
+		methods = "GET, HEAD, PUT, PATCH, OPTIONS"
+	}
+	switch r.Method {
+	case http.MethodGet, http.MethodHead:
+		return h.describeBucket(w, r, t)
+	case http.MethodPut:
+		return h.createBucket(w, r, t)
+	case http.MethodPatch:
+		return h.configureBucket(w, r, t)
+	case http.MethodDelete:
+		if t.bucket == stream.DefaultBucket {
+			break
+		}
+		remove := h.opts.Buckets.Delete
+		if purges {
+			remove = h.purge
+		}
+		err = remove(r.Context(), t.bucket)
+		if err == nil {
+			w.WriteHeader(http.StatusNoContent)
+		}
+		return err
+	}
+	return notAllowed(w, methods)
+}
+
+// bucketDocument describes a bucket.
+type bucketDocument struct {
+	Bucket  string `json:"bucket_id"`
+	Created int64  `json:"created_at_ms"`
+	namespace.Settings
+	*usageDocument
+}
+
+type usageDocument struct {
+	Streams   int64 `json:"streams"`
+	Bytes     int64 `json:"bytes"`
+	Appends   int64 `json:"appends_total"`
+	Written   int64 `json:"bytes_written_total"`
+	ByteHours int64 `json:"byte_hours_total"`
+
+	DeletedStreams int64 `json:"deleted_streams,omitempty"`
+	MetadataBytes  int64 `json:"metadata_bytes,omitempty"`
+	Subscriptions  int64 `json:"subscriptions,omitempty"`
+}
+
+func (h *Handler) describeBucket(w http.ResponseWriter, r *http.Request, t target) error {
+	b, err := h.opts.Buckets.Get(r.Context(), t.bucket)
+	if err != nil {
+		return err
+	}
+	used, err := h.opts.Buckets.Usage(r.Context(), t.bucket)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, bucketDocument{b.Name, b.Created, b.Settings, &usageDocument{
+		Streams: used.Streams, Bytes: used.Bytes, Appends: used.Appends, Written: used.Written, ByteHours: used.ByteHours,
+		DeletedStreams: used.DeletedStreams, MetadataBytes: used.MetadataBytes, Subscriptions: used.Subscriptions,
+	}})
+}
+
+// bucketList is a page of the list of buckets.
+type bucketList struct {
+	Buckets []bucketDocument `json:"buckets"`
+	Next    string           `json:"next_cursor,omitempty"`
+	More    bool             `json:"has_more"`
+}
+
+// listBuckets serves the list of all buckets that clients have made.
+func (h *Handler) listBuckets(w http.ResponseWriter, r *http.Request, _ target) error {
+	q, err := h.askList(w, r, access.Manage, "*")
+	if err != nil {
+		return err
+	}
+	all, err := h.opts.Buckets.List(r.Context(), q.prefix)
+	if err != nil {
+		return err
+	}
+	list := bucketList{Buckets: []bucketDocument{}}
+	for _, b := range all {
+		if b.Name <= q.after {
+			continue
+		}
+		if list.More = len(list.Buckets) == q.limit; list.More {
+			break
+		}
+		list.Buckets = append(list.Buckets, bucketDocument{Bucket: b.Name, Created: b.Created, Settings: b.Settings})
+		list.Next = b.Name
+	}
+	return writeJSON(w, list)
+}
+
+// listQuery is what a client wants of a list.
+type listQuery struct {
+	prefix, after string
+	limit         int
+}
+
+// mostListed is the greatest number of entries of a list, and the default.
+const mostListed = 1000
+
+// askList asks the access policy about a list, and parses its query.
+func (h *Handler) askList(w http.ResponseWriter, r *http.Request, op access.Operation, name string) (q listQuery, err error) {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		w.Header()["Allow"] = []string{"GET, HEAD, OPTIONS"}
+		return q, errMethod
+	}
+	grant, err := Ask(h.opts.Access, r, op, name)
+	if err != nil {
+		return q, err
+	}
+	grant.End()
+	q.prefix, q.after, q.limit, err = ParseList(r.URL.Query())
+	return q, err
+}
+
+// ParseList returns the parameters that all lists take.
+func ParseList(values url.Values) (prefix, after string, limit int, err error) {
+	limit = mostListed
+	if text := values.Get("limit"); values.Has("limit") {
+		if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > mostListed {
+			return "", "", 0, fmt.Errorf("%w: limit=%.20q is not a number from 1 to %d", errParameter, text, mostListed)
+		}
+	}
+	return values.Get("prefix"), values.Get("after"), limit, nil
+}
+
+// listParameters returns the query of a URL without anything but the parameters of a list.
+func listParameters(u *url.URL) string {
+	values := u.Query()
+	maps.DeleteFunc(values, func(name string, _ []string) bool { return name != "prefix" && name != "after" && name != "limit" })
+	return values.Encode()
+}
+
+func writeJSON(w http.ResponseWriter, document any) error {
+	text, err := json.Marshal(document)
+	if err != nil {
+		return err
+	}
+	w.Header()["Content-Type"] = []string{"application/json"}
+	w.Header()["Cache-Control"] = noStore
+	_, _ = w.Write(text) // fails only if the client has left
+	return nil
+}

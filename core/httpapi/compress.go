@@ -1,0 +1,86 @@
+package httpapi
+
+import (
+	"bytes"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/klauspost/compress/gzip"
+
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// minCompressed is the size above which a page is worth compressing.
+const minCompressed = 1 << 10
+
+// isCompressible reports whether the response with a page depends on Accept-Encoding.
+func (h *Handler) isCompressible(page *store.Page) bool {
+	return !h.opts.Uncompressed && page.Next-page.From > minCompressed && stream.IsText(page.Info.ContentType)
+}
+
+// compresses reports whether a page is sent compressed. HTTP/1.0 has no chunks, so its
+// clients could not tell the end of a compressed response from a broken connection.
+func (h *Handler) compresses(r *http.Request, page *store.Page) bool {
+	return h.isCompressible(page) && r.ProtoAtLeast(1, 1) && acceptsGzip(r.Header["Accept-Encoding"])
+}
+
+// acceptsGzip reports whether Accept-Encoding allows gzip with at least the weight of
+// identity.
+func acceptsGzip(lines []string) bool {
+	weights := weightsOf(lines)
+	gzip, known := weights["gzip"]
+	if !known {
+		gzip = weights["*"]
+	}
+	return gzip > 0 && gzip >= weights["identity"]
+}
+
+// weightsOf returns the items of an Accept header, or one like it, with their weights.
+func weightsOf(lines []string) map[string]float64 {
+	weights := map[string]float64{}
+	for _, line := range lines {
+		for item := range strings.SplitSeq(line, ",") {
+			name, parameters, _ := strings.Cut(item, ";")
+			weights[strings.ToLower(strings.TrimSpace(name))] = weight(parameters)
+		}
+	}
+	return weights
+}
+
+// weight returns the q parameter of a list item: 1 without one, 0 for a malformed one.
+func weight(parameters string) float64 {
+	name, value, given := strings.Cut(parameters, "=")
+	if !given || !strings.EqualFold(strings.TrimSpace(name), "q") {
+		return 1
+	}
+	q, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
+	if err != nil || !(q >= 0 && q <= 1) {
+		return 0
+	}
+	return q
+}
+
+// compressor compresses a body piece by piece. It keeps no window between two pieces, so a
+// slow client holds the memory of one piece only.
+type compressor struct {
+	zip *gzip.Writer
+	out bytes.Buffer
+}
+
+func newCompressor() *compressor {
+	c := &compressor{}
+	c.zip, _ = gzip.NewWriterLevel(&c.out, gzip.StatelessCompression) // the level exists
+	return c
+}
+
+// add compresses parts. The result is valid until the next call.
+func (c *compressor) add(parts [][]byte, last bool) [][]byte {
+	c.out.Reset()
+	_, _ = c.zip.Write(bytes.Join(parts, nil)) // a Buffer never fails
+	if last {
+		_ = c.zip.Close()
+	}
+	return [][]byte{c.out.Bytes()}
+}

@@ -1,0 +1,91 @@
+package httpapi
+
+import (
+	"compress/gzip"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"ursula/core/store"
+)
+
+func unzipped(t *testing.T, body string) string {
+	t.Helper()
+	source, err := gzip.NewReader(strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := io.ReadAll(source)
+	if err != nil {
+		t.Fatalf("after %d bytes: %v", len(text), err)
+	}
+	return string(text)
+}
+
+// Texts are compressed, in whatever pieces they come, and are the same page to caches.
+func TestCompressedPages(t *testing.T) {
+	var messages []string
+	for i := range 5000 {
+		messages = append(messages, fmt.Sprintf(`{"n":%d,"text":"a word and another"}`, i))
+	}
+	want := "[" + strings.Join(messages, ",\n") + "]"
+	for _, version := range []int{1, 2} {
+		for _, piece := range []uint64{3000, store.PieceBytes} {
+			s := serveVersion(t, version, nil)
+			s.store.Piece = piece
+			s.create("j", "application/json", "["+strings.Join(messages, ",")+"]")
+			plain := s.do("GET", "j", "")
+			s.expect(plain, 200, "Content-Encoding", "", "Vary", "Accept-Encoding", "Content-Length", fmt.Sprint(len(want)))
+			tag := plain.header.Get("Etag")
+			for _, query := range []string{"", "?offset=-1&live=long-poll"} {
+				r := s.do("GET", "j"+query, "", "Accept-Encoding", "br, gzip;q=0.8")
+				s.expect(r, 200, "Content-Encoding", "gzip", "Vary", "Accept-Encoding", "Etag", "W/"+tag)
+				if len(r.body) > len(want)/3 || unzipped(t, r.body) != want {
+					t.Errorf("HTTP/%d, pieces of %d: %d bytes for %d", version, piece, len(r.body), len(want))
+				}
+			}
+			for _, known := range []string{tag, "W/" + tag} {
+				r := s.do("GET", "j", "", "Accept-Encoding", "gzip", "If-None-Match", known)
+				s.expect(r, 304, "Etag", "W/"+tag, "Vary", "Accept-Encoding", "Content-Encoding", "")
+			}
+		}
+	}
+}
+
+func TestPagesThatAreNotCompressed(t *testing.T) {
+	text := strings.Repeat("x", minCompressed+1)
+	for name, row := range map[string]struct{ contentType, data, accept, vary string }{
+		"short":       {"text/plain", text[1:], "gzip", ""},
+		"bytes":       {"application/octet-stream", text, "gzip", ""},
+		"not wanted":  {"text/plain", text, "gzip;q=0, br", "Accept-Encoding"},
+		"not offered": {"text/plain", text, "br", "Accept-Encoding"},
+	} {
+		s := serve(t, nil)
+		s.create("s", row.contentType, row.data)
+		r := s.do("GET", "s", "", "Accept-Encoding", row.accept)
+		if s.expect(r, 200, "Content-Encoding", "", "Vary", row.vary); r.body != row.data {
+			t.Errorf("%s: read %d bytes", name, len(r.body))
+		}
+	}
+	s := serve(t, func(o *Options) { o.Uncompressed = true })
+	s.create("s", "text/plain", text)
+	s.expect(s.do("GET", "s", "", "Accept-Encoding", "gzip"), 200, "Content-Encoding", "", "Vary", "")
+	s = serve(t, nil)
+	s.create("s", "text/plain", text)
+	res := s.open("GET", "s?offset=-1&live=sse", "", "Accept-Encoding", "gzip")
+	defer res.Body.Close()
+	s.expect(reply{status: res.StatusCode, header: res.Header}, 200, "Content-Encoding", "")
+}
+
+func TestAcceptsGzip(t *testing.T) {
+	for list, want := range map[string]bool{
+		"gzip": true, "GZip ; Q=0.5": true, "deflate, gzip": true, "*": true, "br|gzip": true, "gzip;q=1, identity;q=0.5": true,
+		"": false, "br": false, "gzip;q=0": false, "gzip;q=0, *": false, "*;q=0": false, "identity, gzip;q=0.5": false,
+		"gzip;q=x": false, "gzip;q=NaN": false, "xgzip": false,
+	} {
+		if got := acceptsGzip(strings.Split(list, "|")); got != want {
+			t.Errorf("%q: %v", list, got)
+		}
+	}
+}

@@ -1,0 +1,221 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// Limits of If-Match and If-None-Match, whose tags go into the log.
+const (
+	maxTags     = 64
+	maxTagBytes = 128
+)
+
+// parseTags parses the lines of a header that is "*" or a list of entity tags (RFC 9110, 13.1.1).
+// Weak tags keep their prefix. It returns nil without lines, and never an empty list otherwise.
+func parseTags(lines []string) (tags []string, err error) {
+	if lines == nil {
+		return nil, nil
+	}
+	text := strings.Join(lines, ",")
+	rest := strings.Trim(text, " \t,")
+	if rest == stream.AnyTag {
+		return []string{stream.AnyTag}, nil
+	}
+	for {
+		_, after, ok := cutTag(strings.TrimPrefix(rest, "W/"))
+		tag := rest[:len(rest)-len(after)]
+		after = strings.TrimLeft(after, " \t")
+		switch {
+		case !ok || after != "" && after[0] != ',':
+			return nil, fmt.Errorf("%.80q is neither * nor a list of ETags, each with its double quotes", text)
+		case len(tags) == maxTags || len(tag) > maxTagBytes:
+			return nil, fmt.Errorf("has at most %d ETags of at most %d bytes", maxTags, maxTagBytes)
+		}
+		tags = append(tags, tag)
+		if rest = strings.TrimLeft(after, " \t,"); rest == "" {
+			return tags, nil
+		}
+	}
+}
+
+// headerTags is parseTags for a request header.
+func headerTags(head http.Header, name string) ([]string, error) {
+	tags, err := parseTags(head[name])
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s %v", errHeader, name, err)
+	}
+	return tags, nil
+}
+
+// ifMatch returns the condition of a request's If-Match header on a stream, or nil.
+func ifMatch(head http.Header) (*stream.Condition, error) {
+	tags, err := headerTags(head, hIfMatch)
+	return streamCondition(tags), err
+}
+
+// streamCondition returns the condition that a stream has one of the tags. "*" needs none, because
+// a request for a missing stream fails anyway. Weak tags stay in the list, where they match nothing.
+func streamCondition(tags []string) *stream.Condition {
+	if tags == nil || tags[0] == stream.AnyTag {
+		return nil
+	}
+	for i, tag := range tags {
+		if v, ok := versionOf(tag); ok {
+			tags[i] = v.Tag()
+		}
+	}
+	return &stream.Condition{Match: tags}
+}
+
+// versionOf returns the version of the stream that a reader has seen, if tag is a strong result of
+// pageTag for a page that ended at the tail.
+func versionOf(tag string) (v stream.Version, ok bool) {
+	fields := strings.Split(strings.Trim(tag, `"`), ":")
+	if len(fields) < 3 || slices.Contains(fields[3:], "m") {
+		return v, false
+	}
+	var numbers [3]uint64 // incarnation, from, next
+	for i := range numbers {
+		if numbers[i], ok = parseInteger(fields[i], stream.MaxOffset); !ok {
+			return v, false
+		}
+	}
+	return stream.Version{Incarnation: numbers[0], Tail: numbers[2], Closed: slices.Contains(fields[3:], "c")}, true
+}
+
+// ifNoneMatch returns the tags of a write's If-None-Match header. The comparison is weak.
+func ifNoneMatch(head http.Header) ([]string, error) {
+	tags, err := headerTags(head, hIfNoneMatch)
+	for i, tag := range tags {
+		tags[i] = strings.TrimPrefix(tag, "W/")
+	}
+	return tags, err
+}
+
+// attributesCondition returns the condition of a request for attributes, or nil.
+func attributesCondition(head http.Header) (*stream.Condition, error) {
+	match, err := headerTags(head, hIfMatch)
+	if err != nil {
+		return nil, err
+	}
+	noneMatch, err := ifNoneMatch(head)
+	if err != nil || match == nil && noneMatch == nil {
+		return nil, err
+	}
+	return &stream.Condition{Match: match, NoneMatch: noneMatch}, nil
+}
+
+// checkPage checks the If-Match header of a catch-up read. It may list the tag of the page or that of the stream.
+func (h *Handler) checkPage(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
+	tags, err := headerTags(r.Header, hIfMatch)
+	if err != nil || tags == nil || tags[0] == stream.AnyTag || slices.Contains(tags, pageTag(page, q)) {
+		return err
+	}
+	version := page.Info.Version()
+	if q.limit > 0 && !version.Closed { // an edge may have read the page from a checkpoint, whose tail is old
+		info, err := h.opts.Reader.Head(r.Context(), q.target.name)
+		if err != nil {
+			return err
+		}
+		version = info.Version()
+	}
+	if err = streamCondition(tags).Check(version.Tag()); err != nil {
+		setETag(w.Header(), version.Tag())
+	}
+	return err
+}
+
+// headStatus sets the entity tag of a response to HEAD, and returns its status under the request's conditions.
+func headStatus(w http.ResponseWriter, r *http.Request, info *stream.Info) (int, error) {
+	tag := info.Version().Tag()
+	setETag(w.Header(), tag)
+	condition, err := ifMatch(r.Header)
+	if err == nil {
+		err = condition.Check(tag)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if matches(r.Header[hIfNoneMatch], tag) {
+		return http.StatusNotModified, nil
+	}
+	return http.StatusOK, nil
+}
+
+// deleteIf serves a DELETE with a condition.
+func (h *Handler) deleteIf(w http.ResponseWriter, r *http.Request, name stream.Name, condition *stream.Condition) {
+	result, err := h.opts.Writer.Change(r.Context(), &stream.Command{Op: stream.OpDelete, Name: name, If: condition})
+	if err != nil {
+		h.fail(w, r, err, result)
+		return
+	}
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// checkAbsent applies If-None-Match to the outcome of a create. A create never changes an existing
+// stream, so the check is atomic although it comes afterwards.
+func (h *Handler) checkAbsent(r *http.Request, name stream.Name, tags []string, result stream.Result, err error) (stream.Result, error) {
+	if tags == nil || result.Created {
+		return result, err
+	}
+	info := result.Info
+	if errors.Is(err, stream.ErrExists) {
+		existing, failed := h.opts.Present.Head(r.Context(), name)
+		if failed != nil { // such as a deleted stream that forks still read
+			return result, err
+		}
+		info = &existing
+	} else if err != nil {
+		return result, err
+	}
+	if unmet := (&stream.Condition{NoneMatch: tags}).Check(info.Version().Tag()); unmet != nil {
+		return stream.Result{Next: info.At(info.Tail), Closed: info.Closed, Info: info}, unmet
+	}
+	return result, err
+}
+
+func setETag(head http.Header, tag string) {
+	if tag != "" {
+		head["Etag"] = []string{tag}
+	}
+}
+
+// resultTag returns the stream's entity tag as of a result, or "" if it is unknown.
+func resultTag(result *stream.Result) string {
+	if v, ok := result.Version(); ok {
+		return v.Tag()
+	}
+	return ""
+}
+
+// appendedTag returns the entity tag that a stream had right after an append, or "" if it is unknown. A
+// duplicate does not get the current tag: its next conditional append would miss what others wrote since.
+func appendedTag(c *stream.Command, result stream.Result) string {
+	if isLate(c, &result) {
+		return ""
+	}
+	if result.Info == nil && (len(c.Data) == 0 || result.Duplicate) {
+		return "" // from a leader of release 070537e; the offset may have the incarnation of a fork's source
+	}
+	result.Closed = result.Closed && c.Close
+	return resultTag(&result)
+}
+
+// explainCondition describes the stream that did not meet the condition of a command.
+func explainCondition(head http.Header, result *stream.Result) {
+	if result.Info == nil {
+		return
+	}
+	setETag(head, resultTag(result))
+	setOffset(head, result.Next)
+	if result.Closed {
+		head[hStreamClosed] = yes
+	}
+}

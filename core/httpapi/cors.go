@@ -1,0 +1,115 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"ursula/core/httpapi/origins"
+)
+
+var errOrigin = errors.New("web pages of this origin may not write here; --cors-origin names those that may")
+
+// readers decides which web pages may read responses.
+type readers struct {
+	only        []string    // value of Access-Control-Allow-Origin, if there is one for all
+	several     origins.Set // otherwise those that get their own origin back
+	credentials bool
+}
+
+func newReaders(allowed []string, credentials bool) readers {
+	rs := readers{several: origins.NewSet(allowed...), credentials: credentials}
+	if slices.Equal(allowed, []string{AllOrigins}) {
+		rs.only = allowed
+	} else if origin, ok := rs.several.Only(); ok {
+		rs.only = []string{origin}
+	}
+	return rs
+}
+
+// set sets the CORS headers of a response.
+func (rs *readers) set(head http.Header, r *http.Request) {
+	allowed := rs.only
+	if allowed == nil {
+		vary(head, byOrigin)
+		origin, _ := header(r.Header, "Origin")
+		if !rs.several.Contains(origin) {
+			return
+		}
+		allowed = []string{origin}
+	}
+	head["Access-Control-Allow-Origin"] = allowed
+	head["Access-Control-Expose-Headers"] = exposed
+	if rs.credentials {
+		head["Access-Control-Allow-Credentials"] = yes
+	}
+}
+
+// preflight answers a browser's CORS preflight. It allows all headers that are asked for,
+// because pages send headers of tracing libraries and proxies that no list could name.
+func (h *Handler) preflight(w http.ResponseWriter, r *http.Request) {
+	head := w.Header()
+	head["Access-Control-Allow-Methods"] = fromPages
+	head["Access-Control-Allow-Headers"] = []string{requestHeaders}
+	if asked := strings.Join(r.Header["Access-Control-Request-Headers"], ","); isFieldList(asked) {
+		head["Access-Control-Allow-Headers"] = []string{asked}
+	}
+	head["Access-Control-Max-Age"] = []string{"86400"}
+	vary(head, byAsked)
+	head["Allow"] = allow
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// maxFieldList bounds the header list that a preflight repeats.
+const maxFieldList = 4 << 10
+
+// isFieldList reports whether text is a non-empty list of header names.
+func isFieldList(text string) bool {
+	if len(text) > maxFieldList || strings.Trim(text, ", ") == "" {
+		return false
+	}
+	return strings.IndexFunc(text, func(c rune) bool {
+		letter := 'a' <= c|0x20 && c|0x20 <= 'z'
+		return !letter && !strings.ContainsRune("0123456789-_.!#$%&'*+^`|~, ", c)
+	}) < 0
+}
+
+// writers decides which web pages may write. CORS does not prevent that: browsers send
+// simple requests without a preflight, and only hide the response from the page. Clients
+// without an Origin header are not browsers and may write.
+type writers struct {
+	protection *http.CrossOriginProtection
+	trusted    origins.Set
+}
+
+// newWriters allows pages of the server itself, of its public URL, and of the allowed
+// origins. "*" allows all.
+func newWriters(allowed []string, public string) writers {
+	if slices.Contains(allowed, AllOrigins) {
+		return writers{}
+	}
+	return writers{http.NewCrossOriginProtection(), origins.NewSet(append(slices.Clip(allowed), originOf(public))...)}
+}
+
+func originOf(address string) string {
+	u, err := url.Parse(address)
+	if err != nil {
+		return ""
+	}
+	return u.Scheme + "://" + u.Host
+}
+
+// check returns errOrigin for a write by a page that is not allowed.
+func (ws writers) check(r *http.Request) error {
+	if ws.protection == nil || ws.protection.Check(r) == nil {
+		return nil
+	}
+	origin, _ := header(r.Header, "Origin")
+	if ws.trusted.Contains(origin) {
+		return nil
+	}
+	return fmt.Errorf("origin %.100q: %w", origin, errOrigin)
+}

@@ -1,0 +1,216 @@
+package httpapi
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/stream"
+)
+
+// create serves PUT.
+func (h *Handler) create(w http.ResponseWriter, r *http.Request, t target) error {
+	c, err := createHeaders(r, t)
+	if err == nil && c.Fork != nil {
+		err = h.allowed(r, access.Read, c.Fork.Source)
+	}
+	if err != nil {
+		return err
+	}
+	absent, err := ifNoneMatch(r.Header)
+	if err != nil {
+		return err
+	}
+	b := h.newBody()
+	if err = b.read(r, h.opts.MaxBody); err == nil {
+		err = h.createBody(c, b, r)
+	}
+	if err != nil {
+		b.release(true)
+		return err
+	}
+	initial := stream.CountRecords(c.Data)
+	result, err := h.opts.Writer.Create(r.Context(), c)
+	b.release(err == nil)
+	if result, err = h.checkAbsent(r, t.name, absent, result, err); err != nil {
+		h.fail(w, r, err, result)
+		return nil
+	}
+	setRecords(w.Header(), createdRecords(&result, initial))
+	h.created(w, r, t, &result)
+	return nil
+}
+
+func (h *Handler) created(w http.ResponseWriter, r *http.Request, t target, result *stream.Result) {
+	head := w.Header()
+	setContentType(head, result.Info.ContentType)
+	setExpiry(head, result.Info.Expiry)
+	setOffset(head, result.Next)
+	setETag(head, resultTag(result))
+	if result.Closed {
+		head[hStreamClosed] = yes
+	}
+	status := http.StatusOK
+	if result.Created {
+		setLocation(head, r, h.publicBase(r), t)
+		status = http.StatusCreated
+	}
+	w.WriteHeader(status)
+}
+
+// publicBase returns the server's URL for clients.
+func (h *Handler) publicBase(r *http.Request) string {
+	return cmp.Or(strings.TrimSuffix(h.opts.PublicURL, "/"), base(r))
+}
+
+// base returns the server's URL as the client sees it, also through a trusted proxy
+// (package proxies).
+func base(r *http.Request) string {
+	if r.TLS != nil || r.URL.Scheme == "https" {
+		return "https://" + r.Host
+	}
+	return "http://" + r.Host
+}
+
+func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
+	c = &stream.Command{Op: stream.OpCreate, Name: t.name, Close: wantsClosed(r.Header)}
+	if c.ContentType, err = parseContentType(r.Header); err != nil {
+		return nil, err
+	}
+	if c.Expiry, err = parseExpiry(r.Header); err != nil {
+		return nil, err
+	}
+	if c.Fork, err = parseFork(r.Header, t.bucket); err != nil {
+		return nil, err
+	}
+	if attributes, found := header(r.Header, hStreamAttributes); found {
+		if c.Attributes, err = parseAttributes([]byte(attributes)); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case c.Fork != nil:
+		c.Fork.Inherits = c.Expiry == stream.Forever()
+	case c.ContentType == "":
+		c.ContentType = stream.DefaultContentType
+	}
+	return c, nil
+}
+
+// createBody sets the initial data. A fork without a content type has its source's, which
+// decides how the data is stored.
+func (h *Handler) createBody(c *stream.Command, b *body, r *http.Request) error {
+	if len(b.data) == 0 {
+		return nil
+	}
+	if c.ContentType == "" {
+		source, err := h.opts.Present.Head(r.Context(), c.Fork.Source)
+		if err != nil {
+			return forkSourceError(err)
+		}
+		c.ContentType = source.ContentType
+	}
+	if stream.IsJSON(c.ContentType) {
+		if err := b.frameJSON(r.Context(), true); err != nil {
+			return err
+		}
+	}
+	c.Data = b.data
+	return nil
+}
+
+// maxTTL keeps an expiry in milliseconds below maxInteger.
+const maxTTL = maxInteger / 1000
+
+// parseExpiry parses Stream-TTL or Stream-Expires-At, and refuses both together.
+func parseExpiry(head http.Header) (stream.Expiry, error) {
+	expiry := stream.Forever()
+	ttl, hasTTL := header(head, hStreamTTL)
+	expires, hasExpires := header(head, hStreamExpiresAt)
+	switch {
+	case hasTTL && hasExpires:
+		return expiry, fmt.Errorf("%w: Stream-TTL and Stream-Expires-At exclude each other", errHeader)
+	case hasTTL:
+		seconds, ok := parseInteger(ttl, maxTTL)
+		if !ok {
+			return expiry, fmt.Errorf("%w: Stream-TTL %.40q", errHeader, ttl)
+		}
+		expiry.TTL = int64(seconds)
+	case hasExpires:
+		at, err := time.Parse(time.RFC3339, strings.ToUpper(expires))
+		if err != nil {
+			return expiry, fmt.Errorf("%w: Stream-Expires-At %.40q", errHeader, expires)
+		}
+		expiry.ExpiresAt = max(at.UnixMilli(), 1) // 0 means none
+	}
+	return expiry, nil
+}
+
+// parseFork parses the fork headers of a stream in bucket. It returns nil if the request makes no fork.
+func parseFork(head http.Header, bucket string) (*stream.Fork, error) {
+	from, isFork := header(head, hForkedFrom)
+	offset, hasOffset := header(head, hForkOffset)
+	sub, hasSub := header(head, hForkSubOffset)
+	if !isFork {
+		if hasOffset || hasSub {
+			return nil, fmt.Errorf("%w: fork offsets need Stream-Forked-From", errHeader)
+		}
+		return nil, nil
+	}
+	fork := &stream.Fork{Requested: stream.Offset{Position: stream.CurrentTail}}
+	var err error
+	if fork.Source, err = parseSource(from, bucket); err != nil {
+		return nil, err
+	}
+	if hasOffset {
+		if fork.Requested, err = stream.ParseOffset(offset); err != nil {
+			return nil, err
+		}
+	}
+	var ok bool
+	if fork.Sub, ok = parseInteger(sub, maxInteger); hasSub && !ok {
+		return nil, fmt.Errorf("%w: Stream-Fork-Sub-Offset %.40q", errHeader, sub)
+	}
+	if fork.Sub > 0 && !hasOffset {
+		return nil, fmt.Errorf("%w: Stream-Fork-Sub-Offset needs Stream-Fork-Offset", errHeader)
+	}
+	return fork, nil
+}
+
+// parseSource parses the path of a fork's source: a URL path, or the stream's path in the
+// fork's bucket. It is percent-decoded as request URLs are.
+func parseSource(from, bucket string) (stream.Name, error) {
+	whole := from
+	switch {
+	case strings.HasPrefix(from, "/"):
+	case bucket == stream.DefaultBucket:
+		whole = Root + from
+	default:
+		whole = "/" + bucket + "/" + from
+	}
+	path, err := url.PathUnescape(whole)
+	if err != nil {
+		return "", fmt.Errorf("%w: Stream-Forked-From %.80q", errHeader, from)
+	}
+	t, err := parseTarget(&url.URL{Path: path, RawPath: whole})
+	if err != nil {
+		return "", fmt.Errorf("%w: Stream-Forked-From: %v", errHeader, err)
+	}
+	if t.name == "" || t.part != "" {
+		return "", fmt.Errorf("%w: Stream-Forked-From %.80q is not the path of a stream", errHeader, from)
+	}
+	return t.name, nil
+}
+
+// forkSourceError turns the error of reading a source into that of forking it.
+func forkSourceError(err error) error {
+	if errors.Is(err, stream.ErrGone) {
+		return stream.ErrForkConflict
+	}
+	return err
+}

@@ -1,0 +1,29 @@
+package httpapi
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+// TestEveryCodeIsInTheDocs compares the table of errors with the one for clients, who may rely on codes and statuses.
+func TestEveryCodeIsInTheDocs(t *testing.T) {
+	notes, err := os.ReadFile("../../docs/protocol-notes.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	documented := make(map[string]bool)
+	for line := range strings.Lines(string(notes)) {
+		if cells := strings.Split(line, "|"); len(cells) > 3 {
+			for code := range strings.SplitSeq(cells[2], ",") {
+				documented[strings.TrimSpace(cells[1])+" "+strings.Trim(code, " `")] = true
+			}
+		}
+	}
+	for _, a := range answers {
+		if row := fmt.Sprint(a.status, " ", a.code); !documented[row] {
+			t.Errorf("docs/protocol-notes.md lacks %s", row)
+		}
+	}
+}

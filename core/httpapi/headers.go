@@ -1,0 +1,165 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ursula/core/stream"
+)
+
+// Header names in the canonical form of net/http, for direct access to header maps.
+const (
+	hStreamTTL        = "Stream-Ttl"
+	hStreamExpiresAt  = "Stream-Expires-At"
+	hStreamSeq        = "Stream-Seq"
+	hStreamCursor     = "Stream-Cursor"
+	hStreamNextOffset = "Stream-Next-Offset"
+	hStreamUpToDate   = "Stream-Up-To-Date"
+	hStreamClosed     = "Stream-Closed"
+	hForkedFrom       = "Stream-Forked-From"
+	hForkOffset       = "Stream-Fork-Offset"
+	hForkSubOffset    = "Stream-Fork-Sub-Offset"
+	hSSEDataEncoding  = "Stream-Sse-Data-Encoding"
+	hLastEventID      = "Last-Event-Id"
+	hProducerID       = "Producer-Id"
+	hProducerEpoch    = "Producer-Epoch"
+	hProducerSeq      = "Producer-Seq"
+	hProducerRange    = "Producer-Seq-Range"
+	hProducerExpected = "Producer-Expected-Seq"
+	hProducerReceived = "Producer-Received-Seq"
+	hStreamExtensions = "Stream-Extensions"
+	hStreamAttributes = "Stream-Attrs"
+	hRecordMatch      = "Stream-Record-Match"
+	hRecordFirst      = "Stream-Record-First"
+	hRecordStart      = "Stream-Record-Start"
+	hRecordNext       = "Stream-Record-Next"
+	hStreamDigest     = "Stream-Digest"
+	hDigestStart      = "Stream-Digest-Start"
+	hDataContentType  = "Stream-Data-Content-Type"
+	hIfMatch          = "If-Match"
+	hIfNoneMatch      = "If-None-Match"
+	hIgnored          = "Stream-Ignored-Headers"
+	hIgnoredQuery     = "Stream-Ignored-Parameters"
+)
+
+const (
+	methods = "GET, HEAD, POST, PUT, DELETE, OPTIONS"
+
+	requestHeaders = "Content-Type, Authorization, If-Match, If-None-Match, Stream-TTL, Stream-Expires-At, " +
+		"Stream-Seq, Stream-Closed, Stream-Attrs, Stream-Forked-From, Stream-Fork-Offset, Stream-Fork-Sub-Offset, " +
+		"Stream-Record-Match, Stream-Snapshot-Match, Stream-Snapshot-Digest, Producer-Id, Producer-Epoch, Producer-Seq, Producer-Seq-Range, Traceparent, Tracestate"
+
+	responseHeaders = "Accept-Encoding, Age, Allow, Content-Encoding, Content-Type, Date, ETag, Location, " +
+		"Retry-After, Vary, WWW-Authenticate, Stream-TTL, Stream-Expires-At, Stream-Next-Offset, " +
+		"Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-Extensions, Stream-SSE-Data-Encoding, " +
+		"Stream-Record-First, Stream-Record-Start, Stream-Record-Next, Stream-Digest, Stream-Digest-Start, Stream-Data-Content-Type, " +
+		"Link, Stream-Ignored-Headers, Stream-Ignored-Parameters, Stream-Retained-Offset, Stream-Snapshot-Offset, Stream-Snapshot-Digest, " +
+		"Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq"
+)
+
+// Constant values, shared by all responses so that setting a header allocates nothing. They
+// must not be modified.
+var (
+	yes         = []string{"true"}
+	no          = []string{"false"}
+	noSniff     = []string{"nosniff"}
+	crossOrigin = []string{"cross-origin"}
+	sandboxed   = []string{"sandbox"}
+	noReferrer  = []string{"no-referrer"}
+	noStore     = []string{"no-store"}
+	noCache     = []string{"no-cache"}
+	eventStream = []string{"text/event-stream"}
+	byEncoding  = []string{"Accept-Encoding"}
+	gzipped     = []string{"gzip"}
+	byAccept    = []string{"Accept"}
+	byLastEvent = []string{"Last-Event-ID"}
+	byOrigin    = []string{"Origin"}
+	byAsked     = []string{"Access-Control-Request-Headers"}
+	byClient    = []string{"Authorization"}
+	allow       = []string{methods}
+	fromPages   = []string{methods + ", PATCH"} // buckets have that, too
+	exposed     = []string{responseHeaders}
+	soon        = []string{"1"} // Retry-After, in seconds
+	accepted    = []string{"gzip, identity"}
+	byAffinity  = []string{tokenAffinity}
+)
+
+// setCommon sets the headers of every response. A GET always gets the CORS headers, because
+// caches may share its response with browsers; other requests get them if they have an
+// Origin.
+func (h *Handler) setCommon(head http.Header, r *http.Request) {
+	head["X-Content-Type-Options"] = noSniff
+	head["Cross-Origin-Resource-Policy"] = crossOrigin
+	if r.Method == http.MethodGet || r.Header["Origin"] != nil {
+		h.readers.set(head, r)
+	}
+}
+
+// vary adds request headers to those that the response depends on.
+func vary(head http.Header, names []string) {
+	if known := head["Vary"]; known != nil {
+		names = slices.Concat(known, names)
+	}
+	head["Vary"] = names
+}
+
+// header returns a request header's first value and whether it was sent at all.
+func header(h http.Header, name string) (string, bool) {
+	values := h[name]
+	if len(values) == 0 {
+		return "", false
+	}
+	return values[0], true
+}
+
+// wantsClosed reports whether the request has Stream-Closed: true. Other values count as
+// absent.
+func wantsClosed(h http.Header) bool {
+	value, _ := header(h, hStreamClosed)
+	return isTrue(value)
+}
+
+func setContentType(h http.Header, contentType string) {
+	h["Content-Type"] = []string{contentType}
+	if isDocument(contentType) {
+		h["Content-Security-Policy"] = sandboxed
+		h["Referrer-Policy"] = noReferrer // the document's URL may contain a token
+	}
+}
+
+// isDocument reports whether browsers run scripts in such a stream. Without a sandbox these
+// could read and write all other streams. After a comma browsers expect another type, which counts.
+func isDocument(contentType string) bool {
+	media := stream.MediaType(contentType)
+	return media == "text/html" || media == "text/xsl" ||
+		strings.HasSuffix(media, "xml") || strings.HasPrefix(media, "multipart/") || strings.Contains(contentType, ",")
+}
+
+func setOffset(h http.Header, o stream.Offset) {
+	h[hStreamNextOffset] = []string{o.String()}
+}
+
+func setUint(h http.Header, name string, value uint64) {
+	h[name] = []string{strconv.FormatUint(value, 10)}
+}
+
+// maxInteger is 2^53-1, the greatest integer that JavaScript represents exactly.
+const maxInteger = 1<<53 - 1
+
+// parseInteger parses a decimal integer up to most, without sign, spaces or leading zeros.
+func parseInteger(text string, most uint64) (uint64, bool) {
+	value, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || value > most || len(text) > 1 && text[0] == '0' {
+		return 0, false
+	}
+	return value, true
+}
+
+func boolean(value bool) []string {
+	if value {
+		return yes
+	}
+	return no
+}

@@ -1,0 +1,80 @@
+package httpapitest
+
+import (
+	"context"
+	"strings"
+
+	"ursula/core/store/namespace"
+	"ursula/core/stream"
+)
+
+// Buckets are the store's buckets.
+type Buckets struct {
+	namespace.Registry
+	store *Store
+}
+
+// Buckets returns the store's buckets.
+func (s *Store) Buckets() Buckets { return Buckets{namespace.Registry{Cluster: registry{s}}, s} }
+
+// Usage returns what a bucket has.
+func (b Buckets) Usage(_ context.Context, bucket string) (stream.BucketUsage, error) {
+	b.store.mu.Lock()
+	defer b.store.mu.Unlock()
+	return b.store.machine.BucketUsage(bucket, b.store.now()), nil
+}
+
+// Streams lists streams.
+func (b Buckets) Streams(_ context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error) {
+	b.store.mu.Lock()
+	defer b.store.mu.Unlock()
+	b.store.machine.Each(stream.Name(prefix), b.store.now(), func(i stream.Info) bool {
+		if !strings.HasPrefix(string(i.Name), prefix) {
+			return false
+		}
+		if i.Name > after {
+			more = len(found) == limit
+			if !more {
+				found = append(found, i)
+			}
+		}
+		return !more
+	})
+	return found, more, nil
+}
+
+// registry is the store as the registry of buckets sees it.
+type registry struct{ store *Store }
+
+func (r registry) Now() int64 { return r.store.now() }
+
+func (r registry) Entry(_ context.Context, key string) (namespace.Entry, error) {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	value, version := r.store.machine.Metadata(key)
+	return namespace.Entry{Key: key, Value: value, Version: version}, nil
+}
+
+func (r registry) Entries(_ context.Context, prefix string) (all []namespace.Entry, err error) {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	r.store.machine.EachMetadata(prefix, func(key string, value []byte, version uint64) bool {
+		all = append(all, namespace.Entry{Key: key, Value: value, Version: version})
+		return true
+	})
+	return all, nil
+}
+
+func (r registry) Replace(ctx context.Context, key string, version uint64, value []byte) error {
+	_, err := r.Tell(ctx, stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
+		Checks: []stream.MetadataCheck{{Key: key, Version: version}}, Sets: []stream.MetadataSet{{Key: key, Value: value}},
+	}})
+	return err
+}
+
+func (r registry) Tell(_ context.Context, c stream.Command) (uint64, error) {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	result := r.store.apply(&c)
+	return result.Next.Position, result.Err
+}

@@ -1,0 +1,150 @@
+// Package httpapitest provides a Store for tests of the protocol: one
+// core/stream Machine behind a lock, with a tail hub. It keeps everything in
+// memory, replicates nothing, and can be told to fail.
+package httpapitest
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/feed"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// Store implements store.Writer, store.Reader and the protocol's Tails. Fields
+// must not be set while it is in use; methods may be called concurrently.
+type Store struct {
+	Hub *feed.Hub
+	Now func() time.Time
+	// Before, when set, is called before each operation ("create", "append",
+	// "change", "delete", "head", "read", "fetch") without the lock. Its error is the operation's.
+	Before func(op string, name stream.Name) error
+	// Piece is how many bytes a piece of a page has at most; default store.PieceBytes.
+	Piece uint64
+
+	sources atomic.Int64
+
+	mu      sync.Mutex
+	machine *stream.Machine
+	refs    int
+}
+
+var (
+	_ store.Writer = (*Store)(nil)
+	_ store.Reader = (*Store)(nil)
+	_ store.Seeker = (*Store)(nil)
+)
+
+// New returns an empty store with a hub of its own; Close stops the hub.
+func New() *Store {
+	return &Store{Hub: feed.NewHub(feed.Options{}), Now: time.Now, machine: stream.NewMachine(0)}
+}
+
+// Close stops the hub.
+func (s *Store) Close() { s.Hub.Close() }
+
+// Watch watches through the store's hub.
+func (s *Store) Watch(name stream.Name) (*feed.Watch, error) { return s.Hub.Watch(name) }
+
+// WakeAll wakes all watches of the store's hub.
+func (s *Store) WakeAll() { s.Hub.WakeAll() }
+
+// Create makes a stream; a fork is driven to its end under the lock.
+func (s *Store) Create(ctx context.Context, c *stream.Command) (stream.Result, error) {
+	if err := s.before("create", c.Name); err != nil {
+		return stream.Result{}, err
+	}
+	result, err := s.create(c)
+	if errors.Is(err, stream.ErrNoBucket) && s.Buckets().Open(ctx, c.Name) == nil {
+		return s.create(c)
+	}
+	return result, err
+}
+
+func (s *Store) create(c *stream.Command) (stream.Result, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.Fork != nil {
+		if err := s.resolve(c); err != nil {
+			return stream.Result{}, err
+		}
+	}
+	result := s.apply(c)
+	if result.Err != nil || result.Pending == nil {
+		return result, result.Err
+	}
+	return s.drive(c.Name, result.Pending)
+}
+
+// Append appends or closes.
+func (s *Store) Append(_ context.Context, c *stream.Command) (stream.Result, error) {
+	return s.change("append", c)
+}
+
+// Change carries out any other command. Like a node it tells how many records lie before what a stream is to retain.
+func (s *Store) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
+	if info, err := s.Head(ctx, c.Name); c.Op == stream.OpTrim && err == nil && info.Counted {
+		before, err := s.Seek(ctx, &info, stream.Seek{Number: c.At, ByPosition: true})
+		if err != nil {
+			return stream.Result{}, err
+		}
+		c.Before = &before
+	}
+	return s.change("change", c)
+}
+
+func (s *Store) change(op string, c *stream.Command) (stream.Result, error) {
+	if err := s.before(op, c.Name); err != nil {
+		return stream.Result{}, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	result := s.apply(c)
+	return result, result.Err
+}
+
+// Delete deletes, and releases what forks held.
+func (s *Store) Delete(_ context.Context, name stream.Name) error {
+	if err := s.before("delete", name); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.apply(&stream.Command{Op: stream.OpDelete, Name: name}).Err
+}
+
+// Head describes a stream.
+func (s *Store) Head(_ context.Context, name stream.Name) (stream.Info, error) {
+	if err := s.before("head", name); err != nil {
+		return stream.Info{}, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.machine.Stat(name, s.now())
+}
+
+func (s *Store) before(op string, name stream.Name) error {
+	if s.Before == nil {
+		return nil
+	}
+	return s.Before(op, name)
+}
+
+func (s *Store) now() int64 { return s.Now().UnixMilli() }
+
+// apply runs a command, publishes its events and carries the outbox out. The
+// machine keeps nothing of c.
+func (s *Store) apply(c *stream.Command) stream.Result {
+	c.Now = s.now()
+	result, changes := s.machine.Apply(c, nil)
+	s.Hub.Publish(changes)
+	for id, f := range s.machine.Releases() {
+		s.machine.Apply(&stream.Command{Op: stream.OpSettle, Outbox: id}, nil)
+		s.apply(&stream.Command{Op: stream.OpRelease, Name: f.Source, ID: f.SourceID, Ref: f.Ref})
+	}
+	return result
+}

@@ -1,0 +1,226 @@
+package httpapi
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"ursula/core/stream"
+)
+
+// input is a row of the table of request headers and query parameters that the server knows. On a route
+// that neither honours nor ignores it, a request with the input gets 400. Unknown inputs are ignored.
+type input struct {
+	name     string
+	honoured routes
+	ignored  routes
+	where    string // tells the client where the input belongs
+}
+
+// The TypeScript and Python clients send the headers of a stream handle with each of its requests, and
+// have no other way to send extension headers. Their documentation creates forks and sets TTLs like this.
+// So reads of a stream ignore the headers of writes, and later writes ignore those of the create. The same
+// goes for the parameters of a handle, so writes ignore those that limit its reads.
+const (
+	streamReads  = readStream | headStream
+	streamWrites = createStream | appendStream | deleteStream
+	wholeReads   = getAttributes | getBootstrap | getBucket | getList | getControl
+	handleUses   = streamReads | appendStream | deleteStream
+)
+
+const (
+	onCreate   = "it belongs on the PUT that creates a stream"
+	onAppend   = `it belongs on a single append; each operation of a transaction has its own field for it`
+	onSnapshot = "it belongs on the PUT of a snapshot"
+	onRead     = "it belongs on the GET of a stream"
+	onList     = "it belongs on a listing"
+)
+
+var knownHeaders = [...]input{
+	{hStreamTTL, createStream, handleUses, onCreate},
+	{hStreamExpiresAt, createStream, handleUses, onCreate},
+	{hStreamAttributes, createStream, handleUses, onCreate},
+	{hForkedFrom, createStream, handleUses, onCreate},
+	{hForkOffset, createStream, handleUses, onCreate},
+	{hForkSubOffset, createStream, handleUses, onCreate},
+	{hStreamClosed, createStream | appendStream, streamReads, "it belongs on a create or a single append; operations of a transaction have close_after"},
+	{hStreamSeq, appendStream, streamReads, onAppend},
+	{hProducerID, appendStream, streamReads, onAppend},
+	{hProducerEpoch, appendStream, streamReads, onAppend},
+	{hProducerSeq, appendStream, streamReads, onAppend},
+	{hProducerRange, appendStream, streamReads, onAppend},
+	{hRecordMatch, appendStream, streamReads, onAppend},
+	{hSnapshotMatch, putSnapshot, 0, onSnapshot},
+	{hSnapshotDigest, putSnapshot, 0, onSnapshot},
+	{
+		hIfMatch, streamReads | appendStream | deleteStream | postBatch | getAttributes | putAttributes, 0,
+		"it belongs on a read, append, batch or delete of a stream, or on its attributes; operations of a transaction have if_match",
+	},
+	{ // caches add it to any read
+		hIfNoneMatch, streamReads | createStream | getAttributes | putAttributes, getSnapshot | getBootstrap | getBucket | getList | getControl,
+		"it belongs on a read, on the PUT that creates a stream, or on attributes",
+	},
+}
+
+// HEAD describes the whole stream, but may be sent to any URL that GET accepts.
+var knownParameters = [...]input{
+	{"offset", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention; If-Match makes a write conditional"},
+	{"record", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention"},
+	{"live", readStream, headStream, onRead + "; after a bootstrap, read on at its Stream-Next-Offset"},
+	{"cursor", readStream, headStream, onRead + "; a listing continues with after"},
+	{"timeout_ms", readStream, headStream | streamWrites, onRead},
+	{"max_bytes", readStream, headStream | streamWrites, onRead},
+	{"tail_records", readStream, headStream, onRead},
+	{"max_records", readStream, headStream, onRead},
+	{"record_view", readStream, headStream, onRead},
+	{"prefix", getList, 0, onList},
+	{"after", getList, 0, onList},
+	{"limit", getList, 0, onList + "; reads have max_bytes and max_records"},
+	{"purge", deleteBucket, 0, "it belongs on the DELETE of a bucket"},
+}
+
+// lookUp returns the index of a name in a table, or -1.
+func lookUp(table []input, name string) int {
+	for i := range table {
+		if table[i].name == name {
+			return i
+		}
+	}
+	return -1
+}
+
+// checkInputs refuses a request with a known header or parameter that its route would drop: one that
+// has no meaning there, is ambiguous, or does not parse. Handlers check the values.
+func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
+	on := routeOf(r, t)
+	if on == 0 {
+		return nil // the request gets 404 or 405
+	}
+	if err := checkHeaders(w.Header(), r.Header, on); err != nil {
+		return err
+	}
+	if err := checkParameters(w.Header(), r.URL.RawQuery, on); err != nil {
+		return err
+	}
+	switch {
+	case on&positioned != 0:
+		return checkPosition(r.URL.Query(), t)
+	case on == readStream && r.Header[hIfMatch] != nil && r.URL.Query().Has("live"):
+		return fmt.Errorf("%w: If-Match is not supported on a live read", errHeader)
+	case on == deleteBucket:
+		return checkPurge(r.URL.Query())
+	}
+	return nil
+}
+
+// reportIgnored lists the inputs that a write ignores in a header of the response. It does not for reads,
+// because caches share their responses.
+func reportIgnored(response http.Header, header string, names []string, on routes) {
+	if names != nil && on&streamWrites != 0 {
+		slices.Sort(names)
+		response[header] = []string{strings.Join(slices.Compact(names), ", ")}
+	}
+}
+
+func checkHeaders(response, request http.Header, on routes) error {
+	var ignored []string
+	for name, values := range request {
+		i := lookUp(knownHeaders[:], name)
+		if i < 0 || name == hStreamClosed && !slices.ContainsFunc(values, isTrue) { // PROTOCOL.md 4.1
+			continue
+		}
+		switch known := knownHeaders[i]; {
+		case known.ignored&on != 0:
+			ignored = append(ignored, name)
+		case name == hRecordMatch && on == createStream && slices.Equal(values, []string{"0"}): // holds for a new stream
+		case known.honoured&on == 0:
+			return fmt.Errorf("%w: %s is not supported on this request: %s", errHeader, name, known.where)
+		case name != hIfMatch && name != hIfNoneMatch && slices.ContainsFunc(values[1:], func(v string) bool { return v != values[0] }):
+			return fmt.Errorf("%w: %s is given twice, with different values", errHeader, name)
+		}
+	}
+	reportIgnored(response, hIgnored, ignored, on)
+	return nil
+}
+
+// maxParameters is below the number at which package url drops a whole query.
+const maxParameters = 1000
+
+// checkParameters makes sure that URL.Query, which drops what it cannot parse, has each known parameter
+// of the request, with one value.
+func checkParameters(response http.Header, query string, on routes) error {
+	if query == "" {
+		return nil
+	}
+	var seen [len(knownParameters)]string
+	var ignored []string
+	for pair := range strings.SplitSeq(query, "&") {
+		i := parameterOf(pair)
+		if i < 0 || pair == "offset=" && on != readStream { // it names no position, so nothing is dropped
+			continue
+		}
+		known := knownParameters[i]
+		switch {
+		case known.ignored&on != 0:
+			ignored = append(ignored, known.name)
+		case on&wholeReads != 0 && pair == "offset=-1": // they start at the beginning anyway
+		case known.honoured&on == 0:
+			return fmt.Errorf("%w: %s is not supported on this request: %s", errParameter, known.name, known.where)
+		case known.name == "cursor" && !strings.Contains(pair, ";"): // an invalid one counts as absent
+		case !isEscaped(pair) && known.name == "offset":
+			return fmt.Errorf("%w: %.60q", stream.ErrOffset, pair)
+		case !isEscaped(pair):
+			return fmt.Errorf("%w: %.60q has a semicolon or a stray percent sign: write them as %%3B and %%25", errParameter, pair)
+		case seen[i] != "" && seen[i] != pair:
+			return fmt.Errorf("%w: %s is given twice, with different values", errParameter, known.name)
+		case strings.Count(query, "&") >= maxParameters:
+			return fmt.Errorf("%w: a query has at most %d parameters", errParameter, maxParameters)
+		}
+		seen[i] = pair
+	}
+	reportIgnored(response, hIgnoredQuery, ignored, on)
+	return nil
+}
+
+// parameterOf returns the index of the known parameter in a key=value pair, or -1. Some clients separate
+// parameters with semicolons, so it also looks behind these.
+func parameterOf(pair string) int {
+	for part := range strings.SplitSeq(pair, ";") {
+		key, _, _ := strings.Cut(part, "=")
+		if i := lookUp(knownParameters[:], unescaped(key)); i >= 0 {
+			return i
+		}
+	}
+	return -1
+}
+
+func isEscaped(pair string) bool {
+	_, err := url.QueryUnescape(pair)
+	return err == nil && !strings.Contains(pair, ";")
+}
+
+// checkPosition checks that the URL of a snapshot or of retention names at most one position.
+func checkPosition(query url.Values, t target) error {
+	switch {
+	case query.Get("offset") != "" && t.bucket != stream.DefaultBucket: // an empty one counts as absent
+		return fmt.Errorf("%w: in a bucket the offset is part of the path: %s/%s/{offset}", errParameter, t.url, t.part)
+	case query.Has("record") && t.at != "":
+		return fmt.Errorf("%w: record excludes an offset", errParameter)
+	case query.Has("record"):
+		_, err := number(query.Get("record"), "record")
+		return err
+	}
+	return nil
+}
+
+// checkPurge accepts the usual spellings of false, such as Python's, but only one of true.
+func checkPurge(query url.Values) error {
+	if value := query.Get("purge"); query.Has("purge") && value != "true" && value != "0" && !strings.EqualFold(value, "false") {
+		return fmt.Errorf("%w: purge=%.20q is neither true nor false", errParameter, value)
+	}
+	return nil
+}
+
+func isTrue(value string) bool { return strings.EqualFold(value, "true") }

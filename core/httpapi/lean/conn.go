@@ -1,0 +1,146 @@
+package lean
+
+import (
+	"bytes"
+	"context"
+	"net/http"
+	"runtime/debug"
+	"time"
+
+	"ursula/core/httpapi/conns"
+	"ursula/core/httpapi/writev"
+)
+
+// conn is a connection on the fast path. Its fields belong to its goroutine.
+type conn struct {
+	server  *Server
+	tcp     *conns.Conn
+	out     *writev.Conn // writes to tcp
+	input   input
+	request request
+	body    body
+	answer  response
+}
+
+func newConn(s *Server, tcp *conns.Conn) *conn {
+	c := &conn{server: s, tcp: tcp, out: writev.New(tcp)}
+	c.answer.conn = c
+	return c
+}
+
+// serve serves requests until one needs the fallback, the client leaves or the server
+// stops.
+func (c *conn) serve() {
+	ctx, cancel := context.WithCancel(c.server.ctx)
+	defer cancel()
+	defer c.server.forget(c)
+	if c.input.open(c.tcp, c.server) != nil || !c.await() {
+		c.end()
+		return
+	}
+	ctx = context.WithValue(ctx, http.LocalAddrContextKey, c.tcp.LocalAddr()) // as net/http does
+	c.request.start(writev.Context(ctx, c.out), c.tcp.RemoteAddr().String())
+	c.answer.header = make(http.Header)
+	if c.serveRequests() {
+		c.handOver()
+		return
+	}
+	c.end()
+}
+
+// serveRequests reports whether it stopped at a request that needs the fallback.
+func (c *conn) serveRequests() (fallback bool) {
+	for {
+		size, length, err := c.request.parse(c.input.bytes())
+		switch {
+		case err == errIncomplete && c.input.more():
+			continue
+		case err != nil:
+			return true
+		}
+		c.input.take(size)
+		if !c.handle(length) || !c.next() {
+			return false
+		}
+	}
+}
+
+// next waits for the next request, unless its first bytes are there. Like net/http it
+// skips the line ends that old clients send behind the body of a POST.
+func (c *conn) next() bool {
+	most := 0
+	if c.request.target.method == http.MethodPost {
+		most = 4
+	}
+	for len(c.input.bytes()) > 0 || c.await() {
+		n := lineEnds(c.input.bytes(), most)
+		most -= n
+		if c.input.take(n); len(c.input.bytes()) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// lineEnds counts the CRs and LFs at the beginning of data, up to most.
+func lineEnds(data []byte, most int) int {
+	return min(most, len(data)-len(bytes.TrimLeft(data, "\r\n")))
+}
+
+// await waits for the first bytes of a request. It returns false if the connection must
+// be closed.
+func (c *conn) await() bool {
+	now := time.Now()
+	c.tcp.MarkIdle(now)
+	if c.server.isDraining() {
+		return false
+	}
+	return c.input.await(now) == nil && c.tcp.MarkActive()
+}
+
+// handle serves the parsed request, whose body has length bytes. It reports whether
+// another request may follow.
+func (c *conn) handle(length int) (ok bool) {
+	defer c.recovered()
+	r := &c.request.shown
+	r.Body = c.body.open(&c.input, length)
+	r.ContentLength = int64(length)
+	c.answer.start(r.Method)
+	c.server.options.Handler.ServeHTTP(&c.answer, r)
+	return c.answer.finish()
+}
+
+// recovered stops a handler's panic and logs it. The connection is closed afterwards.
+func (c *conn) recovered() {
+	reason := recover()
+	if reason == nil || reason == http.ErrAbortHandler {
+		return
+	}
+	c.server.log.Error("handler panicked", "remote", c.tcp.RemoteAddr().String(),
+		"panic", reason, "stack", string(debug.Stack()))
+}
+
+// dropBody reads the part of the body that the handler left.
+func (c *conn) dropBody() bool {
+	if c.body.left == 0 {
+		return true
+	}
+	scratch := c.server.blocks.Get(blockSize)
+	defer c.server.blocks.Put(scratch)
+	return c.body.drop(scratch[:blockSize])
+}
+
+// handOver passes the connection to the fallback, with all bytes of the current request.
+func (c *conn) handOver() {
+	rest := append([]byte(nil), c.input.bytes()...)
+	c.input.release()
+	if c.tcp.SetReadDeadline(time.Time{}) != nil || !c.server.fallback.offer(&replayed{c.tcp, rest}) {
+		c.end()
+	}
+}
+
+// end closes the connection, unless it is closed.
+func (c *conn) end() {
+	c.input.release()
+	_ = c.tcp.Close()
+}

@@ -1,0 +1,135 @@
+package lean
+
+import (
+	"io"
+	"syscall"
+	"time"
+
+	"ursula/core/base/buffer"
+	"ursula/core/base/socket"
+	"ursula/core/httpapi/conns"
+	"ursula/core/httpapi/pace"
+)
+
+// input is the receiving side of a connection. It takes a block when the kernel reports
+// bytes to read, and returns it when all of them are consumed. An idle connection holds
+// none.
+type input struct {
+	conn     *conns.Conn
+	raw      syscall.RawConn
+	blocks   *buffer.Pool
+	timeout  time.Duration // of the wait for a request; up to a quarter more may pass
+	pacer    *pace.Pacer   // of bodies
+	deadline time.Time     // as set on conn
+
+	block      []byte // nil, or blockSize bytes
+	start, end int    // of the unconsumed bytes in block
+	err        error  // of the last attempt to read
+
+	wait, try func(fd uintptr) bool // for raw; fields, to save an allocation for each call
+}
+
+func (in *input) open(conn *conns.Conn, s *Server) (err error) {
+	in.conn, in.blocks, in.timeout, in.pacer = conn, &s.blocks, s.options.IdleTimeout, s.options.Pacer
+	in.wait = in.receive
+	in.try = func(fd uintptr) bool { in.receive(fd); return true }
+	in.raw, err = conn.SyscallConn()
+	return err
+}
+
+// bytes returns the unconsumed bytes. They are valid until the next call of any method.
+func (in *input) bytes() []byte {
+	if in.block == nil {
+		return nil
+	}
+	return in.block[in.start:in.end]
+}
+
+// take consumes the first n bytes.
+func (in *input) take(n int) {
+	in.start += n
+	if in.start == in.end {
+		in.release()
+	}
+}
+
+func (in *input) release() {
+	in.blocks.Put(in.block)
+	in.block, in.start, in.end = nil, 0, 0
+}
+
+// await waits for bytes. It returns io.EOF if the client has closed its side.
+func (in *input) await(now time.Time) error {
+	if err := in.arm(now); err != nil {
+		return err
+	}
+	in.err = nil
+	if err := in.raw.Read(in.wait); err != nil {
+		return err
+	}
+	return in.err
+}
+
+// more reads without waiting. It reports whether it got any bytes.
+func (in *input) more() bool {
+	before := in.end - in.start
+	if before == blockSize {
+		return false
+	}
+	in.err = nil
+	err := in.raw.Read(in.try)
+	return err == nil && in.err == nil && in.end-in.start > before
+}
+
+// receive reads once into the block's free room. It returns false if nothing has arrived.
+func (in *input) receive(fd uintptr) bool {
+	if in.block == nil {
+		in.block = in.blocks.Get(blockSize)[:blockSize]
+	}
+	in.compact()
+	n, err := socket.Read(fd, in.block[in.end:])
+	switch {
+	case err == syscall.EAGAIN:
+		in.take(0)
+		return false
+	case err != nil:
+		in.err = err
+	case n == 0:
+		in.err = io.EOF
+	}
+	in.end += n
+	in.take(0)
+	return true
+}
+
+func (in *input) compact() {
+	if in.start > 0 {
+		in.end = copy(in.block, in.block[in.start:in.end])
+		in.start = 0
+	}
+}
+
+// arm sets a read deadline that lies at least the timeout after now. It sets a later one,
+// so that most calls need no system call.
+func (in *input) arm(now time.Time) error {
+	if in.deadline.Sub(now) >= in.timeout {
+		return nil
+	}
+	in.deadline = now.Add(in.timeout + in.timeout/4)
+	return in.conn.SetReadDeadline(in.deadline)
+}
+
+// expire sets the deadline for a body. The next wait for a request sets its own.
+func (in *input) expire(deadline time.Time) {
+	in.deadline = time.Time{}
+	_ = in.conn.SetReadDeadline(deadline)
+}
+
+// read copies from the block.
+func (in *input) read(p []byte) int {
+	n := copy(p, in.bytes())
+	if n > 0 {
+		in.take(n)
+	}
+	return n
+}

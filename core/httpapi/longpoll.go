@@ -1,0 +1,138 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"ursula/core/feed"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// maxPoll bounds the bytes of one long-poll. A larger JSON message is sent whole.
+const maxPoll = 1 << 20
+
+// usualBatch is the number of events for which a live reader has room without allocating.
+const usualBatch = 8
+
+// longPoll serves a GET in long-poll mode.
+func (h *Handler) longPoll(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
+	watch, err := h.opts.Tails.Watch(name)
+	if err != nil {
+		return err
+	}
+	defer watch.Close()
+	h.beginLive()
+	defer h.endLive()
+	timeout := time.NewTimer(within(min(h.opts.LongPoll, cmp.Or(q.timeout, h.opts.LongPoll)), q.grant))
+	defer timeout.Stop()
+	w, stop := untilRevoked(w, q.grant, func() { timeout.Reset(0) })
+	defer stop()
+	page, err := h.poll(r.Context(), watch, timeout.C, name, q.request(maxPoll))
+	if err != nil {
+		return err
+	}
+	defer page.Release()
+	if q.records.by != byOffset {
+		if !page.Closed() {
+			w.Header()[hStreamCursor] = formatCursor(h.nextCursor(q.cursor, page.Next))
+		}
+		return h.writeRecords(w, r, page, q)
+	}
+	room, err := h.load(r.Context(), page)
+	if err != nil {
+		return err
+	}
+	defer room.release()
+	h.writePoll(w, r, page, &room, q)
+	return nil
+}
+
+// poll waits for a page with data or the end of the stream. It returns an empty page at the
+// timeout and at a drain. If nothing is expected to follow the client's offset, it waits before it
+// reads: either way, the page shows the stream as it was during the request.
+func (h *Handler) poll(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time, name stream.Name, read store.ReadRequest) (*store.Page, error) {
+	last := !read.Now && h.opts.IsTail(name, read.From) && !h.woken(ctx, watch, timeout)
+	for {
+		read.Since = watch.Mark()
+		page, err := h.opts.Reader.Read(ctx, name, read)
+		if err != nil || last || page.Next > page.From || page.Closed() {
+			return page, err
+		}
+		stale, err := h.await(ctx, watch, page, read.Max, timeout)
+		if !stale || err != nil {
+			return page, err
+		}
+		if !read.Earliest { // the client has nothing yet, so its start may still move
+			read.From, read.Now = page.Info.At(page.Next), false
+		}
+		page.Release()
+	}
+}
+
+// woken waits for any event. It returns false at the timeout and at a drain.
+func (h *Handler) woken(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time) bool {
+	select {
+	case <-watch.Changed():
+	case <-ctx.Done():
+	case <-timeout:
+		return false
+	case <-h.stop.Done():
+		return false
+	}
+	return true
+}
+
+// await waits at the tail, where page ends, and adds the next events to page. It returns
+// stale if the stream must be read instead, also because the events have more than most bytes.
+func (h *Handler) await(ctx context.Context, watch *feed.Watch, page *store.Page, most uint64, timeout <-chan time.Time) (stale bool, err error) {
+	var buffer [usualBatch]*feed.Entry
+	for {
+		entries, status := watch.Next(buffer[:0], page.Info.Present(), page.Next)
+		switch status {
+		case feed.Ready:
+			if entries[len(entries)-1].To-page.Next > most {
+				return true, nil
+			}
+			extend(page, entries)
+			return false, nil
+		case feed.Stale:
+			return true, nil
+		}
+		select {
+		case <-watch.Changed():
+		case <-timeout:
+			return false, nil
+		case <-h.stop.Done():
+			return false, nil
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
+}
+
+// extend adds events to an empty page. The hub's window bounds their size.
+func extend(page *store.Page, entries []*feed.Entry) {
+	for _, e := range entries {
+		page.Extend(e.Data, e.To)
+		page.Info.Closed = e.Closed
+	}
+}
+
+func (h *Handler) writePoll(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, q *query) {
+	head := w.Header()
+	setPosition(head, page)
+	describeStart(head, &page.Info, q)
+	if !page.Closed() {
+		head[hStreamCursor] = formatCursor(h.nextCursor(q.cursor, page.Next))
+	}
+	head["Cache-Control"] = h.cachings.of(head, q).control(q, page)
+	if page.Next == page.From {
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	h.setTag(head, r, page, q)
+	h.writePage(w, r, page, room, q.lines)
+}

@@ -1,0 +1,129 @@
+package httpapi
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+	"mime/multipart"
+	"net/http"
+	"net/textproto"
+
+	"ursula/core/httpapi/writev"
+	"ursula/core/store"
+)
+
+const (
+	// multipartBuffer is how many bytes of parts are written to the client at a time.
+	multipartBuffer = 64 << 10
+	// multipartOverhead is about how many bytes are around a few parts.
+	multipartOverhead = 1 << 10
+)
+
+// multipartWriter writes messages to a client, each as a part of a multipart response. After an error it writes nothing more.
+type multipartWriter struct {
+	*multipart.Writer
+	out         *bufio.Writer
+	client      taker
+	contentType string    // of the next messages
+	part        io.Writer // the message under way; nil between two
+	comma       bool      // it has a comma as its last byte, which may belong to the end of the message
+	err         error
+}
+
+func newMultimultipartWriter(w http.ResponseWriter, r *http.Request, room *share, buffer int) *multipartWriter {
+	client := newTaker(w, room)
+	out := bufio.NewWriterSize(&sender{w, writev.Of(r), room, client}, buffer)
+	return &multipartWriter{Writer: multipart.NewWriter(out), out: out, client: client}
+}
+
+// sender writes to a client that may be interrupted while it does not read.
+type sender struct {
+	w      io.Writer
+	conn   *writev.Conn
+	room   *share
+	client taker
+}
+
+func (s *sender) Write(p []byte) (int, error) {
+	s.room.advance(s.client)
+	if err := s.conn.Send(s.w, [][]byte{p}); err != nil {
+		return 0, err
+	}
+	if s.room.arrived() { // it was interrupted
+		return 0, errEvicted
+	}
+	return len(p), nil
+}
+
+// begin begins a part.
+func (p *multipartWriter) begin(contentType string) {
+	if p.err == nil {
+		p.part, p.err = p.CreatePart(textproto.MIMEHeader{"Content-Type": {contentType}})
+	}
+}
+
+// write adds bytes to the message under way, or begins one.
+func (p *multipartWriter) write(parts [][]byte) {
+	for _, part := range parts {
+		if p.part == nil {
+			p.begin(p.contentType)
+		}
+		if p.err == nil {
+			_, p.err = p.part.Write(part)
+		}
+	}
+}
+
+// end ends the message under way.
+func (p *multipartWriter) end() { p.part, p.comma = nil, false }
+
+// close ends the response.
+func (p *multipartWriter) close() error {
+	if p.err == nil {
+		p.err = p.Close()
+	}
+	if p.err == nil {
+		p.err = p.out.Flush()
+	}
+	return p.err
+}
+
+// binary adds messages of a stream that is not JSON. The piece begins at a position, and says where they end.
+func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
+	ends := piece.Ends
+	for _, part := range piece.Parts {
+		for len(part) > 0 {
+			size := uint64(len(part))
+			ended := len(ends) > 0 && ends[0] <= at+size
+			if ended {
+				size, ends = ends[0]-at, ends[1:]
+			}
+			p.write([][]byte{part[:size]})
+			if part, at = part[size:], at+size; ended {
+				p.end()
+			}
+		}
+	}
+}
+
+// json adds messages of a JSON stream, without the ends that they have there.
+func (p *multipartWriter) json(piece *store.Piece, _ uint64) {
+	for _, part := range piece.Parts {
+		for len(part) > 0 {
+			message, rest, ended := bytes.Cut(part, []byte{'\n'})
+			if p.comma && len(message) > 0 { // it was one of the message's own
+				p.write([][]byte{{','}})
+				p.comma = false
+			}
+			if n := len(message); n > 0 && message[n-1] == ',' {
+				message, p.comma = message[:n-1], true
+			}
+			if len(message) > 0 {
+				p.write([][]byte{message})
+			}
+			if part = rest; ended {
+				p.end()
+			}
+		}
+	}
+}

@@ -1,0 +1,168 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"ursula/core/httpapi/writev"
+	"ursula/core/store"
+)
+
+// answerStall is how long a client may read no piece of a response while others wait for
+// memory.
+const answerStall = 5 * time.Second
+
+// taker sets the write deadline of a response, to interrupt a client that does not read.
+type taker func(time.Time) error
+
+// newTaker returns nil for a response that holds no memory, which is never interrupted.
+func newTaker(w http.ResponseWriter, room *share) taker {
+	if room.all == 0 {
+		return nil
+	}
+	return http.NewResponseController(w).SetWriteDeadline
+}
+
+// Interrupt makes writes to the client fail.
+func (set taker) Interrupt() { _ = set(time.Unix(1, 0)) }
+
+// finish lifts the deadline of a client that was interrupted when it had read the last
+// piece: its connection is intact.
+func (set taker) finish(room *share) {
+	if room.arrived() {
+		_ = set(time.Time{})
+	}
+}
+
+// load takes memory for a page and reads its first piece, while an error can still be sent
+// as one. The caller releases the share.
+func (h *Handler) load(ctx context.Context, page *store.Page) (share, error) {
+	size := int64(page.Next - page.From)
+	s := share{memory: h.answers, long: size > smallBody}
+	err := s.raise(ctx, min(size, h.opts.PieceBytes))
+	if err == nil {
+		err = page.Advance(ctx)
+	}
+	if err != nil && err != io.EOF {
+		s.release()
+		return s, err
+	}
+	return s, nil
+}
+
+// writePage writes a page piece by piece, beginning with the loaded one. The length is sent
+// first, and the connection breaks where the rest cannot be read, so a client never takes a
+// part for the whole page.
+func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, lines bool) {
+	body := newPageBody(page, lines)
+	if h.compresses(r, page) {
+		body.compressor = newCompressor()
+	}
+	parts := body.parts()
+	body.describe(w.Header(), parts)
+	w.WriteHeader(http.StatusOK)
+	conn, client := writev.Of(r), newTaker(w, room)
+	defer client.finish(room)
+	for {
+		room.advance(client)
+		if conn.Send(w, parts) != nil {
+			panic(http.ErrAbortHandler) // or the server would go on as if the response was whole
+		}
+		if !page.Last() && room.arrived() { // while a piece is fetched, the client cannot stall
+			panic(http.ErrAbortHandler)
+		}
+		switch err := page.Advance(r.Context()); {
+		case err == io.EOF:
+			return
+		case err != nil:
+			h.abort(r, err)
+		}
+		parts = body.parts()
+	}
+}
+
+// abort breaks the connection of a response that cannot be completed.
+func (h *Handler) abort(r *http.Request, err error) {
+	if !errors.Is(err, context.Canceled) {
+		h.opts.Logger.WarnContext(r.Context(), "response cannot be completed", "path", r.URL.Path, "error", err)
+	}
+	panic(http.ErrAbortHandler)
+}
+
+// messageEnd follows each message in a JSON stream.
+const messageEnd = ",\n"
+
+// pageBody encodes a page as a response body: bytes unchanged, and messages as an
+// array or as lines. The array's brackets have the size of the last message's end.
+type pageBody struct {
+	page *store.Page
+	size uint64
+	left uint64 // bytes of messages still to be written
+	open []byte // written before them
+
+	lines      *lines      // nil for an array
+	compressor *compressor // nil for an uncompressed body
+}
+
+func newPageBody(page *store.Page, asLines bool) pageBody {
+	size := page.Next - page.From
+	switch {
+	case !page.Info.JSON:
+		return pageBody{page: page, size: size}
+	case asLines:
+		return pageBody{page: page, lines: &lines{}}
+	}
+	left := size - min(size, uint64(len(messageEnd)))
+	return pageBody{page: page, size: left + uint64(len("[]")), left: left, open: []byte{'['}}
+}
+
+// describe sets the headers of the body, which begins with the parts first.
+func (b *pageBody) describe(head http.Header, first [][]byte) {
+	setContentType(head, b.page.Info.ContentType)
+	if b.lines != nil {
+		head["Content-Type"] = []string{typeLines}
+	}
+	if b.compressor != nil {
+		head["Content-Encoding"] = gzipped
+	}
+	size := b.size
+	if b.compressor != nil || b.lines != nil {
+		if !b.page.Last() {
+			return // the length is unknown
+		}
+		size = uint64(len(first[0]))
+	}
+	setUint(head, "Content-Length", size)
+}
+
+// parts returns the body's parts for the current piece. They are copied only if they are
+// compressed.
+func (b *pageBody) parts() [][]byte {
+	parts := b.plain()
+	if b.compressor != nil {
+		return b.compressor.add(parts, b.page.Last())
+	}
+	return parts
+}
+
+func (b *pageBody) plain() [][]byte {
+	if !b.page.Info.JSON {
+		return b.page.Parts
+	}
+	if b.lines != nil {
+		return b.lines.add(b.page.Parts)
+	}
+	size := b.page.Size()
+	kept := min(size, b.left)
+	b.left -= kept
+	parts := slices.Concat([][]byte{b.open}, dropLast(b.page.Parts, int(size-kept)))
+	b.open = nil
+	if b.page.Last() {
+		parts = append(parts, []byte{']'})
+	}
+	return parts
+}

@@ -1,0 +1,152 @@
+package httpapi
+
+import (
+	"fmt"
+	"math"
+	"net/url"
+	"strings"
+	"time"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// mode is the way in which a GET reads.
+type mode uint8
+
+const (
+	catchUp mode = iota
+	longPoll
+	events
+)
+
+// query holds the protocol's parameters of a GET, what it is for, and what its client was granted.
+type query struct {
+	target    target
+	grant     access.Grant
+	mode      mode
+	from      stream.Offset
+	now       bool
+	hasOffset bool
+	explicit  bool          // from is an offset that the client sent
+	cursor    uint64        // 0 when absent or not a cursor of ours
+	timeout   time.Duration // timeout_ms; 0 when absent
+	limit     uint64        // max_bytes; 0 when absent
+	records   recordQuery
+	lines     bool // JSON messages are wanted as lines, and not as an array
+	knowsEnd  bool // the client knows whether the stream ends at from
+}
+
+// parseQuery parses the query of a GET. It ignores unknown parameters, and refuses an
+// offset, mode or limit that is repeated, empty or malformed.
+func parseQuery(raw string) (query, error) {
+	var q query
+	for raw != "" {
+		var pair string
+		pair, raw, _ = strings.Cut(raw, "&")
+		key, value, _ := strings.Cut(pair, "=")
+		if err := q.set(unescaped(key), unescaped(value)); err != nil {
+			return q, err
+		}
+	}
+	if q.mode != catchUp && !q.hasOffset && q.records.by == byOffset {
+		return q, fmt.Errorf("%w: live needs an offset", errParameter)
+	}
+	return q, q.checkRecords()
+}
+
+func (q *query) set(key, value string) error {
+	switch key {
+	case "offset":
+		return q.setOffset(value)
+	case "live":
+		return q.setMode(value)
+	case "max_bytes":
+		return q.setLimit(value)
+	case "record":
+		return q.setRecord(value)
+	case "tail_records":
+		return q.startAt(fromTail, value, key)
+	case "max_records":
+		return q.setMaxRecords(value)
+	case "record_view":
+		return q.setView(value)
+	case "timeout_ms":
+		return q.setTimeout(value)
+	case "cursor":
+		q.cursor, _ = parseInteger(value, maxInteger)
+	}
+	return nil
+}
+
+func (q *query) setOffset(value string) (err error) {
+	if q.hasOffset {
+		return fmt.Errorf("%w: offset is given twice", errParameter)
+	}
+	q.hasOffset = true
+	switch value {
+	case "-1":
+	case "now":
+		q.now = true
+	default:
+		q.from, err = stream.ParseOffset(value)
+		q.explicit = true
+	}
+	return err
+}
+
+func (q *query) setMode(value string) error {
+	if q.mode != catchUp {
+		return fmt.Errorf("%w: live is given twice", errParameter)
+	}
+	switch value {
+	case "long-poll":
+		q.mode = longPoll
+	case "sse":
+		q.mode = events
+	default:
+		return fmt.Errorf("%w: live=%.20q", errParameter, value)
+	}
+	return nil
+}
+
+func (q *query) setLimit(value string) error {
+	if q.limit > 0 {
+		return fmt.Errorf("%w: max_bytes is given twice", errParameter)
+	}
+	limit, ok := parseInteger(value, maxInteger)
+	if !ok || limit == 0 {
+		return fmt.Errorf("%w: max_bytes=%.20q is not a number from 1 to %d", errParameter, value, uint64(maxInteger))
+	}
+	q.limit = limit
+	return nil
+}
+
+// setTimeout accepts any number. A long-poll waits for at least a millisecond, and never longer than the server's timeout.
+func (q *query) setTimeout(value string) error {
+	ms, err := number(value, "timeout_ms")
+	q.timeout = time.Duration(min(max(ms, 1), math.MaxInt32)) * time.Millisecond
+	return err
+}
+
+// request returns the read that q asks for, of at most most bytes.
+func (q *query) request(most uint64) store.ReadRequest {
+	r := store.ReadRequest{From: q.from, Now: q.now, Earliest: q.earliest(), Max: most, Live: q.mode != catchUp}
+	if q.limit > 0 {
+		r.Max, r.Limited = min(most, q.limit), true
+	}
+	return r
+}
+
+// unescaped percent-decodes text. It returns malformed text unchanged, which fails later if
+// it matters.
+func unescaped(text string) string {
+	if !strings.ContainsAny(text, "%+") {
+		return text
+	}
+	if plain, err := url.QueryUnescape(text); err == nil {
+		return plain
+	}
+	return text
+}

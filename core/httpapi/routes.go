@@ -1,0 +1,95 @@
+package httpapi
+
+import (
+	"net/http"
+	"net/url"
+)
+
+// routes is a set of routes: the combinations of a method and a kind of resource.
+type routes uint32
+
+const (
+	readStream routes = 1 << iota
+	headStream
+	createStream
+	appendStream // or close
+	deleteStream
+	postBatch
+	postTransaction
+	getAttributes
+	putAttributes
+	getSnapshot
+	putSnapshot
+	deleteSnapshot
+	putRetention
+	getBootstrap
+	getBucket
+	changeBucket
+	deleteBucket
+	getList // of buckets, streams or subscriptions
+	getControl
+	changeControl
+
+	allRoutes routes = 1<<iota - 1
+
+	// positioned routes have an offset or a record in their URL.
+	positioned = getSnapshot | putSnapshot | deleteSnapshot | putRetention
+)
+
+// resource has the route of each method of a resource, or 0 if the method is not allowed.
+type resource struct{ get, head, put, post, patch, delete routes }
+
+// routeOf returns the route of a request, or 0 if there is none.
+func routeOf(r *http.Request, t target) routes {
+	switch is := resourceOf(r.URL, t); r.Method {
+	case http.MethodGet:
+		return is.get
+	case http.MethodHead:
+		return is.head
+	case http.MethodPut:
+		return is.put
+	case http.MethodPost:
+		return is.post
+	case http.MethodPatch:
+		return is.patch
+	case http.MethodDelete:
+		return is.delete
+	}
+	return 0
+}
+
+func resourceOf(u *url.URL, t target) resource {
+	switch t.part {
+	case "":
+		if t.name == "" {
+			return resource{get: getBucket, head: getBucket, put: changeBucket, patch: changeBucket, delete: deleteBucket}
+		}
+		return resource{get: readStream, head: headStream, put: createStream, post: appendStream, delete: deleteStream}
+	case partBatch:
+		return resource{post: postBatch}
+	case partTransaction:
+		return resource{post: postTransaction}
+	case partAttributes:
+		return resource{get: getAttributes, head: getAttributes, put: putAttributes}
+	case partSnapshot:
+		return resource{get: getSnapshot, head: getSnapshot, put: putSnapshot, delete: deleteSnapshot}
+	case partRetention:
+		return resource{put: putRetention}
+	case partBootstrap:
+		return resource{get: getBootstrap}
+	case partStreams, partBuckets:
+		return resource{get: getList, head: getList}
+	case reserved:
+		if u.Path == Root+reserved+"/subscriptions" {
+			return resource{get: getList, head: getList}
+		}
+		return resource{get: getControl, head: getControl, put: changeControl, post: changeControl, delete: changeControl}
+	}
+	return resource{}
+}
+
+// IsStream reports whether a URL is that of a stream, and not of a subresource or a bucket.
+func IsStream(u *url.URL) bool {
+	t, err := parseTarget(u)
+	return err == nil && t.name != "" && t.part == ""
+}

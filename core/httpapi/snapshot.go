@@ -1,0 +1,176 @@
+package httpapi
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+const (
+	hSnapshotOffset = "Stream-Snapshot-Offset"
+	hSnapshotDigest = "Stream-Snapshot-Digest"
+	hSnapshotMatch  = "Stream-Snapshot-Match"
+)
+
+var (
+	errNoSnapshot     = errors.New("stream has no snapshot at this offset")
+	errSnapshotDigest = errors.New("the snapshot does not have the digest that came with it")
+	errNeededSnapshot = errors.New("the newest snapshot cannot be deleted: publish another one")
+)
+
+// serveSnapshot serves the snapshots of a stream.
+func (h *Handler) serveSnapshot(w http.ResponseWriter, r *http.Request, t target) error {
+	switch r.Method {
+	case http.MethodGet, http.MethodHead:
+		return h.grantedRead(w, r, t, func(w http.ResponseWriter) error { return h.readSnapshot(w, r, t) })
+	case http.MethodPut:
+		return h.granted(r, access.Append, t.name, func() error { return h.publish(w, r, t) })
+	case http.MethodDelete:
+		return h.granted(r, access.Append, t.name, func() error { return h.deleteSnapshot(r, t) })
+	}
+	return notAllowed(w, "GET, HEAD, PUT, DELETE, OPTIONS")
+}
+
+// publish serves PUT of a snapshot.
+func (h *Handler) publish(w http.ResponseWriter, r *http.Request, t target) error {
+	contentType, err := parseContentType(r.Header)
+	if err != nil {
+		return err
+	}
+	match, found := header(r.Header, hSnapshotMatch)
+	if found && match == "" {
+		return fmt.Errorf("%w: Stream-Snapshot-Match is empty", errHeader)
+	}
+	info, at, err := h.position(r, t)
+	if err != nil {
+		return err
+	}
+	b := h.newBody()
+	if err := b.read(r, h.opts.MaxBody); err != nil {
+		b.release(true)
+		return err
+	}
+	p := &stream.Published{At: at, ContentType: cmp.Or(contentType, stream.DefaultContentType), Size: uint64(len(b.data))}
+	p.Digest = snapshotDigest(p.ContentType, b.data)
+	if sent, found := header(r.Header, hSnapshotDigest); found && sent != p.Digest {
+		b.release(true)
+		return errSnapshotDigest
+	}
+	result, err := h.opts.Writer.Change(r.Context(), &stream.Command{
+		Op: stream.OpPublish, Name: t.name, ID: info.ID, Data: b.data, Snapshot: p, Replaces: match,
+	})
+	b.release(err == nil)
+	if err != nil {
+		explainTrimmed(w.Header(), err, result.Next)
+		return err
+	}
+	info.Snapshot = p
+	setSnapshot(w.Header(), &info)
+	setOffset(w.Header(), result.Next)
+	describeRetained(w.Header(), &info)
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// snapshotDigest is the SHA-256 of the content type, a line feed, and the content, in hexadecimal digits.
+func snapshotDigest(contentType string, content []byte) string {
+	sum := sha256.New()
+	sum.Write([]byte(contentType + "\n"))
+	sum.Write(content)
+	return hex.EncodeToString(sum.Sum(nil))
+}
+
+// readSnapshot serves the snapshot at an offset, or redirects to the newest one.
+func (h *Handler) readSnapshot(w http.ResponseWriter, r *http.Request, t target) error {
+	if t.at == "" && !r.URL.Query().Has("record") {
+		return h.redirect(w, r, t)
+	}
+	info, err := h.snapshotAt(r, t)
+	if err != nil {
+		return err
+	}
+	page, err := h.snapshotPage(r, &info)
+	if err != nil {
+		return err
+	}
+	defer page.Release()
+	room, err := h.load(r.Context(), page)
+	if err != nil {
+		return err
+	}
+	defer room.release()
+	head := w.Header()
+	head["Cache-Control"] = noStore
+	setSnapshot(head, &info)
+	setOffset(head, info.At(info.Snapshot.At))
+	describeRetained(head, &info)
+	head[hStreamUpToDate] = boolean(info.Snapshot.At == info.Tail)
+	h.writePage(w, r, page, &room, false)
+	return nil
+}
+
+// snapshotAt returns a stream that has a snapshot at the offset in the URL, and errNoSnapshot for any other offset, also of a
+// deleted stream of the same name.
+func (h *Handler) snapshotAt(r *http.Request, t target) (info stream.Info, err error) {
+	info, at, err := h.position(r, t)
+	if errors.Is(err, stream.ErrForeignOffset) || err == nil && (info.Snapshot == nil || info.Snapshot.At != at) {
+		err = errNoSnapshot
+	}
+	return info, err
+}
+
+// snapshotPage returns the whole content of a stream's snapshot, or errNoSnapshot if another one has taken its place.
+func (h *Handler) snapshotPage(r *http.Request, info *stream.Info) (*store.Page, error) {
+	page, err := h.opts.Present.Read(r.Context(), info.Name.Snapshot(), store.ReadRequest{Max: stream.MaxOffset})
+	switch {
+	case errors.Is(err, stream.ErrNotFound):
+		return nil, errNoSnapshot
+	case err != nil:
+		return nil, err
+	case page.Info.ID != info.Snapshot.ID:
+		page.Release()
+		return nil, errNoSnapshot
+	}
+	page.Info.ContentType = info.Snapshot.ContentType
+	return page, nil
+}
+
+func (h *Handler) redirect(w http.ResponseWriter, r *http.Request, t target) error {
+	info, err := h.opts.Present.Head(r.Context(), t.name)
+	switch {
+	case err != nil:
+		return err
+	case info.Snapshot == nil:
+		return errNoSnapshot
+	}
+	head := w.Header()
+	head["Cache-Control"] = noStore
+	setSnapshot(head, &info)
+	describeRetained(head, &info)
+	head["Location"] = []string{h.publicBase(r) + t.subresource(partSnapshot, info.At(info.Snapshot.At).String(), r.URL.RawQuery)}
+	w.WriteHeader(http.StatusTemporaryRedirect)
+	return nil
+}
+
+// deleteSnapshot refuses: a stream has one snapshot, the newest one, which new clients need.
+func (h *Handler) deleteSnapshot(r *http.Request, t target) error {
+	if _, err := h.snapshotAt(r, t); err != nil {
+		return err
+	}
+	return errNeededSnapshot
+}
+
+// setSnapshot says which snapshot of a stream is the newest one, if there is one.
+func setSnapshot(head http.Header, info *stream.Info) {
+	if info.Snapshot != nil {
+		head[hSnapshotOffset] = []string{info.At(info.Snapshot.At).String()}
+		head[hSnapshotDigest] = []string{info.Snapshot.Digest}
+	}
+}

@@ -1,0 +1,73 @@
+package httpapi
+
+import (
+	"net/http"
+	"strings"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/stream"
+)
+
+// streamList is a page of the list of a bucket's streams.
+type streamList struct {
+	Bucket  string           `json:"bucket_id"`
+	Prefix  string           `json:"prefix"`
+	Count   int              `json:"stream_count"`
+	Streams []streamDocument `json:"streams"`
+	Next    string           `json:"next_cursor,omitempty"`
+	More    bool             `json:"has_more"`
+}
+
+type streamDocument struct {
+	Stream      string `json:"stream_id"`
+	Status      string `json:"status"`
+	ContentType string `json:"content_type"`
+	Tail        uint64 `json:"tail_offset"`
+	Next        string `json:"next_offset"`
+	Size        uint64 `json:"size"`
+	Created     int64  `json:"created_at_ms"`
+	Written     int64  `json:"last_write_at_ms"`
+	TTL         *int64 `json:"ttl_seconds,omitempty"`
+	Expires     int64  `json:"expires_at_ms,omitempty"`
+}
+
+// listStreams serves the list of a bucket's streams.
+func (h *Handler) listStreams(w http.ResponseWriter, r *http.Request, t target) error {
+	q, err := h.askList(w, r, access.ReadAll, t.bucket+"/"+wholeTree(r.URL.Query().Get("prefix")))
+	if err != nil {
+		return err
+	}
+	if t.bucket != stream.DefaultBucket {
+		if _, err := h.opts.Buckets.Get(r.Context(), t.bucket); err != nil {
+			return err
+		}
+	}
+	above := t.bucket + "/"
+	found, more, err := h.opts.Buckets.Streams(r.Context(), above+q.prefix, stream.Name(above+q.after), q.limit)
+	if err != nil {
+		return err
+	}
+	list := streamList{Bucket: t.bucket, Prefix: q.prefix, Count: len(found), Streams: make([]streamDocument, len(found)), More: more}
+	for i := range found {
+		list.Streams[i] = describeStream(&found[i])
+		list.Next = list.Streams[i].Stream
+	}
+	return writeJSON(w, list)
+}
+
+// wholeTree returns the pattern of the smallest tree that has all paths with a prefix.
+func wholeTree(prefix string) string { return prefix[:strings.LastIndexByte(prefix, '/')+1] + "**" }
+
+func describeStream(i *stream.Info) streamDocument {
+	d := streamDocument{
+		Stream: i.Name.Path(), Status: "Open", ContentType: i.ContentType, Tail: i.Tail, Next: i.At(i.Tail).String(),
+		Size: i.Tail - max(i.Base, i.First), Created: i.Created, Written: i.Touched, Expires: i.Expiry.ExpiresAt,
+	}
+	if i.Closed {
+		d.Status = "Closed"
+	}
+	if i.Expiry.TTL >= 0 && i.Expiry.ExpiresAt == 0 {
+		d.TTL = new(i.Expiry.TTL)
+	}
+	return d
+}

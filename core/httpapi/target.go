@@ -1,0 +1,214 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"ursula/core/stream"
+)
+
+// target is what a URL names: a stream, a bucket, or a subresource of one.
+type target struct {
+	bucket string
+	name   stream.Name // "" for a bucket; of $transaction the affinity key in its bucket
+	part   string      // subresource, "" without one
+	at     string      // offset of a subresource: in the path, or ?offset= below __ds; "" without one
+	affine bool        // the path has an affinity key
+	url    string      // path of the stream or bucket, percent-encoded
+	signed bool        // the request was allowed by the token of a signed URL; set for PUT of a stream
+}
+
+// Subresources.
+const (
+	partSnapshot    = "snapshot"
+	partRetention   = "retention"
+	partBootstrap   = "bootstrap"
+	partAttributes  = "attrs"
+	partBatch       = "append-batch"
+	partTransaction = "$transaction" // of an affinity key
+	partStreams     = "streams"      // of a bucket
+	partBuckets     = "buckets"      // of the server
+)
+
+// parts is the table of subresources. A row asks the access policy before it reads a body or
+// acts; its errors are as in route. A subresource without a row is not found.
+var parts = map[string]func(h *Handler, w http.ResponseWriter, r *http.Request, t target) error{
+	partBatch:       (*Handler).appendBatch,
+	partAttributes:  (*Handler).attributes,
+	partTransaction: (*Handler).transaction,
+	partSnapshot:    (*Handler).serveSnapshot,
+	partRetention:   (*Handler).serveRetention,
+	partBootstrap:   (*Handler).serveBootstrap,
+	partStreams:     (*Handler).listStreams,
+	partBuckets:     (*Handler).listBuckets,
+}
+
+// ofStreams are the subresources at the end of a stream's path. No stream below an affinity
+// key has such a name.
+var ofStreams = []string{partSnapshot, partRetention, partBootstrap, partAttributes, partBatch, partTransaction}
+
+const (
+	minBucketName = 4
+	maxBucketName = 64
+	bucketLetters = "abcdefghijklmnopqrstuvwxyz0123456789_-"
+
+	maxBucketedName = 122 // bytes of a stream's name outside the built-in bucket
+)
+
+// reservedBuckets are paths that servers and proxies need for themselves.
+var reservedBuckets = []string{reserved, "admin", "console", "health", "healthz", "metrics", "readyz"}
+
+var errBucketName = errors.New("no bucket can have this name: streams are at " + Root + "{path} and /{bucket}/{path}, where a " +
+	"bucket's name has 4 to 64 of a-z, 0-9, _ and -, and is not reserved")
+
+func isBucketName(name string) bool {
+	return len(name) >= minBucketName && len(name) <= maxBucketName && strings.Trim(name, bucketLetters) == "" &&
+		!slices.Contains(reservedBuckets, name)
+}
+
+// CutBucket returns what follows the name of a bucket in the path of a URL: "" for the bucket itself. found is false for all other paths, and
+// for those below Root.
+func CutBucket(path string) (below string, found bool) {
+	bucket, below, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
+	return below, isBucketName(bucket)
+}
+
+// parseTarget parses the path of a URL.
+func parseTarget(u *url.URL) (target, error) {
+	if path, found := strings.CutPrefix(u.Path, Root); found {
+		return builtInTarget(u, path)
+	}
+	segments, err := splitPath(u)
+	switch {
+	case err != nil:
+		return target{}, err
+	case segments[0] == stream.DefaultBucket:
+		if len(segments) == 1 {
+			return target{bucket: stream.DefaultBucket, url: "/" + stream.DefaultBucket}, nil
+		}
+		if len(segments) == 2 && segments[1] == partBuckets {
+			return target{part: partBuckets}, nil
+		}
+		return target{}, errNoRoute
+	}
+	return bucketTarget(segments[0], segments[1:])
+}
+
+// subresource returns the path of a subresource of a stream, with the offset that it is about or "", and a query.
+func (t target) subresource(part, at, query string) string {
+	path := t.url + "/" + part
+	if t.bucket == stream.DefaultBucket {
+		path = Root + reserved + "/" + part + "/" + strings.TrimPrefix(t.url, Root)
+		if at != "" {
+			query, at = strings.TrimSuffix("offset="+at+"&"+query, "&"), ""
+		}
+	}
+	if at != "" {
+		path += "/" + at
+	}
+	if query != "" {
+		path += "?" + query
+	}
+	return path
+}
+
+// builtInTarget parses a decoded path below Root. Below __ds are subresources, because streams
+// may have any other path, and the control APIs.
+func builtInTarget(u *url.URL, path string) (t target, err error) {
+	t = target{bucket: stream.DefaultBucket}
+	if first, below, _ := strings.Cut(path, "/"); first == reserved {
+		t.part, path, _ = strings.Cut(below, "/")
+		switch {
+		case t.part == partStreams && path == "":
+			return t, nil
+		case !slices.Contains(ofStreams, t.part) || t.part == partTransaction || path == "":
+			t.part = reserved
+			return t, nil
+		}
+		t.at = u.Query().Get("offset")
+	}
+	if path == "" {
+		return t, errNoRoute
+	}
+	t.name, err = streamName(path)
+	t.url = escaped(Root + path)
+	return t, err
+}
+
+// bucketTarget parses the segments below a bucket that a client has made.
+func bucketTarget(bucket string, path []string) (t target, err error) {
+	if !isBucketName(bucket) {
+		return t, errBucketName
+	}
+	t = target{bucket: bucket, url: "/" + bucket}
+	if len(path) == 0 {
+		return t, nil
+	}
+	if len(path) == 1 && path[0] == partStreams {
+		t.part = partStreams
+		return t, nil
+	}
+	path, t.part, t.at = cutPart(path)
+	t.affine = len(path) == 2 || t.part == partTransaction
+	if len(path) > 2 || len(path) == 2 && t.part == partTransaction {
+		return t, errNoRoute
+	}
+	t.name, err = bucketedName(bucket, path)
+	t.url = escaped("/" + string(t.name))
+	return t, err
+}
+
+// cutPart cuts a subresource, and its offset, off the segments of a stream's path.
+func cutPart(path []string) (rest []string, part, at string) {
+	last := len(path) - 1
+	if last >= 2 && (path[last-1] == partSnapshot || path[last-1] == partRetention) {
+		return path[:last-1], path[last-1], path[last]
+	}
+	if last >= 1 && slices.Contains(ofStreams, path[last]) {
+		return path[:last], path[last], ""
+	}
+	return path, "", ""
+}
+
+// bucketedName returns the name of a stream outside the built-in bucket, whose path is one
+// segment, or an affinity key and one segment.
+func bucketedName(bucket string, path []string) (stream.Name, error) {
+	name, err := stream.MakeName(bucket, strings.Join(path, "/"))
+	switch {
+	case err != nil:
+		return "", err
+	case len(name) > maxBucketedName:
+		return "", fmt.Errorf("%w: longer than %d bytes with its bucket", stream.ErrName, maxBucketedName)
+	case strings.Contains(string(name), ".."):
+		return "", fmt.Errorf("%w: two dots", stream.ErrName)
+	case len(path) == 1 && path[0] == partStreams, len(path) == 2 && slices.Contains(ofStreams, path[1]):
+		return "", fmt.Errorf("%w: %q is reserved", stream.ErrName, path[len(path)-1])
+	}
+	return name, nil
+}
+
+// maxSegments is that of /{bucket}/{affinity}/{stream}/snapshot/{offset}.
+const maxSegments = 5
+
+// splitPath returns the segments of a path, decoded one by one.
+func splitPath(u *url.URL) ([]string, error) {
+	segments := strings.SplitN(strings.TrimPrefix(u.EscapedPath(), "/"), "/", maxSegments+1)
+	if len(segments) > maxSegments {
+		return nil, errNoRoute
+	}
+	for i, segment := range segments {
+		decoded, err := url.PathUnescape(segment)
+		if err != nil || strings.Contains(decoded, "/") {
+			return nil, fmt.Errorf("%w: segment %.80q", stream.ErrName, segment)
+		}
+		segments[i] = decoded
+	}
+	return segments, nil
+}
+
+// escaped percent-encodes a path.
+func escaped(path string) string { return (&url.URL{Path: path}).EscapedPath() }

@@ -1,0 +1,136 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"ursula/core/base/socket"
+	"ursula/core/httpapi/writev"
+)
+
+// wire sends events to one SSE client.
+type wire interface {
+	// send writes p now. It fails if the client has left or does not read.
+	send(p []byte) error
+	// begin writes the beginning of an event, which send completes. If the connection
+	// ends before that, the client sees an error.
+	begin(p []byte) error
+	// end ends the response.
+	end()
+}
+
+// rawWire is a hijacked HTTP/1.1 connection, for which net/http holds no buffers and no
+// goroutine.
+type rawWire struct {
+	conn   *writev.Conn
+	hangup *socket.Hangup // nil where a goroutine watches
+}
+
+func (c rawWire) send(p []byte) error { return c.conn.WriteWhole(p) }
+
+func (c rawWire) begin(p []byte) error { return c.conn.WriteBegun(p) }
+
+// Interrupt makes a send fail that waits for the client.
+func (c rawWire) Interrupt() { _ = c.conn.SetWriteDeadline(time.Unix(1, 0)) }
+
+func (c rawWire) end() {
+	if c.hangup != nil {
+		c.hangup.Forget()
+	}
+	_ = c.conn.Close()
+}
+
+// watch has gone called when the client closes the connection: by the goroutine that watches for all
+// clients, or by one of its own for connections that are no sockets.
+func (c rawWire) watch(all *socket.Hangups, gone func()) rawWire {
+	raw, err := c.conn.Socket()
+	if err == nil {
+		c.hangup, err = all.Watch(raw, gone)
+	}
+	if err != nil {
+		go c.awaitEnd(gone)
+	}
+	return c
+}
+
+// awaitEnd drops all bytes that the client sends, and calls gone at the end.
+func (c rawWire) awaitEnd(gone func()) {
+	defer gone()
+	var scratch [16]byte
+	for {
+		if _, err := c.conn.Read(scratch[:]); err != nil {
+			return
+		}
+	}
+}
+
+// takeOver hijacks the connection and writes the head of a response without chunks, which
+// ends with the connection. If this process dies, the kernel closes the connection, and the
+// client sees a complete response and reconnects. A broken chunked response would look like
+// an error, after which many clients give up. A connection that ends within an event is
+// reset.
+//
+// The error is http.ErrNotSupported if the connection cannot be hijacked, as with HTTP/2.
+func takeOver(w http.ResponseWriter, now time.Time) (c rawWire, err error) {
+	conn, _, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return c, err
+	}
+	head := w.Header()
+	head["Date"] = []string{now.UTC().Format(http.TimeFormat)}
+	head["Connection"] = []string{"close"}
+	var b bytes.Buffer
+	b.WriteString("HTTP/1.1 200 OK\r\n")
+	_ = head.Write(&b) // a Buffer never fails
+	b.WriteString("\r\n")
+	c.conn = writev.Over(conn)
+	if err = c.send(b.Bytes()); err != nil {
+		_ = conn.Close()
+	}
+	return c, err
+}
+
+// servedWire is a response that net/http frames. Its handler calls wait.
+type servedWire struct {
+	w     http.ResponseWriter
+	ctl   *http.ResponseController
+	begun bool // an event was begun and not completed
+	ended chan struct{}
+}
+
+func serveWire(w http.ResponseWriter) *servedWire {
+	return &servedWire{w: w, ctl: http.NewResponseController(w), ended: make(chan struct{})}
+}
+
+func (s *servedWire) send(p []byte) error {
+	err := s.begin(p)
+	s.begun = err != nil
+	return err
+}
+
+func (s *servedWire) begin(p []byte) error {
+	s.begun = true
+	if _, err := s.w.Write(p); err != nil {
+		return err
+	}
+	return s.ctl.Flush()
+}
+
+// Interrupt makes a send fail that waits for the client.
+func (s *servedWire) Interrupt() { _ = s.ctl.SetWriteDeadline(time.Unix(1, 0)) }
+
+func (s *servedWire) end() { close(s.ended) }
+
+// wait returns after end. It breaks the connection if the response would end within an event that the
+// client, whose context is ctx, could take for a whole one.
+func (s *servedWire) wait(ctx context.Context) {
+	<-s.ended
+	if s.begun && ctx.Err() == nil {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+func isUnsupported(err error) bool { return errors.Is(err, http.ErrNotSupported) }

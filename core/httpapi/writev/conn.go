@@ -1,0 +1,173 @@
+// Package writev lets an HTTP handler send many pieces of memory with one system call.
+// net/http makes a system call for each piece, and each one wakes the client: for a page in
+// pieces of 64 KiB that is half as much CPU time again in the kernel.
+//
+// Listener returns connections that can buffer writes. A handler finds its request's
+// connection with Of and calls Send. net/http frames the pieces as usual; the connection
+// keeps what net/http writes, without copying the pieces, and sends everything with one
+// writev. Of returns nil for HTTP/2, where several requests write at a time, and for TLS;
+// a nil Conn does not buffer.
+//
+// A write fails if the client does not read for too long (package pace).
+package writev
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"syscall"
+
+	"ursula/core/base/socket"
+	"ursula/core/httpapi/pace"
+)
+
+// Listener wraps a listener so that its connections are a *Conn.
+func Listener(l net.Listener) net.Listener { return listener{l} }
+
+type listener struct{ net.Listener }
+
+func (l listener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return New(conn), nil
+}
+
+// Conn is a connection that can buffer writes. One goroutine at a time may write.
+type Conn struct {
+	net.Conn
+	direct  syscall.RawConn // for single pieces; nil without a socket
+	holding bool
+	piece   []byte // passed to net/http now; it does not change until Send returns
+	held    net.Buffers
+	begun   bool // WriteWhole must complete a WriteBegun
+}
+
+// New returns a Conn that writes to c.
+func New(c net.Conn) *Conn {
+	w := &Conn{Conn: c}
+	if s, ok := c.(syscall.Conn); ok {
+		w.direct, _ = s.SyscallConn() // fails only if c is closed
+	}
+	return w
+}
+
+// Over returns c itself if it is a *Conn, and New(c) otherwise.
+func Over(c net.Conn) *Conn {
+	if known, ok := c.(*Conn); ok {
+		return known
+	}
+	return New(c)
+}
+
+// NetConn returns the wrapped connection.
+func (c *Conn) NetConn() net.Conn { return c.Conn }
+
+// Direct returns the socket for socket.TryWrite between two writes, or nil if something like TLS lies between.
+func (c *Conn) Direct() syscall.RawConn { return c.direct }
+
+// Socket returns the socket below the wrapped connection and TLS, to watch and not to read or write. The
+// error is errors.ErrUnsupported if there is none.
+func (c *Conn) Socket() (syscall.RawConn, error) {
+	if socket, ok := lowest(c.Conn).(syscall.Conn); ok {
+		return socket.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
+}
+
+// CloseWrite closes the writing side, if the wrapped connection supports it.
+func (c *Conn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return nil
+}
+
+type key struct{}
+
+// Context is for http.Server.ConnContext. Of needs it.
+func Context(ctx context.Context, conn net.Conn) context.Context {
+	if c, ok := conn.(*Conn); ok {
+		return context.WithValue(ctx, key{}, c)
+	}
+	return ctx
+}
+
+// Of returns the connection of a request, or nil if that cannot buffer writes.
+func Of(r *http.Request) *Conn {
+	if r.ProtoMajor != 1 {
+		return nil
+	}
+	c, _ := r.Context().Value(key{}).(*Conn)
+	return c
+}
+
+// Send writes pieces to w, the ResponseWriter of a request on c. The pieces may be changed
+// after the return. c may be nil.
+func (c *Conn) Send(w io.Writer, pieces [][]byte) error {
+	if c == nil {
+		return send(w, pieces, func([]byte) {})
+	}
+	c.holding = true
+	err := send(w, pieces, func(piece []byte) { c.piece = piece })
+	if flushed := c.flush(); err == nil {
+		err = flushed
+	}
+	return err
+}
+
+func send(w io.Writer, pieces [][]byte, announce func([]byte)) error {
+	for _, piece := range pieces {
+		announce(piece)
+		if _, err := w.Write(piece); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Write implements net.Conn. During Send it buffers p: without a copy if p is the end
+// of the current piece, and with one if p is a buffer of net/http.
+func (c *Conn) Write(p []byte) (int, error) {
+	switch {
+	case !c.holding:
+		return c.writeNow(p)
+	case isEnd(p, c.piece):
+		c.held = append(c.held, p)
+	default:
+		c.held = append(c.held, append([]byte(nil), p...))
+	}
+	return len(p), nil
+}
+
+func (c *Conn) writeNow(p []byte) (n int, err error) {
+	if n, err = c.tryWrite(p); err != nil || n == len(p) {
+		return n, err
+	}
+	rest, err := pace.Send(c.Conn, net.Buffers{p[n:]})
+	return n + int(rest), err
+}
+
+// tryWrite makes one system call, for which the socket mostly has room for all of p.
+func (c *Conn) tryWrite(p []byte) (int, error) {
+	if c.direct == nil {
+		return 0, nil
+	}
+	return socket.TryWrite(c.direct, p)
+}
+
+// isEnd reports whether p is the end of piece, in the same memory.
+func isEnd(p, piece []byte) bool {
+	return len(p) > 0 && len(p) <= len(piece) && &p[len(p)-1] == &piece[len(piece)-1]
+}
+
+func (c *Conn) flush() error {
+	c.holding, c.piece = false, nil
+	held := c.held
+	c.held = nil
+	_, err := pace.Send(c.Conn, held)
+	return err
+}

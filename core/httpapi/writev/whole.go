@@ -1,0 +1,73 @@
+package writev
+
+import (
+	"net"
+
+	"ursula/core/httpapi/pace"
+)
+
+// Large is the size from which a part of a response may not fit into a socket at once.
+const Large = 64 << 10
+
+// WriteWhole writes p, a part of a response that ends with the connection. If the
+// connection ends within p, because the client reads too slowly or the process dies,
+// the client sees a reset. After a regular end it would take the beginning of p for the
+// whole.
+func (c *Conn) WriteWhole(p []byte) error {
+	if len(p) >= Large { // the process may die while the system takes a piece of it
+		c.begin()
+	}
+	n, err := c.tryWrite(p)
+	if err != nil || n == len(p) && !c.begun {
+		return err
+	}
+	if err = c.WriteBegun(p[n:]); err == nil {
+		c.begun = false
+		c.resetAtEnd(false)
+	}
+	return err
+}
+
+// WriteBegun writes the beginning of a part that the next WriteWhole completes.
+func (c *Conn) WriteBegun(p []byte) error {
+	c.begin()
+	_, err := pace.Send(c.Conn, net.Buffers{p})
+	return err
+}
+
+func (c *Conn) begin() {
+	if !c.begun {
+		c.begun = true
+		c.resetAtEnd(true)
+	}
+}
+
+func (c *Conn) resetAtEnd(reset bool) {
+	seconds := -1 // the kernel sends its buffer, then a regular end
+	if reset {
+		seconds = 0
+	}
+	if socket, ok := lowest(c.Conn).(interface{ SetLinger(int) error }); ok {
+		_ = socket.SetLinger(seconds) // fails only if the connection is closed
+	}
+}
+
+// Close closes the connection. Within a part it does not close TLS first, which would tell
+// the client that nothing is missing.
+func (c *Conn) Close() error {
+	if c.begun {
+		return lowest(c.Conn).Close()
+	}
+	return c.Conn.Close()
+}
+
+// lowest returns the connection that conn wraps, below TLS.
+func lowest(conn net.Conn) net.Conn {
+	for {
+		wrapper, ok := conn.(interface{ NetConn() net.Conn })
+		if !ok {
+			return conn
+		}
+		conn = wrapper.NetConn()
+	}
+}

@@ -1,0 +1,148 @@
+package restore_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/node"
+	"ursula/core/node/restore"
+	"ursula/core/storage/vfs/faultfs"
+)
+
+func backUp(t *testing.T, n *node.Node, name string) {
+	t.Helper()
+	if err := n.CreateBackup(t.Context(), manifest.BackupID{Name: name, Request: "r-" + name}); err != nil {
+		t.Fatal(err)
+	}
+	for range 60 { // a few steps, each of which may wait for a group's log, or for the root of a new group
+		time.Sleep(time.Second)
+		synctest.Wait()
+		all, err := n.Backups(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i := slices.IndexFunc(all, func(b node.Backup) bool { return b.Name == name }); i >= 0 && all[i].Groups == all[i].Of {
+			return
+		}
+	}
+	t.Fatalf("backup %s is not made", name)
+}
+
+func split(t *testing.T, n *node.Node, group uint32, all bool) {
+	t.Helper()
+	if _, err := n.Split(t.Context(), group, all); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// restored is a node that was made from a store.
+func restored(t *testing.T, from shared, o restore.Options) *node.Node {
+	t.Helper()
+	on := from
+	if to, ok := o.To.(shared); ok {
+		on = to
+	}
+	o.Node = on.options(t, faultfs.New())
+	if _, err := restore.Restore(t.Context(), from, o); err != nil {
+		t.Fatal(err)
+	}
+	return open(t, o.Node)
+}
+
+// A backup outlives the streams that it has, the restore of an older one, and splits of its groups. It has all streams, also
+// if it is made while groups split.
+func TestBackupsAreRestored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, copies := newShared(t), newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		fill(t, n)
+		split(t, n, 2, false)
+		backUp(t, n, "old")
+		split(t, n, 0, false)
+		split(t, n, 1, true)
+		for i := range 30 {
+			if err := n.Delete(t.Context(), name(i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		create(t, n, 40)
+		split(t, n, 2, true)
+		backUp(t, n, "young")
+		verify(t, s)
+		time.Sleep(3 * time.Hour)
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := restore.CopyBackup(t.Context(), s, copies, "old"); err != nil {
+			t.Fatal(err)
+		}
+		if again, err := restore.CopyBackup(t.Context(), s, copies, "old"); err != nil || again != 0 {
+			t.Errorf("the second copy took %d bytes, %v", again, err)
+		}
+
+		for _, from := range []shared{s, copies} {
+			n = restored(t, from, restore.Options{Backup: "old"})
+			time.Sleep(3 * time.Hour)
+			synctest.Wait()
+			for i := range 30 {
+				want := fmt.Sprint("kept ", i)
+				if i == 3 {
+					want += "lost" // by the last checkpoint, but not by the backup
+				}
+				if got, _ := content(t, n, name(i)); got != want {
+					t.Errorf("%s has %q", name(i), got)
+				}
+			}
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n = restored(t, s, restore.Options{Backup: "young", To: newShared(t)})
+		defer func() { _ = n.Close() }()
+		if got, _ := content(t, n, name(40)); got != "kept 40" {
+			t.Errorf("the younger backup has %q", got)
+		}
+	})
+}
+
+func TestBackupsThatCannotBeUsed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, used := newShared(t), newShared(t)
+		for _, store := range []shared{s, used} {
+			n := open(t, store.options(t, faultfs.New()))
+			fill(t, n)
+			backUp(t, n, "b")
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		o := restore.Options{Node: s.options(t, faultfs.New()), Backup: "other"}
+		if _, err := restore.Restore(t.Context(), s, o); !errors.Is(err, manifest.ErrNoBackup) {
+			t.Errorf("restored a backup that is not there: %v", err)
+		}
+		if _, err := restore.CopyBackup(t.Context(), s, used, "b"); !errors.Is(err, manifest.ErrForeign) {
+			t.Errorf("copied into another store: %v", err)
+		}
+		if _, err := restore.CopyBackup(t.Context(), s, s, "b"); !errors.Is(err, manifest.ErrForeign) {
+			t.Errorf("copied into the same store: %v", err)
+		}
+		copies := newShared(t)
+		if _, err := restore.CopyBackup(t.Context(), s, copies, "b"); err != nil {
+			t.Fatal(err)
+		}
+		if err := manifest.DeleteBackup(t.Context(), copies, manifest.BackupID{Name: "b", Request: "r-b"}, 2); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := restore.Restore(t.Context(), copies, restore.Options{Node: o.Node, Backup: "b"}); !errors.Is(err, manifest.ErrNoBackup) {
+			t.Errorf("restored a part of a backup: %v", err)
+		}
+		if _, err := restore.Restore(t.Context(), copies, restore.Options{Node: o.Node}); err == nil {
+			t.Error("restored copies of backups without one's name")
+		}
+	})
+}

@@ -1,0 +1,78 @@
+package restore_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/node/restore"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
+	"ursula/core/store/storetest"
+	"ursula/core/stream"
+	"ursula/core/stream/slot"
+)
+
+func TestAForkKeepsItsOwnBytesWhenItsSourceIsBehind(t *testing.T) {
+	groupOf := func(i int) (g uint32) {
+		for !slot.First(3, g).HasKey(name(i).Affinity()) {
+			g++
+		}
+		return g
+	}
+	source, fork := 0, 30
+	for groupOf(fork) == groupOf(source) {
+		fork++
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s, disk := newShared(t), faultfs.New()
+		n := open(t, s.options(t, disk))
+		fill(t, n)
+		old, key := disk.KillClone(), coldobject.Prefix(groupOf(source))+"root.json"
+		oldRoot, _, err := s.Read(t.Context(), key, manifest.MaxRoot)
+		if err != nil {
+			t.Fatal(err)
+		}
+		add(t, n, source, " and lost")
+		at := tailOf(t, n, source)
+		if _, err := n.Create(t.Context(), &stream.Command{
+			Name: name(fork), Expiry: stream.Forever(), Fork: &stream.Fork{Source: name(source), Requested: at},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		add(t, n, fork, "own")
+		checkpoint()
+		closeNode(t, n)
+		if err := s.Put(t.Context(), key, oldRoot); err != nil {
+			t.Fatal(err)
+		}
+
+		plain, err := restore.Prepare(t.Context(), s, restore.Options{Node: s.options(t, faultfs.New())})
+		if err != nil || len(plain.Lost) != 1 || plain.Kept == "" {
+			t.Fatalf("a plain restore drops the fork, and must keep it in a backup: %+v, %v", plain, err)
+		}
+		for _, o := range []restore.Options{{Partial: true}, {Survivors: []restore.Survivor{survivor(t, old)}}} {
+			to := newShared(t)
+			o.To, o.Node = to, to.options(t, faultfs.New())
+			report, err := restore.Restore(t.Context(), s, o)
+			if err != nil || len(report.Lost) > 0 || !slices.Equal(report.Detached, []stream.Name{name(fork)}) {
+				t.Fatalf("%+v, %v", report, err)
+			}
+			n = open(t, o.Node)
+			add(t, n, fork, " and new")
+			time.Sleep(3 * time.Hour)
+			page, err := n.Read(t.Context(), name(fork), store.ReadRequest{From: at, Max: 1 << 20})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, err := storetest.ReadPage(t.Context(), page); string(got) != "own and new" || page.Info.First != at.Position {
+				t.Errorf("the fork begins at %d with %q, %v", page.Info.First, got, err)
+			}
+			closeNode(t, n)
+			verify(t, to)
+		}
+	})
+}

@@ -1,0 +1,83 @@
+package restore_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/node/restore"
+	"ursula/core/storage/vfs/faultfs"
+)
+
+// The store alone tells which backups it has, and which of them lack parts or objects.
+func TestBackupsAreListedWithoutNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		backUp(t, n, "empty")
+		fill(t, n)
+		backUp(t, n, "full")
+		backUp(t, n, "partial")
+		key := coldobject.ID{Group: 1, Object: firstObject(t, s)}.Key()
+		if err := s.Delete(t.Context(), key); err != nil {
+			t.Fatal(err)
+		}
+		if err := n.CreateBackup(t.Context(), manifest.BackupID{Name: "late", Request: "r"}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		noted, err := n.Backups(t.Context())
+		if err != nil || len(noted) != 4 || noted[2].Groups == noted[2].Of || noted[2].Damaged[key] != 1 {
+			t.Errorf("the node lists %+v, %v", noted, err)
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if err := manifest.DeleteBackup(t.Context(), s, manifest.BackupID{Name: "partial", Request: "r-partial"}, 0); err != nil {
+			t.Fatal(err)
+		}
+		got, err := restore.ListBackups(t.Context(), s)
+		want := []restore.StoredBackup{
+			{BackupID: manifest.BackupID{Name: "empty"}},
+			{BackupID: manifest.BackupID{Name: "full"}, Missing: []string{key}},
+			{BackupID: manifest.BackupID{Name: "late"}, Missing: []string{key}},
+			{BackupID: manifest.BackupID{Name: "partial"}, Partial: true},
+		}
+		if err != nil || !slices.EqualFunc(got, want, func(a, b restore.StoredBackup) bool {
+			return a.Name == b.Name && a.Partial == b.Partial && a.Unreadable == nil && slices.Equal(a.Missing, b.Missing)
+		}) {
+			t.Errorf("the store lists %+v, %v", got, err)
+		}
+	})
+}
+
+// A restore forgets which objects a group has lent, unless live streams use them. A backup of the borrower still needs them.
+func TestABackupKeepsBorrowedObjectsAfterARestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		fill(t, n)
+		split(t, n, 1, true)
+		time.Sleep(time.Minute)
+		backUp(t, n, "b")
+		for i := range 30 {
+			if err := n.Delete(t.Context(), name(i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Hour)
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		n = restored(t, s, restore.Options{})
+		defer func() { _ = n.Close() }()
+		time.Sleep(3 * time.Hour)
+		synctest.Wait()
+		if f := verify(t, s); len(f.Backups) != 1 {
+			t.Errorf("found %+v", f)
+		}
+	})
+}

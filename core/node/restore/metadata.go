@@ -1,0 +1,68 @@
+package restore
+
+import (
+	"strings"
+
+	"ursula/core/cold"
+	"ursula/core/cold/manifest"
+	"ursula/core/node"
+	"ursula/core/routing"
+	"ursula/core/stream"
+	"ursula/core/subscription"
+)
+
+// restoreMetadata removes the entries of the old cluster, its members and its secret, and lets
+// subscriptions go on with the streams as they are now. notes are those of the backups that the
+// new store has, by group.
+func restoreMetadata(
+	groups []*stream.Machine, slots *routing.Map, notes map[int][]cold.BackupNote, id manifest.Identity, now int64,
+) error {
+	find := func(name stream.Name) (stream.Info, error) { return groups[slots.Group(name)].Stat(name, now) }
+	for g, m := range groups {
+		var batch stream.MetadataBatch
+		var failed error
+		m.EachMetadata("", func(key string, value []byte, _ uint64) bool {
+			if strings.HasPrefix(key, "cluster/") || strings.HasPrefix(key, cold.BackupNotes) {
+				batch.Sets = append(batch.Sets, stream.MetadataSet{Key: key})
+				return true
+			}
+			changed, err := subscription.Restore(key, value, find)
+			if changed != nil {
+				batch.Sets = append(batch.Sets, stream.MetadataSet{Key: key, Value: changed})
+			}
+			failed = err
+			return err == nil
+		})
+		if failed != nil {
+			return failed
+		}
+		if g == 0 {
+			entries, err := ofTheStore(slots, id)
+			if err != nil {
+				return err
+			}
+			batch.Sets = append(batch.Sets, entries...)
+		}
+		var kept stream.MetadataBatch
+		for _, n := range notes[g] {
+			kept.Sets = append(kept.Sets, n.Entry())
+		}
+		for _, c := range []stream.Command{{Metadata: &batch}, {Metadata: &kept}} {
+			c.Op, c.Now = stream.OpMetadata, now
+			if r, _ := m.Apply(&c, nil); r.Err != nil {
+				return r.Err
+			}
+		}
+	}
+	return nil
+}
+
+// ofTheStore returns the entries of group 0 that say what the store is, and who has its slots if groups were split.
+func ofTheStore(slots *routing.Map, id manifest.Identity) ([]stream.MetadataSet, error) {
+	entries := []stream.MetadataSet{node.StoreIdentity(id)}
+	if slots.Groups() == id.Groups {
+		return entries, nil
+	}
+	record, err := slots.Encode()
+	return append(entries, stream.MetadataSet{Key: routing.RecordKey, Value: record}), err
+}

@@ -1,0 +1,358 @@
+package restore_test
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/node"
+	"ursula/core/node/restore"
+	"ursula/core/replication/group"
+	"ursula/core/routing"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/store"
+	"ursula/core/store/storetest"
+	"ursula/core/stream"
+)
+
+// safeAfter is the age from which on everything that was acknowledged survives the loss of all
+// nodes: a checkpoint each 10 s, which takes a moment.
+const safeAfter = 20 * time.Second
+
+// written is a stream as its only producer knows it.
+type writtenStream struct {
+	inherited string // from the source of a fork
+	forked    *stream.Fork
+	created   time.Time
+	records   []record
+}
+
+type record struct {
+	data string
+	at   time.Time // acknowledged
+}
+
+func (w *writtenStream) content(records int) string {
+	var b strings.Builder
+	b.WriteString(w.inherited)
+	for _, r := range w.records[:records] {
+		b.WriteString(r.data)
+	}
+	return b.String()
+}
+
+// life is a store whose nodes come and go, beside its model.
+type life struct {
+	t       *testing.T
+	bucket  shared
+	disk    *faultfs.FS
+	node    *node.Node
+	random  *rand.Rand
+	streams map[stream.Name]*writtenStream
+	deleted map[stream.Name]time.Time
+	serial  int
+	lost    int // records that a restore did not have
+
+	cuts          int
+	splits        int
+	restoredSplit int // restores of groups that had split
+}
+
+// TestAStoreOutlivesItsNodes writes, forks, deletes, splits groups, restarts and restores at random. After a
+// restore every stream has what was acknowledged some time before, whole records in order, and
+// when its producer repeats everything, each record is there once.
+func TestAStoreOutlivesItsNodes(t *testing.T) {
+	lost, split, cuts := 0, 0, 0
+	for seed := range uint64(60) {
+		synctest.Test(t, func(t *testing.T) {
+			l := &life{
+				t: t, bucket: newShared(t), disk: faultfs.New(), random: rand.New(rand.NewPCG(seed, 3)),
+				streams: map[stream.Name]*writtenStream{}, deleted: map[stream.Name]time.Time{},
+			}
+			l.node = open(t, l.bucket.options(t, l.disk))
+			for range 60 {
+				l.step()
+				if t.Failed() {
+					t.Fatalf("seed %d", seed)
+				}
+			}
+			l.check()
+			if err := l.node.Close(); err != nil {
+				t.Error(err)
+			}
+			if f, err := restore.Verify(t.Context(), l.bucket); err != nil || f.Summary() != nil {
+				t.Errorf("seed %d: the bucket is not whole: %v, %v", seed, err, f.Summary())
+			}
+			lost, split, cuts = lost+l.lost, split+l.restoredSplit, cuts+l.cuts
+		})
+	}
+	if lost == 0 || split < 10 || cuts < 100 {
+		t.Errorf("restores lost %d records, %d were of groups that had split, and there were %d snapshots: the histories are too tame", lost, split, cuts)
+	}
+}
+
+func (l *life) step() {
+	switch l.random.IntN(20) {
+	case 0, 1, 2:
+		l.create()
+	case 3:
+		l.fork()
+	case 4:
+		l.delete()
+	case 5, 6:
+		time.Sleep(time.Duration(l.random.IntN(30)) * time.Second)
+	case 7:
+		l.check()
+	case 8:
+		if err := l.node.Close(); err != nil {
+			l.t.Error(err)
+		}
+		l.node = open(l.t, l.bucket.options(l.t, l.disk))
+	case 9:
+		l.restore()
+	case 10:
+		l.split()
+	case 11, 12:
+		l.cut()
+	default:
+		l.append()
+	}
+}
+
+func (l *life) pick() (stream.Name, *writtenStream) {
+	if len(l.streams) == 0 {
+		return "", nil
+	}
+	names := slices.Sorted(maps.Keys(l.streams))
+	name := names[l.random.IntN(len(names))]
+	return name, l.streams[name]
+}
+
+func (l *life) create() {
+	l.serial++
+	name := stream.Name(fmt.Sprintf("v1/s%d", l.serial))
+	l.streams[name] = &writtenStream{created: time.Now()}
+	l.make(name)
+}
+
+// make creates a stream, or confirms that it is there.
+func (l *life) make(name stream.Name) {
+	s := l.streams[name]
+	c := &stream.Command{Name: name, ContentType: "application/json", Expiry: stream.Forever()}
+	if s.forked != nil {
+		f := *s.forked
+		c.Fork = &f
+	}
+	if _, err := l.node.Create(l.t.Context(), c); err != nil {
+		l.t.Errorf("create %s: %v", name, err)
+	}
+}
+
+func (l *life) fork() {
+	source, s := l.pick()
+	if s == nil {
+		return
+	}
+	l.serial++
+	name := stream.Name(fmt.Sprintf("v1/f%d", l.serial))
+	at := l.random.IntN(len(s.records) + 1)
+	info, err := l.node.Head(l.t.Context(), source)
+	if err != nil {
+		l.t.Errorf("head of %s: %v", source, err)
+		return
+	}
+	inherited := s.content(at)
+	if p := info.Inherited(); p != nil && uint64(len(inherited)) < p.At {
+		return // it lacks what came before
+	}
+	l.streams[name] = &writtenStream{
+		inherited: inherited, created: time.Now(),
+		forked: &stream.Fork{Source: source, Requested: info.At(uint64(len(inherited)))},
+	}
+	l.make(name)
+}
+
+func (l *life) delete() {
+	if name, s := l.pick(); s != nil {
+		if err := l.node.Delete(l.t.Context(), name); err != nil {
+			l.t.Errorf("delete %s: %v", name, err)
+		}
+		delete(l.streams, name)
+		l.deleted[name] = time.Now()
+	}
+}
+
+// split splits one of the groups that there are, or may be.
+func (l *life) split() {
+	_, err := l.node.Split(l.t.Context(), l.random.Uint32N(uint32(3+l.splits)), l.random.IntN(4) == 0)
+	switch {
+	case err == nil:
+		l.splits++
+	case !errors.Is(err, routing.ErrFull) && !errors.Is(err, stream.ErrSplitting) && !errors.Is(err, group.ErrNoLeader):
+		l.t.Errorf("split: %v", err)
+	}
+}
+
+func (l *life) append() {
+	name, s := l.pick()
+	if s == nil {
+		return
+	}
+	data := fmt.Sprintf("%q,\n", strings.Repeat("x", l.random.IntN(6000))+fmt.Sprint(len(s.records)))
+	s.records = append(s.records, record{data: data})
+	if l.send(name, len(s.records)-1) {
+		l.t.Errorf("%s takes record %d for a duplicate", name, len(s.records)-1)
+	}
+	s.records[len(s.records)-1].at = time.Now()
+}
+
+// send appends a record as the stream's producer, and reports whether it was there already.
+func (l *life) send(name stream.Name, i int) (duplicate bool) {
+	c := &stream.Command{
+		Name: name, ContentType: "application/json", Data: []byte(l.streams[name].records[i].data),
+		Producer: stream.Producer{ID: "p", Epoch: 1, Seq: uint64(i)},
+	}
+	r, err := l.node.Append(l.t.Context(), c)
+	if err != nil || r.Err != nil {
+		l.t.Errorf("record %d of %s: %v, %v", i, name, err, r.Err)
+	}
+	return r.Duplicate
+}
+
+// check compares all streams with the model.
+func (l *life) check() {
+	for name, s := range l.streams {
+		if got, err := l.read(name); err != nil || got != s.content(len(s.records)) {
+			l.t.Errorf("%s has %d bytes, want %d: %v", name, len(got), len(s.content(len(s.records))), err)
+		}
+	}
+}
+
+// read reads a stream in small pages, which end where records do. What the stream no longer retains is taken as written,
+// if it has a snapshot instead.
+func (l *life) read(name stream.Name) (string, error) {
+	var all strings.Builder
+	info, err := l.node.Head(l.t.Context(), name)
+	if err == nil {
+		err = l.checkSnapshot(&info)
+	}
+	if err != nil {
+		return "", err
+	}
+	all.WriteString(l.streams[name].content(len(l.streams[name].records))[:info.First])
+	from := info.At(info.First)
+	for {
+		page, err := l.node.Read(l.t.Context(), name, store.ReadRequest{From: from, Max: 5000})
+		if err != nil {
+			return all.String(), err
+		}
+		part, err := storetest.ReadPage(l.t.Context(), page)
+		all.Write(part)
+		next, tail := page.Info.At(page.Next), page.AtTail
+		switch {
+		case err != nil:
+			return all.String(), err
+		case all.Len() > 0 && !strings.HasSuffix(all.String(), ",\n"):
+			return all.String(), errors.New("a page ends within a record")
+		case tail:
+			return all.String(), nil
+		}
+		from = next
+	}
+}
+
+// restore loses all nodes with their disks, and goes on from the bucket.
+func (l *life) restore() {
+	synctest.Wait() // the bucket is claimed
+	crash := time.Now()
+	if err := l.node.Close(); err != nil {
+		l.t.Error(err)
+	}
+	l.disk = faultfs.New()
+	report, err := restore.Restore(l.t.Context(), l.bucket, restore.Options{Node: l.bucket.options(l.t, l.disk), Force: true})
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	if len(report.Groups) > 3 {
+		l.restoredSplit++
+	}
+	l.node = open(l.t, l.bucket.options(l.t, l.disk))
+	listed := make(map[stream.Name]bool)
+	err = l.node.Streams().Each(l.t.Context(), "", func(i stream.Info) bool {
+		if listed[i.Name] {
+			l.t.Errorf("%s is there twice", i.Name)
+		}
+		listed[i.Name] = true
+		return true
+	})
+	if err != nil {
+		l.t.Error(err)
+	}
+	for name, at := range l.deleted {
+		l.stayGone(name, crash.Sub(at))
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.streams)) {
+		l.resume(name, crash)
+	}
+	l.check()
+}
+
+// stayGone deletes a stream again whose deletion was lost.
+func (l *life) stayGone(name stream.Name, age time.Duration) {
+	_, err := l.node.Head(l.t.Context(), name)
+	switch {
+	case errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone):
+		return
+	case err != nil || age > safeAfter:
+		l.t.Errorf("%s was deleted %v ago: %v", name, age, err)
+	}
+	if err := l.node.Delete(l.t.Context(), name); err != nil {
+		l.t.Errorf("delete %s again: %v", name, err)
+	}
+}
+
+// resume checks what a restored stream has, and repeats everything that was written.
+func (l *life) resume(name stream.Name, crash time.Time) {
+	s := l.streams[name]
+	got, err := l.read(name)
+	if errors.Is(err, stream.ErrNotFound) && crash.Sub(s.created) <= safeAfter {
+		if !l.remake(name) {
+			return
+		}
+		got, err = l.read(name)
+	}
+	kept := 0
+	for kept < len(s.records) && s.content(kept) != got {
+		kept++
+	}
+	if err != nil || s.content(kept) != got {
+		l.t.Errorf("%s has %d bytes, which are no whole records of its own: %v", name, len(got), err)
+		return
+	}
+	for i, r := range s.records {
+		if i >= kept && crash.Sub(r.at) > safeAfter {
+			l.t.Errorf("%s lost record %d, which was acknowledged %v before", name, i, crash.Sub(r.at))
+		}
+		if duplicate := l.send(name, i); duplicate != (i < kept) {
+			l.t.Errorf("%s has %d records, and takes %d for a duplicate: %v", name, kept, i, duplicate)
+		}
+	}
+	l.lost += len(s.records) - kept
+}
+
+// remake creates a stream again that was too young to survive. A fork whose source lost the
+// bytes, or is gone, is given up.
+func (l *life) remake(name stream.Name) bool {
+	if l.streams[name].forked != nil {
+		delete(l.streams, name)
+		return false
+	}
+	l.make(name)
+	return true
+}

@@ -1,0 +1,166 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/node"
+	"ursula/core/objstore"
+	"ursula/core/stream"
+)
+
+// Plan is a restore that has read its inputs and changed nothing yet. It can be executed once.
+type Plan struct {
+	Report
+
+	options Options
+	store   *source // without a bucket if there is no store to read
+	present present // the newest state in the store, whatever is restored
+	objects *objects
+	groups  []*stream.Machine
+	unsure  map[stream.Name]uint64 // see stream.Machine.Renew
+	term    uint64                 // the newest that is known of the old cluster
+	damage  []error                // the losses other than bytes in missing objects
+	kept    manifest.BackupID      // see Report.Kept
+
+	rootless bool // a group is lost, and nothing says which objects its streams need
+}
+
+// Prepare reads the store and the survivors. from is nil if there are survivors and no store.
+func Prepare(ctx context.Context, from objstore.Conditional, o Options) (*Plan, error) {
+	if names, err := o.Node.FS.List(o.Node.Dir); err == nil && len(names) > 0 && !node.UnfinishedSeed(o.Node.FS, o.Node.Dir) {
+		return nil, fmt.Errorf("%s %w: choose a new one", o.Node.Dir, ErrNotEmpty)
+	}
+	p := &Plan{options: o, store: &source{bucket: from}}
+	p.objects = &objects{local: make(map[string][]objstore.Store), damaged: make(map[string]bool)}
+	if err := p.openStore(ctx); err != nil {
+		return nil, err
+	}
+	if p.options.To != nil {
+		if _, err := unclaimed(ctx, p.options.To); err != nil {
+			return nil, err
+		}
+	}
+	p.TakesOver = p.store.bucket != nil && p.options.To == nil
+	origins, err := p.choose(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.load(ctx, origins); err != nil {
+		return nil, err
+	}
+	if err := p.identify(origins); err != nil {
+		return nil, err
+	}
+	if p.TakesOver {
+		if err := p.keepBackups(ctx); err != nil {
+			return nil, err
+		}
+	}
+	p.listLosses()
+	return p, nil
+}
+
+// openStore reads the identity and the roots. Survivors can do without a store that was emptied,
+// and fill it again.
+func (p *Plan) openStore(ctx context.Context) (err error) {
+	s, o := p.store, &p.options
+	if s.bucket == nil {
+		return nil
+	}
+	unidentified := s.identify(ctx)
+	if errors.Is(unidentified, ErrNoStore) || isDamage(unidentified) {
+		if found, err := s.identifyByState(ctx); found || err != nil {
+			unidentified = err
+		}
+	}
+	if unidentified != nil && (len(o.Survivors) == 0 || !errors.Is(unidentified, ErrNoStore)) {
+		return unidentified
+	}
+	if err := s.list(ctx); err != nil {
+		return err
+	}
+	p.objects.store, p.objects.stored = s.bucket, s.sizes
+	if unidentified != nil || len(o.Survivors) > 0 && onlyCopied(ctx, s.bucket) {
+		o.To, s.bucket = cmp.Or(o.To, s.bucket), nil
+		return nil
+	}
+	if p.present, err = readPresent(ctx, s); err != nil || o.Backup == "" {
+		return err
+	}
+	return s.openBackup(ctx, o.Backup)
+}
+
+// load rebuilds the chosen states, and makes them fit together.
+func (p *Plan) load(ctx context.Context, c *choice) error {
+	p.unsure = make(map[stream.Name]uint64)
+	for g, origin := range c.origins {
+		m, err := p.loadGroup(ctx, uint32(g), origin)
+		if err != nil {
+			return fmt.Errorf("group %d: %w", g, err)
+		}
+		p.groups = append(p.groups, m)
+	}
+	if !c.discardsStore {
+		p.applyDeletions()
+	}
+	if len(p.options.Survivors) > 0 || p.options.Partial { // a plain restore returns only whole streams
+		p.Detached = stream.DetachForks(p.groups, p.place)
+	}
+	p.Lost = stream.Reconcile(p.groups, p.place, time.Now().UnixMilli()).Forks
+	for g, m := range p.groups {
+		p.Groups = append(p.Groups, describe(m))
+		p.Groups[g].From = c.origins[g].name
+	}
+	return nil
+}
+
+func (p *Plan) place(name stream.Name) int { return int(p.store.slots.Group(name)) }
+
+// applyDeletions deletes the streams that the heartbeat lists as deleted since their checkpoint. It goes
+// by incarnation, so a stream that was created again, or restored since, stays.
+func (p *Plan) applyDeletions() {
+	for _, status := range p.present.heartbeat.Groups {
+		for _, ended := range status.Ended {
+			if name := stream.Name(ended.Name); ended.Deleted() && p.groups[p.place(name)].Tombstone(name, ended.ID) {
+				p.Deleted++
+			}
+		}
+	}
+}
+
+// identify settles the identity of the new cluster, and the backups that it must keep.
+func (p *Plan) identify(c *choice) (err error) {
+	p.Store, p.term = successor(p.store.id), max(p.store.term, c.term)
+	if p.TakesOver {
+		p.Store = p.store.id
+		p.Store.Epoch++
+	}
+	used := max(p.store.id.Incarnation, p.present.incarnation, c.incarnation)
+	for _, m := range p.groups {
+		used = max(used, m.Newest())
+	}
+	p.Store.Incarnation, err = stream.IncarnationFloor(used, rand.Uint64())
+	if p.TakesOver && p.present.hasState() && (c.discardsStore || len(p.damage)+len(p.Lost) > 0) {
+		p.kept = manifest.BackupID{
+			Name: fmt.Sprintf("before-restore-%d", p.store.id.Epoch), Request: time.Now().UTC().Format("20060102T150405Z"),
+		}
+		p.Kept = p.kept.Name
+	}
+	return err
+}
+
+// describe reports what a group has.
+func describe(m *stream.Machine) Group {
+	g := Group{Streams: m.Streams()}
+	if m.Time() != 0 {
+		g.Cut = time.UnixMilli(m.Time())
+	}
+	m.Each("", m.Time(), func(info stream.Info) bool { g.Bytes += info.Tail - max(info.Base, info.First); return true })
+	return g
+}

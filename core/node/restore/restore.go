@@ -1,0 +1,172 @@
+// Package restore creates the data directory of a new node from what is left of a cluster: its
+// object store, data directories of its nodes, or both.
+//
+// Prepare reads everything and changes nothing. It takes the newest state of each group, makes
+// the groups fit together, and reports what is kept and what is lost. Execute then fills the
+// directory. The new cluster either continues in another store, and the old one stays as it
+// is, or it takes the old store over by starting a new epoch, which fences the old nodes.
+//
+// Invariants:
+//   - Surviving directories are never changed.
+//   - The takeover is the last step, and no node starts on a directory before it.
+//   - State in the store that the new cluster does not continue is kept as a named backup.
+//   - Offsets of lost bytes are never issued again.
+//
+// Verify does what a restore would do, without a result, and reads everything.
+//
+// The package does not know S3, nor how states, logs and manifests are encoded.
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/node"
+	"ursula/core/objstore"
+	"ursula/core/stream"
+)
+
+// Options say what to restore, and where.
+type Options struct {
+	// Node has the new data directory, which must not exist or be empty. Without any object
+	// store, its Objects get copies of the cold objects.
+	Node node.Options
+	// To is another object store, in which the cluster continues. It gets copies of all objects
+	// that the streams need. nil: the cluster continues in the store that it had.
+	To objstore.Conditional
+	// Backup names the backup to restore. "": the newest state.
+	Backup string
+	// Survivors are data directories of the old cluster.
+	Survivors []Survivor
+	// Prefer chooses among diverged histories: the Dir of a survivor, or TheStore.
+	Prefer string
+	// Partial accepts the losses that the report lists.
+	Partial bool
+	// Force takes the store over although its heartbeat shows a running cluster.
+	Force bool
+	// Waiting is called before a wait of at most the given time for the heartbeat. Optional.
+	Waiting func(time.Duration)
+}
+
+// Survivor is a data directory, with the places where its node kept cold objects for itself.
+type Survivor struct {
+	*node.Survivor
+	Objects []objstore.Store
+}
+
+// TheStore names the object store as the origin of a group, and in Options.Prefer.
+const TheStore = "store"
+
+// Report is what a restore keeps and loses.
+type Report struct {
+	Store     manifest.Identity // of the restored cluster
+	TakesOver bool              // the cluster continues in the old store, and fences the old nodes
+	Groups    []Group
+	Lost      []stream.Name // forks whose source was not there yet
+	Detached  []stream.Name // such forks that keep their own bytes, as trimmed streams
+	Deleted   int           // streams that the heartbeat lists as deleted after their checkpoint
+	Losses    []error       // what only Options.Partial accepts
+	Kept      string        // the named backup with the state that the store had; "" if none is needed
+	Copied    int64         // bytes of cold objects that were copied
+}
+
+// Group is one restored group.
+type Group struct {
+	From    string    // the Dir of a survivor, or TheStore; "" if nothing is left of it
+	Cut     time.Time // of the last change that it has; zero if there is none
+	Streams int
+	Bytes   uint64 // of its streams
+}
+
+// Why a restore is refused. Test with errors.Is.
+var (
+	// ErrNoStore says that no cluster has claimed an object store.
+	ErrNoStore = errors.New("no store has written there")
+	// ErrNotEmpty says that there is something in the data directory to be made.
+	ErrNotEmpty = errors.New("is not an empty directory")
+	// ErrAlive says that a cluster still writes the store's heartbeat.
+	ErrAlive = errors.New("a running cluster uses the store")
+	// ErrIncomplete says that there are losses, and Options.Partial is not set.
+	ErrIncomplete = errors.New("not everything can be restored")
+	// ErrDiverged says that the survivors and the store have different histories.
+	ErrDiverged = errors.New("the histories have diverged")
+)
+
+// spareTerms is for leaders of the old store that go on for a while and number objects. Groups with more than 2^19 terms cannot split.
+const spareTerms = 1 << 12
+
+// Restore prepares a plan and executes it. from is nil if there are survivors and no store.
+func Restore(ctx context.Context, from objstore.Conditional, o Options) (*Report, error) {
+	p, err := Prepare(ctx, from, o)
+	if err != nil {
+		return nil, err
+	}
+	return p.Execute(ctx)
+}
+
+// Check returns why the plan cannot be executed. It may wait for the store's heartbeat.
+func (p *Plan) Check(ctx context.Context) error {
+	if p.TakesOver && !p.options.Force && !stoppedCleanly(ctx, p.store.bucket, p.store.found) {
+		// This comes first: a running cluster deletes objects, which look like losses.
+		if err := awaitSilence(ctx, p.store.bucket, p.options.Waiting); err != nil {
+			return err
+		}
+	}
+	return p.CheckLosses()
+}
+
+// Execute checks the plan and creates the data directory of a standalone node. After an error
+// the directory is empty, and the restore can be repeated. The store is then unchanged, apart from
+// copied objects, unless the takeover itself failed.
+func (p *Plan) Execute(ctx context.Context) (_ *Report, err error) {
+	if err := p.Check(ctx); err != nil {
+		return nil, err
+	}
+	o := &p.options.Node
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, node.DiscardSeed(o.FS, o.Dir))
+		}
+	}()
+	if p.options.To != nil {
+		if err := p.claimTarget(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.fill(ctx); err != nil {
+		return nil, err
+	}
+	if p.TakesOver {
+		if p, err = p.takeOver(ctx); err != nil {
+			return nil, fmt.Errorf("take the store over: %w", err)
+		}
+	}
+	return &p.Report, node.FinishSeed(o.FS, o.Dir)
+}
+
+// fill writes the plan's groups to the data directory, and copies the objects that the new
+// cluster's store lacks.
+func (p *Plan) fill(ctx context.Context) error {
+	o, now := p.options.Node, time.Now().UnixMilli()
+	if err := node.DiscardSeed(o.FS, o.Dir); err != nil {
+		return err
+	}
+	for _, m := range p.groups {
+		m.Renew(p.Store.Incarnation, p.unsure)
+	}
+	if err := restoreBuckets(p.groups, now); err != nil {
+		return err
+	}
+	if err := restoreMetadata(p.groups, p.store.slots, p.store.notes, p.Store, now); err != nil {
+		return err
+	}
+	keys := dataOf(p.groups)
+	o.Groups = p.Store.Groups
+	if err := node.Seed(ctx, o, p.groups, p.term+spareTerms); err != nil {
+		return fmt.Errorf("make the data directory: %w", err)
+	}
+	return p.copyObjects(ctx, keys)
+}

@@ -1,0 +1,242 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/node"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/stream/slot"
+)
+
+// replica is a group as a survivor has it.
+type replica struct {
+	*raftgroup.Replayed
+	lineage manifest.Lineage
+	// committed is the lineage without a last command that a later leader may have replaced.
+	committed manifest.Lineage
+}
+
+// disk is a survivor that was read.
+type disk struct {
+	Survivor
+	replicas map[uint32]*replica
+	damage   []error
+	store    manifest.Identity // zero if it is not known
+}
+
+func readDisk(s Survivor) (*disk, error) {
+	replayed, damage, err := s.Replicas()
+	if err != nil {
+		return nil, err
+	}
+	d := &disk{Survivor: s, replicas: make(map[uint32]*replica), damage: damage}
+	for g, state := range replayed {
+		r := &replica{Replayed: state}
+		committed := state.Committed
+		if s.Identity.Cluster == "" { // a standalone node commits what it has synced
+			state.Last, committed = nil, state.Applied
+		}
+		if r.lineage, err = node.LineageOf(state.Machine, state.Applied); err == nil {
+			r.committed, err = node.LineageOf(state.Machine, committed)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: group %d: %w", s.Dir, g, err)
+		}
+		d.replicas[g] = r
+	}
+	if r := d.replicas[0]; r != nil {
+		d.store, _ = node.StoreOf(r.Machine)
+	}
+	return d, nil
+}
+
+func (d *disk) groups() []uint32 { return slices.Sorted(maps.Keys(d.replicas)) }
+
+// chooseReplicas lets the survivors' replicas replace the roots that are not newer.
+func (p *Plan) chooseReplicas(ctx context.Context, c *choice) error {
+	if len(p.options.Survivors) == 0 {
+		return nil
+	}
+	disks, err := p.readDisks(c)
+	if err != nil {
+		return err
+	}
+	newest, terms := make(map[uint32]origin), make(map[uint32]uint64)
+	for _, d := range disks {
+		p.objects.addAll(ctx, d.Survivor)
+		p.damage = append(p.damage, d.damage...)
+		for g, r := range d.replicas {
+			terms[g] = max(terms[g], r.End.Term)
+			if best := newest[g].replica; best == nil || newer(r, best) {
+				newest[g] = origin{name: d.Dir, replica: r, share: r.Machine.Share(), parent: g}
+			}
+		}
+	}
+	epoch, err := p.epochOf(disks)
+	if err != nil {
+		return err
+	}
+	// A preference that only chooses among directories leaves the store's newer states of that history in.
+	overStore := p.options.Prefer != "" && len(disks) == len(p.options.Survivors)
+	relations := make(map[uint32]manifest.Relation)
+	for g, o := range newest {
+		relations[g] = compareRoot(p.present.root(g).AsCheckpointed(), o.replica, epoch)
+		overStore = overStore || p.options.Prefer != "" && relations[g] == manifest.Diverged
+	}
+	for _, g := range slices.Sorted(maps.Keys(newest)) {
+		o, root, relation := newest[g], p.present.root(g).AsCheckpointed(), relations[g]
+		switch storeCounts := relation == manifest.Descendant || relation == manifest.Diverged; {
+		case storeCounts && overStore:
+			c.discardsStore = true
+		case relation == manifest.Diverged:
+			return diverged(fmt.Sprintf("group %d in the store is not of the same history as in %s", g, o.name), o.name, TheStore)
+		case relation == manifest.Descendant:
+			continue
+		}
+		if epoch == 0 || root.Epoch == epoch {
+			terms[g] = max(terms[g], root.Term)
+		}
+		o.unsure = relation == manifest.Ancestor && terms[g] > o.replica.End.Term // a later leader may have replaced its last command
+		*c.at(g) = o
+	}
+	if c.discardsStore {
+		c.dropLaterSplits()
+	}
+	return nil
+}
+
+// dropLaterSplits forgets the groups that only the store's history has split off from a chosen replica.
+func (c *choice) dropLaterSplits() {
+	for g, o := range c.origins {
+		if o.root != nil && slices.ContainsFunc(c.origins, func(parent origin) bool {
+			return parent.replica != nil && contains(parent.share, o.share)
+		}) {
+			c.origins[g] = origin{parent: uint32(g)}
+		}
+	}
+}
+
+// readDisks reads all survivors, and returns those of the history that counts.
+func (p *Plan) readDisks(c *choice) (disks []*disk, err error) {
+	for _, s := range p.options.Survivors {
+		d, err := readDisk(s)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range d.replicas {
+			c.term, c.incarnation = max(c.term, r.End.Term), max(c.incarnation, r.Machine.Newest())
+		}
+		disks = append(disks, d)
+	}
+	prefer := p.options.Prefer
+	chosen := slices.IndexFunc(disks, func(d *disk) bool { return d.Dir == prefer })
+	switch {
+	case prefer == TheStore && p.store.bucket == nil:
+		return nil, fmt.Errorf("--prefer %s: %w", TheStore, ErrNoStore)
+	case prefer == TheStore:
+		return nil, nil
+	case chosen >= 0:
+		preferred := disks[chosen]
+		disks = slices.DeleteFunc(disks, func(d *disk) bool { return difference(d, preferred) != "" })
+	case prefer != "":
+		return nil, fmt.Errorf("--prefer %q is neither one of the directories nor %q", prefer, TheStore)
+	}
+	for i, a := range disks {
+		for _, b := range disks[:i] {
+			if why := difference(a, b); why != "" {
+				return nil, diverged(fmt.Sprintf("%s and %s %s", b.Dir, a.Dir, why), b.Dir, a.Dir)
+			}
+		}
+	}
+	return disks, nil
+}
+
+func diverged(why, one, other string) error {
+	return fmt.Errorf("%w: %s. Choose with --prefer %s or --prefer %s; a second run with the other choice, "+
+		"and with --to, exports the other history", ErrDiverged, why, one, other)
+}
+
+// difference says why two directories are not of one history, or returns "".
+func difference(a, b *disk) string {
+	x, y := a.Identity.Cluster, b.Identity.Cluster
+	if a.Identity.Groups != b.Identity.Groups || x != y && a.Identity.Disk != b.Identity.Disk ||
+		x == "" && y == "" && a.Identity.Disk != b.Identity.Disk {
+		return "are of different clusters"
+	}
+	for _, g := range a.groups() {
+		if other := b.replicas[g]; other != nil && order(a.replicas[g], other) == manifest.Diverged {
+			return fmt.Sprintf("have different entries in group %d", g)
+		}
+	}
+	return ""
+}
+
+// order compares two replicas of a group. A last command that a later leader has replaced was never
+// acknowledged, and does not count.
+func order(a, b *replica) manifest.Relation {
+	relation := manifest.Compare(a.lineage, b.lineage)
+	switch {
+	case relation != manifest.Diverged:
+		return relation
+	case a.End.Term < b.End.Term && continues(manifest.Compare(a.committed, b.lineage)):
+		return manifest.Ancestor
+	case b.End.Term < a.End.Term && continues(manifest.Compare(b.committed, a.lineage)):
+		return manifest.Descendant
+	}
+	return manifest.Diverged
+}
+
+// continues reports whether the second of two compared states has all that the first has.
+func continues(r manifest.Relation) bool { return r == manifest.Same || r == manifest.Ancestor }
+
+// newer reports whether a has more than b, or the same from a later leader.
+func newer(a, b *replica) bool {
+	relation := order(a, b)
+	return relation == manifest.Descendant || relation == manifest.Same && a.End.Term > b.End.Term
+}
+
+// epochOf checks that the survivors belong to the store, and returns their epoch there, 0 if none of
+// them has group 0. Without a store it takes over their identity.
+func (p *Plan) epochOf(disks []*disk) (uint64, error) {
+	id := &p.store.id
+	for _, d := range disks {
+		groups := d.Identity.Groups
+		switch {
+		case p.store.bucket == nil:
+			id.Store, id.Groups, id.Slots = cmp.Or(id.Store, d.store.Store), groups, int(slot.Count(uint32(groups)))
+		case groups != id.Groups || d.store.Store != "" && d.store.Store != id.Store:
+			return 0, fmt.Errorf("%w than %s: name its store with --from, or do without by --no-store", manifest.ErrForeign, d.Dir)
+		case d.store.Epoch > id.Epoch:
+			return 0, fmt.Errorf("%w: it has epoch %d, and %s is of epoch %d: name the store that the cluster used last with --from",
+				manifest.ErrForeign, id.Epoch, d.Dir, d.store.Epoch)
+		case d.store.Epoch != 0:
+			return d.store.Epoch, nil
+		}
+	}
+	return 0, nil
+}
+
+// compareRoot compares a root with a replica of a cluster in an epoch.
+func compareRoot(root *manifest.Root, r *replica, epoch uint64) manifest.Relation {
+	switch {
+	case root.State == nil, root.Epoch < epoch, root.Applied == 0 && root.Epoch == epoch:
+		return manifest.Ancestor
+	case root.Applied == 0, epoch != 0 && root.Epoch > epoch: // a takeover by release 070537e forgets the index
+		return manifest.Diverged
+	}
+	relation := manifest.CompareRoot(root, r.lineage)
+	if relation == manifest.Same && root.Lineage.Head().Last > root.Applied {
+		return manifest.Descendant // the cut may be later than the root's index says
+	}
+	if relation == manifest.Diverged && root.Term > r.End.Term {
+		if before := manifest.CompareRoot(root, r.committed); before == manifest.Same || before == manifest.Descendant {
+			return manifest.Descendant
+		}
+	}
+	return relation
+}

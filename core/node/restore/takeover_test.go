@@ -1,0 +1,182 @@
+package restore_test
+
+import (
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/node"
+	"ursula/core/node/restore"
+	"ursula/core/storage/vfs"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/stream"
+)
+
+func expectEpoch(t *testing.T, s shared, want uint64) {
+	t.Helper()
+	if id, err := manifest.ReadIdentity(t.Context(), s); err != nil || id.Epoch != want {
+		t.Errorf("the store has %+v, %v; want epoch %d", id, err, want)
+	}
+}
+
+func TestARunningClusterKeepsItsStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		fill(t, n)
+		backUp(t, n, "b")
+		for _, backup := range []string{"", "b"} {
+			disk := faultfs.New()
+			_, err := restore.Restore(t.Context(), s, restore.Options{Node: s.options(t, disk), Backup: backup})
+			if left, _ := disk.List("data"); !errors.Is(err, restore.ErrAlive) || len(left) > 0 {
+				t.Errorf("restored with %v, and left %v", err, left)
+			}
+		}
+		expectEpoch(t, s, 1)
+		checkAndClose(t, n)
+	})
+}
+
+// fullDisk has no room for Raft snapshots.
+type fullDisk struct{ vfs.FS }
+
+func (d fullDisk) Create(name string) (vfs.File, error) {
+	if strings.HasPrefix(name, "data/groups/") {
+		return nil, syscall.ENOSPC
+	}
+	return d.FS.Create(name)
+}
+
+func TestAFailedRestoreTakesNothingOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, disk := newShared(t), faultfs.New()
+		n := open(t, s.options(t, disk))
+		fill(t, n)
+		closeNode(t, n)
+		o := restore.Options{Node: s.options(t, faultfs.New())}
+		o.Node.FS = fullDisk{o.Node.FS}
+		if _, err := restore.Restore(t.Context(), s, o); err == nil {
+			t.Fatal("restored to a full disk")
+		}
+		if left, _ := o.Node.FS.List("data"); len(left) > 0 {
+			t.Errorf("the directory has %v", left)
+		}
+		expectEpoch(t, s, 1)
+		checkAndClose(t, open(t, s.options(t, disk)))
+	})
+}
+
+func TestAForcedTakeoverKeepsTheLastCheckpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		o := s.options(t, faultfs.New())
+		o.OnFatal = func(error) {}
+		old := open(t, o)
+		fill(t, old)
+		forced := restore.Options{Node: s.options(t, faultfs.New()), Force: true}
+		plan, err := restore.Prepare(t.Context(), s, forced)
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkpoint()
+		if _, err := plan.Execute(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		closeNode(t, old)
+		expectEpoch(t, s, 2)
+		checkAndClose(t, open(t, forced.Node))
+	})
+}
+
+// Whether or not a lost history reached the store, its offsets are never issued again.
+func TestRestoresNeverReuseOffsets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		create(t, n, 0)
+		backUp(t, n, "b")
+		closeNode(t, n)
+		var newest uint64
+		for round := range 12 {
+			o := restore.Options{Node: s.options(t, faultfs.New()), Backup: "b", Force: true}
+			if _, err := restore.Restore(t.Context(), s, o); err != nil {
+				t.Fatal(err)
+			}
+			if round%2 == 0 {
+				o.Node, _ = alone(t, o.Node.FS.(*faultfs.FS)) // leaves no trace in the store
+			}
+			n = open(t, o.Node)
+			add(t, n, 0, "more")
+			create(t, n, 1)
+			kept, err := n.Head(t.Context(), name(0))
+			if err != nil {
+				t.Fatal(err)
+			}
+			first, second := kept.Present(), tailOf(t, n, 1).Incarnation
+			if min(first, second) <= newest {
+				t.Fatalf("restore %d issues the incarnations %d and %d after %d", round, first, second, newest)
+			}
+			newest = max(first, second)
+			if round%2 == 1 {
+				checkpoint()
+			}
+			closeNode(t, n)
+		}
+	})
+}
+
+func TestARestoreAppliesTheHeartbeatsDeletions(t *testing.T) {
+	const deleted, replaced, trimmed, source = 0, 1, 2, 4
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		o := s.options(t, faultfs.New())
+		o.CheckpointEvery = time.Hour
+		n := open(t, o)
+		fill(t, n)
+		fork := &stream.Fork{Source: name(source), Requested: stream.Offset{Position: stream.CurrentTail}}
+		if _, err := n.Create(t.Context(), &stream.Command{Name: "v1/fork", Expiry: stream.Forever(), Fork: fork}); err != nil {
+			t.Fatal(err)
+		}
+		backUp(t, n, "b")
+		for _, i := range []int{deleted, replaced, source} {
+			if err := n.Delete(t.Context(), name(i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		create(t, n, replaced)
+		trim(t, n, trimmed)
+		checkpoint() // only heartbeats are due
+		closeNode(t, n)
+
+		n = restored(t, s, restore.Options{To: newShared(t)})
+		for i, want := range map[int]error{deleted: stream.ErrNotFound, replaced: stream.ErrNotFound, trimmed: nil, source: stream.ErrGone} {
+			if _, err := n.Head(t.Context(), name(i)); !errors.Is(err, want) {
+				t.Errorf("%s: %v, want %v", name(i), err, want)
+			}
+		}
+		if got, _ := content(t, n, "v1/fork"); got != "kept 4" {
+			t.Errorf("the fork has %q", got)
+		}
+		closeNode(t, n)
+		checkAndClose(t, restored(t, s, restore.Options{Backup: "b"}))
+	})
+}
+
+// trim publishes a snapshot of a stream, and trims the bytes before it.
+func trim(t *testing.T, n *node.Node, i int) {
+	t.Helper()
+	_, info := content(t, n, name(i))
+	for _, c := range []*stream.Command{
+		{Op: stream.OpPublish, Snapshot: &stream.Published{At: info.Tail, Digest: "d", Size: 1}, Data: []byte("s")},
+		{Op: stream.OpTrim, At: info.Tail},
+	} {
+		c.Name, c.ID = info.Name, info.ID
+		if _, err := n.Change(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,190 @@
+package blockcache
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"path"
+	"sync"
+
+	"ursula/core/objstore"
+	"ursula/core/storage/vfs"
+)
+
+const (
+	// chunkBytes is the unit of the cache: four blocks of a cold object with their headers,
+	// so that most reads of whole blocks find theirs in one chunk.
+	chunkBytes = 4 * 65_544
+
+	// maxWindow is how many chunks a request loads at most: 10 MiB, so that an object that
+	// was flushed with 8 MiB comes whole, with its index.
+	maxWindow = 40
+
+	// maxSizes bounds the objects whose sizes are known.
+	maxSizes = 16 << 10
+)
+
+// DefaultMemory is the budget for memory by default, in bytes.
+const DefaultMemory = 64 << 20
+
+// Options say what a Cache may take.
+type Options struct {
+	Memory int64 // bytes; 0 means DefaultMemory
+
+	// FS, Dir and Disk say where how many bytes may lie on a disk. Without Disk there
+	// are none. Dir must belong to this Cache alone.
+	FS   vfs.FS
+	Dir  string
+	Disk int64
+	// KeepFree is how many bytes the file system must have left for the cache to grow.
+	KeepFree int64
+}
+
+// Cache is a objstore.Store in front of another one.
+type Cache struct {
+	store   objstore.Store
+	budget  int64 // of memory
+	window  int64 // chunks that a request loads at most
+	buffers buffers
+	disk    *disk // nil without one
+	hedges  hedges
+	count   counters
+	tasks   sync.WaitGroup
+
+	mu      sync.Mutex
+	closed  bool
+	windows map[chunk]*window // each under all its chunks
+	order   order[*window]    // those that are loaded
+	used    int64             // bytes of memory
+	highest int64             // chunks that an object has had here at most
+	sizes   map[string]int64  // of objects
+	drops   uint64            // counts Forget: a size that was asked for before is not kept
+	marks   map[chunk]mark
+	paces   map[string]int64 // chunks at a time of readers at the end of an object, by directory
+}
+
+var _ objstore.Copies = (*Cache)(nil)
+
+// chunk names a piece of an object.
+type chunk struct {
+	key string
+	n   int64 // chunks before it
+}
+
+func (c chunk) plus(n int64) chunk { return chunk{c.key, c.n + n} }
+
+// chunksOf is how many chunks so many bytes take.
+func chunksOf(bytes int64) int64 { return (bytes + chunkBytes - 1) / chunkBytes }
+
+// Open returns a Cache in front of a bucket. The cache on disk begins empty, whatever an
+// earlier process left in the directory. Close it before the bucket.
+func Open(store objstore.Store, o Options) (*Cache, error) {
+	if o.Memory == 0 {
+		o.Memory = DefaultMemory
+	}
+	c := &Cache{
+		store: store, budget: o.Memory, window: min(max(o.Memory/6/chunkBytes, 1), maxWindow),
+		windows: make(map[chunk]*window), order: newOrder[*window](o.Memory),
+		sizes: make(map[string]int64), marks: make(map[chunk]mark), paces: make(map[string]int64),
+	}
+	c.buffers.largest = c.window*chunkBytes + spare
+	if o.Disk < slotBytes {
+		return c, nil
+	}
+	if err := o.FS.MkdirAll(o.Dir); err != nil {
+		return nil, fmt.Errorf("open block cache: %w", err)
+	}
+	file, err := o.FS.Create(path.Join(o.Dir, fileName))
+	if err != nil {
+		return nil, fmt.Errorf("open block cache: %w", err)
+	}
+	c.disk = newDisk(o, file)
+	return c, nil
+}
+
+// Close ends requests that go on in the background, and gives the disk back. No other
+// call may be under way.
+func (c *Cache) Close() {
+	c.mu.Lock()
+	c.closed = true
+	for _, w := range c.windows {
+		w.cancel()
+	}
+	c.mu.Unlock()
+	c.tasks.Wait()
+	if c.disk != nil {
+		c.disk.remove()
+	}
+}
+
+// Put implements objstore.Store. What is written is not kept: it is in the memory of the
+// node that writes it, and most of it is never read from the store.
+func (c *Cache) Put(ctx context.Context, key string, parts ...[]byte) error {
+	err := c.store.Put(ctx, key, parts...)
+	c.Forget(key)
+	return err
+}
+
+// Delete implements objstore.Store.
+func (c *Cache) Delete(ctx context.Context, key string) error {
+	err := c.store.Delete(ctx, key)
+	c.Forget(key)
+	return err
+}
+
+// Forget implements objstore.Copies.
+func (c *Cache) Forget(key string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.drops++
+	delete(c.sizes, key)
+	for at := (chunk{key: key}); at.n < c.highest; at.n++ {
+		if w := c.windows[at]; w != nil {
+			c.unlink(w)
+		}
+		if s := c.disk.find(at); s != nil {
+			c.disk.drop(s)
+		}
+	}
+}
+
+// List implements objstore.Store.
+func (c *Cache) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return c.store.List(ctx, prefix)
+}
+
+// Stat implements objstore.Store. It may go on to describe an object that was deleted by
+// others.
+func (c *Cache) Stat(ctx context.Context, key string) (objstore.Object, error) {
+	if err := ctx.Err(); err != nil {
+		return objstore.Object{}, err
+	}
+	c.mu.Lock()
+	size, known := c.sizes[key]
+	drops := c.drops
+	c.mu.Unlock()
+	if known {
+		return objstore.Object{Key: key, Size: size}, nil
+	}
+	object, err := c.store.Stat(ctx, key)
+	if err != nil {
+		return object, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.drops == drops {
+		remember(c.sizes, maxSizes, key, object.Size)
+	}
+	return object, nil
+}
+
+// remember adds to a map that forgets any other element when it is full.
+func remember[K comparable, V any](m map[K]V, limit int, k K, v V) {
+	if _, ok := m[k]; !ok && len(m) >= limit {
+		for old := range m {
+			delete(m, old)
+			break
+		}
+	}
+	m[k] = v
+}

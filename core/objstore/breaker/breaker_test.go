@@ -1,0 +1,193 @@
+package breaker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/objstore"
+	"ursula/core/objstore/breaker"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/objstoretest"
+	"ursula/core/storage/vfs/faultfs"
+)
+
+func TestAcceptance(t *testing.T) {
+	open := func(t *testing.T) objstore.Conditional {
+		b, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "objects"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(b.Close)
+		return breaker.New(b, nil)
+	}
+	objstoretest.Run(t, func(t *testing.T) objstore.Store { return open(t) })
+	objstoretest.RunConditional(t, open)
+}
+
+// TestRequestsInFiveMinutes has 100 readers ask again and again, and some of them give up
+// before the store's adapter does.
+func TestRequestsInFiveMinutes(t *testing.T) {
+	for name, outage := range map[string]behaviour{"refuses": refuses, "hangs": hangs} {
+		for _, timeout := range []time.Duration{2 * time.Second, time.Hour} {
+			t.Run(fmt.Sprint(name, "/", timeout), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { testOutage(t, outage, timeout) })
+			})
+		}
+	}
+}
+
+func testOutage(t *testing.T, outage behaviour, timeout time.Duration) {
+	s := newStore(outage)
+	b := breaker.New(s, nil)
+	ctx, end := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer end()
+	readers(100, func() {
+		for ctx.Err() == nil {
+			waiting, leave := context.WithTimeout(ctx, timeout)
+			_ = get(waiting, b)
+			leave()
+			time.Sleep(time.Second)
+		}
+	})
+	// The SDK may send each of them three times: 300 are allowed.
+	if n := s.requests.Load(); n < 10 || n > 100 {
+		t.Errorf("the store got %d requests", n)
+	}
+	s.behave(works)
+	time.Sleep(20 * time.Second)
+	if err := get(t.Context(), b); err != nil {
+		t.Errorf("no probe after the outage: %v", err)
+	}
+	readers(100, func() {
+		if err := get(t.Context(), b); err != nil {
+			t.Errorf("after the first answer: %v", err)
+		}
+	})
+}
+
+func readers(n int, read func()) {
+	var all sync.WaitGroup
+	for range n {
+		all.Go(read)
+	}
+	all.Wait()
+}
+
+func TestRefusalSaysSinceWhenAndWhy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := breaker.New(newStore(refuses), nil)
+		for range 3 {
+			time.Sleep(time.Minute)
+			_ = get(t.Context(), b)
+		}
+		err := get(t.Context(), b)
+		const want = "object store is unavailable since 2000-01-01T00:01:00Z: get a.x: object store is unavailable: 503"
+		if !errors.Is(err, objstore.ErrUnavailable) || err.Error() != want {
+			t.Errorf("%v\nwant\n%s", err, want)
+		}
+	})
+}
+
+// TestOnlyFailuresInARowCount puts an outcome between the second and the third refusal.
+func TestOnlyFailuresInARowCount(t *testing.T) {
+	for _, row := range []struct {
+		between error
+		refused bool // the call after the third refusal
+	}{
+		{nil, false}, {objstore.ErrNotFound, false}, {objstore.ErrConflict, false}, {objstore.ErrTooLarge, false}, {io.EOF, false},
+		{objstore.ErrKey, true},
+	} {
+		s := newStore(refuses)
+		b := breaker.New(s, nil)
+		_, _ = get(t.Context(), b), get(t.Context(), b)
+		s.behave(func(context.Context) error { return row.between })
+		if err := get(t.Context(), b); err != row.between {
+			t.Errorf("%v became %v", row.between, err)
+		}
+		s.behave(refuses)
+		_, _ = get(t.Context(), b), get(t.Context(), b)
+		if refused := s.requests.Load() == 4; refused != row.refused {
+			t.Errorf("with %v between refusals, calls are refused: %v, want %v", row.between, refused, row.refused)
+		}
+	}
+}
+
+// TestCallersThatLeaveSoonSayNothing has clients hang up on a slow store that works.
+func TestCallersThatLeaveSoonSayNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(hangs)
+		b := breaker.New(s, nil)
+		for range 100 {
+			ctx, leave := context.WithTimeout(t.Context(), time.Second/2)
+			_ = get(ctx, b)
+			leave()
+		}
+		if n := s.requests.Load(); n != 100 {
+			t.Errorf("only %d calls were sent", n)
+		}
+	})
+}
+
+// TestCallsFromBeforeAnOutageAreNoNews has calls time out after the store has recovered.
+func TestCallsFromBeforeAnOutageAreNoNews(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(hangs)
+		b := breaker.New(s, nil)
+		var old sync.WaitGroup
+		for range 10 {
+			old.Go(func() { _ = get(t.Context(), b) })
+		}
+		synctest.Wait()
+		s.behave(refuses)
+		for range 3 {
+			_ = get(t.Context(), b)
+		}
+		s.behave(works)
+		time.Sleep(2 * time.Second)
+		if err := get(t.Context(), b); err != nil {
+			t.Fatal(err)
+		}
+		old.Wait()
+		if err := get(t.Context(), b); err != nil {
+			t.Errorf("old calls made a good store unavailable: %v", err)
+		}
+	})
+}
+
+// TestListingsLeaveRoom deletes while more listings are under way than calls may be.
+func TestListingsLeaveRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := breaker.New(newStore(works), nil)
+		var deleted sync.WaitGroup
+		deleted.Add(100)
+		readers(100, func() {
+			for range b.List(t.Context(), "") {
+				if err := b.Delete(t.Context(), "a.x"); err != nil {
+					t.Error(err)
+				}
+				deleted.Done()
+				deleted.Wait()
+			}
+		})
+	})
+}
+
+func TestUnavailableStoreIsNotListed(t *testing.T) {
+	b := breaker.New(newStore(refuses), nil)
+	for range 3 {
+		_ = get(t.Context(), b)
+	}
+	var errs []error
+	for _, err := range b.List(t.Context(), "") {
+		errs = append(errs, err)
+	}
+	if len(errs) != 1 || !errors.Is(errs[0], objstore.ErrUnavailable) {
+		t.Errorf("listed %v", errs)
+	}
+}

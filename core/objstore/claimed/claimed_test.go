@@ -1,0 +1,116 @@
+package claimed_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/objstore"
+	"ursula/core/objstore/claimed"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/objstoretest"
+	"ursula/core/storage/vfs/faultfs"
+)
+
+type noCopies struct{ objstore.Store }
+
+func (noCopies) Forget(string) {}
+
+func (noCopies) Ahead(context.Context, string, int64, int64) {}
+
+// reading notes that a read was told ahead.
+type reading struct {
+	noCopies
+	told bool
+}
+
+func (r *reading) Ahead(context.Context, string, int64, int64) { r.told = true }
+
+// TestOnlyTheOwnerReadsAhead also wants nobody to wait for that.
+func TestOnlyTheOwnerReadsAhead(t *testing.T) {
+	var of reading
+	b := claimed.New(&of)
+	if b.Ahead(t.Context(), "a.x", 0, 1); of.told {
+		t.Error("a bucket that may be others' is read ahead")
+	}
+	b.Answer(true)
+	if b.Ahead(t.Context(), "a.x", 0, 1); !of.told {
+		t.Error("nothing is read ahead")
+	}
+}
+
+func open(t *testing.T) (*claimed.Store, objstore.Store) {
+	t.Helper()
+	b, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "objects"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(b.Close)
+	return claimed.New(noCopies{b}), b
+}
+
+func TestAcceptance(t *testing.T) {
+	objstoretest.Run(t, func(t *testing.T) objstore.Store {
+		b, _ := open(t)
+		b.Answer(true)
+		return b
+	})
+}
+
+// calls are all that a bucket can be asked, about the object a.x.
+func calls(ctx context.Context, b objstore.Store) map[string]error {
+	_, stat := b.Stat(ctx, "a.x")
+	_, get := b.Get(ctx, "a.x", make([]byte, 1), 0)
+	errs := map[string]error{"stat": stat, "get": get, "put": b.Put(ctx, "b.x"), "delete": b.Delete(ctx, "a.x")}
+	for _, err := range b.List(ctx, "") {
+		errs["list"] = err
+	}
+	return errs
+}
+
+func TestNothingReachesABucketOfOthers(t *testing.T) {
+	b, of := open(t)
+	if err := of.Put(t.Context(), "a.x", []byte("theirs")); err != nil {
+		t.Fatal(err)
+	}
+	b.Answer(false)
+	errs := calls(t.Context(), b)
+	for call, err := range errs {
+		if !errors.Is(err, objstore.ErrUnavailable) {
+			t.Errorf("%s: %v", call, err)
+		}
+	}
+	_, stays := of.Stat(t.Context(), "a.x")
+	if _, err := of.Stat(t.Context(), "b.x"); len(errs) != 5 || stays != nil || !errors.Is(err, objstore.ErrNotFound) {
+		t.Errorf("%d calls failed; theirs: %v, ours: %v", len(errs), stays, err)
+	}
+	b.Answer(true)
+	if _, err := b.Stat(t.Context(), "a.x"); err != nil {
+		t.Errorf("after the answer has changed: %v", err)
+	}
+}
+
+func TestCallsWaitForTheFirstAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := open(t)
+		done := false
+		go func() {
+			if err := b.Put(t.Context(), "a.x"); err != nil {
+				t.Error(err)
+			}
+			done = true
+		}()
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if done {
+			t.Error("a call does not wait")
+		}
+		b.Answer(true)
+		synctest.Wait()
+		if !done {
+			t.Error("a call waits after the answer")
+		}
+	})
+}

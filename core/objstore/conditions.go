@@ -1,0 +1,109 @@
+package objstore
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"sync"
+)
+
+// ErrIncompatible says that the store lacks a feature that Ursula needs. Retrying does not help.
+var ErrIncompatible = errors.New("the object store is not compatible")
+
+// ErrUnconditional is the ErrIncompatible of a store that rejects or ignores conditional writes.
+var ErrUnconditional = fmt.Errorf("%w: it does not honour conditional writes, "+
+	"by which Ursula keeps leaders apart: use another store, or a newer version of it", ErrIncompatible)
+
+// rivals is how many writers compete in a check.
+const rivals = 8
+
+// CheckConditions tests that exactly one of several writers wins on a condition, and that its
+// object can be read back. The error wraps ErrIncompatible if the store fails the test; after
+// other errors the check can be repeated. It writes an object under check/ and deletes it.
+func CheckConditions(ctx context.Context, b Conditional) (err error) {
+	key := "check/" + rand.Text() + ".txt"
+	defer func() {
+		if left := b.Delete(context.WithoutCancel(ctx), key); err == nil {
+			err = left
+		}
+	}()
+	create := condition{"If-None-Match", func(content []byte) (Version, error) { return b.Create(ctx, key, content) }}
+	version, err := create.check(ctx, b, key)
+	if err != nil {
+		return err
+	}
+	replace := condition{"If-Match", func(content []byte) (Version, error) { return b.Replace(ctx, key, version, content) }}
+	_, err = replace.check(ctx, b, key)
+	return err
+}
+
+// condition is a conditional write that must succeed exactly once.
+type condition struct {
+	header string
+	write  func(content []byte) (Version, error)
+}
+
+// maxCheckBytes limits the object that a check reads back.
+const maxCheckBytes = 4096
+
+func (c condition) content(writer int) []byte { return fmt.Appendf(nil, "%s %d", c.header, writer) }
+
+// check returns the version of the winner's object.
+func (c condition) check(ctx context.Context, b Conditional, key string) (Version, error) {
+	winner, version, err := c.compete()
+	if err != nil {
+		return "", err
+	}
+	// The losers may have been throttled, which says nothing about the condition.
+	switch _, err := c.write(c.content(rivals + 1)); {
+	case err == nil:
+		return "", fmt.Errorf("%w (it accepted a write whose %s did not hold)", ErrUnconditional, c.header)
+	case !errors.Is(err, ErrConflict):
+		return "", fmt.Errorf("check %s: %w", c.header, err)
+	}
+	content, read, _, err := b.ReadAged(ctx, key, maxCheckBytes)
+	switch {
+	case errors.Is(err, ErrNotFound), err == nil && !bytes.Equal(content, c.content(winner)):
+		return "", fmt.Errorf("%w: a read does not return the object that was just written", ErrIncompatible)
+	case err != nil:
+		return "", fmt.Errorf("check %s: %w", c.header, err)
+	case read == "" || version == "":
+		return "", fmt.Errorf("%w (its responses have no ETag)", ErrUnconditional)
+	}
+	return read, nil
+}
+
+// compete lets writers write at once, and returns the only winner.
+func (c condition) compete() (winner int, _ Version, _ error) {
+	var writers sync.WaitGroup
+	versions, failures := make([]Version, rivals), make([]error, rivals)
+	for i := range rivals {
+		writers.Go(func() { versions[i], failures[i] = c.write(c.content(i)) })
+	}
+	writers.Wait()
+	var won int
+	var unclear error
+	for i, err := range failures {
+		if err == nil {
+			won, winner = won+1, i
+		} else if !errors.Is(err, ErrConflict) && !errors.Is(unclear, ErrIncompatible) {
+			unclear = err
+		}
+	}
+	switch {
+	case won > 1:
+		return 0, "", fmt.Errorf("%w (%d of %d writers won with the same %s)", ErrUnconditional, won, rivals, c.header)
+	case won == 1:
+		return winner, versions[winner], nil
+	case unclear != nil: // the winner's response may have been lost
+		return 0, "", fmt.Errorf("check %s: %w", c.header, unclear)
+	}
+	// A store may reject all writes that overlap. It must accept a single one.
+	version, err := c.write(c.content(rivals))
+	if errors.Is(err, ErrConflict) {
+		err = fmt.Errorf("%w (it rejects writes whose %s holds)", ErrUnconditional, c.header)
+	}
+	return rivals, version, err
+}

@@ -1,0 +1,159 @@
+package monitored
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/objstore"
+)
+
+// fake is a store that denies some kinds of calls, or hangs.
+type fake struct {
+	objstore.Conditional
+	mu      sync.Mutex
+	denied  []kind
+	hangs   bool
+	calls   int
+	objects map[string]bool
+}
+
+func (f *fake) deny(kinds ...kind) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.denied = kinds
+}
+
+func (f *fake) count() (calls, objects int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.calls, len(f.objects)
+}
+
+func (f *fake) call(ctx context.Context, k kind, do func() error) error {
+	if f.hangs {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.calls++; slices.Contains(f.denied, k) {
+		return objstore.ErrUnavailable
+	}
+	return do()
+}
+
+func (f *fake) Put(ctx context.Context, key string, _ ...[]byte) error {
+	return f.call(ctx, writes, func() error { f.objects[key] = true; return nil })
+}
+
+func (f *fake) Delete(ctx context.Context, key string) error {
+	return f.call(ctx, deletions, func() error { delete(f.objects, key); return nil })
+}
+
+func (f *fake) Stat(ctx context.Context, _ string) (objstore.Object, error) {
+	return objstore.Object{}, f.call(ctx, reads, func() error { return objstore.ErrNotFound })
+}
+
+func probed(t *testing.T, f *fake, wanted bool) *Store {
+	f.objects = map[string]bool{}
+	b := New(f, Options{})
+	go b.Probe(t.Context(), Probes{Wanted: func() bool { return wanted }, Writable: func() bool { return true }, ReadKey: "a.x"})
+	return b
+}
+
+func useOnce(ctx context.Context, b *Store) {
+	_ = b.Delete(ctx, "b.x")
+	_, _ = b.Stat(ctx, "b.x")
+	_ = b.Put(ctx, "b.x")
+}
+
+func after(d time.Duration, b *Store) Status {
+	time.Sleep(d)
+	synctest.Wait()
+	return b.Status()
+}
+
+// TestEachKindOfCallCanFailAlone finds the failure by probes, although the other kinds succeed.
+func TestEachKindOfCallCanFailAlone(t *testing.T) {
+	for k := range kinds {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fake{denied: []kind{k}}
+			b := probed(t, f, false)
+			began := time.Now()
+			useOnce(t.Context(), b)
+			if s := after(failAfter-time.Second, b); s != (Status{}) {
+				t.Errorf("kind %d, soon: %+v", k, s)
+			}
+			if s := after(time.Minute, b); !errors.Is(s.Failure, objstore.ErrUnavailable) || !s.Since.Equal(began) {
+				t.Errorf("kind %d, later: %+v", k, s)
+			}
+			if _, objects := f.count(); objects > 2 {
+				t.Errorf("kind %d: probes have left %d objects", k, objects)
+			}
+		})
+	}
+}
+
+func TestOneFailureIsForgottenAndProbesEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{denied: []kind{writes, reads, deletions}}
+		b := probed(t, f, false)
+		useOnce(t.Context(), b)
+		f.deny()
+		s := after(time.Hour, b)
+		if calls, objects := f.count(); s != (Status{}) || calls != 6 || objects != 0 {
+			t.Errorf("%+v after %d calls, %d objects", s, calls, objects)
+		}
+	})
+}
+
+func TestRelapsesProlongRecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{}
+		b := probed(t, f, true)
+		for _, step := range []struct{ calm, hold time.Duration }{
+			{time.Minute, firstHold}, {time.Minute, 2 * firstHold}, {time.Minute, 4 * firstHold}, {forgetAfter, firstHold},
+		} {
+			if s := after(step.calm, b); !s.Verified {
+				t.Fatalf("before the outage: %+v", s)
+			}
+			f.deny(writes)
+			if s := after(failAfter-time.Millisecond, b); s != (Status{}) { // so that nobody hands groups to this one
+				t.Fatalf("before any process can be failing: %+v", s)
+			}
+			if s := after(time.Minute, b); s.Failure == nil {
+				t.Fatalf("in the outage: %+v", s)
+			}
+			f.deny()
+			if s := after(step.hold-time.Second, b); s != (Status{Recovering: true}) {
+				t.Fatalf("within %v: %+v", step.hold, s)
+			}
+			if s := after(2*probeEvery, b); !s.Verified {
+				t.Fatalf("after %v: %+v", step.hold, s)
+			}
+		}
+	})
+}
+
+func TestAStoreThatHangsFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := probed(t, &fake{hangs: true}, false)
+		impatient, cancel := context.WithTimeout(t.Context(), leastWait/2)
+		defer cancel()
+		useOnce(impatient, b)
+		if s := after(time.Minute, b); s != (Status{}) {
+			t.Errorf("after a caller has left early: %+v", s)
+		}
+		patient, cancel := context.WithTimeout(t.Context(), leastWait)
+		defer cancel()
+		useOnce(patient, b)
+		if s := after(time.Minute, b); !errors.Is(s.Failure, context.DeadlineExceeded) {
+			t.Errorf("after a caller has waited: %+v", s)
+		}
+	})
+}

@@ -1,0 +1,113 @@
+package moving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ursula/core/objstore"
+)
+
+// ErrNeeded says that a purge could destroy the only copy of something.
+var ErrNeeded = errors.New("the store is still needed")
+
+// purgeWidth is how many deletions of a purge run at a time.
+const purgeWidth = 16
+
+// Purge deletes the objects, records and named backups of a former store after its move.
+type Purge struct {
+	Options
+	// Last is the key of the record that says whose store it is. It is deleted last, so that an
+	// interrupted purge can verify it again.
+	Last string
+	// WithBackups allows deleting named backups that the present store does not have.
+	WithBackups bool
+	// Slice is how long one Run keeps deleting.
+	Slice time.Duration
+}
+
+// Run returns how many objects it deleted and how many are left; call it again until none is.
+// It deletes nothing and returns an error that wraps ErrNeeded unless the present store is
+// another store, and has every object that the state names.
+func (p Purge) Run(ctx context.Context, c Catalog) (deleted, left int, err error) {
+	b := New(p.Options)
+	stages, err := p.stages(ctx, b)
+	if left = len(slices.Concat(stages...)); err != nil || left == 0 {
+		return 0, left, err
+	}
+	if err := p.check(ctx, b, c, stages[0]); err != nil {
+		return 0, left, err
+	}
+	end := time.Now().Add(p.Slice)
+	for _, keys := range stages {
+		for batch := range slices.Chunk(keys, purgeWidth) {
+			var deletions errgroup.Group
+			for _, key := range batch {
+				deletions.Go(func() error { return p.Former.Delete(ctx, key) })
+			}
+			if err := deletions.Wait(); err != nil {
+				return deleted, left, err
+			}
+			if deleted, left = deleted+len(batch), left-len(batch); !time.Now().Before(end) {
+				return deleted, left, nil
+			}
+		}
+	}
+	return deleted, left, nil
+}
+
+// stages lists the keys in the order of deletion. Backups and records go before the objects
+// that they name, so that a half-purged store does not look restorable.
+func (p Purge) stages(ctx context.Context, b *Store) ([][]string, error) {
+	var backups, records, objects, last []string
+	for object, err := range p.listFormer(ctx, "") {
+		switch key := object.Key; {
+		case err != nil:
+			return nil, err
+		case key == p.Last:
+			last = append(last, key)
+		case p.Backups != "" && strings.HasPrefix(key, p.Backups):
+			backups = append(backups, key)
+		case b.options.Records(key), isProbe(key):
+			records = append(records, key)
+		case p.Moves(key):
+			objects = append(objects, key)
+		}
+	}
+	return [][]string{backups, records, objects, last}, nil
+}
+
+func (p Purge) check(ctx context.Context, b *Store, c Catalog, backups []string) error {
+	if p.Needed != nil && p.Needed() {
+		return fmt.Errorf("%w: a member uses it, still copies objects, or does not answer", ErrNeeded)
+	}
+	if err := b.tellApart(ctx); errors.Is(err, errSame) {
+		return fmt.Errorf("%w: it is the current store under another name", ErrNeeded)
+	} else if err != nil {
+		return err
+	}
+	for _, prefix := range c.Prefixes() {
+		if missing, err := b.missing(ctx, c, prefix); err != nil {
+			return err
+		} else if len(missing) > 0 {
+			return fmt.Errorf("%w: the current store lacks %d objects, such as %s", ErrNeeded, len(missing), missing[0])
+		}
+	}
+	if p.WithBackups {
+		return nil
+	}
+	for _, key := range backups {
+		if _, err := p.Present.Stat(ctx, key); errors.Is(err, objstore.ErrNotFound) {
+			return fmt.Errorf("%w: it has a named backup (%s) that the current store lacks: copy the backup elsewhere "+
+				"if you need it, then add --with-backups", ErrNeeded, key)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}

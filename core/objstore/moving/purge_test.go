@@ -1,0 +1,93 @@
+package moving_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"ursula/core/objstore"
+	"ursula/core/objstore/moving"
+	"ursula/core/objstore/objstoretest"
+	"ursula/core/storage/vfs/faultfs"
+)
+
+func TestAcceptanceOfAPreservedStore(t *testing.T) {
+	objstoretest.Run(t, func(t *testing.T) objstore.Store { return moving.Preserve(open(t, faultfs.New(), "old")) })
+}
+
+// An object that is deleted at any step of the move stays in the former store, and does not
+// appear in the present one.
+func TestMoveLeavesAPreservedStoreUnchanged(t *testing.T) {
+	for step, more := 1, true; more; step++ {
+		o := options(t, faultfs.New())
+		former := o.Former
+		put(t, former, append(objects, "g1/root.json", "identity.json")...)
+		before := keys(t, former)
+		o.Former = moving.Preserve(former)
+		calls, deleter := 0, moving.New(o)
+		over := moving.New(hook(o, func() {
+			if calls++; calls == step {
+				if err := deleter.Delete(t.Context(), objects[1]); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})).Run(t.Context(), state{})
+		if got := keys(t, former); got != before || !over {
+			t.Errorf("deleted at step %d: the former store has %s; over: %v", step, got, over)
+		}
+		if more = calls >= step; more && keys(t, o.Present) != "g1/a.cold g2/a.cold" {
+			t.Errorf("deleted at step %d: the present store has %s", step, keys(t, o.Present))
+		}
+	}
+}
+
+func purgeOf(t *testing.T, disk *faultfs.FS) moving.Purge {
+	p := moving.Purge{Options: options(t, disk), Last: "identity.json"}
+	put(t, p.Former, append(objects, "backups/b/g1.json", "g1/root.json", "identity.json", "notes.txt")...)
+	put(t, p.Present, append(objects, "backups/b/g1.json")...)
+	return p
+}
+
+func TestPurgeDeletesInOrderAndResumes(t *testing.T) {
+	p := purgeOf(t, faultfs.New())
+	for _, want := range []struct {
+		deleted, left int
+		keys          string
+	}{
+		{1, 5, "g1/a.cold g1/b.cold g1/root.json g2/a.cold identity.json notes.txt"},
+		{1, 4, "g1/a.cold g1/b.cold g2/a.cold identity.json notes.txt"},
+		{3, 1, "identity.json notes.txt"},
+		{1, 0, "notes.txt"},
+		{0, 0, "notes.txt"},
+	} {
+		deleted, left, err := p.Run(t.Context(), state{objects})
+		if got := keys(t, p.Former); err != nil || deleted != want.deleted || left != want.left || got != want.keys {
+			t.Fatalf("deleted %d, left %d (%s), %v; want %+v", deleted, left, got, err, want)
+		}
+	}
+	if err := missing(p.Present, objects...); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestPurgeRefusesAStoreThatIsNeeded(t *testing.T) {
+	for cause, arrange := range map[string]func(*moving.Purge, *faultfs.FS){
+		"a member uses it": func(p *moving.Purge, _ *faultfs.FS) { p.Needed = func() bool { return true } },
+		"another name":     func(p *moving.Purge, disk *faultfs.FS) { p.Present = open(t, disk, "old") },
+		"lacks 1 objects":  func(p *moving.Purge, _ *faultfs.FS) { _ = p.Present.Delete(t.Context(), objects[2]) },
+		"--with-backups":   func(p *moving.Purge, _ *faultfs.FS) { put(t, p.Former, "backups/c/g1.json") },
+	} {
+		disk := faultfs.New()
+		p := purgeOf(t, disk)
+		arrange(&p, disk)
+		before := keys(t, p.Former)
+		_, _, err := p.Run(t.Context(), state{objects})
+		if got := keys(t, p.Former); !errors.Is(err, moving.ErrNeeded) || !strings.Contains(err.Error(), cause) || got != before {
+			t.Errorf("%s: %v; the store has %s", cause, err, got)
+		}
+		p.WithBackups = true
+		if _, _, err := p.Run(t.Context(), state{objects}); (err == nil) != (cause == "--with-backups") {
+			t.Errorf("%s, with backups: %v", cause, err)
+		}
+	}
+}

@@ -1,0 +1,344 @@
+package moving_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/objstore"
+	"ursula/core/objstore/moving"
+	"ursula/core/storage/vfs/faultfs"
+)
+
+var objects = []string{"g1/a.cold", "g1/b.cold", "g2/a.cold"}
+
+func TestEverythingMoves(t *testing.T) {
+	o := options(t, faultfs.New())
+	put(t, o.Former, append(objects, "g1/root.json", "identity.json", "notes.txt")...)
+	put(t, o.Present, "g2/b.cold", "identity.json")
+	b := moving.New(o)
+	if !b.Run(t.Context(), state{}) {
+		t.Fatal("the move did not end")
+	}
+	if got, want := keys(t, o.Present), "g1/a.cold g1/b.cold g2/a.cold g2/b.cold identity.json"; got != want {
+		t.Errorf("the new store has %s, want %s", got, want)
+	}
+	if got := keys(t, o.Former); got != "notes.txt" {
+		t.Errorf("the old store has %s, want what is not ours", got)
+	}
+	if s := b.Stats(); s != (moving.Stats{Moved: 3, Over: true}) {
+		t.Errorf("stats are %+v", s)
+	}
+}
+
+func TestSomeObjectsGoFirst(t *testing.T) {
+	o := options(t, faultfs.New())
+	put(t, o.Former, objects...)
+	o.First = func(key string) bool { return key > "g2/" }
+	order := ""
+	moving.New(hook(o, func() {
+		if now := keys(t, o.Present); len(now) == len(objects[0]) {
+			order = now
+		}
+	})).Run(t.Context(), state{})
+	if order != "g2/a.cold" {
+		t.Errorf("%q moved first", order)
+	}
+}
+
+// TestReadsGoOnDuringAMove reads every object before and after each call to a store.
+func TestReadsGoOnDuringAMove(t *testing.T) {
+	for _, formerFirst := range []bool{true, false} {
+		o := options(t, faultfs.New())
+		o.FormerFirst = formerFirst
+		put(t, o.Former, objects...)
+		reader, calls := moving.New(o), 0
+		moving.New(hook(o, func() {
+			calls++
+			if err := missing(reader, objects...); err != nil {
+				t.Fatalf("call %d: %v", calls, err)
+			}
+		})).Run(t.Context(), state{})
+		if calls < 20 {
+			t.Errorf("only %d calls were seen", calls)
+		}
+	}
+}
+
+// TestDeleteAtEveryStep deletes an object while it moves. It must not come back.
+func TestDeleteAtEveryStep(t *testing.T) {
+	for step, more := 1, true; more; step++ {
+		o := options(t, faultfs.New())
+		put(t, o.Former, objects...)
+		calls, deleter := 0, moving.New(o)
+		moving.New(hook(o, func() {
+			if calls++; calls == step {
+				if err := deleter.Delete(t.Context(), objects[1]); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})).Run(t.Context(), state{})
+		if more = calls >= step; !more {
+			break
+		}
+		if got, want := keys(t, moving.New(o)), "g1/a.cold g2/a.cold"; got != want {
+			t.Errorf("deleted at step %d: there is %s, want %s", step, got, want)
+		}
+	}
+}
+
+// TestCrashAtEveryStep cuts the power, and kills the process, after each operation of a
+// move. The next process reads everything and finishes the move.
+func TestCrashAtEveryStep(t *testing.T) {
+	disk := faultfs.New()
+	o := options(t, disk)
+	put(t, o.Former, objects...)
+	steps := 0
+	disk.Observe(func(op faultfs.Op, name string) {
+		steps++
+		when := fmt.Sprintf("step %d (%s %s)", steps, op, name)
+		goOn(t, when+", killed", disk.KillClone())
+		for seed := range uint64(4) {
+			goOn(t, when, disk.CrashClone(rand.New(rand.NewPCG(seed, uint64(steps)))))
+		}
+	})
+	moving.New(o).Run(t.Context(), state{})
+	if steps < 15 {
+		t.Fatalf("only %d steps were seen", steps)
+	}
+}
+
+func goOn(t *testing.T, when string, disk *faultfs.FS) {
+	t.Helper()
+	o := options(t, disk)
+	b := moving.New(o)
+	if err := missing(b, objects...); err != nil {
+		t.Fatalf("%s: %v", when, err)
+	}
+	b.Run(t.Context(), state{})
+	if err := missing(o.Present, objects...); err != nil || keys(t, o.Former) != "" {
+		t.Fatalf("%s: the move does not end: %v, and %s stays", when, err, keys(t, o.Former))
+	}
+}
+
+// TestFailingStores has one of the stores fail from some call on, for an hour.
+func TestFailingStores(t *testing.T) {
+	for _, former := range []bool{true, false} {
+		for step := range 10 {
+			synctest.Test(t, func(t *testing.T) {
+				o := options(t, faultfs.New())
+				put(t, o.Former, objects...)
+				calls, healed := 0, new(atomic.Bool)
+				fail := func() error {
+					if calls++; calls > step && !healed.Load() {
+						return objstore.ErrUnavailable
+					}
+					return nil
+				}
+				failing := o
+				if former {
+					failing.Former = hooked{o.Former, fail}
+				} else {
+					failing.Present = hooked{o.Present, fail}
+				}
+				b, over := moving.New(failing), false
+				go func() { over = b.Run(t.Context(), state{}) }()
+				anHour()
+				if err := missing(moving.New(o), objects...); err != nil || over {
+					t.Errorf("former %v fails from call %d on: %v, over: %v", former, step, err, over)
+				}
+				healed.Store(true)
+				anHour()
+				if err := missing(o.Present, objects...); err != nil || !over {
+					t.Errorf("former %v failed from call %d on: %v, over: %v", former, step, err, over)
+				}
+			})
+		}
+	}
+}
+
+// anHour lets everything happen that happens within an hour.
+func anHour() {
+	time.Sleep(time.Hour)
+	synctest.Wait()
+}
+
+// forgetful takes objects and has none of them.
+type forgetful struct{ objstore.Store }
+
+func (forgetful) Put(context.Context, string, ...[]byte) error { return nil }
+
+func TestNothingIsRemovedThatDidNotArrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		o := options(t, faultfs.New())
+		put(t, o.Former, objects...)
+		o.Present = forgetful{o.Present}
+		go moving.New(o).Run(ctx, state{})
+		anHour()
+		if err := missing(o.Former, objects...); err != nil {
+			t.Error(err)
+		}
+		stop()
+	})
+}
+
+func TestDamagedObjectStays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := options(t, faultfs.New())
+		put(t, o.Former, objects...)
+		if err := o.Former.Put(t.Context(), "g1/b.cold", []byte("something else")); err != nil {
+			t.Fatal(err)
+		}
+		b, over := moving.New(o), false
+		go func() { over = b.Run(t.Context(), state{}) }()
+		anHour()
+		if got := keys(t, o.Former); got != "g1/b.cold" || b.Stats().Left != 1 || over {
+			t.Errorf("%s stays, over: %v", got, over)
+		}
+		put(t, o.Former, "g1/b.cold") // from a backup
+		anHour()
+		if err := missing(o.Present, objects...); err != nil || !over {
+			t.Errorf("after the repair: %v, over: %v", err, over)
+		}
+	})
+}
+
+// TestDeletionFromBefore turns a move round. A deletion of the process before arrives late.
+func TestDeletionFromBefore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := options(t, faultfs.New())
+		o.Settle = 15 * time.Minute
+		put(t, o.Former, objects...)
+		put(t, o.Present, objects...)
+		b := moving.New(o)
+		go b.Run(t.Context(), state{objects})
+		time.Sleep(10 * time.Minute)
+		if err := o.Present.Delete(t.Context(), objects[1]); err != nil {
+			t.Fatal(err)
+		}
+		anHour()
+		if err := missing(o.Present, objects...); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// TestOneStoreUnderTwoNames must lose nothing.
+func TestOneStoreUnderTwoNames(t *testing.T) {
+	disk := faultfs.New()
+	o := options(t, disk)
+	o.Present = open(t, disk, "old")
+	put(t, o.Former, objects...)
+	if !moving.New(o).Run(t.Context(), state{objects}) {
+		t.Error("the move did not end")
+	}
+	if err := missing(o.Present, objects...); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestOldStoreThatIsNotMounted begins with an empty directory in the place of the old store.
+func TestOldStoreThatIsNotMounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := options(t, faultfs.New())
+		put(t, o.Present, objects[0])
+		b, over := moving.New(o), false
+		go func() { over = b.Run(t.Context(), state{objects}) }()
+		anHour()
+		if over {
+			t.Error("the move is over although objects are missing")
+		}
+		put(t, o.Former, objects[1:]...)
+		anHour()
+		if err := missing(o.Present, objects...); err != nil || !over {
+			t.Errorf("with the old store: %v, over: %v", err, over)
+		}
+	})
+}
+
+func TestOtherObjectOfTheSameNameStays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		o := options(t, faultfs.New())
+		put(t, o.Former, objects...)
+		if err := o.Present.Put(ctx, "g1/b.cold", []byte("of another cluster")); err != nil {
+			t.Fatal(err)
+		}
+		go moving.New(o).Run(ctx, state{})
+		anHour()
+		if object, _ := o.Present.Stat(ctx, "g1/b.cold"); object.Size != 18 || keys(t, o.Former) != "g1/b.cold" {
+			t.Errorf("the new store has %+v, the old one %s", object, keys(t, o.Former))
+		}
+		stop()
+	})
+}
+
+func TestStoreWithBackupsLosesNothing(t *testing.T) {
+	o := options(t, faultfs.New())
+	backup := []string{"private/g1/m.cold", "backups/monday/g1.json"}
+	put(t, o.Former, append(backup, objects...)...)
+	o.Moves = func(key string) bool { return strings.HasPrefix(key, "g") && strings.HasSuffix(key, ".cold") }
+	o.Along = []string{"private/", "backups/"}
+	b := moving.New(o)
+	if err := b.Delete(t.Context(), "g2/a.cold"); err != nil {
+		t.Fatal(err)
+	}
+	if got := keys(t, b); got != "" {
+		t.Errorf("%s is listed, and cannot be deleted", got)
+	}
+	if !b.Run(t.Context(), state{}) {
+		t.Fatal("the move did not end")
+	}
+	for _, store := range []objstore.Store{o.Former, o.Present} {
+		if err := errors.Join(missing(store, objects...), missing(store, backup...)); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// A backup that is deleted does not come back from the former store, which it kept whole.
+func TestABackupIsDeletedDuringAMove(t *testing.T) {
+	o := options(t, faultfs.New())
+	put(t, o.Former, append([]string{"backups/monday/g1.json"}, objects...)...)
+	o.Along = []string{"backups/"}
+	b := moving.New(o)
+	if err := b.Delete(t.Context(), "backups/monday/g1.json"); err != nil {
+		t.Fatal(err)
+	}
+	if !b.Run(t.Context(), state{}) || keys(t, o.Former) != "" {
+		t.Errorf("the former store keeps %s", keys(t, o.Former))
+	}
+	if err := missing(o.Present, "backups/monday/g1.json"); err == nil {
+		t.Error("the backup is back")
+	}
+}
+
+func TestNothingIsRemovedThatOthersNeed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := options(t, faultfs.New())
+		put(t, o.Former, objects...)
+		released, over := new(atomic.Bool), false
+		o.Needed = func() bool { return !released.Load() }
+		b := moving.New(o)
+		go func() { over = b.Run(t.Context(), state{}) }()
+		anHour()
+		if err := b.Delete(t.Context(), objects[0]); err != nil {
+			t.Error(err)
+		}
+		if err := errors.Join(missing(o.Former, objects...), missing(o.Present, objects[1:]...)); err != nil || over {
+			t.Errorf("while others need the old store: %v, over: %v", err, over)
+		}
+		released.Store(true)
+		anHour()
+		if keys(t, o.Former) != "" || !over {
+			t.Errorf("%s stays, over: %v", keys(t, o.Former), over)
+		}
+	})
+}

@@ -1,0 +1,187 @@
+package forward
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"time"
+
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// Query asks a node that has a replica of a group about one of the group's streams.
+type Query struct {
+	Name stream.Name
+	// Max is how many bytes to plan for from From, or with Now from the tail. With 0 the
+	// query is about the stream alone.
+	Max  uint64
+	From stream.Offset
+	Now  bool
+	// ID is that of an incarnation that a client, with Renew, or a fork reads on,
+	// whatever has become of its name. With 0 the query is about the present stream.
+	ID    uint64
+	Renew bool
+	// RecordEnd asks for the end of the record that has the byte at From instead.
+	RecordEnd bool
+	// Cold asks for the places of bytes that are not in memory, up to the first that is.
+	Cold bool
+	// Seek asks what Max is of the incarnation, a record or a position, and gets the position or the number of records in
+	// Plan.From instead.
+	Seek SeekBy
+	// Records asks where the records end that are in memory, too.
+	Records bool
+	// Since is as in store.ReadRequest. It is not sent.
+	Since time.Time
+}
+
+// SeekBy says what a Query seeks.
+type SeekBy uint8
+
+// What a Query may seek.
+const (
+	SeekNothing SeekBy = iota
+	SeekRecord
+	SeekPosition
+)
+
+// List asks for streams or metadata entries of a group.
+type List struct {
+	Group    uint32      `json:"group"`
+	Prefix   string      `json:"prefix"`          // of the streams' names or the metadata entries' keys
+	First    stream.Name `json:"first"`           // name that may be listed; there may be more streams than an answer has
+	Limit    int         `json:"limit,omitempty"` // streams that are enough; 0 for a whole answer. Earlier releases ignore it
+	Metadata bool        `json:"metadata,omitempty"`
+	Home     string      `json:"home,omitempty"`   // that the metadata entries belong to
+	Bucket   string      `json:"bucket,omitempty"` // whose usage is wanted, and nothing else
+
+	// For the deletion of a bucket, from level 2 on: its stream.Machine.Leftovers, or its stream.Machine.ForeignForks.
+	Leftovers string `json:"leftovers,omitempty"`
+	ForksOf   string `json:"forks_of,omitempty"`
+}
+
+// Listed is an answer to List.
+type Listed struct {
+	Streams  []stream.Info `json:"streams,omitempty"`
+	Metadata []Entry       `json:"metadata,omitempty"`
+	Given    []uint32      `json:"given,omitempty"` // groups that this one has given slots to
+
+	Usage *stream.BucketUsage `json:"usage,omitempty"`
+}
+
+// Entry is a metadata entry of a group's state.
+type Entry struct {
+	Key     string `json:"key"`
+	Value   []byte `json:"value"`
+	Version uint64 `json:"version"`
+}
+
+// queryBytes is the size of an encoded query without its name.
+const queryBytes = groupBytes + 1 + 4*8
+
+const (
+	queryNow = 1 << iota
+	queryRenew
+	queryRecordEnd
+	queryCold
+	querySeek // two bits
+	_
+	queryRecords
+)
+
+func (q *Query) encode(group uint32) []byte {
+	b := make([]byte, queryBytes, queryBytes+len(q.Name))
+	binary.LittleEndian.PutUint32(b, group)
+	b[4] = bit(q.Now, queryNow) | bit(q.Renew, queryRenew) | bit(q.RecordEnd, queryRecordEnd) | bit(q.Cold, queryCold) | byte(q.Seek)*querySeek |
+		bit(q.Records, queryRecords)
+	for i, v := range [...]uint64{q.Max, q.From.Position, q.From.Incarnation, q.ID} {
+		binary.LittleEndian.PutUint64(b[5+8*i:], v)
+	}
+	return append(b, q.Name...)
+}
+
+// size is how many bytes the answer may have, beside a few.
+func (q *Query) size() uint64 {
+	if q.Cold || q.RecordEnd || q.Seek != SeekNothing {
+		return 0
+	}
+	return min(q.Max, store.PieceBytes)
+}
+
+func bit(set bool, flag byte) byte {
+	if set {
+		return flag
+	}
+	return 0
+}
+
+func decodeQuery(b []byte) (q groupQuery, err error) {
+	if q.group, q.trace, b, err = cutGroup(b); err != nil || len(b) < queryBytes-groupBytes {
+		return q, errWire
+	}
+	number := func(i int) uint64 { return binary.LittleEndian.Uint64(b[1+8*i:]) }
+	q.Query = Query{
+		Name: stream.Name(b[queryBytes-groupBytes:]), Max: number(0),
+		From: stream.Offset{Position: number(1), Incarnation: number(2)}, ID: number(3),
+		Now: b[0]&queryNow != 0, Renew: b[0]&queryRenew != 0, RecordEnd: b[0]&queryRecordEnd != 0,
+		Cold: b[0]&queryCold != 0, Seek: SeekBy(b[0] / querySeek % 4), Records: b[0]&queryRecords != 0,
+	}
+	return q, nil
+}
+
+// listBytes is about what a list has of a group's streams, in bytes.
+const listBytes = 64 << 10
+
+// List answers MethodList: one list or more, as Plan does.
+func (s *Server) List(ctx context.Context, payload []byte) ([]byte, error) {
+	parts, err := cutParts(payload)
+	if err != nil || len(parts) == 0 || len(parts) > maxQueries {
+		return nil, errWire
+	}
+	lists := make([]List, len(parts))
+	for i, part := range parts {
+		if json.Unmarshal(part, &lists[i]) != nil {
+			return nil, errWire
+		}
+	}
+	return together(ctx, len(lists), func(ctx context.Context, i int) []byte { return s.list(ctx, &lists[i]) }), nil
+}
+
+func (s *Server) list(ctx context.Context, l *List) []byte {
+	err := s.has(l.Group)
+	if err != nil {
+		return encodeOutcome(&stream.Result{}, err)
+	}
+	var encoded []byte
+	listed, err := s.node.ListHere(ctx, l)
+	if err == nil {
+		encoded, err = json.Marshal(&listed)
+	}
+	if err != nil {
+		return encodeOutcome(&stream.Result{}, err)
+	}
+	return append([]byte{statusAnswer}, encoded...)
+}
+
+// Leader answers MethodLeader with the id of the node that this one believes to lead a group. During an election it waits for
+// the outcome, but less than the caller does.
+func (s *Server) Leader(ctx context.Context, payload []byte) ([]byte, error) {
+	if len(payload) != 4 {
+		return nil, errWire
+	}
+	g := s.node.Local(binary.LittleEndian.Uint32(payload))
+	if g == nil {
+		return nil, nil
+	}
+	leader, changed := g.Leader()
+	if leader == "" {
+		ctx, cancel := context.WithTimeout(ctx, leaderTimeout/2)
+		defer cancel()
+		select {
+		case <-changed:
+			leader, _ = g.Leader()
+		case <-ctx.Done():
+		}
+	}
+	return []byte(leader), nil
+}

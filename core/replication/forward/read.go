@@ -1,0 +1,140 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ursula/core/replication/group"
+)
+
+// Confirm implements group.Engine. On a follower it sends the leader a read-index request, and
+// waits until this replica has applied as much. Reads that wait at the same time share the request.
+// While no node leads, Confirm waits for the election.
+func (e *Engine) Confirm(ctx context.Context) error {
+	var waited retries
+	for {
+		leader, changed := e.leader()
+		err := e.confirm(ctx, leader)
+		if err == nil || !errors.Is(err, group.ErrNoLeader) || !waited.pause(ctx, changed) {
+			return err
+		}
+		if err := e.stay(); err != nil {
+			return err
+		}
+	}
+}
+
+// historyTimeout is how long reads below the tail wait for a leader that does not respond. They do
+// not wait for an election. The time runs for all of them together.
+const historyTimeout = 250 * time.Millisecond
+
+// Current makes this replica current, as Confirm does, if the known leader responds within
+// historyTimeout. It does not wait for an election. It reports whether the replica is current.
+func (e *Engine) Current(ctx context.Context) bool {
+	if e.Local.Leads() {
+		return e.Local.Confirm(ctx) == nil
+	}
+	began := time.Now()
+	leader, _ := e.Local.Leader()
+	if leader == "" || leader == e.self {
+		return false
+	}
+	t := e.readIndex.ask(queue{peer: leader}, e.id)
+	if !t.after.IsZero() && t.after.Before(began) {
+		began = t.after
+	}
+	ctx, cancel := context.WithTimeout(ctx, historyTimeout-time.Since(began))
+	defer cancel()
+	return e.catchUp(ctx, leader, t) == nil
+}
+
+func (e *Engine) confirm(ctx context.Context, leader string) error {
+	if leader != e.self {
+		return e.catchUp(ctx, leader, e.readIndex.ask(queue{peer: leader}, e.id))
+	}
+	ctx, cancel := e.await(ctx)
+	defer cancel()
+	return e.Local.Confirm(ctx)
+}
+
+// catchUp returns when this replica has applied everything that was acknowledged before the request.
+// It returns group.ErrNoLeader if another node leads.
+func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
+	a, err := p.wait(ctx, e.Local.Succeeded(leader))
+	if err != nil {
+		return err
+	}
+	if !a.leads {
+		return fmt.Errorf("%w: node %s does not lead, or does not answer", group.ErrNoLeader, leader)
+	}
+	e.learn(skew{leader, a.at.Term, a.clock - e.clock()})
+	e.Local.Advance(leader, a.at)
+	if e.Local.Applied() >= a.at.Applied {
+		return nil
+	}
+	return e.awaitApplied(ctx, a.at.Applied)
+}
+
+const (
+	// applyTimeout is how long a read waits for this replica before it looks again for the leader.
+	applyTimeout = 2 * time.Second
+	// stayEvery is how often it looks meanwhile whether the replica has left the group, and gets no more entries.
+	stayEvery = 100 * time.Millisecond
+)
+
+// awaitApplied returns nil once this replica has applied the command at index.
+func (e *Engine) awaitApplied(ctx context.Context, index uint64) (err error) {
+	for range applyTimeout / stayEvery {
+		waiting, cancel := context.WithTimeout(ctx, stayEvery)
+		err = e.Local.WaitApplied(waiting, index)
+		cancel()
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if err := e.stay(); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// Clock returns the group's time in Unix milliseconds: the leader's clock, as of the last Confirm.
+// All nodes judge by it what has expired.
+func (e *Engine) Clock() int64 {
+	if e.Local.Leads() {
+		return e.clock()
+	}
+	if s := e.skew.Load(); s != nil {
+		return e.clock() + s.ahead
+	}
+	return e.clock()
+}
+
+// Skew returns how much the leader's clock was ahead of this node's at the last Confirm. leader is ""
+// if this node leads, or no leader has responded yet.
+func (e *Engine) Skew() (leader string, ahead time.Duration) {
+	s := e.skew.Load()
+	if s == nil || e.Local.Leads() {
+		return "", 0
+	}
+	return s.leader, time.Duration(s.ahead) * time.Millisecond
+}
+
+// skew is how much the clock of a term's leader is ahead of this node's, in milliseconds.
+type skew struct {
+	leader string
+	term   uint64
+	ahead  int64
+}
+
+// learn keeps the newest leader's skew. A late response does not replace it.
+func (e *Engine) learn(s skew) {
+	for {
+		known := e.skew.Load()
+		if known != nil && (known.term > s.term || *known == s) || e.skew.CompareAndSwap(known, &s) {
+			return
+		}
+	}
+}

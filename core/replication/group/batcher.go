@@ -1,0 +1,155 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"ursula/core/base/trace"
+	"ursula/core/stream"
+)
+
+// Bounds of a batch and of what may wait for the next one.
+const (
+	maxBatchCommands  = 1024
+	maxBatchBytes     = 4 << 20
+	maxQueuedCommands = 32 << 10
+	maxQueuedBytes    = 64 << 20
+)
+
+// Submit replicates one encoded entry and returns the results of its commands
+// in order. It keeps entry.
+type Submit func(entry []byte) ([]stream.Result, error)
+
+// Batcher packs waiting commands into one entry and submits one entry at a time. It adds no
+// delay: it forms the next entry as soon as the last one is done, from all commands that
+// arrived in the meantime. When no entry is under way, the proposer submits its own command
+// on its own goroutine, which saves a lone append a switch of goroutines.
+type Batcher struct {
+	submit Submit
+	pace   func() // waits until the log can take an entry; may be nil
+	limit  int    // bytes of an entry of several commands
+
+	tracer     trace.Tracer // nil: no tracing
+	attributes []trace.Attribute
+	submitting atomic.Pointer[Timings] // of the entry under way, if it is traced
+
+	replies []Reply // scratch space of the goroutine that processes a batch
+
+	mu     sync.Mutex
+	queue  []*proposal
+	bytes  int           // of data in queue
+	busy   bool          // a batch is under way
+	closed bool          // no proposal is taken any more
+	idle   chan struct{} // closed when closed and not busy
+}
+
+// NewBatcher returns a batcher that submits through submit.
+func NewBatcher(submit Submit) *Batcher {
+	return &Batcher{submit: submit, limit: maxBatchBytes, idle: make(chan struct{})}
+}
+
+// Limit bounds the size of an entry with more than one command. Call it before the first
+// Propose.
+func (b *Batcher) Limit(bytes int) { b.limit = min(bytes, maxBatchBytes) }
+
+// Pace sets a function that the batcher calls before it forms an entry. The function waits
+// while the log is busy with entries of other groups: the entry would have to wait anyway,
+// and commands that arrive meanwhile share it. Call Pace before the first Propose.
+func (b *Batcher) Pace(pace func()) { b.pace = pace }
+
+// Propose queues a command and waits for its result. When ctx ends first the
+// error wraps ErrUnknownOutcome and ctx's cause. A proposer that processes the batch
+// itself returns only when the batch is done, even if ctx ends earlier.
+func (b *Batcher) Propose(ctx context.Context, c *stream.Command) (stream.Result, error) {
+	p := &proposal{command: c, traced: b.trace(ctx), done: make(chan struct{}, 1)}
+	first, err := b.enqueue(p)
+	if err != nil {
+		p.traced.abandon(err)
+		return stream.Result{}, err
+	}
+	if first {
+		b.runOnce()
+	}
+	if !p.wait(ctx) {
+		err := fmt.Errorf("%w: %w", ErrUnknownOutcome, context.Cause(ctx))
+		p.traced.abandon(err)
+		return stream.Result{}, err
+	}
+	p.traced.end(p.err)
+	return p.result, p.err
+}
+
+// Close refuses new proposals and returns when all accepted ones have their answer. It may
+// be called more than once.
+func (b *Batcher) Close() {
+	b.mu.Lock()
+	if !b.closed && !b.busy {
+		close(b.idle)
+	}
+	b.closed = true
+	b.mu.Unlock()
+	<-b.idle
+}
+
+// enqueue adds p to the queue. If first is true, no batch is under way and the caller must
+// process the next one.
+func (b *Batcher) enqueue(p *proposal) (first bool, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case b.closed:
+		return false, ErrShutdown
+	case len(b.queue) >= maxQueuedCommands, b.bytes >= maxQueuedBytes:
+		return false, ErrOverloaded
+	}
+	b.queue = append(b.queue, p)
+	b.bytes += len(p.command.Data)
+	first = !b.busy
+	b.busy = true
+	return first, nil
+}
+
+// runOnce processes the batch that begins with the caller's own proposal. A new goroutine
+// takes over if more commands have arrived by then.
+func (b *Batcher) runOnce() {
+	b.linger()
+	b.process(b.take())
+	if b.pending() {
+		go b.run()
+	}
+}
+
+// run processes batches until the queue is empty.
+func (b *Batcher) run() {
+	for b.pending() {
+		b.linger()
+		b.process(b.take())
+	}
+}
+
+// linger lets more commands into the next entry where that costs no time: it waits while
+// the log is busy, and yields once to goroutines that are about to propose.
+func (b *Batcher) linger() {
+	if b.pace != nil {
+		b.pace()
+	}
+	runtime.Gosched()
+}
+
+// pending reports whether commands wait in the queue. If none do, the batcher is idle from
+// now on.
+func (b *Batcher) pending() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.queue) > 0 {
+		return true
+	}
+	b.busy = false
+	if b.closed {
+		close(b.idle)
+	}
+	return false
+}

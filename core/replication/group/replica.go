@@ -1,0 +1,180 @@
+package group
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"ursula/core/stream"
+	"ursula/core/stream/slot"
+)
+
+// Observer learns what a replica applied. Its methods are called by
+// goroutines of the engine and must not block or call back into it.
+type Observer interface {
+	// Applied reports the events of one log entry, valid until it returns
+	// except for their Data, and by how many bytes ring memory grew.
+	Applied(events []stream.Event, memory int64)
+	// Restored reports that the state was replaced as a whole.
+	Restored(memory int64)
+	// Led reports that this node began or ceased to lead.
+	Led(leads bool)
+}
+
+// Replica is the state of a group on this node. One goroutine at a time applies
+// entries; any number read.
+type Replica struct {
+	observer Observer
+	first    slot.Share // of the slots, unless the state says another one
+
+	mu      sync.RWMutex
+	machine *stream.Machine
+	leads   bool
+	appends rate
+	volume  volume
+	backlog Backlog
+	streams atomic.Int64                // the machine's count, readable without the lock
+	expired atomic.Int64                // likewise
+	half    atomic.Pointer[stream.Half] // likewise
+	level   atomic.Int64                // likewise
+
+	// events is reused from entry to entry by the goroutine that applies.
+	events []stream.Event
+}
+
+// NewReplica returns an empty replica of a group that begins with a share of the slots. It keeps
+// no flushed bytes in memory until Lead is called, because it may have a long log to replay.
+func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
+	r := &Replica{observer: observer, first: share, machine: stream.OldestMachine(group)}
+	r.machine.Own(share)
+	r.machine.KeepFlushed(false)
+	return r
+}
+
+// Lead tells the replica whether this node leads the group. A leader keeps flushed bytes in
+// memory for as long as its budget allows.
+func (r *Replica) Lead(leads bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.leads = leads
+	r.machine.KeepFlushed(leads)
+	if !leads {
+		r.machine.ForgetCuts()
+	}
+}
+
+// View calls read with the machine, which it must not change, keep or use
+// after it returns. It must not wait for anything.
+func (r *Replica) View(read func(*stream.Machine)) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	read(r.machine)
+}
+
+// Streams returns the number of streams, and of expired streams that are still kept. It
+// never waits.
+func (r *Replica) Streams() (streams, expired int64) { return r.streams.Load(), r.expired.Load() }
+
+// Half returns what the newest split gave away, for as long as the group keeps it. It never waits.
+func (r *Replica) Half() *stream.Half { return r.half.Load() }
+
+// Level returns the level of the rules that the group follows. It never waits.
+func (r *Replica) Level() uint64 { return uint64(r.level.Load()) }
+
+// count publishes the machine's counts, and its half.
+func (r *Replica) count() {
+	publish(&r.streams, r.machine.Streams())
+	publish(&r.expired, r.machine.Expired())
+	publish(&r.level, int(r.machine.Level()))
+	if half := r.machine.Half(); half != r.half.Load() {
+		r.half.Store(half)
+	}
+}
+
+// publish stores n only if it changed, because other cores read the counter.
+func publish(counter *atomic.Int64, n int) {
+	if int64(n) != counter.Load() {
+		counter.Store(int64(n))
+	}
+}
+
+// Maintain calls change with the machine, so that it can change state that is local to this
+// node (stream.Machine's Due and Evict). The limits of View hold here, too.
+func (r *Replica) Maintain(change func(*stream.Machine)) {
+	r.mu.Lock()
+	before := r.machine.Memory()
+	change(r.machine)
+	grown := r.machine.Memory() - before
+	r.mu.Unlock()
+	if grown != 0 {
+		r.observer.Applied(nil, grown)
+	}
+}
+
+// ApplyEntry applies the commands of a committed log entry and returns their
+// results. If the entry cannot be decoded, the caller must stop: its state no longer
+// matches the group's. Index and term are the entry's, or 0 for an engine without a log. The
+// timings are nil for an entry that is not traced.
+func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]stream.Result, error) {
+	results := make([]stream.Result, 0, stream.CommandsIn(entry))
+	ahead := stream.HashAhead(entry, r.digest)
+	r.mu.Lock()
+	before := r.machine.Memory()
+	changed := false
+	err := stream.EachInBatch(entry, func(c *stream.Command) {
+		var result stream.Result
+		c.Index, c.Term, c.Hashed = index, term, ahead[len(results)]
+		result, r.events = r.machine.Apply(c, r.events)
+		results = append(results, result)
+		changed = changed || changesState(c, &result)
+	})
+	if changed {
+		r.backlog.add(index, r.machine.Time())
+	}
+	grown := r.machine.Memory() - before
+	r.appends.count(appended(r.events), r.machine.Time())
+	r.count()
+	r.mu.Unlock()
+	if err != nil {
+		return nil, fmt.Errorf("apply log entry: %w", err)
+	}
+	t.Reached(Applied)
+	r.observer.Applied(r.events, grown)
+	t.Reached(Published)
+	clear(r.events)
+	r.events = r.events[:0]
+	return results, nil
+}
+
+func (r *Replica) digest(name stream.Name) (d *stream.Digest) {
+	r.View(func(m *stream.Machine) { d = m.Digest(name) })
+	return d
+}
+
+// Freeze takes a snapshot of the replicated state. It returns before the snapshot is
+// written.
+func (r *Replica) Freeze() *stream.Snapshot {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.machine.Freeze()
+}
+
+// Cut returns the replicated state, and what changed since the last cut.
+func (r *Replica) Cut(full bool) *stream.Cut {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.backlog.beginCheckpoint()
+	return r.machine.Cut(full)
+}
+
+// Restore replaces the state.
+func (r *Replica) Restore(m *stream.Machine) {
+	r.mu.Lock()
+	grown := m.Memory() - r.machine.Memory()
+	r.machine = m
+	m.Own(r.first)
+	m.KeepFlushed(r.leads)
+	r.count()
+	r.mu.Unlock()
+	r.observer.Restored(grown)
+}

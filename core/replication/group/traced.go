@@ -1,0 +1,92 @@
+package group
+
+import (
+	"context"
+	"time"
+
+	"ursula/core/base/trace"
+)
+
+// Trace turns on tracing of commands, and gives each span these attributes. Call it
+// before the first Propose.
+func (b *Batcher) Trace(t trace.Tracer, attributes ...trace.Attribute) {
+	b.tracer, b.attributes = t, attributes
+}
+
+// Timings returns the timings of the entry that is being submitted. It returns nil for any
+// other entry, and if none of its commands is traced.
+func (b *Batcher) Timings(entry []byte) *Timings {
+	t := b.submitting.Load()
+	if t == nil || len(entry) == 0 || &entry[0] != &t.entry[0] {
+		return nil
+	}
+	return t
+}
+
+// traced is the trace of a proposal; nil is a proposal that is not traced.
+type traced struct {
+	span    trace.Span
+	timings *Timings // set before the proposal is answered, unless the answer is an error
+}
+
+// trace begins the span of a proposal if its request is traced.
+func (b *Batcher) trace(ctx context.Context) *traced {
+	if b.tracer == nil {
+		return nil
+	}
+	request := b.tracer.Span(ctx)
+	if request == nil {
+		return nil
+	}
+	t := &traced{span: request.Child("propose", trace.Internal, time.Now())}
+	t.span.Note(b.attributes...)
+	return t
+}
+
+// timingsOf returns the timings of a batch's entry, or nil if none of its commands is
+// traced. It links the spans of the others to the first of them: they share the entry.
+func (b *Batcher) timingsOf(batch []*proposal) *Timings {
+	if b.tracer == nil {
+		return nil
+	}
+	var first *traced
+	for _, p := range batch {
+		switch {
+		case p.traced == nil:
+		case first == nil:
+			first = p.traced
+		default:
+			p.traced.span.Link(first.span.Context())
+		}
+	}
+	if first == nil {
+		return nil
+	}
+	return &Timings{commands: len(batch)}
+}
+
+// attach gives the proposal the timings of its entry.
+func (t *traced) attach(timings *Timings) {
+	if t != nil {
+		t.timings = timings
+	}
+}
+
+// abandon ends the span of a proposal without an answer. It leaves out the timings, which
+// may still change.
+func (t *traced) abandon(err error) {
+	if t != nil {
+		t.span.End(time.Now(), err)
+	}
+}
+
+// end ends the span of an answered proposal, with a child span for each step of its entry.
+func (t *traced) end(err error) {
+	if t == nil {
+		return
+	}
+	if t.timings != nil {
+		t.timings.report(t.span)
+	}
+	t.span.End(time.Now(), err)
+}

@@ -1,0 +1,177 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"ursula/core/replication/group"
+)
+
+// View is what this node knows of its group at one moment.
+type View struct {
+	Leader   string // id of the node that leads; "" when none is known
+	Term     uint64
+	Leads    bool     // this node leads and serves
+	Voters   []string // of the newest configuration, committed or not
+	Learners []string // get the log and do not vote
+	Settled  bool     // this node leads, and voters and learners are committed
+	Last     uint64   // index of the newest log entry here
+	Applied  uint64   // index of the newest command applied here
+}
+
+// View describes the group.
+func (e *Engine) View() View {
+	v := View{Term: e.raft.CurrentTerm(), Leads: e.Leads(), Last: e.raft.LastIndex(), Applied: e.progress.get()}
+	v.Leader, _ = e.Leader()
+	v.Voters, v.Learners = e.servers()
+	// A leader that serves has committed what it found, and all later changes are
+	// its own.
+	v.Settled = v.Leads && e.changing.Load() == 0 && e.Term() == v.Term
+	return v
+}
+
+// Voters returns the voters of the newest configuration, committed or not.
+func (e *Engine) Voters() []string {
+	voters, _ := e.servers()
+	return voters
+}
+
+func (e *Engine) servers() (voters, learners []string) {
+	f := e.raft.GetConfiguration()
+	if f.Error() != nil {
+		return nil, nil
+	}
+	for _, s := range f.Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			voters = append(voters, string(s.ID))
+		} else {
+			learners = append(learners, string(s.ID))
+		}
+	}
+	return voters, learners
+}
+
+// AddLearner lets a node get the log without a vote. Only the leader can change
+// the members, one change at a time; it returns once that is committed.
+func (e *Engine) AddLearner(ctx context.Context, id string) error {
+	e.alone.Store(false) // before Raft may count others
+	return e.change(ctx, func() raft.IndexFuture {
+		return e.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, 0)
+	})
+}
+
+// AddVoter gives a node a vote. It should have caught up: it counts at once.
+func (e *Engine) AddVoter(ctx context.Context, id string) error {
+	e.alone.Store(false)
+	return e.change(ctx, func() raft.IndexFuture {
+		return e.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, 0)
+	})
+}
+
+// Remove takes a node out of the group.
+func (e *Engine) Remove(ctx context.Context, id string) error {
+	return e.change(ctx, func() raft.IndexFuture {
+		return e.raft.RemoveServer(raft.ServerID(id), 0, 0)
+	})
+}
+
+// Transfer makes another voter the leader. Proposals are refused meanwhile, so it
+// does not begin while that one is away.
+//
+// A transfer that fails may leave a request behind in Raft's replication to the node
+// (Raft.leadershipTransfer). The next one in the same term would wait for its turn there, for
+// ever if the leadership ends first, and a leader with a transfer under way serves nobody. So
+// a second attempt begins a new term instead, and the third one transfers.
+func (e *Engine) Transfer(ctx context.Context, id string) error {
+	if to, ok := e.options.Transport.(awaiting); ok && !to.Reaches(id) {
+		return fmt.Errorf("%w: %s", errAway, id)
+	}
+	term := e.Term()
+	if term == 0 {
+		return group.ErrNoLeader
+	}
+	select { // between two entries: one under way would lose its leader, and its proposers would never learn the outcome
+	case e.turn <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return e.await(ctx, func() raft.Future {
+		defer func() { <-e.turn }() // also after ctx has ended, entries wait for the outcome
+		return finished{e.transfer(id, term)}
+	})
+}
+
+// transfer makes one attempt in a term, and returns its outcome. The caller holds e.turn.
+func (e *Engine) transfer(id string, term uint64) error {
+	if !e.leadsIn(term) {
+		return group.ErrNoLeader
+	}
+	if failed, _ := e.transfers.Load(id); failed == term {
+		e.beginTerm()
+		return fmt.Errorf("%w: %s", errAgain, id)
+	}
+	err := e.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id)).Error()
+	if err != nil && !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+		e.transfers.Store(id, term)
+	}
+	return err
+}
+
+// beginTerm makes the leader a candidate, and waits for that: Raft could take an entry before it looks at the message.
+func (e *Engine) beginTerm() {
+	if candidate := e.forged.campaign(e.options.NodeID); candidate != nil {
+		select {
+		case <-candidate:
+		case <-time.After(e.options.Timers.Election): // a Raft that has shut down does not answer
+		}
+	}
+}
+
+// finished is a raft.Future that has its outcome.
+type finished struct{ err error }
+
+// Error implements raft.Future.
+func (f finished) Error() error { return f.err }
+
+var (
+	errAway  = errors.New("node cannot be reached")
+	errAgain = errors.New("node did not take over in this term: try again in the next one")
+)
+
+// change waits for Raft's answer or the end of ctx, after which the change may
+// still happen.
+func (e *Engine) change(ctx context.Context, begin func() raft.IndexFuture) error {
+	e.changing.Add(1)
+	return e.await(ctx, func() raft.Future { return concluded{begin(), &e.changing} })
+}
+
+// concluded is a change that counts as under way until it has its outcome.
+type concluded struct {
+	raft.Future
+	changing *atomic.Int32
+}
+
+// Error implements raft.Future.
+func (c concluded) Error() error {
+	defer c.changing.Add(-1)
+	return c.Future.Error()
+}
+
+func (e *Engine) await(ctx context.Context, begin func() raft.Future) error {
+	done := make(chan error, 1)
+	go func() { done <- begin().Error() }()
+	select {
+	case err := <-done:
+		if errors.Is(err, raft.ErrNotLeader) {
+			return fmt.Errorf("%w: %w", group.ErrNoLeader, err)
+		}
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

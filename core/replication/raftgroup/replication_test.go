@@ -1,0 +1,190 @@
+package raftgroup_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"ursula/core/replication/raftgroup"
+	"ursula/core/replication/raftgroup/rafttest"
+)
+
+// pausingLog stops one reader after it has read an entry, as the scheduler may.
+type pausingLog struct {
+	raft.LogStore
+	after  atomic.Uint64 // index of that entry
+	paused chan struct{} // closed when the reader has stopped
+	resume chan struct{}
+}
+
+func (l *pausingLog) GetLog(index uint64, entry *raft.Log) error {
+	err := l.LogStore.GetLog(index, entry)
+	if l.after.CompareAndSwap(index, 0) {
+		close(l.paused)
+		<-l.resume
+	}
+	return err
+}
+
+// leadWithPausingLog restarts a node with a pausingLog and makes it the leader.
+func (c *cluster) leadWithPausingLog(id string) *pausingLog {
+	c.stop(id)
+	v := c.nodes[id]
+	l := &pausingLog{LogStore: v.options.Logs, paused: make(chan struct{}), resume: make(chan struct{})}
+	v.options.Logs = l
+	c.restart(id)
+	c.take(id)
+	return l
+}
+
+// The leader compacts its log between reading two entries for a follower. The second entry is the last one of the snapshot
+// that the leader started with, of which only index and term are left.
+func TestCompactionDuringReplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b", "c")
+		c.create()
+		c.take("a")
+		c.agree("")
+		c.stop("c")
+		propose(t, c.node("a"), *appended("v1/a", "1"))
+		propose(t, c.node("a"), *appended("v1/a", "2"))
+		c.compact("a")
+		snapshot, _ := c.newest("a")
+		log := c.leadWithPausingLog("a")
+
+		log.after.Store(snapshot.Index - 1)
+		c.restart("c")
+		<-log.paused
+		if err := log.DeleteRange(1, snapshot.Index); err != nil {
+			t.Fatal(err)
+		}
+		close(log.resume)
+		time.Sleep(time.Minute)
+		c.agree("12")
+		c.close()
+	})
+}
+
+// A leader is deposed between reading two entries for a follower, and the new leader overwrites both. A request with the old
+// first entry and the new second one would make the follower's log look like the new leader's.
+func TestLogIsOverwrittenDuringReplication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b", "c", "d", "e")
+		c.create()
+		log := c.leadWithPausingLog("a")
+		c.agree("")
+		old := c.node("a")
+		first := old.View().Last + 1
+
+		c.stop("b") // requests to b fail at once, while those to the others wait for their timeout
+		c.net.Isolate("a", "b")
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		go func() { _, _ = old.Propose(ctx, appended("v1/a", "lost")) }()
+		synctest.Wait()
+		log.after.Store(first)
+		if err := old.AddVoter(ctx, "a"); err == nil { // a second entry
+			t.Fatal("a change was committed without a majority")
+		}
+		<-log.paused
+
+		next, leader := c.leader("c", "d", "e")
+		c.net.Isolate("b")
+		propose(t, leader, *appended("v1/a", "kept"))
+		if err := old.WaitApplied(t.Context(), leader.Applied()); err != nil {
+			t.Fatal(err)
+		}
+		c.net.Cut(func(from, to string) bool { return from == "b" && to != "a" || to == "b" && from != "a" })
+		c.restart("b") // still in the old term
+		close(log.resume)
+		synctest.Wait()
+
+		// Another leader compares logs from its own end, and so finds the last entry that b has in common with it.
+		c.take(map[string]string{"c": "d", "d": "e", "e": "c"}[next])
+		c.net.Heal()
+		time.Sleep(time.Minute)
+		c.agree("kept")
+		c.close()
+	})
+}
+
+// slowEntries delays the requests that carry entries, and loses TimeoutNow.
+type slowEntries struct{ *rafttest.Transport }
+
+func (s slowEntries) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
+) error {
+	if len(request.Entries) > 0 {
+		time.Sleep(50 * time.Millisecond)
+	}
+	return s.Transport.AppendEntries(id, to, request, response)
+}
+
+func (slowEntries) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse) error {
+	return rafttest.ErrLost
+}
+
+// leaderAfterFailedTransfer returns a leader with slowEntries whose transfer to b has failed in the current term.
+func leaderAfterFailedTransfer(t *testing.T) (*cluster, *raftgroup.Engine) {
+	c := newCluster(t, "a", "b", "c")
+	c.create()
+	c.stop("a")
+	c.nodes["a"].wrap = func(to *rafttest.Transport) raftgroup.Transport { return slowEntries{to} }
+	leader := c.restart("a")
+	c.take("a")
+	if err := leader.Transfer(t.Context(), "b"); err == nil {
+		t.Fatal("a transfer succeeded without TimeoutNow")
+	}
+	c.settle()
+	return c, leader
+}
+
+// The second attempt at a transfer starts a new term. The entry in progress gets its outcome first.
+func TestRetriedTransferWaitsForTheEntryInProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, leader := leaderAfterFailedTransfer(t)
+		term := leader.Term()
+		outcome := make(chan error, 1)
+		go func() {
+			_, err := leader.Propose(t.Context(), appended("v1/a", "1"))
+			outcome <- err
+		}()
+		synctest.Wait()
+		if err := leader.Transfer(t.Context(), "b"); err == nil {
+			t.Error("the second attempt reported a transfer")
+		}
+		if err := <-outcome; err != nil {
+			t.Errorf("the entry in progress: %v", err)
+		}
+		time.Sleep(10 * time.Second)
+		if leader.CurrentTerm() == term {
+			t.Error("no new term began")
+		}
+		c.agree("1")
+		c.close()
+	})
+}
+
+// A second attempt that has waited does not campaign against a leader that was elected in the meantime.
+func TestRetriedTransferAfterTheTermEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, leader := leaderAfterFailedTransfer(t)
+		go func() { _, _ = leader.Propose(t.Context(), appended("v1/a", "1")) }()
+		synctest.Wait()
+		campaigns := leader.Elections().Begun
+		time.AfterFunc(time.Millisecond, c.node("c").Campaign)
+		if err := leader.Transfer(t.Context(), "b"); err == nil {
+			t.Error("the second attempt reported a transfer")
+		}
+		c.leader("c")
+		if got := leader.Elections().Begun; got != campaigns {
+			t.Errorf("the former leader campaigned %d times", got-campaigns)
+		}
+		time.Sleep(time.Second)
+		c.close()
+	})
+}

@@ -1,0 +1,138 @@
+// Package routing says which group has a stream: name to slot (package slot), slot to group. Splits of groups
+// change the latter.
+//
+// The package knows nothing of nodes, Raft or HTTP.
+package routing
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"ursula/core/stream"
+	"ursula/core/stream/slot"
+)
+
+// ErrFull says that a group cannot be split: it has too few slots, gives some away already, or the
+// cluster has as many groups as it may.
+var ErrFull = errors.New("group cannot be split")
+
+// Map says which group has each slot. A cluster begins with NewMap, and each split makes another one.
+// A map never changes, so that it can be used concurrently.
+//
+// A split takes two maps. The first one reserves the new group's number, and the slots are still
+// those of the old group. The second one has the slots moved. A node that still asks the old group
+// is told by it (stream.MovedError).
+type Map struct {
+	Version uint64 // of the record that all nodes share; 0 for the map that the cluster begins with
+
+	first  uint32   // number of groups that the cluster began with
+	groups []Group  // by number
+	owners []uint16 // by slot
+}
+
+// Group is a group of a Map.
+type Group struct {
+	Share slot.Share // none for a group that is about to be made
+	Into  uint32     // the group that is about to get slots of this one; 0: none
+	All   bool       // all of them
+	From  uint32     // the group that it was split from; 0 for one that the cluster began with
+}
+
+// NewMap returns the map that a cluster of so many groups begins with: the groups take turns. This is part of the data format.
+func NewMap(groups uint32) *Map {
+	m := &Map{first: groups, groups: make([]Group, groups)}
+	for g := range groups {
+		m.groups[g].Share = slot.First(groups, g)
+	}
+	m.owners, _ = m.own()
+	return m
+}
+
+// MapOf returns the map of a cluster that began with so many groups, and in which groups have shares, by number. It returns an
+// error unless each slot has one group.
+func MapOf(first uint32, shares []slot.Share) (*Map, error) {
+	m := &Map{Version: 1, first: first}
+	for id, share := range shares {
+		g := Group{Share: share}
+		if uint32(id) >= first {
+			g.From = share.Root
+		}
+		m.groups = append(m.groups, g)
+	}
+	var err error
+	m.owners, err = m.own()
+	return m, err
+}
+
+// own returns the owner of each slot, or an error if one has several or none.
+func (m *Map) own() ([]uint16, error) {
+	owners, taken := make([]uint16, slot.Count(m.first)), uint32(0)
+	owned := make([]bool, len(owners))
+	for id, g := range m.groups {
+		g.Share.EachSlot(func(s uint32) {
+			if !owned[s] {
+				owned[s], owners[s] = true, uint16(id)
+				taken++
+			}
+		})
+	}
+	total := 0
+	for _, g := range m.groups {
+		total += g.Share.Slots()
+	}
+	if int(taken) != len(owners) || total != len(owners) {
+		return nil, fmt.Errorf("%d slots have a group, and groups have %d, of %d", taken, total, len(owners))
+	}
+	return owners, nil
+}
+
+// Groups is the number of groups, those that are about to be made included.
+func (m *Map) Groups() int { return len(m.groups) }
+
+// At returns what the map says of a group.
+func (m *Map) At(group uint32) Group { return m.groups[group] }
+
+// Group is the group of a stream.
+func (m *Map) Group(name stream.Name) uint32 { return m.of(name.Affinity()) }
+
+// Home is the group of metadata entries that are kept under a key of their own.
+func (m *Map) Home(home string) uint32 { return m.of(slot.Home(home)) }
+
+func (m *Map) of(key string) uint32 { return uint32(m.owners[slot.Of(key, m.first)]) }
+
+// Reserve returns the next map, in which a group is about to give half of its slots, or all of them, to
+// a new group, and that group's number.
+func (m *Map) Reserve(group uint32, all bool) (next *Map, number uint32, err error) {
+	g := m.groups[group]
+	if _, _, ok := g.Share.Halve(); !ok && !all || g.Share.Empty() || g.Into != 0 || len(m.groups) == stream.MaxGroups {
+		return nil, 0, fmt.Errorf("%w: %d", ErrFull, group)
+	}
+	number = uint32(len(m.groups))
+	return m.with(m.Version+1, func(groups []Group) []Group {
+		groups[group].Into, groups[group].All = number, all
+		return append(groups, Group{From: group})
+	}), number, nil
+}
+
+// Split returns the next map, in which a group has given the slots away that it was about to give.
+func (m *Map) Split(group uint32) *Map {
+	g := m.groups[group]
+	if g.Into == 0 {
+		return m
+	}
+	return m.with(m.Version+1, func(groups []Group) []Group {
+		kept, given, _ := g.Share.Halve()
+		if g.All {
+			kept, given = slot.Share{}, g.Share
+		}
+		groups[group], groups[g.Into].Share = Group{Share: kept, From: g.From}, given
+		return groups
+	})
+}
+
+func (m *Map) with(version uint64, change func([]Group) []Group) *Map {
+	next := &Map{Version: version, first: m.first, groups: change(slices.Clone(m.groups))}
+	next.owners, _ = next.own()
+	return next
+}

@@ -1,0 +1,201 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"ursula/core/storage/journal"
+)
+
+// Group is a group as the Compactor sees it.
+type Group interface {
+	ID() uint32
+	// Compact takes a snapshot and gives up the log before it.
+	Compact(ctx context.Context) error
+	// LiveBefore returns how many bytes of the journal's segments with a lower number
+	// the group still needs.
+	LiveBefore(segment uint64) int64
+	// MoveForward copies those bytes to the head.
+	MoveForward(segment uint64) (int64, error)
+	// Shrink frees as much disk space as the group can do without.
+	Shrink(ctx context.Context) error
+}
+
+// Files are the journal's segments, oldest first.
+type Files interface {
+	Segments() []journal.SegmentInfo
+	// Short reports whether the disk has no room for another one.
+	Short() bool
+	// Written returns how many bytes the groups of all shards have appended, and how many MoveForward has copied.
+	Written() (appended, copied int64)
+}
+
+// Compactor bounds the journal bytes of one shard. Run does the work; the other methods may
+// be called concurrently with it.
+type Compactor struct {
+	limit int64
+	log   *slog.Logger
+	wake  chan struct{}
+
+	mu     sync.Mutex
+	groups []Group // replaced, never changed in place
+
+	appended, copied int64     // what Files.Written said when mayMove began to count
+	rest             time.Time // when groups may be asked to shrink again
+}
+
+const (
+	// retryAfter is the pause after a failed snapshot: the disk is full or broken, and no
+	// event tells when that ends.
+	retryAfter = 5 * time.Second
+	// shrinkShare bounds the time that groups spend on shrinking while the disk is full:
+	// after each round they rest so many times as long. shortestRest is the shortest rest.
+	shrinkShare  = 3
+	shortestRest = 100 * time.Millisecond
+)
+
+// NewCompactor returns a compactor without groups that keeps the segments that
+// its groups need to about limit bytes.
+func NewCompactor(limit int64, log *slog.Logger) *Compactor {
+	return &Compactor{limit: limit, log: log, wake: make(chan struct{}, 1)}
+}
+
+// Add adds a group, in place of one with the same ID. A call to that one that is under way may still end later.
+func (c *Compactor) Add(g Group) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	others := slices.DeleteFunc(slices.Clone(c.groups), func(o Group) bool { return o.ID() == g.ID() })
+	c.groups = append(others, g)
+}
+
+func (c *Compactor) all() []Group {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.groups
+}
+
+// Kick has the compactor check the journal. Call it when a segment was begun, or when there
+// was no room for one. It never waits.
+func (c *Compactor) Kick() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run works until ctx ends.
+func (c *Compactor) Run(ctx context.Context, files Files) {
+	for {
+		var retry <-chan time.Time
+		if err := c.compact(ctx, files); err != nil && ctx.Err() == nil {
+			c.log.Warn("cannot shorten the journal", "error", err)
+			retry = time.After(retryAfter)
+		} else if files.Short() {
+			retry = time.After(retryAfter)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.wake:
+		case <-retry:
+		}
+	}
+}
+
+// compact frees old segments until the shard is within its limit or nothing more can be
+// freed.
+func (c *Compactor) compact(ctx context.Context, files Files) error {
+	if files.Short() && !time.Now().Before(c.rest) {
+		return c.shrink(ctx, files)
+	}
+	for ctx.Err() == nil && c.mayMove(files) {
+		horizon, over := c.excess(files)
+		if !over {
+			return nil
+		}
+		g := c.holder(horizon)
+		if g == nil {
+			return nil
+		}
+		if err := c.free(ctx, g, horizon); err != nil {
+			return err
+		}
+		if !c.mayMove(files) {
+			c.log.Warn("the newest entries of all groups alone are more than the journal should keep", "limit", c.limit)
+		}
+	}
+	return nil
+}
+
+// mayMove reports whether moving records forward can still help. They take the same space at the head, and begin segments, which
+// wakes the compactors of all shards again. If the live records alone come close to the limit, this would never end. So once the
+// shards have copied as many bytes as the limit allows, they wait until the groups have appended half as many.
+func (c *Compactor) mayMove(files Files) bool {
+	appended, copied := files.Written()
+	if appended-c.appended >= c.limit/2 {
+		c.appended, c.copied = appended, copied
+	}
+	return copied-c.copied <= c.limit
+}
+
+// shrink has every group free what it can, because the disk has no room for another segment.
+// It asks all groups: one may lack the room for its snapshot where another has it.
+func (c *Compactor) shrink(ctx context.Context, files Files) error {
+	begin, errs := time.Now(), []error(nil)
+	for _, g := range c.all() {
+		err := g.Shrink(ctx)
+		if err == nil {
+			_, err = g.MoveForward(newest(files))
+		}
+		errs = append(errs, err)
+	}
+	c.rest = time.Now().Add(max(shrinkShare*time.Since(begin), shortestRest))
+	return errors.Join(errs...)
+}
+
+func newest(files Files) (number uint64) {
+	for _, s := range files.Segments() {
+		number = max(number, s.Number)
+	}
+	return number
+}
+
+// excess returns the number of the first segment that may stay. Earlier segments exceed the
+// limit.
+func (c *Compactor) excess(files Files) (horizon uint64, over bool) {
+	segments := files.Segments()
+	var held int64
+	for i := len(segments) - 1; i >= 0; i-- {
+		held += segments[i].Bytes
+		if held > c.limit && segments[i].Closed && i+1 < len(segments) {
+			return segments[i+1].Number, true
+		}
+	}
+	return 0, false
+}
+
+// holder returns the group with the most live bytes before horizon.
+func (c *Compactor) holder(horizon uint64) Group {
+	var most Group
+	var bytes int64
+	for _, g := range c.all() {
+		if n := g.LiveBefore(horizon); n > bytes {
+			most, bytes = g, n
+		}
+	}
+	return most
+}
+
+// free makes a group release its records before horizon. It copies those that a snapshot does not free.
+func (c *Compactor) free(ctx context.Context, g Group, horizon uint64) error {
+	if err := g.Compact(ctx); err != nil || g.LiveBefore(horizon) == 0 {
+		return err
+	}
+	moved, err := g.MoveForward(horizon)
+	c.log.Debug("moved log records forward", "group", g.ID(), "bytes", moved)
+	return err
+}

@@ -1,0 +1,47 @@
+package vfs
+
+import (
+	"errors"
+	"slices"
+	"syscall"
+	"time"
+
+	"ursula/core/base/backoff"
+)
+
+// How long an operation waits for a resource of the system, and the pauses between attempts.
+const (
+	timeout      = time.Minute
+	firstPause   = time.Millisecond
+	longestPause = 100 * time.Millisecond
+)
+
+// retry repeats an operation while the system lacks a resource for it that comes back by
+// itself, such as a file descriptor. Such a shortage is no fault of the disk. It returns the
+// error if the shortage does not end.
+func retry(do func() error) error {
+	begin, pause := time.Now(), backoff.Backoff{Schedule: backoff.Schedule{First: firstPause, Longest: longestPause}}
+	for {
+		err, left := do(), timeout-time.Since(begin)
+		if !isShortage(err) || left <= 0 {
+			return err
+		}
+		time.Sleep(min(pause.Next(), left))
+	}
+}
+
+func isShortage(err error) bool {
+	var number syscall.Errno
+	return errors.As(err, &number) && slices.Contains([]syscall.Errno{
+		syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.ENOBUFS, syscall.EAGAIN, syscall.EINTR,
+	}, number)
+}
+
+// retryFor is retry for an operation with a result.
+func retryFor[T any](do func() (T, error)) (result T, err error) {
+	err = retry(func() (err error) {
+		result, err = do()
+		return err
+	})
+	return result, err
+}

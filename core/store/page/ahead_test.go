@@ -1,0 +1,53 @@
+package page_test
+
+import (
+	"strings"
+	"testing"
+
+	"ursula/core/store/page"
+	"ursula/core/stream"
+)
+
+// TestObjectsAreToldAhead reads a stream to its end, and wants the store to know of each object
+// before it is read, but for those of the first piece, and not to be told of any too often.
+func TestObjectsAreToldAhead(t *testing.T) {
+	for name, row := range map[string]struct{ size, objects, first, most int }{
+		"Large": {size: 7 << 20, objects: 6, first: 1, most: 5},
+		"Small": {size: 10_000, objects: 200, first: 11, most: 400},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, end := objectsOf(row.size, row.objects)
+			r := page.Reader{Planner: s, PieceBytes: 100_000, Ahead: true}
+			for at := uint64(0); at < end; {
+				piece, err := r.Piece(t.Context(), page.Range{Name: "s", From: at, To: end})
+				if err != nil {
+					t.Fatal(err)
+				}
+				at += piece.Size()
+				piece.Release()
+				if next := at / uint64(row.size); at < end && next >= uint64(row.first) && !s.told(next) {
+					t.Fatalf("nobody told of object %d", next)
+				}
+			}
+			if s.held != 0 {
+				t.Errorf("%d plans are not released", s.held)
+			}
+			if len(s.ahead) > row.most {
+				t.Errorf("told %d times of %d objects", len(s.ahead), row.objects)
+			}
+		})
+	}
+}
+
+// objectsOf is a stream of objects with so many bytes each.
+func objectsOf(size, objects int) (s *planner, end uint64) {
+	s = &planner{objects: make(map[uint64]string)}
+	var spans []stream.Span
+	for i := range uint64(objects) {
+		s.objects[i] = strings.Repeat("x", size)
+		spans = append(spans, stream.Span{From: end, To: end + uint64(size), Cold: &stream.Cold{Object: i}})
+		end += uint64(size)
+	}
+	s.spans = map[stream.Name][]stream.Span{"s": spans}
+	return s, end
+}

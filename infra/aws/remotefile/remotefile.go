@@ -1,0 +1,190 @@
+// Package remotefile gives files to programs that run where nobody can put any, such as containers
+// and functions: it keeps copies of secrets in AWS Secrets Manager and of objects in S3.
+//
+// A copy is replaced as a whole. When the original cannot be read, the last copy stays. The
+// package does not know what the files mean.
+package remotefile
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ursula/core/storage/vfs"
+	"ursula/infra/aws/s3"
+	"ursula/infra/aws/secrets"
+)
+
+// What the names of remote files begin with: secret:NAME, secret:ARN and s3://BUCKET/KEY.
+const (
+	secretPrefix = "secret:"
+	objectPrefix = "s3://"
+)
+
+// period is the time between two polls of an original. The reads of a revoked token must end within 10 s: Keep
+// adds up to 1 s, reloading the copy 2 s, and checking the open reads 2 s.
+const period = 4 * time.Second
+
+// timeout is how long an original may take to answer. The next look needs another connection if this one has died without a word.
+const timeout = 5 * time.Second
+
+const maxFile = 1 << 20 // bytes
+
+// Copies are the files that a program uses. Their methods must not be called concurrently.
+type Copies struct {
+	dir    string
+	access s3.Options
+	copies map[string]*copied // by the names of the originals
+}
+
+type copied struct {
+	path   string
+	read   func(context.Context) ([]byte, error) // nil before the first time
+	looked time.Time                             // by the wall clock, which goes on while a process is suspended
+}
+
+func (c *copied) due() bool {
+	age := time.Now().Round(0).Sub(c.looked)
+	return age < 0 || age >= period
+}
+
+// New returns no copies yet. They will be in dir, which Fetch makes if it is missing.
+// access says how to reach S3, and in which region the secrets are; its bucket does not count.
+func New(dir string, access s3.Options) *Copies {
+	return &Copies{dir: dir, access: access, copies: map[string]*copied{}}
+}
+
+// IsRemote reports whether name is that of a secret or an object.
+func IsRemote(name string) bool {
+	return strings.HasPrefix(name, secretPrefix) || strings.HasPrefix(name, objectPrefix)
+}
+
+// Explain adds the names of the originals to an error that mentions their copies.
+func (c *Copies) Explain(err error) error {
+	for name, copied := range c.copies {
+		if err != nil && strings.Contains(err.Error(), copied.path) {
+			err = fmt.Errorf("%w (%s is the copy of %s)", err, copied.path, name)
+		}
+	}
+	return err
+}
+
+// Path returns where the copy of a remote file will be, and any other name as it is.
+func (c *Copies) Path(name string) string {
+	if !IsRemote(name) {
+		return name
+	}
+	sum := sha256.Sum256([]byte(name))
+	path := filepath.Join(c.dir, hex.EncodeToString(sum[:8]))
+	c.copies[name] = &copied{path: path}
+	return path
+}
+
+// Fetch brings the copies up to date. The error says which originals cannot be read.
+func (c *Copies) Fetch(ctx context.Context) error {
+	if len(c.copies) == 0 {
+		return nil
+	}
+	return errors.Join(os.MkdirAll(c.dir, 0o700), c.fetch(ctx, func(*copied) bool { return true }))
+}
+
+// Complete reports whether there is a copy of each file, which may be old.
+func (c *Copies) Complete() bool {
+	for _, copied := range c.copies {
+		if _, err := os.Stat(copied.path); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// Keep calls Refresh again and again until ctx ends.
+func (c *Copies) Keep(ctx context.Context, log *slog.Logger) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			c.Refresh(ctx, log)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Refresh brings those copies up to date that are older than some seconds.
+func (c *Copies) Refresh(ctx context.Context, log *slog.Logger) {
+	if err := c.fetch(ctx, (*copied).due); err != nil && ctx.Err() == nil {
+		log.Warn("remote files cannot be read, going on with their last copies", "error", err)
+	}
+}
+
+// fetch brings some copies up to date, all at the same time.
+func (c *Copies) fetch(ctx context.Context, which func(*copied) bool) error {
+	names := slices.Sorted(maps.Keys(c.copies))
+	problems := make([]error, len(names))
+	var all sync.WaitGroup
+	for i, name := range names {
+		if !which(c.copies[name]) {
+			continue
+		}
+		all.Go(func() {
+			if err := c.replace(ctx, name, c.copies[name]); err != nil {
+				problems[i] = fmt.Errorf("%s: %w", name, err)
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(problems...)
+}
+
+func (c *Copies) replace(ctx context.Context, name string, to *copied) error {
+	to.looked = time.Now().Round(0)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if to.read == nil {
+		read, err := c.open(ctx, name)
+		if err != nil {
+			return err
+		}
+		to.read = read
+	}
+	text, err := to.read(ctx)
+	if err != nil {
+		return err
+	}
+	if old, err := os.ReadFile(to.path); err == nil && bytes.Equal(old, text) {
+		return nil
+	}
+	return vfs.ReplaceFile(vfs.OS{}, to.path, text)
+}
+
+// open returns a function that reads an original.
+func (c *Copies) open(ctx context.Context, name string) (func(context.Context) ([]byte, error), error) {
+	if secret, ok := strings.CutPrefix(name, secretPrefix); ok {
+		s, err := secrets.Open(ctx, secret, c.access.Region)
+		return func(ctx context.Context) ([]byte, error) {
+			text, _, err := s.Read(ctx)
+			return text, err
+		}, err
+	}
+	options := c.access
+	var key string
+	options.Bucket, key, _ = strings.Cut(strings.TrimPrefix(name, objectPrefix), "/")
+	b, err := s3.Open(ctx, options)
+	return func(ctx context.Context) ([]byte, error) {
+		text, _, err := b.Read(ctx, key, maxFile)
+		return text, err
+	}, err
+}

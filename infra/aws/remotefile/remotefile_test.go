@@ -1,0 +1,105 @@
+package remotefile
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/objstore"
+	"ursula/infra/aws/s3"
+	"ursula/infra/aws/s3/s3test"
+	"ursula/infra/aws/secrets"
+	"ursula/infra/aws/secrets/secretstest"
+	"ursula/integration/s3server"
+)
+
+func expect(t *testing.T, path, want string) {
+	t.Helper()
+	if text, err := os.ReadFile(path); string(text) != want {
+		t.Errorf("the copy is %q, want %q (%v)", text, want, err)
+	}
+}
+
+// TestCopiesFollowTheirOriginals changes a secret and an object, and takes the secret away.
+func TestCopiesFollowTheirOriginals(t *testing.T) {
+	manager := secretstest.Start(t)
+	options := s3test.Options(t, s3server.Start(t)) // its credentials are good for both
+	options.Prefix, options.Region = "", "us-east-1"
+	objects := s3test.Open(t, options)
+	tokens, err := secrets.Open(t.Context(), "ursula/tokens", options.Region)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := New(t.TempDir(), options)
+	if local := c.Path("/etc/ursula/url.key"); local != "/etc/ursula/url.key" {
+		t.Errorf("a file of this machine is at %s", local)
+	}
+	secret, policy := c.Path("secret:ursula/tokens"), c.Path("s3://"+options.Bucket+"/deploy/policy.toml")
+
+	unreadable := func() {
+		t.Helper()
+		if err := c.Fetch(t.Context()); err == nil || !strings.Contains(err.Error(), "secret:ursula/tokens: ") {
+			t.Errorf("there is no secret, and the error is %v", err)
+		}
+	}
+	unreadable()
+	var version objstore.Version
+	for _, round := range []string{"first", "second"} {
+		if err := tokens.Write(t.Context(), version, []byte(round+" tokens")); err != nil {
+			t.Fatal(err)
+		}
+		if err := objects.Put(t.Context(), "deploy/policy.toml", []byte(round+" policy")); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Fetch(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		expect(t, secret, round+" tokens")
+		expect(t, policy, round+" policy")
+		if _, version, err = tokens.Read(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	manager.Delete("ursula/tokens")
+	unreadable()
+	expect(t, secret, "second tokens")
+}
+
+// TestAnOriginalThatIsSilent keeps no copy from being replaced when it answers again: a connection may have died without a word.
+func TestAnOriginalThatIsSilent(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "copy")
+	synctest.Test(t, func(t *testing.T) {
+		c, silent := New(t.TempDir(), s3.Options{}), true
+		c.copies["secret:tokens"] = &copied{path: path, read: func(ctx context.Context) ([]byte, error) {
+			if silent {
+				silent = false
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return []byte("new tokens"), nil
+		}}
+		go c.Keep(t.Context(), slog.New(slog.DiscardHandler))
+		time.Sleep(time.Minute)
+		if text, err := os.ReadFile(path); string(text) != "new tokens" {
+			t.Errorf("the copy has %q, %v", text, err)
+		}
+	})
+}
+
+// TestSettingsOfAWSThatAreWrong are an error each time, and no crash.
+func TestSettingsOfAWSThatAreWrong(t *testing.T) {
+	t.Setenv("AWS_PROFILE", "missing")
+	t.Setenv("AWS_CONFIG_FILE", filepath.Join(t.TempDir(), "config"))
+	c := New(t.TempDir(), s3.Options{})
+	c.Path("secret:tokens")
+	for range 2 {
+		if err := c.Fetch(t.Context()); err == nil {
+			t.Error("there is no error")
+		}
+	}
+}

@@ -1,0 +1,16 @@
+package s3
+
+import (
+	"context"
+	"io"
+	"net"
+	"time"
+)
+
+// OpenOn opens a bucket that is reached by dial, and given up when it is silent for a while.
+func OpenOn(ctx context.Context, o Options, dial func(context.Context, string, string) (net.Conn, error), silence time.Duration) (*Store, error) {
+	return open(ctx, o, network{dial, silence})
+}
+
+// Join reads the concatenation of parts.
+func Join(parts ...[]byte) io.ReadSeeker { return join(parts) }

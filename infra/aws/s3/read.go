@@ -1,0 +1,137 @@
+package s3
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/middleware"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"ursula/core/objstore"
+)
+
+var (
+	errOtherPart = errors.New("the store answers with another part of the object than was asked for")
+	errNoDate    = fmt.Errorf("%w: its responses lack Date or Last-Modified", objstore.ErrIncompatible)
+)
+
+// Get implements objstore.Store.
+func (b *Store) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if len(dst) == 0 {
+		_, err := b.Stat(ctx, key)
+		return 0, err
+	}
+	out, size, err := b.getPart(ctx, "get", key, offset, int64(len(dst)))
+	if err != nil {
+		return 0, err
+	}
+	defer out.Close()
+	there := min(int64(len(dst)), size-offset)
+	if there <= 0 {
+		return 0, io.EOF
+	}
+	if err := fill(dst[:there], out); err != nil {
+		return 0, failed(ctx, "get", key, err)
+	}
+	if there < int64(len(dst)) {
+		return int(there), io.EOF
+	}
+	return int(there), nil
+}
+
+// Stat implements objstore.Store. It asks for the first byte: S3's answer to HEAD does not
+// tell a missing object from a missing bucket, and costs as much.
+func (b *Store) Stat(ctx context.Context, key string) (objstore.Object, error) {
+	out, size, err := b.getPart(ctx, "stat", key, 0, 1)
+	if err != nil {
+		return objstore.Object{}, err
+	}
+	return objstore.Object{Key: key, Size: size}, out.Close()
+}
+
+// getPart returns the bytes that an object has in a range, and its size. Without any
+// bytes there the size may be any up to offset.
+func (b *Store) getPart(ctx context.Context, op, key string, offset, length int64) (io.ReadCloser, int64, error) {
+	if err := check(ctx, key); err != nil {
+		return nil, 0, err
+	}
+	part := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
+	out, err := b.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.options.Bucket, Key: aws.String(b.prefix + key), Range: &part})
+	if code(err) == outOfRange {
+		return io.NopCloser(nil), 0, nil
+	}
+	if err != nil {
+		return nil, 0, failed(ctx, op, key, err)
+	}
+	from, size := int64(0), aws.ToInt64(out.ContentLength) // of an answer with all that there is
+	if out.ContentRange != nil {
+		_, err = fmt.Sscanf(*out.ContentRange, "bytes %d-%d/%d", &from, new(int64), &size)
+	}
+	if err != nil || from != offset && size > 0 {
+		out.Body.Close()
+		return nil, 0, failed(ctx, op, key, errOtherPart)
+	}
+	return out.Body, size, nil
+}
+
+// Read implements objstore.Conditional.
+func (b *Store) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
+	content, out, err := b.read(ctx, key, limit)
+	if err != nil {
+		return nil, "", err
+	}
+	return content, objstore.Version(aws.ToString(out.ETag)), nil
+}
+
+// ReadAged implements objstore.Conditional.
+func (b *Store) ReadAged(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, time.Duration, error) {
+	content, out, err := b.read(ctx, key, limit)
+	if err != nil {
+		return nil, "", 0, err
+	}
+	now, ok := middleware.GetServerTime(out.ResultMetadata)
+	if !ok || out.LastModified == nil {
+		return nil, "", 0, failed(ctx, "read", key, errNoDate)
+	}
+	age := max(0, now.Sub(*out.LastModified)) + time.Second // both are cut to seconds
+	return content, objstore.Version(aws.ToString(out.ETag)), age, nil
+}
+
+func (b *Store) read(ctx context.Context, key string, limit int64) ([]byte, *s3.GetObjectOutput, error) {
+	if err := check(ctx, key); err != nil {
+		return nil, nil, err
+	}
+	out, err := b.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.options.Bucket, Key: aws.String(b.prefix + key)})
+	if err != nil {
+		return nil, nil, failed(ctx, "read", key, err)
+	}
+	defer out.Body.Close()
+	size := aws.ToInt64(out.ContentLength)
+	if size > limit {
+		return nil, nil, fmt.Errorf("read %s: %w: %d bytes, at most %d are expected", key, objstore.ErrTooLarge, size, limit)
+	}
+	content := make([]byte, size)
+	if err := fill(content, out.Body); err != nil {
+		return nil, nil, failed(ctx, "read", key, err)
+	}
+	return content, out, nil
+}
+
+// fill reads dst and then the end of a body, where the SDK reports a wrong checksum.
+func fill(dst []byte, body io.Reader) error {
+	if _, err := io.ReadFull(body, dst); err != nil {
+		return err
+	}
+	switch _, err := io.ReadFull(body, make([]byte, 1)); err {
+	case io.EOF:
+		return nil
+	case nil:
+		return errOtherPart
+	default:
+		return err
+	}
+}

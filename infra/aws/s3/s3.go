@@ -1,0 +1,110 @@
+package s3
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go/logging"
+
+	"ursula/core/objstore"
+)
+
+// anyRegion is signed for where an endpoint is given and no region: such stores have one.
+const anyRegion = "us-east-1"
+
+// Options say where the objects are. Bucket is required.
+type Options struct {
+	Bucket    string
+	Prefix    string // names joined by slashes, before every key; "" for none
+	Endpoint  string // URL of another store than AWS's
+	Region    string // "" takes the one of the environment
+	KMSKey    string // id or ARN of the key that encrypts new objects; "" leaves it to the bucket
+	PathStyle bool   // ENDPOINT/BUCKET/KEY and not BUCKET.ENDPOINT/KEY
+}
+
+// Store is an S3 bucket, or what it has under a prefix.
+type Store struct {
+	options   Options
+	prefix    string // "" or with a slash at its end
+	client    *s3.Client
+	transport *http.Transport
+	custom    bool         // an endpoint is configured, so the store may not be AWS
+	etags     atomic.Int32 // the etagForm that the store accepts in If-Match
+}
+
+var _ objstore.Conditional = (*Store)(nil)
+
+// Open returns a Bucket without sending a request to the store.
+func Open(ctx context.Context, o Options) (*Store, error) { return open(ctx, o, defaultNetwork()) }
+
+func open(ctx context.Context, o Options, n network) (*Store, error) {
+	if o.Bucket == "" {
+		return nil, errors.New("s3: the name of the bucket is missing")
+	}
+	settings, err := config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{})) // what matters comes as an error
+	if err != nil {
+		return nil, fmt.Errorf("s3: %w", err)
+	}
+	settings.Region = cmp.Or(o.Region, settings.Region)
+	if settings.Region == "" {
+		if o.Endpoint == "" {
+			return nil, errors.New("s3: the region of the bucket is missing: set --s3-region or AWS_REGION")
+		}
+		settings.Region = anyRegion
+	}
+	settings.Credentials = explained{settings.Credentials}
+	b := &Store{options: o, transport: n.transport(settings.HTTPClient)}
+	if prefix := strings.Trim(o.Prefix, "/"); prefix != "" {
+		b.prefix = prefix + "/"
+	}
+	b.client = s3.NewFromConfig(settings, b.configure)
+	return b, nil
+}
+
+func (b *Store) configure(o *s3.Options) {
+	if b.options.Endpoint != "" {
+		o.BaseEndpoint = aws.String(b.options.Endpoint)
+	}
+	o.UsePathStyle = b.options.PathStyle
+	o.HTTPClient = &http.Client{Transport: b.transport, CheckRedirect: stay}
+	o.Retryer = refusals()
+	// What is stored has checksums of its own. They tell damage from a store that fails.
+	o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
+	o.APIOptions = append(o.APIOptions, signWithoutAcceptEncoding)
+	if b.custom = o.BaseEndpoint != nil; b.custom { // by Options or by AWS_ENDPOINT_URL
+		// The SDK's checksum needs aws-chunked. Uploads carry Content-MD5 instead.
+		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
+	}
+}
+
+// explained tells a person what to do when the default chain finds no credentials.
+type explained struct{ aws.CredentialsProvider }
+
+// Retrieve implements aws.CredentialsProvider.
+func (e explained) Retrieve(ctx context.Context) (aws.Credentials, error) {
+	found, err := e.CredentialsProvider.Retrieve(ctx)
+	if err != nil {
+		err = fmt.Errorf("there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
+			"or give this machine a role: %w", err)
+	}
+	return found, err
+}
+
+// stay hands a redirection to the caller, whose signature is for one host.
+func stay(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+
+// Close ends the connections that are idle. Calls under way go on.
+func (b *Store) Close() { b.transport.CloseIdleConnections() }
+
+// String names the bucket for messages, as in the settings.
+func (b *Store) String() string {
+	return strings.TrimSuffix("s3://"+b.options.Bucket+"/"+b.prefix, "/")
+}

@@ -1,0 +1,230 @@
+package jwt
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"ursula/core/httpapi/access"
+)
+
+const (
+	longestWait = 2 * time.Second  // of a request whose token has an unknown key
+	retryAfter  = 10 * time.Second // between fetches that fail or find no key
+	maxAbsent   = 256              // ids of keys that are remembered as not being the issuer's
+)
+
+// Unknown keys make the node ask the issuer this often at most. Anybody can invent keys.
+const (
+	askEvery = 10 * time.Second
+	askBurst = 3
+)
+
+// keySet are the public keys of an issuer, as it published them last. Only one fetch runs at a
+// time, so an older set never replaces a newer one.
+type keySet struct {
+	options *Options
+	source  source
+	allowed *rate.Limiter
+	current atomic.Pointer[published]
+	fetched chan struct{} // tells Watch that a fetch has ended
+
+	mu      sync.Mutex
+	running *fetch              // nil: none
+	last    time.Time           // of the last fetch, by the wall clock, which also runs while the process is suspended
+	failure *fetchError         // of the last fetch
+	absent  [][sha256.Size]byte // hashes of ids that were withdrawn, or asked for in vain; the newest is last
+}
+
+// fetch is one attempt to read the keys.
+type fetch struct {
+	began   time.Time
+	done    chan struct{}
+	failure *fetchError // valid once done is closed
+}
+
+// wait reports whether the fetch has ended within the limit.
+func (f *fetch) wait(limit time.Duration) bool {
+	select {
+	case <-f.done:
+		return true
+	case <-time.After(limit):
+		return false
+	}
+}
+
+func newKeySet(o *Options) *keySet {
+	return &keySet{
+		options: o, source: source{o.Issuer, o.KeysURL, &http.Client{Timeout: fetchTimeout}},
+		allowed: rate.NewLimiter(rate.Every(askEvery), askBurst), fetched: make(chan struct{}, 1),
+	}
+}
+
+// ask fetches the keys for a token whose key is unknown, and returns those that may have signed it.
+func (k *keySet) ask(id, algorithm string) ([]any, error) {
+	f := k.start(context.Background(), k.allowed.Allow)
+	ended := f != nil && f.wait(longestWait)
+	now := k.current.Load()
+	if keys := now.find(id, algorithm); len(keys) > 0 {
+		return keys, nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch {
+	case slices.Contains(k.absent, hashOf(id)): // the issuer has answered this before
+		return nil, now.refusal(id, algorithm)
+	case now.size() == 0:
+		return nil, fmt.Errorf("%w: %w", access.ErrUnverifiable, k.noKeys(now))
+	case ended && f.failure == nil:
+		k.markAbsent(id)
+		return nil, now.refusal(id, algorithm)
+	case k.failure != nil:
+		return nil, fmt.Errorf("%w: its key is unknown, and %s", access.ErrUnverifiable, k.failure.reason)
+	case f != nil:
+		return nil, fmt.Errorf("%w: its key is unknown, and the issuer has not answered within %s", access.ErrUnverifiable, longestWait)
+	}
+	return nil, askedTooOften{}
+}
+
+// askedTooOften is the refusal of an unknown key while the issuer may not be asked.
+type askedTooOften struct{}
+
+func (askedTooOften) Error() string {
+	return "the token's key is unknown, and other unknown keys have used up the server's requests to the issuer: try again"
+}
+
+func (askedTooOften) Unwrap() error { return &access.Throttled{After: askEvery / 2} }
+
+// hashOf bounds the memory for an id that a client has chosen.
+func hashOf(id string) [sha256.Size]byte { return sha256.Sum256([]byte(id)) }
+
+// markAbsent needs k.mu.
+func (k *keySet) markAbsent(id string) {
+	k.absent = append(k.absent[max(0, len(k.absent)+1-maxAbsent):], hashOf(id))
+}
+
+func (k *keySet) problem() error {
+	now := k.current.Load()
+	if now.size() > 0 {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.noKeys(now)
+}
+
+// noKeys says why a set is empty. It needs k.mu.
+func (k *keySet) noKeys(empty *published) error {
+	reason := "the issuer has not answered yet"
+	switch {
+	case k.failure != nil:
+		reason = k.failure.reason
+	case empty != nil:
+		reason = fmt.Sprintf("the key set has no RSA, ECDSA or EdDSA key for signatures, and %d others", len(empty.skipped))
+	}
+	return errors.New("the server has no keys of the issuer: " + reason)
+}
+
+// due returns the time until the next regular fetch.
+func (k *keySet) due() time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	every, age := k.options.Refresh, time.Since(k.last)
+	if k.failure != nil || k.current.Load().size() == 0 {
+		every = min(every, retryAfter)
+	}
+	if age < 0 { // the clock was set back
+		return 0
+	}
+	return every - age
+}
+
+// refresh returns the running fetch, which it starts if there is none.
+func (k *keySet) refresh(ctx context.Context) *fetch {
+	return k.start(ctx, func() bool { return true })
+}
+
+// start is refresh, but returns nil if there is no fetch and a new one is not allowed.
+func (k *keySet) start(ctx context.Context, allowed func() bool) *fetch {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.running == nil && allowed() {
+		k.running = &fetch{began: time.Now().Round(0), done: make(chan struct{})}
+		go k.run(ctx, k.running)
+	}
+	return k.running
+}
+
+// run carries out a fetch. After a failure the old keys stay.
+func (k *keySet) run(ctx context.Context, f *fetch) {
+	next, failure := k.source.fetch(ctx)
+	if failure == nil {
+		k.replace(next)
+	}
+	k.mu.Lock()
+	before := k.failure
+	k.running, k.last, k.failure, f.failure = nil, f.began, failure, failure
+	if failure != nil { // pause after a timeout, too
+		k.last = time.Now().Round(0)
+	}
+	k.mu.Unlock()
+	if ctx.Err() == nil {
+		k.report(before, failure)
+	}
+	close(f.done)
+	select {
+	case k.fetched <- struct{}{}:
+	default:
+	}
+}
+
+// replace puts a key set in force.
+func (k *keySet) replace(next *published) {
+	k.mu.Lock()
+	old := k.current.Swap(next)
+	ids := next.ids()
+	for _, id := range old.ids() {
+		if !slices.Contains(ids, id) {
+			k.markAbsent(id)
+		}
+	}
+	k.mu.Unlock()
+	if next.same(old) {
+		return
+	}
+	if k.options.Changed != nil {
+		k.options.Changed()
+	}
+	log := k.options.Log.With("issuer", k.options.Issuer)
+	log.Info("the issuer's keys have changed", "keys", ids)
+	for _, s := range next.skipped {
+		if !errors.Is(s.why, errNotForSignatures) {
+			log.Warn("a key of the issuer cannot be used", "key", s.id, "error", s.why)
+		}
+	}
+	if len(ids) == 0 {
+		log.Error("the issuer publishes no usable key: all of its tokens are refused")
+	}
+}
+
+// report logs when fetches begin to fail, fail for another reason, or succeed again.
+func (k *keySet) report(before, now *fetchError) {
+	log := k.options.Log.With("issuer", k.options.Issuer)
+	switch {
+	case now == nil && before != nil:
+		log.Info("the issuer's keys can be read again")
+	case now == nil, before != nil && before.reason == now.reason:
+	case k.current.Load().size() == 0:
+		log.Error("the issuer's keys cannot be read, and none are known: all of its tokens are refused", "error", now)
+	default:
+		log.Warn("the issuer's keys cannot be read: known ones stay valid", "error", now)
+	}
+}

@@ -1,0 +1,149 @@
+package rafttransport
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"ursula/infra/rpc/rafttransport/message"
+	"ursula/infra/rpc/transport"
+	"ursula/infra/rpc/transport/wire"
+)
+
+// pipeline sends AppendEntries to one follower without waiting for each answer, on one
+// connection. Raft consumes the answers, as futures, in the order of the requests.
+//
+// Raft counts each future that it consumes as a contact with the follower. So a request whose
+// answer was lost is not consumed: its future ends with an error, and so does the next
+// AppendEntries.
+type pipeline struct {
+	g     *Group
+	c     *transport.Conn
+	from  []byte        // node id of the follower
+	slots chan struct{} // an element for each future in queue
+	out   chan raft.AppendFuture
+	ended chan struct{} // closed when err is set
+
+	mu      sync.Mutex
+	queue   []*future // not yet in out
+	behind  bool      // deliverSlowly runs
+	err     error
+	last    lastRequest
+	sending bool    // Raft's last request is not in the outbox yet
+	ahead   *future // in queue, and not yet asked for by Raft
+}
+
+func newPipeline(g *Group, c *transport.Conn) *pipeline {
+	p := &pipeline{
+		g: g, c: c, from: []byte(c.Peer().Node), slots: make(chan struct{}, maxInflight),
+		out: make(chan raft.AppendFuture, maxInflight), ended: make(chan struct{}),
+	}
+	g.addPipeline(p)
+	return p
+}
+
+// AppendEntries implements raft.AppendPipeline. It waits while too many requests have no
+// answer. Like Group.AppendEntries it may shorten args.
+func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	limit(args)
+	if f := p.adopt(args); f != nil {
+		return f, nil
+	}
+	select {
+	case p.slots <- struct{}{}:
+	case <-p.ended:
+		return nil, p.err
+	}
+	f := newFuture(p, args, resp)
+	if err := p.send(f); err != nil {
+		p.end(err)
+		return nil, p.err
+	}
+	return f, nil
+}
+
+func (p *pipeline) send(f *future) (err error) {
+	if err := p.push(f); err != nil {
+		return err
+	}
+	err = send(p.c, f.header(), transport.Ordered|transport.Wait, f.args, p.ended)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sending = false
+	return err
+}
+
+func (p *pipeline) push(f *future) (err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.err != nil {
+		return p.err
+	}
+	p.last, p.sending = requestLast(f.args), true
+	return p.enqueue(f)
+}
+
+func (p *pipeline) enqueue(f *future) (err error) {
+	if f.id, err = p.c.Expect(f, p.g.t.options.Timeout); err == nil {
+		p.queue = append(p.queue, f)
+	}
+	return err
+}
+
+func (f *future) header() wire.Header {
+	return wire.Header{Kind: message.KindAppendEntries, Channel: f.p.g.id, ID: f.id}
+}
+
+// Consumer implements raft.AppendPipeline.
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.out }
+
+// Close implements raft.AppendPipeline. Answers that arrive later are dropped.
+func (p *pipeline) Close() error {
+	p.end(raft.ErrPipelineShutdown)
+	return nil
+}
+
+func (p *pipeline) end(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.err != nil {
+		return
+	}
+	p.err = err
+	p.g.removePipeline(p)
+	close(p.ended)
+	for _, f := range p.queue {
+		if p.c.Forget(f.id) {
+			f.finish(err)
+		}
+	}
+}
+
+// addPipeline notes a pipeline for SendAhead and Quit.
+func (g *Group) addPipeline(p *pipeline) {
+	g.leading.Lock()
+	defer g.leading.Unlock()
+	g.pipelines = append(without(g.pipelines, nil), p)
+}
+
+func (g *Group) removePipeline(p *pipeline) {
+	g.leading.Lock()
+	defer g.leading.Unlock()
+	g.pipelines = without(g.pipelines, p)
+}
+
+// without is a copy of a list without p.
+func without(list []*pipeline, p *pipeline) (kept []*pipeline) {
+	for _, other := range list {
+		if other != p {
+			kept = append(kept, other)
+		}
+	}
+	return kept
+}
+
+func (g *Group) leadingPipelines() []*pipeline {
+	g.leading.Lock()
+	defer g.leading.Unlock()
+	return g.pipelines
+}

@@ -1,0 +1,142 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+
+	"ursula/infra/rpc/transport/wire"
+)
+
+// MaxCall bounds the payload of a call, and of its answer, in bytes.
+const MaxCall = 48 << 20
+
+// Method names a procedure that peers can call. The callers agree on the numbers.
+type Method uint8
+
+// Call sends a request to a peer and returns its answer. The parts of the payload are sent
+// one after the other. The caller may reuse them when Call returns.
+//
+// It fails with ErrTooLarge, ErrUnreachable, ErrLost or a *RemoteError. The handler has not
+// run, and will not, in the first two cases only.
+func (t *Transport) Call(ctx context.Context, peer string, m Method, payload ...[]byte) (answer []byte, err error) {
+	return t.CallUntil(ctx, Until{}, peer, m, payload...)
+}
+
+// CallUntil is Call that may end earlier.
+func (t *Transport) CallUntil(ctx context.Context, u Until, peer string, m Method, payload ...[]byte) (answer []byte, err error) {
+	if n := size(payload); n > MaxCall {
+		return nil, fmt.Errorf("%w: call of %d bytes, limit %d", ErrTooLarge, n, MaxCall)
+	}
+	p, err := t.peer(peer)
+	if err != nil {
+		return nil, err
+	}
+	p.calls.begin()
+	defer func() { p.calls.end(err) }()
+	c, err := p.call.get(ctx, u.Over)
+	if err != nil {
+		return nil, err
+	}
+	w := &call{conn: c, done: make(chan struct{})}
+	id, err := c.Expect(w, 0)
+	if err != nil {
+		return nil, err
+	}
+	w.header = wire.Header{Kind: wire.Call, Channel: uint32(m), ID: id}
+	w.large, err = c.sendParts(w.header, Wait, payload, ctx.Done())
+	if err != nil && c.Forget(id) {
+		if ctx.Err() != nil {
+			err = unreachable(context.Cause(ctx))
+		}
+		return nil, err
+	}
+	return w.wait(ctx, u)
+}
+
+// call waits for the answer to a call.
+type call struct {
+	conn   *Conn
+	header wire.Header
+	large  *large        // the request, if it is sent in fragments
+	done   chan struct{} // closed when the others are set
+	answer []byte
+	err    error // the peer's
+	lost   error // why there is no answer
+}
+
+// Answered implements Waiter.
+func (w *call) Answered(m Message) {
+	if w.err = m.Err(w.conn.peer.Node); w.err == nil {
+		w.answer = m.Own()
+	}
+	close(w.done)
+}
+
+// Lost implements Waiter.
+func (w *call) Lost(cause error) {
+	w.lost = cause
+	close(w.done)
+}
+
+func (w *call) wait(ctx context.Context, u Until) ([]byte, error) {
+	var cause error
+	select {
+	case <-w.done:
+	case <-u.Over:
+		if w.recall() && w.conn.Forget(w.header.ID) {
+			return nil, unreachable(errOver)
+		}
+		cause = w.outlast(ctx, u.Again)
+	case <-ctx.Done():
+		cause = context.Cause(ctx)
+	}
+	if cause != nil {
+		if w.conn.Forget(w.header.ID) {
+			return nil, w.abandon(cause)
+		}
+		<-w.done // Answered or Lost is about to close it
+	}
+	if w.lost != nil {
+		return nil, w.abandon(w.lost)
+	}
+	return w.answer, w.err
+}
+
+// abandon tells the peer that nobody waits for the answer. If the request was not sent to its
+// end, it was certainly not carried out.
+func (w *call) abandon(cause error) error {
+	if w.recall() {
+		return unreachable(cause)
+	}
+	_ = w.conn.Send(w.cancel(), Urgent, nil, nil) // a connection without room for it is about to fail
+	return lost(cause)
+}
+
+// recall removes a request that is sent in fragments from the outbox. It returns whether that
+// had fragments left.
+func (w *call) recall() bool {
+	if w.large == nil {
+		return false
+	}
+	b := wire.Begin(nil, w.cancel())
+	wire.Finish(b)
+	return w.conn.out.drop(w.large, b)
+}
+
+func (w *call) cancel() wire.Header { return wire.Header{Kind: wire.Cancel, ID: w.header.ID} }
+
+// Tell sends a notice of up to 64 KiB, to which there is no answer. It never waits, and
+// returns false if the peer is not connected or there is no room. A notice may still be lost,
+// or overtake another one.
+func (t *Transport) Tell(peer string, m Method, payload []byte) bool {
+	p, err := t.peer(peer)
+	if err != nil || len(payload) > wire.MaxBody {
+		return false
+	}
+	c, up, _, _ := p.call.look()
+	if !up {
+		return false
+	}
+	_, err = c.sendParts(wire.Header{Kind: wire.Tell, Channel: uint32(m)}, 0, [][]byte{payload}, nil)
+	return err == nil
+}

@@ -1,0 +1,146 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"ursula/infra/rpc/transport/wire"
+)
+
+// Bounds of the calls of one peer that are under way.
+const (
+	maxCalls     = 512
+	maxCallBytes = 256 << 20 // of payloads
+)
+
+// callServer answers the calls that arrive on one connection.
+type callServer struct {
+	t *Transport
+	c *Conn
+
+	mu      sync.Mutex
+	calls   int
+	bytes   int
+	cancels map[uint64]context.CancelFunc // of running handlers, by id of the call
+}
+
+func newCallServer(t *Transport, c *Conn) *callServer {
+	return &callServer{t: t, c: c, cancels: map[uint64]context.CancelFunc{}}
+}
+
+// receive runs on the goroutine that reads the connection.
+func (s *callServer) receive(m Message) error {
+	switch m.Kind {
+	case wire.Cancel:
+		s.cancel(m.ID)
+		return nil
+	case wire.Call, wire.Tell:
+	default:
+		return s.c.Refuse(m.Header, wire.Failed, "unknown request")
+	}
+	if m.Channel >= uint32(len(s.t.handlers)) || s.t.handlers[m.Channel].Load() == nil {
+		return s.refuse(m.Header, wire.Failed, fmt.Sprintf("no method %d", m.Channel))
+	}
+	if from := s.c.peer.Node; IsEdge(from) && !s.t.options.Edges.call(Method(m.Channel)) {
+		return s.refuse(m.Header, wire.Failed, fmt.Sprintf("edges must not call method %d", m.Channel))
+	}
+	if answered, err := s.promptly(m); answered || err != nil {
+		return err
+	}
+	if !s.admit(m) {
+		return s.refuse(m.Header, wire.Busy, "")
+	}
+	payload := m.Own()
+	if !s.later(m.Header, payload) {
+		s.run(*s.t.handlers[m.Channel].Load(), m.Header, payload)
+	}
+	return nil
+}
+
+func (s *callServer) promptly(m Message) (answered bool, err error) {
+	p := s.t.prompts[m.Channel].Load()
+	if p == nil || m.Kind != wire.Call {
+		return false, nil
+	}
+	answer, ok := (*p)(s.c.peer.Node, m.body)
+	if !ok || len(answer) > wire.MaxBody {
+		return false, nil
+	}
+	return true, s.c.Answer(m.Answer(0), func(b []byte) ([]byte, error) { return append(b, answer...), nil })
+}
+
+func (s *callServer) later(h wire.Header, payload []byte) bool {
+	l := s.t.laters[h.Channel].Load()
+	if l == nil || h.Kind != wire.Call {
+		return false
+	}
+	return (*l)(s.c.peer.Node, payload, &Reply{server: s, header: h, size: len(payload)})
+}
+
+// refuse answers a call. It drops a notice.
+func (s *callServer) refuse(h wire.Header, flags wire.Flags, text string) error {
+	if h.Kind == wire.Tell {
+		return nil
+	}
+	return s.c.Refuse(h, flags, text)
+}
+
+func (s *callServer) admit(m Message) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.calls >= maxCalls || s.calls > 0 && s.bytes+len(m.body) > maxCallBytes {
+		return false
+	}
+	s.calls++
+	s.bytes += len(m.body)
+	return true
+}
+
+func (s *callServer) run(handle Handler, h wire.Header, payload []byte) {
+	ctx, cancel := context.WithCancel(s.c.ctx)
+	if h.Kind == wire.Call {
+		s.mu.Lock()
+		s.cancels[h.ID] = cancel
+		s.mu.Unlock()
+	}
+	s.t.done.Go(func() {
+		defer cancel()
+		defer s.end(h, len(payload))
+		answer, err := handle(ctx, s.c.peer.Node, payload)
+		if h.Kind == wire.Call {
+			s.answer(h, answer, err)
+		}
+	})
+}
+
+func (s *callServer) end(h wire.Header, size int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calls--
+	s.bytes -= size
+	if h.Kind == wire.Call {
+		delete(s.cancels, h.ID)
+	}
+}
+
+// answer sends the answer. If it cannot, the connection has ended, and with it the caller's
+// wait.
+func (s *callServer) answer(h wire.Header, answer []byte, err error) {
+	if err == nil && len(answer) > MaxCall {
+		err = fmt.Errorf("%w: answer of %d bytes, limit %d", ErrTooLarge, len(answer), MaxCall)
+	}
+	var flags wire.Flags
+	if err != nil {
+		flags, answer = wire.Failed, []byte(err.Error())
+	}
+	_, _ = s.c.sendParts(h.Answer(flags), Wait, [][]byte{answer}, s.c.ctx.Done())
+}
+
+func (s *callServer) cancel(id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if cancel := s.cancels[id]; cancel != nil {
+		cancel()
+	}
+}

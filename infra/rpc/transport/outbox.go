@@ -1,0 +1,159 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"ursula/core/base/buffer"
+	"ursula/infra/rpc/transport/wire"
+)
+
+// Bounds of the messages that wait to be written on a connection.
+const (
+	roomBytes      = 1 << 20   // beyond this, senders wait
+	urgentBytes    = 4 << 20   // beyond this, urgent frames fail
+	channelBytes   = 128 << 10 // of the ordered frames of a channel
+	maxInterleaved = 4         // large messages of which fragments are under way at once
+	maxLarge       = 64        // large messages that wait or are under way
+	keepBytes      = 2 << 20   // a larger buffer is left to the collector
+)
+
+// errFull is the error of a sender that does not wait.
+var errFull = errors.New("queue is full")
+
+// Mode says how a message is queued. Without Wait, it fails if there is no room.
+type Mode uint8
+
+// Modes can be combined.
+const (
+	// Urgent messages have room of their own. They are small, and their senders bound
+	// their number.
+	Urgent Mode = 1 << iota
+	// Ordered messages of a channel arrive in the order in which they were sent, and take
+	// no more than the channel's share of the room.
+	Ordered
+	// Wait lets the sender wait for room.
+	Wait
+)
+
+// outbox holds the frames and the large messages that wait to be written. A write takes all
+// frames at once.
+//
+// Invariant: no ordered frame is queued while a large ordered message of its channel is, so it
+// cannot overtake that.
+type outbox struct {
+	ready   chan struct{} // wakes the writer
+	buffers buffer.Pool   // for frames
+
+	mu     sync.Mutex
+	frames []byte
+	shares map[uint32]int // bytes of ordered frames in frames, by channel
+	large  []*large
+	room   chan struct{} // closed by the next take; nil while nobody waits
+	err    error
+}
+
+func newOutbox() *outbox {
+	o := &outbox{ready: make(chan struct{}, 1), shares: map[uint32]int{}}
+	o.buffers.Smallest = wire.HeaderSize + wire.MaxBody
+	return o
+}
+
+// put queues a copy of frame. It does not wake the writer.
+func (o *outbox) put(frame []byte, m Mode, channel uint32, stop <-chan struct{}) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if err := o.await(func() bool { return o.fits(len(frame), m, channel) }, m, stop); err != nil {
+		return err
+	}
+	o.frames = append(o.frames, frame...)
+	if m&Ordered != 0 {
+		o.shares[channel] += len(frame)
+	}
+	return nil
+}
+
+func (o *outbox) fits(n int, m Mode, channel uint32) bool {
+	switch {
+	case m&Urgent != 0:
+		return len(o.frames)+n <= urgentBytes
+	case m&Ordered != 0 && (o.shares[channel]+n > channelBytes || o.holdsLarge(channel)):
+		return false
+	}
+	return len(o.frames) < roomBytes
+}
+
+// await returns when there is room. While it waits it gives up the mutex.
+func (o *outbox) await(room func() bool, m Mode, stop <-chan struct{}) error {
+	for o.err == nil && !room() {
+		if m&Wait == 0 {
+			return errFull
+		}
+		if o.room == nil {
+			o.room = make(chan struct{})
+		}
+		if err := o.wait(o.room, stop); err != nil {
+			return err
+		}
+	}
+	return o.err
+}
+
+func (o *outbox) wait(room, stop <-chan struct{}) error {
+	o.mu.Unlock()
+	defer o.mu.Lock()
+	select {
+	case <-room:
+		return nil
+	case <-stop:
+		return context.Canceled
+	}
+}
+
+// waits reports whether there is something to take.
+func (o *outbox) waits() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.frames) > 0 || len(o.large) > 0
+}
+
+func (o *outbox) signal() {
+	select {
+	case o.ready <- struct{}{}:
+	default:
+	}
+}
+
+// take returns the bytes to write next: all frames, and a fragment of each of the first large
+// messages. used is the result of the last call, whose memory is reused.
+func (o *outbox) take(used []byte) []byte {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	taken := o.frames
+	if o.frames = nil; cap(used) <= keepBytes {
+		o.frames = used[:0]
+	}
+	clear(o.shares)
+	taken = o.takeFragments(taken)
+	o.wake()
+	return taken
+}
+
+// wake lets those look again that wait for room.
+func (o *outbox) wake() {
+	if o.room != nil {
+		close(o.room)
+		o.room = nil
+	}
+}
+
+// close makes every put fail with err, and frees what is queued.
+func (o *outbox) close(err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.err == nil {
+		o.err, o.frames, o.large = err, nil, nil
+		o.wake()
+	}
+}
