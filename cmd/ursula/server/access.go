@@ -27,7 +27,7 @@ func (s *Server) directory() jwt.Directory {
 }
 
 // now is the time by which credentials expire.
-func (s *Server) now() time.Time { return time.Now().Add(s.config.ClockOffset) }
+func (s *Server) now() time.Time { return s.env.Now().Add(s.config.ClockOffset) }
 
 // isPublic reports whether reading the streams of a bucket takes no credential, as its settings say.
 func (s *Server) isPublic(bucket string) bool {

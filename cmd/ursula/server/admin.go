@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/pprof"
 
@@ -16,7 +15,7 @@ import (
 // can be watched. It is closed last: who finds nobody there may start the next
 // process, which needs the data directory.
 func (s *Server) openAdmin() error {
-	l, err := net.Listen("tcp", s.config.AdminListen)
+	l, err := s.env.Listen(s.config.AdminListen)
 	if err != nil {
 		return fmt.Errorf("listen for the administrator: %w", err)
 	}

@@ -23,7 +23,6 @@ import (
 	"ursula/core/replication/election"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/raftgroup"
-	"ursula/core/storage/vfs"
 	"ursula/core/subscription"
 	"ursula/infra/natsd"
 	"ursula/infra/rpc/rafttransport"
@@ -33,6 +32,7 @@ import (
 // cluster is what a member of a cluster has beside a standalone node: links to
 // the others, what it knows of them, and the reconciler of its groups.
 type cluster struct {
+	env    Environment
 	config config.Cluster
 	log    *slog.Logger
 	tracer trace.Tracer // nil: nothing is followed
@@ -74,12 +74,12 @@ type cluster struct {
 // one that its peers have, or one that it founds with them. It takes as long as
 // its peers need to answer.
 func openCluster(
-	ctx context.Context, c *config.Config, log *slog.Logger, steps *starting, tracer trace.Tracer,
+	ctx context.Context, env Environment, c *config.Config, log *slog.Logger, steps *starting, tracer trace.Tracer,
 ) (k *cluster, err error) {
-	k = &cluster{config: c.Cluster, store: c.Cold.Store, log: log, tracer: tracer}
+	k = &cluster{env: env, config: c.Cluster, store: c.Cold.Store, log: log, tracer: tracer}
 	k.teller, k.resync = changes.NewTeller(k.tellChanges), dirty.NewSet[uint32]()
 	k.directory, err = node.Claim(node.DirectoryOptions{
-		FS: vfs.OS{}, Dir: c.Data, NodeID: c.Cluster.NodeID, Engine: c.Engine, Groups: c.Groups, Logger: log,
+		FS: env.FS, Dir: c.Data, NodeID: c.Cluster.NodeID, Engine: c.Engine, Groups: c.Groups, Logger: log,
 	})
 	if err != nil {
 		return nil, err

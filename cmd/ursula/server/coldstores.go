@@ -18,7 +18,6 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/objstore/claimed"
 	"ursula/core/objstore/moving"
-	"ursula/core/storage/vfs"
 )
 
 // withinData is the directory in the data directory that has the cold objects where no store
@@ -66,7 +65,7 @@ func (s *Server) openColdStores() (node.Objects, error) {
 
 func (s *Server) chainStores() (objects objstore.Copies, err error) {
 	c, present := &s.stores, s.config.Cold.Store
-	if c.history, err = coldstore.OpenHistory(vfs.OS{}, filepath.Join(s.config.Data, coldstore.HistoryFile)); err != nil {
+	if c.history, err = coldstore.OpenHistory(s.env.FS, filepath.Join(s.config.Data, coldstore.HistoryFile)); err != nil {
 		return nil, err
 	}
 	change := storeChange{c.history, s.config.Cold}
@@ -128,7 +127,7 @@ func (s *Server) useDirectory() error {
 
 // neverOnDisk says that the data directory has never had cold objects.
 func (s *Server) neverOnDisk() bool {
-	_, err := vfs.OS{}.List(filepath.Join(s.config.Data, withinData))
+	_, err := s.env.FS.List(filepath.Join(s.config.Data, withinData))
 	return errors.Is(err, fs.ErrNotExist)
 }
 

@@ -3,10 +3,8 @@ package server
 import (
 	"crypto/tls"
 	"fmt"
-	"math"
 	"net"
 	"net/http"
-	"syscall"
 	"time"
 
 	"ursula/core/httpapi/conns"
@@ -39,14 +37,14 @@ func webhooksWithin(descriptors int) int { return min(max(descriptors/32, 4), 19
 // connectionLimit returns how many clients may be connected at a time, by what is
 // configured and by how many files the process may open.
 func (s *Server) connectionLimit() int {
-	most := connectionsWithin(openFilesLimit())
+	most := connectionsWithin(s.env.OpenFiles)
 	configured := s.config.Limits.Connections
 	if configured == 0 {
 		return min(most, mostConnections)
 	}
 	if configured > most {
 		s.log.Warn("connections are limited by the number of files that the process may open",
-			"max_connections", most, "open_files", openFilesLimit())
+			"max_connections", most, "open_files", s.env.OpenFiles)
 	}
 	return min(configured, most)
 }
@@ -67,15 +65,6 @@ func (s *Server) bodies() int { return max(s.connections/4, 1) }
 func connectionsWithin(descriptors int) int {
 	webhooks := 2*webhooksWithin(descriptors) + webhook.MaxIdle
 	return max(descriptors-node.OpenFiles()-otherDescriptors-webhooks, descriptors/4, 1)
-}
-
-// openFilesLimit returns the soft limit, which Go has raised to the hard one.
-func openFilesLimit() int {
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return 1024
-	}
-	return int(min(uint64(limit.Cur), math.MaxInt32))
 }
 
 // limited returns a listener with at most so many connections at a time.

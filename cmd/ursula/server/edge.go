@@ -47,7 +47,7 @@ const edgePiece = 256 << 10
 // openEdge finds the cluster and opens a node that has no data. It takes as long as the cluster
 // needs to answer.
 func (s *Server) openEdge(ctx context.Context) (err error) {
-	if s.edge, err = newEdge(&s.config, s.origin, s.log); err != nil {
+	if s.edge, err = newEdge(s.env, &s.config, s.origin, s.log); err != nil {
 		return err
 	}
 	s.starting.at("looking for a node of the cluster at " + s.config.Nodes)
@@ -77,11 +77,13 @@ func (s *Server) openEdge(ctx context.Context) (err error) {
 	return s.openTails(s.edge.openBus(s.hub, s.node, s.tuneEdge))
 }
 
-func newEdge(c *config.Config, origin membership.Origin, log *slog.Logger) (*edge, error) {
+func newEdge(env Environment, c *config.Config, origin membership.Origin, log *slog.Logger) (*edge, error) {
 	e := &edge{id: c.Cluster.NodeID, log: log}
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	e.view = view.New(view.Options{Nodes: edgeNodes{e}, Addresses: c.NodeAddresses(), Origin: origin, Log: log})
-	links, err := transport.New(transport.Options{Identity: e.identity, Admit: e.admit, TLS: tlsFiles(c.Cluster.TLS), Logger: log})
+	links, err := transport.New(transport.Options{
+		Identity: e.identity, Dial: env.Dial, Admit: e.admit, TLS: tlsFiles(c.Cluster.TLS), Logger: log,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("connect to the cluster: %w", err)
 	}

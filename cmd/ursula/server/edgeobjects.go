@@ -90,7 +90,7 @@ func (s *Server) openEdgeStore() (objstore.Copies, error) {
 	if d.URL == "" {
 		return uncached{noObjects{}}, nil
 	}
-	store, err := coldstore.OpenForReading(context.Background(), d)
+	store, err := s.env.OpenStoreForReading(context.Background(), d)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", d, err)
 	}
@@ -110,7 +110,7 @@ func (s *Server) openEdgeStore() (objstore.Copies, error) {
 func (s *Server) guardEdgeStore(store coldstore.Store) (objstore.Copies, objstore.Conditional, error) {
 	var copies blockcache.Options
 	if size := s.config.Cold.CacheBytes; size > 0 {
-		file, err := newUnnamed(os.TempDir())
+		file, err := newUnnamed(s.env.FS, os.TempDir())
 		if err != nil {
 			s.log.Warn("copies of cold objects are kept in memory only", "error", err)
 		} else {
@@ -122,16 +122,17 @@ func (s *Server) guardEdgeStore(store coldstore.Store) (objstore.Copies, objstor
 
 // unnamed is a file system with one file, which has no name: it goes with the process, even if that is killed.
 type unnamed struct {
-	vfs.OS
+	vfs.FS
 	file vfs.File
 }
 
-func newUnnamed(dir string) (u unnamed, err error) {
+func newUnnamed(files vfs.FS, dir string) (u unnamed, err error) {
+	u.FS = files
 	name := filepath.Join(dir, "ursula-edge-"+rand.Text())
-	if u.file, err = u.OS.Create(name); err != nil {
+	if u.file, err = u.FS.Create(name); err != nil {
 		return u, err
 	}
-	return u, u.OS.Remove(name)
+	return u, u.FS.Remove(name)
 }
 
 // Create implements vfs.FS.

@@ -41,7 +41,7 @@ func TestAnEdgeSparesTheMembers(t *testing.T) {
 // TestCopiesLeaveNothingBehind keeps copies in a file that no directory has.
 func TestCopiesLeaveNothingBehind(t *testing.T) {
 	dir := t.TempDir()
-	files, err := newUnnamed(dir)
+	files, err := newUnnamed(System().FS, dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,14 +22,17 @@ func (e successorError) Error() string {
 	return fmt.Sprintf("the cluster has been replaced by that of store %s, epoch %d", e.origin.Store, e.origin.Epoch)
 }
 
-// runFollowing runs a server, and a new one in its place whenever an edge finds a successor of its
-// cluster. Starting anew drops everything that the edge knew of the old cluster: leaders, plans,
+// RunIn is Run in the given environment. It changes nothing that is global to the process, so
+// several servers can run side by side.
+//
+// It starts a new server in place of the old one whenever an edge finds a successor of its
+// cluster. That drops everything that the edge knew of the old cluster: leaders, plans,
 // tails and cached objects.
-func runFollowing(ctx context.Context, c config.Config, log *slog.Logger, out io.Writer) error {
+func RunIn(ctx context.Context, env Environment, c config.Config, log *slog.Logger, out io.Writer) error {
 	var next successorError
 	for {
 		s := newServer(c, log)
-		s.origin = next.origin
+		s.env, s.origin = env, next.origin
 		if err := s.run(ctx, out); !errors.As(err, &next) {
 			return err
 		}
@@ -46,7 +49,7 @@ func runFollowing(ctx context.Context, c config.Config, log *slog.Logger, out io
 // watchForSuccessor ends the server when a restored or recovered cluster answers.
 func (s *Server) watchForSuccessor() error {
 	e := s.edge
-	scout, err := newScout(e, s.config.Cluster.TLS)
+	scout, err := newScout(e, s.env, s.config.Cluster.TLS)
 	if err != nil {
 		return fmt.Errorf("connect to the cluster: %w", err)
 	}
@@ -69,11 +72,11 @@ var _ view.Scout = scout{}
 
 // newScout returns a scout with an id of its own. A node keeps one connection for each id, so a visit
 // under the edge's id would end the edge's calls in progress.
-func newScout(e *edge, tls config.TLSFiles) (scout, error) {
+func newScout(e *edge, env Environment, tls config.TLSFiles) (scout, error) {
 	links, err := transport.New(transport.Options{
 		Identity: func() transport.Identity { return transport.Identity{Node: e.id + "-scout"} },
 		Admit:    func(transport.Identity, transport.Class) error { return nil },
-		TLS:      tlsFiles(tls), Logger: slog.New(slog.DiscardHandler),
+		Dial:     env.Dial, TLS: tlsFiles(tls), Logger: slog.New(slog.DiscardHandler),
 	})
 	return scout{e, links}, err
 }

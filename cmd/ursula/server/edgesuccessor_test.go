@@ -51,7 +51,7 @@ func TestAScoutsVisitEndsNoCallOfItsEdge(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	s, err := newScout(e, config.Default().Cluster.TLS)
+	s, err := newScout(e, System(), config.Default().Cluster.TLS)
 	if err != nil {
 		t.Fatal(err)
 	}

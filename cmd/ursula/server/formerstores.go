@@ -23,12 +23,13 @@ const purgeSlice = 5 * time.Second
 
 // formerStores are the object stores that this node has left. Only Purge deletes from them.
 type formerStores struct {
-	stores  *coldStores
-	node    *node.Node
-	data    string // the data directory
-	options func(d coldstore.Description, former, present objstore.Store) moving.Options
-	log     *slog.Logger
-	turn    chan struct{} // has an element during a purge
+	stores    *coldStores
+	node      *node.Node
+	data      string // the data directory
+	options   func(d coldstore.Description, former, present objstore.Store) moving.Options
+	openStore func(context.Context, coldstore.Description) (coldstore.Store, error)
+	log       *slog.Logger
+	turn      chan struct{} // has an element during a purge
 }
 
 var _ admin.FormerStores = (*formerStores)(nil)
@@ -36,7 +37,8 @@ var _ admin.FormerStores = (*formerStores)(nil)
 // openFormerStores serves the admin API for former stores, and reminds the operator of them.
 func (s *Server) openFormerStores() (*formerStores, error) {
 	f := &formerStores{
-		stores: &s.stores, node: s.node, data: s.config.Data, options: s.moveFrom, log: s.log, turn: make(chan struct{}, 1),
+		openStore: s.env.OpenStore,
+		stores:    &s.stores, node: s.node, data: s.config.Data, options: s.moveFrom, log: s.log, turn: make(chan struct{}, 1),
 	}
 	secret, err := s.openSecret()
 	if err != nil {
@@ -176,7 +178,7 @@ func (f *formerStores) open(ctx context.Context, d coldstore.Description) (_ obj
 		}
 		d.URL = "dir:" + path
 	}
-	store, err := coldstore.Open(ctx, d)
+	store, err := f.openStore(ctx, d)
 	if err != nil {
 		return nil, nil, err
 	}

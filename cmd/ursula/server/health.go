@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 
 	"ursula/core/httpapi/conns"
@@ -14,7 +13,7 @@ func (s *Server) openHealth() error {
 	if s.config.HealthListen == "" {
 		return nil
 	}
-	l, err := net.Listen("tcp", s.config.HealthListen)
+	l, err := s.env.Listen(s.config.HealthListen)
 	if err != nil {
 		return fmt.Errorf("listen for health checks: %w", err)
 	}

@@ -106,7 +106,7 @@ func (m *healthMonitor) health() place.Health {
 		describeStore(&h, m.store.Status())
 	}
 	if lag := m.lag.Load(); lag != nil {
-		h.Lag, h.LagLimit = int64(lag.age(time.Now().Add(m.server.config.ClockOffset)).Seconds()), int64(lag.limit.Seconds())
+		h.Lag, h.LagLimit = int64(lag.age(m.server.now()).Seconds()), int64(lag.limit.Seconds())
 	}
 	if lost := m.auditor.Objects(); len(lost) > 0 {
 		h.MissingObjects = place.Damage{Count: int64(len(lost)), First: lost[0].Key}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 
 	"ursula/cmd/ursula/config"
 	"ursula/control/membership"
@@ -17,13 +16,13 @@ import (
 // openLinks begins to listen for the other nodes. Whom it admits follows the
 // membership; a newcomer may call, to say hello and to ask to join.
 func (c *cluster) openLinks() (err error) {
-	l, err := net.Listen("tcp", c.config.Listen)
+	l, err := c.env.Listen(c.config.Listen)
 	if err != nil {
 		return fmt.Errorf("listen for the cluster: %w", err)
 	}
 	c.links, err = transport.New(transport.Options{
 		Identity: func() transport.Identity { return transport.Identity(c.identity()) },
-		Listener: l, Admit: c.admit, Edges: edgeRights(), TLS: tlsFiles(c.config.TLS), Logger: c.log,
+		Listener: l, Dial: c.env.Dial, Admit: c.admit, Edges: edgeRights(), TLS: tlsFiles(c.config.TLS), Logger: c.log,
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("listen for the cluster: %w", err), l.Close())

@@ -15,7 +15,6 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/objstore/peerstore"
-	"ursula/core/storage/vfs"
 	"ursula/infra/rpc/objecthttp"
 )
 
@@ -65,7 +64,7 @@ func (s *Server) recorded() bool {
 // openLocalObjects opens the stores of this node alone.
 func (s *Server) openLocalObjects() (node.Objects, error) {
 	if !s.config.Engine.Durable() {
-		return dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: filepath.Join(s.config.Data, "volatile"), Volatile: true})
+		return dirstore.Open(dirstore.Options{FS: s.env.FS, Dir: filepath.Join(s.config.Data, "volatile"), Volatile: true})
 	}
 	return s.openColdStores()
 }

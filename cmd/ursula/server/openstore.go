@@ -10,7 +10,6 @@ import (
 	"ursula/core/objstore/breaker"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/objstore/observed"
-	"ursula/core/storage/vfs"
 )
 
 // uncached is a store that keeps no copies.
@@ -26,19 +25,19 @@ func (uncached) Ahead(context.Context, string, int64, int64) {}
 // within the data directory, which is locked with that.
 func (s *Server) openStore(d coldstore.Description, cacheBytes int64) (objstore.Copies, objstore.Conditional, error) {
 	if d.URL == "" {
-		b, err := dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: filepath.Join(s.config.Data, withinData)})
+		b, err := dirstore.Open(dirstore.Options{FS: s.env.FS, Dir: filepath.Join(s.config.Data, withinData)})
 		if err != nil {
 			return nil, nil, err
 		}
 		s.stores.closers = append(s.stores.closers, b.Close)
 		return uncached{s.monitor.watch(b)}, nil, nil
 	}
-	store, err := coldstore.Open(context.Background(), d)
+	store, err := s.env.OpenStore(context.Background(), d)
 	if err != nil {
 		return nil, nil, err
 	}
 	if d.Shared() {
-		return s.guardStore(store, blockcache.Options{FS: vfs.OS{}, Dir: filepath.Join(s.config.Data, "cache"), Disk: cacheBytes})
+		return s.guardStore(store, blockcache.Options{FS: s.env.FS, Dir: filepath.Join(s.config.Data, "cache"), Disk: cacheBytes})
 	}
 	s.stores.closers = append(s.stores.closers, store.Close)
 	watched := s.monitor.watch(store)

@@ -10,7 +10,6 @@ import (
 
 	"ursula/control/admin"
 	"ursula/core/objstore/blockcache"
-	"ursula/core/storage/vfs"
 	"ursula/infra/rpc/transport"
 )
 
@@ -32,7 +31,7 @@ var _ admin.Scrubber = (*clusterScrub)(nil)
 // openScrub serves the operator's API for scrubs, and limits the age of the block cache.
 func (s *Server) openScrub() error {
 	if s.copies == nil || s.config.Cold.CacheBytes == 0 {
-		if err := blockcache.RemoveFile(vfs.OS{}, filepath.Join(s.config.Data, "cache")); err != nil {
+		if err := blockcache.RemoveFile(s.env.FS, filepath.Join(s.config.Data, "cache")); err != nil {
 			return err
 		}
 	}

@@ -41,6 +41,7 @@ import (
 
 // Server is a server that has not ended yet.
 type Server struct {
+	env    Environment
 	config config.Config
 	shards int // of the journal; 0 leaves it to the node
 	log    *slog.Logger
@@ -104,7 +105,8 @@ type Server struct {
 // Run runs a server until ctx ends and drains it then. It greets on out once it
 // serves. The error is why it could not start, or what ended it.
 func Run(ctx context.Context, c config.Config, log *slog.Logger, out io.Writer) error {
-	return runFollowing(ctx, c, log, out)
+	defer tuneCollector()()
+	return RunIn(ctx, System(), c, log, out)
 }
 
 // newServer returns a server of which nothing runs yet.
@@ -116,7 +118,7 @@ func newServer(c config.Config, log *slog.Logger) *Server {
 		c.Cluster.NodeID = transport.EdgeID(rand.Text())
 	}
 	s := &Server{
-		config: c, log: log, access: access.AllowAll{}, starting: starting{log: log},
+		env: System(), config: c, log: log, access: access.AllowAll{}, starting: starting{log: log},
 		failed: make(chan error, 8), reload: make(chan struct{}, 1),
 	}
 	s.monitor, s.standalone = &healthMonitor{server: s}, s.standaloneStatus()
@@ -125,7 +127,6 @@ func newServer(c config.Config, log *slog.Logger) *Server {
 
 // run is Run.
 func (s *Server) run(ctx context.Context, out io.Writer) (err error) {
-	defer tuneCollector()()
 	ctx, s.quit = context.WithCancel(ctx)
 	defer s.quit()
 	ctx, stopNow := delayStop(ctx, s.announceStop)

@@ -82,7 +82,7 @@ func (s *Server) openStreams(ctx context.Context) error {
 func (s *Server) openNode(ctx context.Context) (err error) {
 	options := s.nodeOptions()
 	if s.config.Cluster.Enabled() {
-		if s.cluster, err = openCluster(ctx, &s.config, s.log, &s.starting, s.telemetry.Tracer()); err != nil {
+		if s.cluster, err = openCluster(ctx, s.env, &s.config, s.log, &s.starting, s.telemetry.Tracer()); err != nil {
 			return err
 		}
 		s.cluster.fail, s.cluster.bill, s.cluster.volume, s.cluster.stores = s.fail, s.bill, s.volume, &s.stores
@@ -132,7 +132,7 @@ func (s *Server) awaitGroups(ctx context.Context) error {
 }
 
 func (s *Server) listen() (*conns.Listener, error) {
-	l, err := net.Listen("tcp", s.config.Listen)
+	l, err := s.env.Listen(s.config.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen for clients: %w", err)
 	}

@@ -1,18 +1,15 @@
 package server
 
 import (
-	"time"
-
 	"ursula/core/cold"
 	"ursula/core/node"
-	"ursula/core/storage/vfs"
 )
 
 // nodeOptions translates the configuration into the node's terms.
 func (s *Server) nodeOptions() node.Options {
 	c := &s.config
 	return node.Options{
-		FS: vfs.OS{}, Dir: c.Data, Engine: c.Engine, NodeID: c.Cluster.NodeID,
+		FS: s.env.FS, Dir: c.Data, Engine: c.Engine, NodeID: c.Cluster.NodeID,
 		Groups: c.Groups, Shards: s.shards, SegmentBytes: c.SegmentBytes, MaxStreams: c.Limits.Streams, MaxProducers: c.Limits.Producers,
 		ExpiryGrace: c.ExpiryGrace,
 		Watermarks: cold.Watermarks{
@@ -22,7 +19,7 @@ func (s *Server) nodeOptions() node.Options {
 		Room:    c.Room,
 		Publish: s.publish, Changed: s.changed,
 		Led: s.led, Restored: s.restored, Succeeded: s.succeeded,
-		Now:     func() time.Time { return time.Now().Add(c.ClockOffset) },
+		Now:     s.now,
 		OnFatal: s.fail, Starting: s.starting.at,
 		OnSync: s.telemetry.Synced,
 		Logger: s.log,

@@ -14,10 +14,10 @@ import (
 const reloadPause = time.Second
 
 func (s *Server) openSubscriptions() error {
-	s.webhooks = webhook.NewClient(webhook.Policy{AllowLoopback: s.config.AllowLoopbackWebhooks}, nil)
+	s.webhooks = webhook.NewClient(webhook.Policy{AllowLoopback: s.config.AllowLoopbackWebhooks}, nil, s.env.Dial)
 	options := subscription.Options{
 		Sender: s.webhooks, Log: s.log,
-		Limits: subscription.Limits{Deliveries: webhooksWithin(openFilesLimit())},
+		Limits: subscription.Limits{Deliveries: webhooksWithin(s.env.OpenFiles)},
 	}
 	if s.cluster != nil {
 		options.HandOver = newHandover(s.node.LeaderOfHome, calls{s.cluster.links}.Call)

@@ -6,7 +6,6 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/control/placement/place"
 	"ursula/core/node"
-	"ursula/core/storage/vfs"
 )
 
 // The shares of a volume that a segment of each shard, and the recent bytes, may take. A journal
@@ -20,8 +19,8 @@ const (
 
 // volume tells people how much room the data directory has. What the system does not say is zero.
 func (s *Server) volume() (v place.Volume) {
-	v.Free, _ = vfs.OS{}.Free(s.config.Data)
-	v.Size, _ = vfs.OS{}.Volume(s.config.Data)
+	v.Free, _ = s.env.FS.Free(s.config.Data)
+	v.Size, _ = s.env.FS.Volume(s.config.Data)
 	return v
 }
 
@@ -32,7 +31,7 @@ func (s *Server) fitVolume() error {
 	if c.Engine != node.RaftWAL {
 		return nil
 	}
-	files := vfs.OS{}
+	files := s.env.FS
 	if err := files.MkdirAll(c.Data); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
@@ -40,7 +39,7 @@ func (s *Server) fitVolume() error {
 	if err != nil {
 		return fmt.Errorf("size of the volume of %s: %w", c.Data, err)
 	}
-	fitted, shards, err := fit(*c, volume, node.DefaultShards())
+	fitted, shards, err := fit(*c, volume, s.env.Shards)
 	if err != nil {
 		return err
 	}

@@ -53,13 +53,13 @@ func (e *StatusError) Error() string {
 	return fmt.Sprintf("webhook: endpoint answered %d", e.Status)
 }
 
-// NewClient returns a client that resolves with resolver; nil means the
-// system's.
-func NewClient(policy Policy, resolver Resolver) *Client {
+// NewClient returns a client that resolves with resolver and connects with dial. For both,
+// nil means the system's. The policy applies either way.
+func NewClient(policy Policy, resolver Resolver, dial Dial) *Client {
 	if resolver == nil {
 		resolver = net.DefaultResolver
 	}
-	g := guard{policy: policy, resolver: resolver, timeout: dialTimeout}
+	g := guard{policy: policy, resolver: resolver, connect: dial, timeout: dialTimeout}
 	return &Client{policy: policy, http: &http.Client{
 		Transport:     transport(g),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

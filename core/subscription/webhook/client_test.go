@@ -66,7 +66,7 @@ func TestSend(t *testing.T) {
 				_, _ = io.WriteString(w, c.body)
 			}))
 			defer server.Close()
-			client := NewClient(Policy{AllowLoopback: true}, nil)
+			client := NewClient(Policy{AllowLoopback: true}, nil, nil)
 			defer client.Close()
 			reply, err := client.Send(context.Background(), Request{server.URL, "signature", []byte("body")})
 			if reply.Done != c.done || (err != nil) != c.err {
@@ -101,7 +101,7 @@ func TestResolvedAddressesAreJudged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, policy := range []Policy{{}, {AllowLoopback: true}} {
-				client := NewClient(policy, &names{answers: [][]string{answers}})
+				client := NewClient(policy, &names{answers: [][]string{answers}}, nil)
 				_, err := client.Send(context.Background(), Request{URL: "https://rebind.example:" + port + "/"})
 				if !errors.Is(err, ErrRejected) {
 					t.Errorf("%+v: error %v", policy, err)
@@ -143,7 +143,7 @@ func TestProxiesOfTheEnvironmentAreIgnored(t *testing.T) {
 	defer proxy.Close()
 	t.Setenv("HTTPS_PROXY", proxy.URL)
 	t.Setenv("HTTP_PROXY", proxy.URL)
-	client := NewClient(Policy{}, &names{answers: [][]string{{"10.0.0.1"}}})
+	client := NewClient(Policy{}, &names{answers: [][]string{{"10.0.0.1"}}}, nil)
 	_, err := client.Send(context.Background(), Request{URL: "https://worker.example/"})
 	if !errors.Is(err, ErrRejected) || proxied.Load() {
 		t.Errorf("error %v, proxied %v", err, proxied.Load())

@@ -15,10 +15,14 @@ type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
+// Dial connects to an address of the form "ip:port".
+type Dial func(ctx context.Context, address string) (net.Conn, error)
+
 // guard dials only addresses that the policy permits.
 type guard struct {
 	policy   Policy
 	resolver Resolver
+	connect  Dial          // nil: TCP
 	timeout  time.Duration // of one connection attempt
 }
 
@@ -54,10 +58,16 @@ func (g guard) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 
 // first connects to the first address that answers.
 func (g guard) first(ctx context.Context, network, host, port string, addresses []netip.Addr) (net.Conn, error) {
-	dialer := net.Dialer{Timeout: g.timeout, ControlContext: g.control(host)}
+	connect := g.connect
+	if connect == nil {
+		dialer := net.Dialer{Timeout: g.timeout, ControlContext: g.control(host)}
+		connect = func(ctx context.Context, address string) (net.Conn, error) {
+			return dialer.DialContext(ctx, network, address)
+		}
+	}
 	failures := []error{fmt.Errorf("webhook: no address of %q answers", host)}
 	for _, address := range addresses {
-		conn, err := dialer.DialContext(ctx, network, net.JoinHostPort(address.String(), port))
+		conn, err := connect(ctx, net.JoinHostPort(address.String(), port))
 		if err == nil {
 			return conn, nil
 		}

@@ -1,0 +1,62 @@
+package server
+
+import (
+	"context"
+	"math"
+	"net"
+	"syscall"
+	"time"
+
+	"ursula/cmd/ursula/coldstore"
+	"ursula/core/node"
+	"ursula/core/storage/vfs"
+)
+
+// Environment is what a server uses outside its own memory. System returns the real one;
+// tests replace some fields, and the simulation replaces all of them.
+type Environment struct {
+	// FS holds the data directory and the cache of an edge.
+	FS Disk
+	// Listen opens a listener at one of the configured addresses.
+	Listen func(address string) (net.Listener, error)
+	// Dial connects to another node or to a webhook endpoint. If it is nil, each of the two
+	// uses TCP with its own socket options.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// OpenStore opens an object store outside the data directory, and OpenStoreForReading
+	// one that the server will not write to.
+	OpenStore, OpenStoreForReading func(context.Context, coldstore.Description) (coldstore.Store, error)
+	// Now is the wall clock. Timeouts do not depend on it.
+	Now func() time.Time
+	// OpenFiles is the limit on file descriptors.
+	OpenFiles int
+	// Shards is the highest number of shards of a new journal.
+	Shards int
+}
+
+// Disk is a file system of a known size.
+type Disk interface {
+	vfs.FS
+	// Volume returns the size of the file system that holds dir.
+	Volume(dir string) (bytes int64, err error)
+}
+
+// System returns the environment of this process.
+func System() Environment {
+	return Environment{
+		FS:        vfs.OS{},
+		Listen:    func(address string) (net.Listener, error) { return net.Listen("tcp", address) },
+		OpenStore: coldstore.Open, OpenStoreForReading: coldstore.OpenForReading,
+		Now:       time.Now,
+		OpenFiles: openFilesLimit(),
+		Shards:    node.DefaultShards(),
+	}
+}
+
+// openFilesLimit returns the soft limit, which Go has raised to the hard one.
+func openFilesLimit() int {
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		return 1024
+	}
+	return int(min(uint64(limit.Cur), math.MaxInt32))
+}
