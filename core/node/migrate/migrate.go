@@ -1,13 +1,36 @@
+// Package migrate converts a data directory of release cdaa77f to today's formats.
+//
+// It is the only package that knows batch 1, snapshot 1, cold object 1 and subscription link 1,
+// and the rules by which that release applied its log.
+//
+// Invariants:
+//   - Each log entry keeps its index and term, and its translation depends only on the entries before
+//     it. So the members of a cluster migrate without talking to each other, their replicas stay equal,
+//     and Raft still decides which entries are committed.
+//   - Until Options.Commit is called, cdaa77f can open the directory. Afterwards a crash at any
+//     point leaves work that Finish completes.
+//
+// The package does not know nodes or clusters. The caller holds the directory's lock.
+// DESIGN.md has the steps and the reasons.
 package migrate
 
 import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"path"
+	"slices"
+	"strings"
 
 	"ursula/core/storage/vfs"
+	"ursula/core/stream"
 )
 
 // Names in the data directory.
@@ -115,4 +138,128 @@ func finish(o *Options, phase string) error {
 
 func setPhase(o *Options, phase string) error {
 	return vfs.ReplaceFile(o.FS, path.Join(o.Dir, phaseFile), []byte(phase))
+}
+
+// isOld reports whether a snapshot, or the first command in the journal, has the version of cdaa77f.
+// node.json does not tell: 070537e writes the same version. It runs at every start, so it reads only
+// a few bytes of each file and verifies no checksum. Damage shows when the files are opened.
+func isOld(files vfs.FS, dir string) (bool, error) {
+	groups, err := numberedDirs(files, path.Join(dir, groupsDir), "")
+	if err != nil {
+		return false, err
+	}
+	for _, group := range groups {
+		if version, err := firstVersion(files, group, ".snap", snapshotVersionIn); err != nil || version == oldSnapshotVersion {
+			return err == nil, err
+		}
+	}
+	version, err := firstVersion(files, path.Join(dir, journalDir), ".seg", batchVersionIn)
+	return version == oldBatchVersion, err
+}
+
+// firstVersion returns the first version that peek finds in the files with an extension, or 0.
+func firstVersion(files vfs.FS, dir, ext string, peek func(*bufio.Reader) byte) (byte, error) {
+	names, err := files.List(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return 0, err
+	}
+	for _, name := range names {
+		if path.Ext(name) != ext {
+			continue
+		}
+		f, err := files.Open(path.Join(dir, name))
+		if err != nil {
+			return 0, err
+		}
+		version := peek(bufio.NewReader(io.NewSectionReader(f, 0, math.MaxInt64)))
+		if err := f.Close(); err != nil || version != 0 {
+			return version, err
+		}
+	}
+	return 0, nil
+}
+
+// snapshotVersionIn reads a snapshot file up to the version of its content (docs/formats/snapshot.md).
+func snapshotVersionIn(r *bufio.Reader) byte {
+	const header, sum, blockHeader, index = 16, 4, 8, 8
+	head, err := r.Peek(header)
+	if err != nil {
+		return 0
+	}
+	_, _ = r.Discard(header + int(binary.LittleEndian.Uint32(head[12:])) + sum + blockHeader + index) // Peek reports the error
+	content, err := r.Peek(len(snapshotMagic) + 1)
+	if err != nil || !bytes.HasPrefix(content, []byte(snapshotMagic)) {
+		return 0
+	}
+	return content[len(snapshotMagic)]
+}
+
+// batchVersionIn reads a segment up to its first entry with commands (docs/formats/journal.md).
+func batchVersionIn(r *bufio.Reader) byte {
+	const segmentHeader, frameHeader, recordHeader, entryHeader = 64, 32, 16, 32
+	const kindEntry, kindMoved, typeCommand = 1, 2, 0
+	_, _ = r.Discard(segmentHeader) // here and below, Peek reports the error
+	for {
+		frame, err := r.Peek(frameHeader)
+		if err != nil || string(frame[:4]) != "URJF" {
+			return 0
+		}
+		body := int(binary.LittleEndian.Uint32(frame[24:]))
+		_, _ = r.Discard(frameHeader)
+		for body > 0 {
+			record, err := r.Peek(recordHeader)
+			if err != nil {
+				return 0
+			}
+			length, kind := int(binary.LittleEndian.Uint32(record[4:])), record[12]
+			if (kind == kindEntry || kind == kindMoved) && length > entryHeader {
+				record, err := r.Peek(recordHeader + entryHeader + 1)
+				if err != nil {
+					return 0
+				}
+				if entry := record[recordHeader:]; entry[24] == typeCommand && binary.LittleEndian.Uint32(entry[28:]) == 0 {
+					return entry[entryHeader]
+				}
+			}
+			size := (recordHeader + length + 7) &^ 7
+			_, _ = r.Discard(size)
+			body -= size
+		}
+	}
+}
+
+// convertMetadata returns today's value of a metadata entry. Only the links of subscriptions changed:
+// version 2 adds the incarnation of the cursor (docs/formats/subscription.md).
+func convertMetadata(key string, value []byte) []byte {
+	const oldSize, oldVersion, version = 18, 1, 2
+	if !strings.HasPrefix(key, "link/") || len(value) != oldSize || value[0] != oldVersion {
+		return value
+	}
+	var incarnation uint64
+	if streamID := binary.BigEndian.Uint64(value[2:]); streamID != 0 {
+		incarnation = stream.LegacyIncarnation
+	}
+	return binary.BigEndian.AppendUint64(slices.Concat([]byte{version}, value[1:]), incarnation)
+}
+
+// convertMembers renames the field of members.json that has the member list.
+func convertMembers(o *Options) error {
+	name := path.Join(o.Dir, membersFile)
+	content, err := vfs.ReadFile(o.FS, name, 1<<20)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(content, &fields) != nil || fields["roster"] == nil {
+		return nil // converted already, or damaged, which the file's reader reports
+	}
+	fields["member_list"] = fields["roster"]
+	delete(fields, "roster")
+	if content, err = json.Marshal(fields); err != nil {
+		return err
+	}
+	return vfs.ReplaceFile(o.FS, name, content)
 }

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"ursula/core/cold"
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -77,4 +80,105 @@ func (s *source) keepBackups(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// StoredBackup is a named backup as the store has it.
+type StoredBackup struct {
+	manifest.BackupID
+	Partial    bool     // some groups have no part: the backup is being made or deleted, or was interrupted
+	Unreadable error    // a part is damaged
+	Missing    []string // sorted keys of the objects that it needs and the store lacks
+}
+
+// ListBackups returns the backups in a store, by name and time. It reads their tables, and no bytes of streams.
+func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, error) {
+	s := &source{bucket: b}
+	if err := s.identify(ctx); err != nil {
+		return nil, err
+	}
+	ids, err := manifest.Backups(ctx, b, 1)
+	if err != nil {
+		return nil, err
+	}
+	// All parts are read before the objects are listed: a part that is newer than the listing would seem to lack objects.
+	all, parts := make([]StoredBackup, len(ids)), make([][]*manifest.BackupPart, len(ids))
+	for i, id := range ids {
+		all[i].BackupID = id
+		of := &source{bucket: b, id: s.id, found: s.id.Groups, sizes: map[coldobject.ID]int64{}}
+		switch err := of.readParts(ctx, id); {
+		case err == nil:
+			parts[i] = of.parts
+		case errors.Is(err, errApart), errors.Is(err, objstore.ErrNotFound):
+			all[i].Partial = true
+		case errors.Is(err, manifest.ErrDamaged):
+			all[i].Unreadable = err
+		default:
+			return nil, err
+		}
+	}
+	inventory := cold.NewInventory(b)
+	for i := range all {
+		for _, part := range parts[i] {
+			missing, err := inventory.Missing(ctx, &part.Root)
+			if err != nil {
+				return nil, err
+			}
+			all[i].Missing = append(all[i].Missing, missing...)
+		}
+		slices.Sort(all[i].Missing)
+		all[i].Missing = slices.Compact(all[i].Missing)
+	}
+	return all, nil
+}
+
+// CopyBackup copies a named backup to another bucket, from which it can be restored, and returns
+// how many bytes that took. Backups of the same store share their objects there, too. The
+// backup is there once it is complete; after an error the copy can be repeated.
+func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string) (copied int64, err error) {
+	s := &source{bucket: from}
+	if err := s.open(ctx, name); err != nil {
+		return 0, err
+	}
+	if err := s.claimCopy(ctx, to); err != nil {
+		return 0, err
+	}
+	groups, err := s.groups(ctx)
+	if err != nil {
+		return 0, err
+	}
+	keys := dataOf(groups)
+	for _, part := range s.parts {
+		keys = append(keys, part.Root.Keys()...)
+	}
+	slices.Sort(keys) // a table may lie behind bytes of streams
+	if copied, err = copyObjects(ctx, from, to, slices.Compact(keys), true); err != nil {
+		return copied, err
+	}
+	for _, part := range s.parts {
+		if err := manifest.WriteBackup(ctx, to, s.backup, part); err != nil {
+			return copied, err
+		}
+	}
+	return copied, nil
+}
+
+// claimCopy makes a bucket one for copies of this store's backups, or checks that it is. No
+// cluster may use it: that one would have other objects under the same keys.
+func (s *source) claimCopy(ctx context.Context, to objstore.Conditional) error {
+	id, err := manifest.ReadIdentity(ctx, to)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return manifest.Claim(ctx, to, s.id)
+	}
+	if err != nil {
+		return err
+	}
+	switch _, err := manifest.ReadRoot(ctx, to, 0); {
+	case id.Store != s.id.Store:
+		return fmt.Errorf("%w, %s: choose another prefix for the copy", manifest.ErrForeign, id.Store)
+	case err == nil:
+		return fmt.Errorf("%w: a cluster uses it: choose another prefix for the copy", manifest.ErrForeign)
+	case !errors.Is(err, objstore.ErrNotFound):
+		return err
+	}
+	return nil
 }

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"maps"
 
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/routing"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
 )
@@ -174,4 +176,142 @@ func splitOff(parent *stream.Machine, child uint32, share slot.Share) (*stream.M
 		return nil, r.Err
 	}
 	return parent.Half().Machine()
+}
+
+// coverage says whether streams have all of their bytes in objects that are whole.
+type coverage struct {
+	objects map[string]*coldobject.Index
+	groups  []*stream.Machine
+	slots   *routing.Map
+}
+
+func (c *coverage) place(name stream.Name) int { return int(c.slots.Group(name)) }
+
+// check returns an error for each stream that lacks bytes.
+func (c *coverage) check() (lacking []error) {
+	for _, m := range c.groups {
+		m.Each("", 0, func(info stream.Info) bool {
+			err := c.covers(info.Name, info.ID, info.First, info.Tail)
+			if snapshot := info.Snapshot; err == nil && snapshot != nil {
+				err = c.covers(info.Name.Snapshot(), snapshot.ID, 0, snapshot.Size)
+			}
+			if err != nil {
+				lacking = append(lacking, fmt.Errorf("stream %s: %w", info.Name, err))
+			}
+			return true
+		})
+	}
+	return lacking
+}
+
+// covers goes through the bytes [from, to) of a stream, also those that it inherits.
+func (c *coverage) covers(name stream.Name, id, from, to uint64) error {
+	group := c.place(name)
+	plan, err := c.groups[group].InheritedPlan(name, id, from, to)
+	if err != nil || plan.To != to {
+		return fmt.Errorf("bytes %d to %d are those of %s, which has them no more", from, to, name)
+	}
+	for _, s := range plan.Spans {
+		switch {
+		case s.Inherited != nil:
+			err = c.covers(s.Inherited.Source, s.Inherited.SourceID, s.From, s.To)
+		case s.Cold == nil || !c.has(uint32(group), name, s):
+			err = fmt.Errorf("bytes %d to %d are missing", s.From, s.To)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// has reports whether an object has a range of a stream, where the plan says.
+func (c *coverage) has(group uint32, name stream.Name, s stream.Span) bool {
+	index := c.objects[coldobject.Of(group, s.Cold.Object).Key()]
+	if index == nil {
+		return false
+	}
+	for at := s.From; at < s.To; {
+		offset := s.Cold.Offset + at - s.From
+		e, ok := index.Find(name, offset)
+		if !ok || e.From+offset-e.Offset != at {
+			return false
+		}
+		at = e.To
+	}
+	return true
+}
+
+// errApart says that roots are not those of all slots.
+var errApart = errors.New("the groups do not have all slots")
+
+// divide finds out which slots each group has. The root of one that was split may be older than the new group's: then the new
+// one has the slots (manifest.Heartbeat.Owner).
+func (s *source) divide() error {
+	claims := make([]slot.Share, len(s.roots))
+	for g, root := range s.roots {
+		claims[g] = s.id.ShareOf(uint32(g), root.Share)
+	}
+	return s.divideClaims(claims)
+}
+
+// divideClaims gives each slot to the greatest group that claims it.
+func (s *source) divideClaims(claims []slot.Share) (err error) {
+	owners := make([]uint32, slot.Count(uint32(s.id.Groups)))
+	for g, claim := range claims {
+		claim.EachSlot(func(of uint32) { owners[of] = uint32(g) })
+	}
+	shares := make([]slot.Share, len(claims))
+	for g, claim := range claims {
+		shares[g] = left(claim, uint32(g), owners)
+	}
+	if s.slots, err = routing.MapOf(uint32(s.id.Groups), shares); err != nil {
+		return fmt.Errorf("%w: %w", errApart, err)
+	}
+	return nil
+}
+
+// left returns what a group has left of a share. Others got halves of it, or everything.
+func left(share slot.Share, group uint32, owners []uint32) slot.Share {
+	for ok := true; ok; share, _, ok = share.Halve() {
+		own := 0
+		share.EachSlot(func(of uint32) {
+			if owners[of] == group {
+				own++
+			}
+		})
+		switch own {
+		case share.Slots():
+			return share
+		case 0:
+			return slot.Share{}
+		}
+	}
+	return slot.Share{}
+}
+
+// given returns the shares that one of the first groups had in the beginning and others have now. A reader that knows no splits
+// asks the first groups.
+func (s *source) given(group uint32) (given []stream.Given) {
+	for g := s.id.Groups; g < s.slots.Groups() && int(group) < s.id.Groups; g++ {
+		if share := s.slots.At(uint32(g)).Share; !share.Empty() && share.Root == group {
+			given = append(given, stream.Given{Share: share, Group: uint32(g)})
+		}
+	}
+	return given
+}
+
+// rootsOf returns the roots that parts of a backup have, by group. A group without a part had no slots then.
+func (s *source) rootsOf(parts []*manifest.BackupPart) []*manifest.Root {
+	roots := make([]*manifest.Root, s.found)
+	for _, part := range parts {
+		roots = append(roots, make([]*manifest.Root, max(0, int(part.Root.Group)+1-len(roots)))...)
+		roots[part.Root.Group] = &part.Root
+	}
+	for g, root := range roots {
+		if root == nil {
+			roots[g] = &manifest.Root{Group: uint32(g), Share: new(slot.Share)}
+		}
+	}
+	return roots
 }

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/node"
 	"ursula/core/objstore"
 	"ursula/core/routing"
 	"ursula/core/stream"
@@ -195,4 +197,99 @@ func (s *source) size(ctx context.Context, id coldobject.ID) (int64, error) {
 		s.sizes[id] = found.Size
 	}
 	return found.Size, err
+}
+
+// identityKey is the key of a store's identity.
+const identityKey = "identity.json"
+
+// identifyByState finds the identity of a store whose identity.json is missing or damaged in the checkpoint of
+// group 0, and reports whether it is there.
+func (s *source) identifyByState(ctx context.Context) (found bool, err error) {
+	root, err := manifest.ReadRoot(ctx, s.bucket, 0)
+	var metadata []byte
+	if err == nil {
+		metadata, err = cold.ReadMetadata(ctx, s.bucket, root)
+	}
+	if isDamage(err) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	state, err := stream.NewRebuild(root.State, metadata)
+	if err != nil {
+		return false, err
+	}
+	id, ok := node.StoreOf(state.Machine(nil))
+	if found = ok && id.Store == root.Store; found {
+		s.id, s.id.Epoch = id, max(id.Epoch, root.Epoch)
+	}
+	return found, nil
+}
+
+// repairIdentity writes the identity that identifyByState found, so that it can be succeeded.
+func (s *source) repairIdentity(ctx context.Context) error {
+	if _, err := manifest.ReadIdentity(ctx, s.bucket); !isDamage(err) {
+		return err
+	} else if errors.Is(err, manifest.ErrDamaged) {
+		if err := setAside(ctx, s.bucket, identityKey); err != nil {
+			return err
+		}
+	}
+	return manifest.Claim(ctx, s.bucket, s.id)
+}
+
+// silence is the age of the heartbeat from which its cluster counts as stopped: two missed
+// heartbeats, and the time that one may take.
+const silence = 2*manifest.HeartbeatEvery + 5*time.Second
+
+// awaitSilence returns nil when the heartbeat is old enough, and ErrAlive as soon as it changes.
+func awaitSilence(ctx context.Context, b objstore.Conditional, waiting func(time.Duration)) error {
+	first, age, err := readHeartbeat(ctx, b)
+	if first == nil || age >= silence {
+		return err
+	}
+	if waiting != nil {
+		waiting(silence - age)
+	}
+	for deadline := time.Now().Add(silence - age); time.Now().Before(deadline); {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(time.Second):
+		}
+		now, _, err := readHeartbeat(ctx, b)
+		if err != nil {
+			return err
+		}
+		if now != nil && now.Nonce != first.Nonce {
+			return fmt.Errorf("%w: its heartbeat has just changed. Stop its nodes first, or restore a copy with --to; "+
+				"--force fences them, and appends that only their disks have are then not in the new cluster", ErrAlive)
+		}
+	}
+	return nil
+}
+
+// stoppedCleanly reports whether the leaders of all groups have written their last root.
+func stoppedCleanly(ctx context.Context, b objstore.Conditional, groups int) bool {
+	for g := range uint32(groups) {
+		if root, err := manifest.ReadRoot(ctx, b, g); err != nil || !root.Stopped {
+			return false
+		}
+	}
+	return true
+}
+
+// readHeartbeat returns nil for a store without a heartbeat, and an empty heartbeat for a
+// damaged one.
+func readHeartbeat(ctx context.Context, b objstore.Conditional) (*manifest.Heartbeat, time.Duration, error) {
+	h, age, err := manifest.ReadHeartbeat(ctx, b)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return nil, 0, nil
+	case errors.Is(err, manifest.ErrDamaged):
+		return new(manifest.Heartbeat), age, nil
+	case err != nil:
+		return nil, 0, fmt.Errorf("read the heartbeat: %w", err)
+	}
+	return h, age, nil
 }

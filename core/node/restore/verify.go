@@ -1,13 +1,18 @@
 package restore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -192,4 +197,153 @@ func (f *Findings) Summary() error {
 		return nil
 	}
 	return errors.New(strings.Join(wrong, "; "))
+}
+
+// readAll reads objects whole, checks them, and keeps their indexes. The errors are in the order
+// of the keys.
+func (v *verifier) readAll(ctx context.Context, keys []string) []error {
+	errs := make([]error, len(keys))
+	var mu sync.Mutex
+	var all errgroup.Group
+	all.SetLimit(copiesAtOnce)
+	for i, key := range keys {
+		all.Go(func() error {
+			content, err := readObject(ctx, v.bucket, key)
+			var index *coldobject.Index
+			if err == nil {
+				id, _ := coldobject.ParseAnyKey(key)
+				index, err = coldobject.ReadIndex(ctx, loaded(content), id, int64(len(content)))
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if errs[i] = err; err == nil {
+				v.objects[key] = index
+				v.Objects++
+				v.Bytes += int64(len(content))
+			}
+			return nil
+		})
+	}
+	_ = all.Wait() // errs has them
+	return errs
+}
+
+// readObject reads a whole object, and checks it.
+func readObject(ctx context.Context, b objstore.Store, key string) ([]byte, error) {
+	object, err := b.Stat(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	content := make([]byte, object.Size)
+	if _, err := b.Get(ctx, key, content, 0); err != nil {
+		return nil, err
+	}
+	id, _ := coldobject.ParseAnyKey(key)
+	return content, coldobject.Verify(ctx, id, content)
+}
+
+// loaded is an object in memory.
+type loaded []byte
+
+// ReadAt implements coldobject.Source.
+func (l loaded) ReadAt(_ context.Context, dst []byte, offset int64) (int, error) {
+	return bytes.NewReader(l).ReadAt(dst, offset)
+}
+
+// lossesInError bounds the losses that an error names. The report has all.
+const lossesInError = 3
+
+// isDamage tells what is missing or corrupt from failures that may pass.
+func isDamage(err error) bool {
+	_, corrupt := errors.AsType[*coldobject.CorruptionError](err)
+	return corrupt || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged)
+}
+
+// CheckLosses returns ErrIncomplete if the options do not accept the plan's losses. Unlike Check, it does not wait.
+func (p *Plan) CheckLosses() error {
+	accepted, remedy := p.options.Partial, "--partial restores the rest"
+	if p.rootless && p.TakesOver { // the new cluster would delete the lost group's objects
+		accepted, remedy = false, "--partial with --to restores the rest, and leaves the objects of the lost group where they are"
+	}
+	if len(p.Losses) == 0 || accepted {
+		return nil
+	}
+	return fmt.Errorf("%w; %s. Losses: %d, such as:\n%w",
+		ErrIncomplete, remedy, len(p.Losses), errors.Join(p.Losses[:min(len(p.Losses), lossesInError)]...))
+}
+
+// listLosses adds the bytes in lost objects to the damage. Their streams keep all other bytes and
+// offsets, and are whole again when the object is put back.
+func (p *Plan) listLosses() {
+	p.Losses = slices.Clone(p.damage)
+	for _, m := range p.groups {
+		m.Each("", m.Time(), func(info stream.Info) bool {
+			p.eachHole(info.Name, info.ID, info.First, info.Tail, func(from, to uint64, key string) {
+				p.Losses = append(p.Losses, fmt.Errorf("stream %q: %d bytes from offset %s to %s: %s: %w",
+					info.Name, to-from, info.At(from), info.At(to), key, objstore.ErrNotFound))
+			})
+			if s := info.Snapshot; s != nil {
+				p.eachHole(info.Name.Snapshot(), s.ID, 0, s.Size, func(_, _ uint64, key string) {
+					p.Losses = append(p.Losses, fmt.Errorf("stream %q: its snapshot: %s: %w", info.Name, key, objstore.ErrNotFound))
+				})
+			}
+			return true
+		})
+	}
+	if len(p.Losses) > len(p.damage) {
+		p.Losses = append(p.Losses, p.objects.unlisted...)
+	}
+}
+
+// eachHole visits the ranges among the bytes [from, to) of a stream, inherited ones too, whose object is lost.
+func (p *Plan) eachHole(name stream.Name, id, from, to uint64, visit func(from, to uint64, key string)) {
+	group := uint32(p.place(name))
+	plan, _ := p.groups[group].ColdPlan(name, id, from, to) // Reconcile has dropped forks without a source
+	for _, s := range plan.Spans {
+		if s.Inherited != nil {
+			p.eachHole(s.Inherited.Source, s.Inherited.SourceID, s.From, s.To, visit)
+		} else if p.objects.lost(group, s.Cold.Object) {
+			visit(s.From, s.To, coldobject.Of(group, s.Cold.Object).Key())
+		}
+	}
+}
+
+// readableParts returns a root without the tables' blocks and the metadata entries that are
+// missing or damaged, and says what these had.
+func readableParts(ctx context.Context, b objstore.Store, root *manifest.Root) (_ *manifest.Root, losses []error, _ error) {
+	rest := *root
+	if _, err := cold.ReadMetadata(ctx, b, root); isDamage(err) {
+		rest.Metadata = 0
+		losses = append(losses, fmt.Errorf("group %d: its subscriptions and bucket settings: %w", root.Group, err))
+	} else if err != nil {
+		return nil, nil, err
+	}
+	rest.Tables = make([]manifest.Table, len(root.Tables))
+	for i, table := range root.Tables {
+		for j, block := range table.Blocks {
+			one := &manifest.Root{Group: root.Group, Tables: []manifest.Table{{Blocks: table.Blocks[j : j+1]}}}
+			switch err := manifest.Each(ctx, b, one, func(string, []byte) error { return nil }); {
+			case err == nil:
+				rest.Tables[i].Blocks = append(rest.Tables[i].Blocks, block)
+			case isDamage(err):
+				losses = append(losses, fmt.Errorf("group %d: %s may be missing, outdated, or back after a deletion: %w",
+					root.Group, namesIn(table.Blocks[j:]), err))
+			default:
+				return nil, nil, err
+			}
+		}
+	}
+	return &rest, losses, nil
+}
+
+// namesIn describes the streams of the first of some blocks.
+func namesIn(blocks []manifest.Block) string {
+	names := "streams"
+	if blocks[0].First != "" {
+		names += fmt.Sprintf(" from %q on", blocks[0].First)
+	}
+	if len(blocks) > 1 {
+		names += fmt.Sprintf(" before %q", blocks[1].First)
+	}
+	return names
 }

@@ -1,9 +1,24 @@
+// Package election holds failover elections: it gives groups another leader as soon as
+// theirs is known to have failed, where Raft's own timers would wait for a long silence.
+//
+// Three events lead to one. The process of a member has ended (Ended): nothing is left to
+// find out. A member is silent (Suspect), as the failure detector says or the first group
+// whose timer ended: other members are asked first, for this node may be the one that hung
+// or is cut off, and would unseat a leader that all others follow. A node has started, and
+// knows no leader of some groups: the others are asked in the same way.
+//
+// An election is safe at any time. One for nothing costs a moment, and never an
+// acknowledged write.
+//
+// The package does not know Raft, or how nodes talk.
 package election
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"ursula/core/base/ask"
 	"ursula/core/base/dirty"
 )
 
@@ -80,4 +95,151 @@ func (e *Elections) Ended(ctx context.Context, id string) {
 func (e *Elections) Suspect(ctx context.Context, id string, silence time.Duration) {
 	f := Failure{Leader: id, Silence: silence}
 	f.Elect(ctx, e.Self, e.agreed(ctx, f))
+}
+
+// Failure is the reason of a failover election: the leader of some groups has failed, or,
+// with "", none is known. A replica that has heard from the leader within Silence does not
+// campaign.
+type Failure struct {
+	Leader  string
+	Silence time.Duration
+}
+
+const (
+	// quiet is how long no group may get a leader until the turn of the next candidate.
+	quiet = 200 * time.Millisecond
+	// campaigns bounds the elections that a node has under way: each makes every voter
+	// write.
+	campaigns = 64
+)
+
+// Elect gives the groups another leader. It returns when all have one, every candidate has
+// had its turn, or ctx has ended.
+//
+// The survivors take turns, the first of them another one in each group, so that they
+// neither split the votes nor all fall to one. A turn is over when no group has got a leader
+// for a while: many elections at once, or a starved host, take longer than one. Where two
+// survive, the second does not wait for its turn if the first asks for its vote and lacks
+// entries that it has: then only the second can be elected.
+func (f Failure) Elect(ctx context.Context, self string, groups []Replica) {
+	left, turns := f.candidates(self, groups)
+	for _, c := range left {
+		if c.of == 2 {
+			defer c.Compete()()
+		}
+	}
+	for turn := 0; turn < turns && len(left) > 0 && ctx.Err() == nil; turn++ {
+		mine := slices.DeleteFunc(slices.Clone(left), func(c candidate) bool { return c.turn != turn })
+		for some := range slices.Chunk(mine, campaigns) {
+			for _, c := range f.without(some) {
+				c.Campaign()
+			}
+			f.await(ctx, some)
+		}
+		left = f.await(ctx, left)
+	}
+}
+
+// concerns reports whether a group has lost its leader, as far as this node knows.
+func (f Failure) concerns(r Replica) bool {
+	id, _ := r.Leader()
+	return id == "" || id == f.Leader && r.Silence() >= f.Silence
+}
+
+// candidate is the replica of a group without a leader.
+type candidate struct {
+	Replica
+	turn, of int // this node's place among the voters that are left
+}
+
+// candidates returns the replicas with a vote in groups without a leader, and the greatest
+// number of turns.
+func (f Failure) candidates(self string, groups []Replica) (list []candidate, turns int) {
+	for _, r := range groups {
+		if !f.concerns(r) {
+			continue
+		}
+		voters := slices.DeleteFunc(slices.Clone(r.Voters()), func(id string) bool { return id == f.Leader })
+		slices.Sort(voters)
+		if at := slices.Index(voters, self); at >= 0 {
+			turn := (at + int(r.Group())) % len(voters)
+			list, turns = append(list, candidate{r, turn, len(voters)}), max(turns, len(voters))
+		}
+	}
+	return list, turns
+}
+
+// await returns the groups that have no leader yet, once none of them has got one for a
+// while.
+func (f Failure) await(ctx context.Context, list []candidate) []candidate {
+	left := f.without(list)
+	timer := time.NewTimer(quiet)
+	defer timer.Stop()
+	for len(left) > 0 && ctx.Err() == nil {
+		before, still := len(left), false
+		_, changed := left[0].Leader()
+		select {
+		case <-changed:
+		case <-timer.C:
+			still = true
+		case <-ctx.Done():
+		}
+		left = f.without(left)
+		if len(left) < before {
+			timer.Reset(quiet)
+		} else if still {
+			break
+		}
+	}
+	return left
+}
+
+// without returns the candidates whose groups have no leader.
+func (f Failure) without(list []candidate) []candidate {
+	return slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !f.concerns(c) })
+}
+
+// answerTimeout bounds the question to other members. Those that run answer at once.
+const answerTimeout = 250 * time.Millisecond
+
+// agreed returns the groups that have lost their leader in the eyes of most of their voters.
+// A missing answer counts as an objection.
+func (e *Elections) agreed(ctx context.Context, f Failure) []Replica {
+	lost := slices.DeleteFunc(slices.Clone(e.Replicas()), func(r Replica) bool { return !f.concerns(r) })
+	if len(lost) == 0 {
+		return nil
+	}
+	heard := e.ask(ctx, f, lost)
+	agreed := make([]Replica, 0, len(lost))
+	for i, r := range lost {
+		voters := r.Voters()
+		agree := 1 // this node, which campaigns only where it has a vote
+		for _, voter := range voters {
+			if says, answered := heard[voter]; answered && !says[i] {
+				agree++
+			}
+		}
+		if agree > len(voters)/2 {
+			agreed = append(agreed, r)
+		}
+	}
+	return agreed
+}
+
+// ask returns the answers of the groups' other voters but the failed one, by group: whether they hear
+// from its leader. One that has no replica of a group does not count there.
+func (e *Elections) ask(ctx context.Context, f Failure, lost []Replica) map[string][]bool {
+	groups := make([]uint32, len(lost))
+	var others []string
+	for i, r := range lost {
+		groups[i] = r.Group()
+		for _, id := range r.Voters() {
+			if id != e.Self && id != f.Leader && !slices.Contains(others, id) {
+				others = append(others, id)
+			}
+		}
+	}
+	return ask.All(ctx, answerTimeout, others, func(ctx context.Context, id string) ([]bool, error) {
+		return e.Hears(ctx, id, f.Silence, groups)
+	})
 }

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/buffer"
+	"ursula/core/base/trace"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
@@ -144,4 +146,147 @@ func (e *Engine) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 		return stream.Result{}, group.ErrNoLeader
 	}
 	return e.send(ctx, leader, e.Local.Succeeded(leader), MethodDrive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
+}
+
+// sender sends the commands of a group to other nodes.
+type sender struct {
+	id      uint32
+	calls   Caller
+	counts  counts
+	buffers buffer.Pool  // for encoded commands
+	tracer  trace.Tracer // nil: nothing is traced
+	left    func() bool  // nil, or as Leave says
+}
+
+// Leave has requests that wait end with group.ErrShutdown once left reports true: requests for the group go another way
+// then. Call it before the first request.
+func (s *sender) Leave(left func() bool) { s.left = left }
+
+// stay returns nil while requests for the group go this way.
+func (s *sender) stay() error {
+	if s.left != nil && s.left() {
+		return errLeft
+	}
+	return nil
+}
+
+var errLeft = fmt.Errorf("%w here", group.ErrShutdown)
+
+// send has the leader carry out a command. When succeeded is closed, another node leads: the
+// leader is left then if the command can be sent again.
+func (s *sender) send(
+	ctx context.Context, leader string, succeeded <-chan struct{}, m Method, c *stream.Command,
+) (stream.Result, error) {
+	head, call := s.traced(ctx, leader, m)
+	r, err := s.sendWith(ctx, leader, Until{Over: succeeded, Again: recognised(c)}, m, head, c)
+	end(call, err)
+	if m == MethodPropose {
+		s.counts.sent(err)
+	}
+	return r, err
+}
+
+func (s *sender) sendWith(
+	ctx context.Context, leader string, until Until, m Method, head []byte, c *stream.Command,
+) (stream.Result, error) {
+	encoded := stream.AppendCommand(s.buffers.Get(len(c.Data)+commandOverhead), c)
+	answer, err := s.calls.CallUntil(ctx, until, leader, m, head, encoded)
+	s.buffers.Put(encoded)
+	if err != nil {
+		return stream.Result{}, lost(err)
+	}
+	return decodeOutcome(leader, answer)
+}
+
+// commandOverhead is what most commands take beside their data, in bytes.
+const commandOverhead = 512
+
+// lost says what a call means that has no answer.
+func lost(err error) error {
+	if errors.Is(err, ErrUnreachable) {
+		return fmt.Errorf("%w: %w", group.ErrNoLeader, err)
+	}
+	return fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
+}
+
+// watch notices calls that take long. It does not set its timer for each call: when the timer
+// fires, it looks at the call that is under way. The mutex of the batches guards it.
+type watch struct {
+	now   *batch    // under way; nil if none is
+	began time.Time // when now began
+	slow  bool      // now takes long
+	since time.Time // when the first of the calls in a row without a response began; zero after a response, and while no call is under way
+	timer *time.Timer
+	set   bool // the timer runs
+
+	over context.Context // of calls, until one times out
+	end  context.CancelFunc
+}
+
+const (
+	// callTimeout bounds a call. A leader that waits that long has lost its lease.
+	callTimeout = 2 * time.Second
+	// hedge is after how long a response is late, and other nodes are asked too.
+	hedge = 20 * time.Millisecond
+)
+
+// watched notes that a call begins, and returns its context.
+func (b *batches) watched(c *batch) context.Context {
+	b.now, b.began = c, time.Now()
+	if b.since.IsZero() {
+		b.since = b.began
+	}
+	if !b.set {
+		b.rest(hedge)
+	}
+	return b.over
+}
+
+func (b *batches) rest(d time.Duration) {
+	b.set = true
+	if b.timer == nil {
+		b.timer = time.AfterFunc(d, b.look)
+		return
+	}
+	b.timer.Reset(d)
+}
+
+func (b *batches) stop() {
+	b.timer.Stop()
+	b.set, b.slow = false, false
+}
+
+// look wakes the readers of a call that takes long, and of the next one, and cancels the call
+// when it times out.
+func (b *batches) look() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.set = false
+	if b.now == nil {
+		return
+	}
+	switch took := time.Since(b.began); {
+	case took < hedge:
+		b.rest(hedge - took)
+	case took < callTimeout:
+		b.shun()
+		b.slow = true
+		b.now.delay()
+		if b.next != nil {
+			b.next.delay()
+		}
+		b.rest(callTimeout - took)
+	default:
+		b.end()
+		b.over, b.end = context.WithCancel(context.Background())
+		b.rest(hedge)
+	}
+}
+
+// delay notes that a call is late.
+func (c *batch) delay() {
+	if !c.late {
+		c.late = true
+		close(c.soon)
+	}
 }

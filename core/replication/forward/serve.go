@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"time"
 
@@ -98,3 +99,89 @@ func (s *Server) Advance(_ context.Context, from string, payload []byte) ([]byte
 }
 
 var _ group.Engine = (*Engine)(nil)
+
+// Methods lists the calls that a Server answers.
+func Methods() []Method {
+	return []Method{MethodPropose, MethodReadIndex, MethodAdvance, MethodDrive, MethodHear, MethodPlan, MethodList, MethodLeader, MethodRelease, MethodAgree}
+}
+
+// Answer answers a call of another node, whichever it is.
+func (s *Server) Answer(ctx context.Context, m Method, from string, payload []byte) ([]byte, error) {
+	switch m {
+	case MethodPropose:
+		return s.Propose(ctx, from, payload)
+	case MethodReadIndex:
+		return s.ReadIndex(ctx, from, payload)
+	case MethodAdvance:
+		return s.Advance(ctx, from, payload)
+	case MethodDrive:
+		return s.Drive(ctx, from, payload)
+	case MethodHear:
+		return s.Hear(payload)
+	case MethodPlan:
+		return s.Plan(ctx, payload)
+	case MethodList:
+		return s.List(ctx, payload)
+	case MethodLeader:
+		return s.Leader(ctx, payload)
+	case MethodRelease:
+		return s.Release(ctx, from, payload)
+	case MethodAgree:
+		return s.Agree(payload)
+	}
+	return nil, fmt.Errorf("%w: method %d", errWire, m)
+}
+
+// NotServing is the answer to a call while the node is not open. Who sent a
+// command learns from it that nothing happened.
+func NotServing(m Method) ([]byte, error) {
+	err := fmt.Errorf("%w: the node is starting", group.ErrNoLeader)
+	if m == MethodPropose || m == MethodDrive {
+		return encodeOutcome(nil, err), nil
+	}
+	return nil, err
+}
+
+// ErrWaits says that a command has to wait before it is proposed.
+var ErrWaits = errors.New("the command waits for another one")
+
+// Begin answers MethodPropose through reply, without waiting, if this node leads and the command is not
+// traced. It reports whether it does. The payload belongs to the command then.
+func (s *Server) Begin(payload []byte, reply Reply) (ok bool) {
+	p, err := decodePropose(payload)
+	if err != nil || p.trace != nil {
+		return false
+	}
+	if g := s.node.Local(p.group); g == nil || !g.Leads() {
+		return false
+	}
+	begun := &begun{command: p.command, reply: reply}
+	err = s.node.BeginHere(p.group, &begun.command, begun)
+	if errors.Is(err, ErrWaits) {
+		return false
+	}
+	if err != nil {
+		begun.Outcome(stream.Result{}, err)
+		begun.Send()
+	}
+	return true
+}
+
+// Reply takes the answer to a call. Its methods are called once each, and do not wait.
+type Reply interface {
+	Answer(answer []byte)
+	// Send has what was answered go out, together with what others have answered.
+	Send()
+}
+
+// begun is a command whose caller is answered when its outcome is known.
+type begun struct {
+	command stream.Command
+	reply   Reply
+}
+
+// Outcome implements group.Reply.
+func (b *begun) Outcome(r stream.Result, err error) { b.reply.Answer(encodeOutcome(&r, err)) }
+
+// Send implements group.Reply.
+func (b *begun) Send() { b.reply.Send() }

@@ -1,11 +1,14 @@
 package forward
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 
 	"ursula/core/base/trace"
 	"ursula/core/replication/group"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -71,3 +74,67 @@ func cutParts(payload []byte) (parts [][]byte, err error) {
 	}
 	return parts, nil
 }
+
+// travelling lists the errors that keep their identity between nodes. The first byte of an
+// answer is the error's place in this list, 0 for none (docs/formats/forward.md). An error
+// that is several of them travels as the first: a command that may have taken effect must
+// not be sent again, whatever else the error says. All other errors are refusals: they travel
+// in the result, where core/stream has a code for each of its own.
+func travelling() []error {
+	return []error{
+		nil, group.ErrUnknownOutcome, group.ErrNoLeader, group.ErrOverloaded, group.ErrNoSpace, group.ErrShutdown,
+		store.ErrTooManyRequests, store.ErrUnavailable, context.DeadlineExceeded, context.Canceled,
+	}
+}
+
+// statusAnswer is that of an answer without a result, to a question.
+const statusAnswer = 255
+
+// statusOf returns the place of an error in the list, 0 for a refusal.
+func statusOf(err error) byte {
+	for status, known := range travelling() {
+		if known != nil && errors.Is(err, known) {
+			return byte(status)
+		}
+	}
+	return 0
+}
+
+// encodeOutcome encodes the outcome of a call. After an error the result is left out, unless
+// the error is a refusal.
+func encodeOutcome(r *stream.Result, err error) []byte {
+	if err != nil {
+		if status := statusOf(err); status != 0 {
+			return append([]byte{status}, err.Error()...)
+		}
+		r.Err = err
+	}
+	return stream.AppendResult([]byte{0}, r)
+}
+
+// decodeOutcome returns the outcome of a call to another node.
+func decodeOutcome(peer string, answer []byte) (stream.Result, error) {
+	known := travelling()
+	switch {
+	case len(answer) == 0 || int(answer[0]) >= len(known):
+		return stream.Result{}, fmt.Errorf("%w: %w: answer of node %s", group.ErrUnknownOutcome, errWire, peer)
+	case answer[0] != 0:
+		return stream.Result{}, &remoteError{peer: peer, text: string(answer[1:]), kind: known[answer[0]]}
+	}
+	r, err := stream.DecodeResult(answer[1:])
+	if err != nil {
+		return r, fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
+	}
+	return r, nil
+}
+
+// remoteError is an error that another node answered with.
+type remoteError struct {
+	peer, text string
+	kind       error
+}
+
+func (e *remoteError) Error() string { return "node " + e.peer + ": " + e.text }
+
+// Unwrap returns the error of the list that it travelled as.
+func (e *remoteError) Unwrap() error { return e.kind }

@@ -153,3 +153,138 @@ func (b *Batcher) pending() bool {
 	}
 	return false
 }
+
+// take removes the next batch from the queue, which is not empty.
+func (b *Batcher) take() []*proposal {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	n, size := 0, 0
+	for n < len(b.queue) && n < maxBatchCommands {
+		c := b.queue[n].command
+		if size += weight(c); n > 0 && size > b.limit {
+			break
+		}
+		b.bytes -= len(c.Data)
+		n++
+	}
+	if n == len(b.queue) {
+		batch := b.queue
+		b.queue = nil
+		return batch
+	}
+	batch := b.queue[:n:n]
+	b.queue = b.queue[n:]
+	return batch
+}
+
+// weight estimates how many bytes of an entry a command takes.
+func weight(c *stream.Command) int {
+	return len(c.Data) + len(c.Attributes) + len(c.Name) + len(c.Producer.ID) + len(c.Seq) + (1+len(c.Appends))*commandOverhead
+}
+
+// commandOverhead is the size of a command without its data and names.
+const commandOverhead = 128
+
+// process submits a batch as one entry and answers its proposals.
+func (b *Batcher) process(batch []*proposal) {
+	timings := b.timingsOf(batch)
+	entry := encode(batch)
+	if timings != nil {
+		timings.entry = entry
+		b.submitting.Store(timings)
+	}
+	results, err := b.submit(entry)
+	if timings != nil {
+		b.submitting.Store(nil)
+	}
+	if err == nil && len(results) != len(batch) {
+		err = fmt.Errorf("%w: %d results for %d commands", ErrUnknownOutcome, len(results), len(batch))
+	}
+	for i, p := range batch {
+		if p.err = err; err == nil {
+			p.result = results[i]
+			p.traced.attach(timings)
+		}
+	}
+	b.answer(batch)
+}
+
+// encode makes a new buffer for each entry: the log keeps the buffer, and the decoded
+// commands share it.
+func encode(batch []*proposal) []byte {
+	size := 1
+	for _, p := range batch {
+		size += weight(p.command)
+	}
+	entry := stream.BeginBatch(make([]byte, 0, size))
+	for _, p := range batch {
+		entry = stream.AppendToBatch(entry, p.command)
+	}
+	return entry
+}
+
+// proposal is a command on its way through a Batcher.
+type proposal struct {
+	command *stream.Command
+	traced  *traced // nil unless the request is traced
+	reply   Reply   // nil when its proposer waits
+	result  stream.Result
+	err     error
+	done    chan struct{} // holds one token when result and err are set
+}
+
+// wait waits for the answer and reports whether there is one. An answer counts even if ctx
+// ended at the same moment.
+func (p *proposal) wait(ctx context.Context) bool {
+	select {
+	case <-p.done:
+		return true
+	case <-ctx.Done():
+	}
+	select {
+	case <-p.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// Reply takes the outcome of a proposal whose proposer does not wait. The batcher calls each
+// method once, on the goroutine that answers all proposals of an entry: they must not wait.
+type Reply interface {
+	// Outcome takes the result, or an error as Propose returns it.
+	Outcome(r stream.Result, err error)
+	// Send is called when every proposal of the entry has its outcome, so that the answers
+	// can be sent together.
+	Send()
+}
+
+// Begin queues a command and returns; reply gets the outcome. An error means that nothing
+// happened, and reply is not called. Such a proposal needs no goroutine of its own.
+func (b *Batcher) Begin(c *stream.Command, reply Reply) error {
+	first, err := b.enqueue(&proposal{command: c, reply: reply})
+	if err != nil {
+		return err
+	}
+	if first {
+		go b.run()
+	}
+	return nil
+}
+
+// answer delivers the outcomes of a batch.
+func (b *Batcher) answer(batch []*proposal) {
+	for _, p := range batch {
+		if p.reply == nil {
+			p.done <- struct{}{}
+			continue
+		}
+		p.reply.Outcome(p.result, p.err)
+		b.replies = append(b.replies, p.reply)
+	}
+	for _, r := range b.replies {
+		r.Send()
+	}
+	clear(b.replies)
+	b.replies = b.replies[:0]
+}

@@ -1,6 +1,9 @@
 package raftgroup
 
 import (
+	"encoding/binary"
+	"errors"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -36,4 +39,161 @@ func (c *elections) note(state raft.RaftState) {
 func (e *Engine) Elections() Elections {
 	c := &e.elections
 	return Elections{Begun: c.begun.Load(), Won: c.won.Load(), Changes: c.changes.Load()}
+}
+
+// Compete makes this node a candidate as soon as another one asks for its vote and lacks
+// entries that it has: that one cannot be elected without it. It lasts until end is called.
+func (e *Engine) Compete() (end func()) {
+	e.competing.Add(1)
+	e.outbid(e.raft.CurrentTerm()) // the other one may have known of the failure earlier
+	return func() { e.competing.Add(-1) }
+}
+
+// Campaign makes a follower a candidate at once.
+func (e *Engine) Campaign() {
+	if e.raft.State() == raft.Follower {
+		e.forged.campaign(e.options.NodeID)
+	}
+}
+
+// judge notes a candidate that needs this node's vote and lacks entries that this one has.
+// It runs on Raft's main loop, which looks at the request afterwards.
+func (e *Engine) judge(r *raft.RequestVoteRequest) {
+	e.candidate = *r
+	if r.Term <= e.raft.CurrentTerm() || !e.lacks(r) {
+		return
+	}
+	e.lacking.Store(r.Term)
+	if e.competing.Load() > 0 {
+		e.outbid(r.Term)
+	}
+}
+
+// outbid campaigns once against each candidate that lacks entries.
+func (e *Engine) outbid(term uint64) {
+	if term != 0 && e.lacking.CompareAndSwap(term, 0) {
+		e.forged.campaign(e.options.NodeID)
+	}
+}
+
+// lacks is Raft's own comparison of two logs.
+func (e *Engine) lacks(r *raft.RequestVoteRequest) bool {
+	var last raft.Log
+	if err := e.options.Logs.GetLog(e.raft.LastIndex(), &last); err != nil {
+		return false // it is in a snapshot only; the turns go on
+	}
+	return r.LastLogTerm < last.Term || r.LastLogTerm == last.Term && r.LastLogIndex < last.Index
+}
+
+// The stable keys of hashicorp/raft, which it does not export. TestRaftStableKeys pins them.
+const (
+	termKey          = "CurrentTerm"
+	voteTermKey      = "LastVoteTerm"
+	voteCandidateKey = "LastVoteCand"
+)
+
+// atomicStore is a stable store that can set several values so that a crash keeps all or none.
+type atomicStore interface {
+	SetAll(values map[string][]byte) error
+}
+
+// voteStore is the stable store that Raft uses. It guards votes in ways that the library does not:
+//
+//   - Raft stores a vote's term and its candidate in two calls. voteStore writes them together, because the new term with the
+//     previous candidate would be a vote for a node whose log was never compared.
+//   - Raft repeats a stored vote without comparing logs. voteStore compares them, because earlier releases may have left such
+//     a torn vote on the disk, and it looks like any other.
+//   - A replica that has forgotten entries votes only for candidates that have them (Engine.mayVote).
+//   - The stored term never decreases, and no vote is given for an earlier one. Raft handles heartbeats outside its main loop,
+//     and one that coincides with the start of a campaign writes the leader's term over the new one.
+//
+// Raft stores a vote before it grants it, and grants none after an error.
+type voteStore struct {
+	raft.StableStore
+	engine *Engine
+
+	termWrite sync.Mutex // orders writes of the current term
+	voteTerm  uint64     // of the vote that Raft is storing, else 0; only for Raft's main loop
+}
+
+var (
+	errVoteOrder = errors.New("the candidate of a vote came without its term")
+	errPastTerm  = errors.New("a later term has begun")
+)
+
+// SetUint64 implements raft.StableStore.
+func (s *voteStore) SetUint64(key []byte, value uint64) error {
+	switch string(key) {
+	case termKey:
+		s.termWrite.Lock()
+		defer s.termWrite.Unlock()
+		return leastTerm(s.StableStore, value)
+	case voteTermKey:
+		return s.beginVote(value)
+	}
+	return s.StableStore.SetUint64(key, value)
+}
+
+// beginVote keeps the term of a vote until Raft names the candidate.
+func (s *voteStore) beginVote(term uint64) error {
+	current, err := number(s.StableStore, termKey)
+	if err != nil {
+		return err
+	}
+	if term < current {
+		return errPastTerm
+	}
+	if err := s.engine.mayVote(term); err != nil {
+		return err
+	}
+	s.voteTerm = term
+	return nil
+}
+
+// Set implements raft.StableStore.
+func (s *voteStore) Set(key, value []byte) error {
+	if string(key) != voteCandidateKey {
+		return s.StableStore.Set(key, value)
+	}
+	term := s.voteTerm
+	if term == 0 {
+		return errVoteOrder
+	}
+	s.voteTerm = 0
+	if store, ok := s.StableStore.(atomicStore); ok {
+		return store.SetAll(map[string][]byte{voteTermKey: binary.BigEndian.AppendUint64(nil, term), voteCandidateKey: value})
+	}
+	// Stores in memory. With the term last, a failure in between changes only the vote of a term that is over.
+	if err := s.StableStore.Set(key, value); err != nil {
+		return err
+	}
+	return s.StableStore.SetUint64([]byte(voteTermKey), term)
+}
+
+// Get implements raft.StableStore. Raft reads the stored candidate only to answer a request for a vote.
+func (s *voteStore) Get(key []byte) ([]byte, error) {
+	value, err := s.StableStore.Get(key)
+	if string(key) != voteCandidateKey || err != nil || value == nil {
+		return value, err
+	}
+	term, err := number(s.StableStore, voteTermKey)
+	if err != nil {
+		return nil, err
+	}
+	if !s.mayRepeat(term) {
+		return []byte("\x00"), nil // no node has this address; nil would let Raft vote again
+	}
+	return value, nil
+}
+
+// mayRepeat reports whether the request that Raft is answering is for the term of the stored vote, and passes the checks of a
+// first request.
+func (s *voteStore) mayRepeat(term uint64) bool {
+	e := s.engine
+	request := &e.candidate
+	if request.Term != term || e.mayVote(term) != nil {
+		return false
+	}
+	last, err := e.tail.end()
+	return err == nil && !(End{request.LastLogTerm, request.LastLogIndex}).before(End{last.Term, last.Index})
 }

@@ -1,7 +1,19 @@
+// Package raftgroup is the group engine over hashicorp/raft.
+//
+// It owns the Raft instance of one group: its configuration, its state machine
+// (three short delegations to the Replica), leadership as proposals and reads
+// need it, and the adapter that keeps Raft's snapshots in a raftsnap.Store. Logs
+// and transport are given: with a durable log it is the raft-wal engine, with
+// one in memory raft-memory.
+//
+// A new leader serves nothing before a barrier of its own term has been
+// applied. The package does not know shards, HTTP or what commands mean.
 package raftgroup
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
@@ -10,6 +22,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/trace"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
@@ -202,4 +215,160 @@ func (e *Engine) quit() {
 	if to, ok := e.options.Transport.(awaiting); ok {
 		to.Quit()
 	}
+}
+
+// Open starts the group: it restores the last snapshot, reads the log, and goes
+// on from there. When this node is the only voter it elects itself at once.
+// Damage is a *raftsnap.CorruptionError, or one of the log store's.
+func Open(o Options) (*Engine, error) {
+	o = o.withDefaults()
+	e := &Engine{
+		options: o, replica: group.NewReplica(o.Group, o.Share, o.Observer), leader: newLeader(),
+		forged: newForged(o.Transport), turn: make(chan struct{}, 1),
+	}
+	e.leadership = newLeadership(e.led)
+	e.batcher = group.NewBatcher(e.submit)
+	e.batcher.Pace(o.Pace)
+	if o.BatchBytes > 0 {
+		e.batcher.Limit(o.BatchBytes)
+	}
+	if o.Tracer != nil {
+		e.batcher.Trace(o.Tracer, trace.Attribute{Key: "ursula.group", Number: int64(o.Group)})
+	}
+	notify := make(chan bool, 16)
+	if err := e.start(o.config(notify)); err != nil {
+		return nil, fmt.Errorf("group %d: %w", o.Group, err)
+	}
+	e.followLeader()
+	e.done.Go(func() { e.leadership.follow(notify, e) })
+	if log, ok := o.Logs.(*memoryLog); ok {
+		e.done.Go(func() { e.bound(log) })
+	}
+	if !e.OnlyVoter() {
+		return e, nil
+	}
+	e.alone.Store(true)
+	if err := e.campaignAlone(); err != nil {
+		return nil, errors.Join(fmt.Errorf("group %d: campaign: %w", o.Group, err), e.Close())
+	}
+	return e, nil
+}
+
+func (e *Engine) led(leads bool) {
+	e.replica.Lead(leads)
+	e.options.Observer.Led(leads)
+}
+
+func (e *Engine) start(config *raft.Config) (err error) {
+	o := &e.options
+	first, err := e.inherit()
+	if err != nil {
+		return err
+	}
+	if err := e.bootstrap(config); err != nil {
+		return err
+	}
+	base, err := checkContinuity(o)
+	if err != nil {
+		return err
+	}
+	stable, err := e.remember()
+	if err != nil {
+		return err
+	}
+	logs := e.logs(base)
+	m := &machine{engine: e}
+	if first != nil {
+		m.arrived.Store(first)
+	}
+	snapshots := &snapshotStore{SnapshotStore: o.Snapshots, tail: e.tail, arrived: &m.arrived}
+	transport := newCheckedTransport(o.Transport, config)
+	if e.raft, err = raft.NewRaft(config, m, logs, stable, snapshots, transport); err != nil {
+		return fmt.Errorf("start: %w", errors.Join(err, snapshots.cause(), m.broken))
+	}
+	transport.sender.Store(e.raft)
+	snapshots.sends(e.raft)
+	e.tail.open()
+	if store, ok := o.Snapshots.(*inherited); ok {
+		e.done.Go(func() { e.storeFirst(store) })
+	}
+	return nil
+}
+
+// campaignAlone makes a follower look at its leader's silence now instead of when its
+// timer ends: shortening the timeout wakes it. Only for an only voter, whom
+// nobody else can have heard from.
+func (e *Engine) campaignAlone() error {
+	c := e.raft.ReloadableConfig()
+	c.HeartbeatTimeout -= time.Millisecond
+	return e.raft.ReloadConfig(c)
+}
+
+// OnlyVoter reports whether this node is all there is of the group.
+func (e *Engine) OnlyVoter() bool {
+	f := e.raft.GetConfiguration()
+	return f.Error() == nil && onlyServer(f.Configuration(), e.options.NodeID)
+}
+
+// bootstrap writes the first entry of a group that has none: who its voters are. A crash
+// may leave a part of that; the next start then does all of it again.
+func (e *Engine) bootstrap(config *raft.Config) error {
+	o := &e.options
+	if len(o.Bootstrap) == 0 {
+		return nil
+	}
+	stable := unvoted{o.Stable}
+	existing, err := raft.HasExistingState(o.Logs, stable, o.Snapshots)
+	if err != nil {
+		return fmt.Errorf("read state: %w", err)
+	}
+	if existing {
+		return nil
+	}
+	var first raft.Configuration
+	for _, id := range o.Bootstrap {
+		first.Servers = append(first.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
+	}
+	if err := raft.BootstrapCluster(config, o.Logs, stable, o.Snapshots, o.Transport, first); err != nil {
+		return fmt.Errorf("bootstrap: %w", err)
+	}
+	return nil
+}
+
+// unvoted is a stable store that does not take the bootstrap's own term for a sign of a
+// group. Raft stores term 1 first and the entry second, and would take a group that has
+// only the first for one that exists, without voters for ever. No vote is lost: the first
+// election is for term 2.
+type unvoted struct{ raft.StableStore }
+
+const bootstrapTerm = 1
+
+// GetUint64 implements raft.StableStore.
+func (s unvoted) GetUint64(key []byte) (uint64, error) {
+	value, err := s.StableStore.GetUint64(key)
+	if value == bootstrapTerm {
+		value = 0
+	}
+	return value, err
+}
+
+// Install replaces the state of a new group of which this node is the only member.
+func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
+	if err := e.Confirm(ctx); err != nil {
+		return err
+	}
+	content := bytes.NewBuffer(binary.LittleEndian.AppendUint64(nil, e.Applied()))
+	if _, err := m.Freeze().WriteTo(content); err != nil {
+		return fmt.Errorf("encode state: %w", err)
+	}
+	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: int64(content.Len())}
+	if err := e.raft.Restore(meta, content, 0); err != nil {
+		return fmt.Errorf("install state: %w", err)
+	}
+	return nil
+}
+
+// SetTerm has a group that is not open know of a term, so that its next leader's is later.
+func SetTerm(stable raft.StableStore, term uint64) error {
+	return stable.SetUint64([]byte(termKey), term)
 }

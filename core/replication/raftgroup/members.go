@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -174,4 +175,122 @@ func (e *Engine) await(ctx context.Context, begin func() raft.Future) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// quorum returns the other voters, and how many of them make a majority: with
+// this node, or without it if it has no vote, being about to be removed. The
+// slice must not be changed.
+func (e *Engine) quorum() (others []string, need int) {
+	v := e.newestVoters()
+	return v.others, v.need
+}
+
+// Votes reports whether this node is a voter, by the newest configuration that it has, and may vote. Raft gives a node that
+// is removed no further entries.
+func (e *Engine) Votes() bool { return e.newestVoters().self && e.Ready() == nil }
+
+func (e *Engine) newestVoters() *voters {
+	c := e.raft.GetConfiguration().Configuration()
+	v := e.voters.Load()
+	if v == nil || !v.of(c) {
+		v = votersOf(c, e.options.NodeID)
+		e.voters.Store(v)
+	}
+	return v
+}
+
+// voters is a configuration as reads need it, many times for each change.
+type voters struct {
+	servers []raft.Server // of the configuration
+	others  []string
+	need    int
+	self    bool // this node is one of them
+}
+
+// votersOf lists the others beginning behind self, as in a ring: when each node asks the
+// first ones, all are asked as often.
+func votersOf(c raft.Configuration, self string) *voters {
+	v := &voters{servers: c.Servers}
+	var before []string
+	count := 0
+	for _, s := range c.Servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		if count++; s.ID == raft.ServerID(self) {
+			before, v.others = v.others, nil
+			continue
+		}
+		v.others = append(v.others, string(s.ID))
+	}
+	v.others = append(v.others, before...)
+	v.need = count/2 + 1
+	if v.self = len(v.others) < count; v.self {
+		v.need--
+	}
+	return v
+}
+
+// of reports whether v was made of c: Raft makes a new list for each change.
+func (v *voters) of(c raft.Configuration) bool {
+	if len(c.Servers) == 0 || len(v.servers) == 0 {
+		return len(c.Servers) == len(v.servers)
+	}
+	return len(c.Servers) == len(v.servers) && &c.Servers[0] == &v.servers[0]
+}
+
+// without returns a list without id, and whether it was there.
+func without(list []string, id string) ([]string, bool) {
+	i := slices.Index(list, id)
+	if i < 0 {
+		return list, false
+	}
+	return slices.Delete(slices.Clone(list), i, i+1), true
+}
+
+// Promote makes a learner a voter once agree, which asks that node, returns nil. A node that drops its replica does not
+// agree, and drops it only if the group's configuration lacks the node.
+//
+// Promote first adds the learner again, which changes nothing but the index of the configuration. The promotion is valid for
+// this configuration only. So if Raft looks at the request late, perhaps in another term, the node has been a member all the
+// time, and has kept its replica.
+func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Context) error) error {
+	if _, learners := e.servers(); !slices.Contains(learners, id) {
+		return fmt.Errorf("node %s is no learner of the group", id)
+	}
+	e.alone.Store(false)
+	var learner raft.IndexFuture
+	err := e.change(ctx, func() raft.IndexFuture {
+		learner = e.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, 0)
+		return learner
+	})
+	if err != nil {
+		return err
+	}
+	if err := agree(ctx); err != nil {
+		return fmt.Errorf("node %s does not agree to vote: %w", id, err)
+	}
+	return e.change(ctx, func() raft.IndexFuture {
+		return e.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), learner.Index(), 0)
+	})
+}
+
+// MayRelease returns nil if another node may drop its replica of the group: this node leads, which a majority has confirmed
+// after the call, and the committed configuration lacks the other node. It also returns the last committed entry.
+func (e *Engine) MayRelease(ctx context.Context, id string) (at End, err error) {
+	if err := e.Confirm(ctx); err != nil {
+		return at, err
+	}
+	v := e.View()
+	switch {
+	case !v.Settled:
+		return at, fmt.Errorf("%w: the members of the group change", group.ErrNoLeader)
+	case slices.Contains(v.Voters, id), slices.Contains(v.Learners, id):
+		return at, fmt.Errorf("node %s is a member of the group", id)
+	}
+	p, leads := e.Position()
+	if !leads || p.Term != v.Term {
+		return at, group.ErrNoLeader
+	}
+	return End{p.Term, p.Commit}, nil
 }

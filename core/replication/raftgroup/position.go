@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"time"
 
 	"ursula/core/replication/group"
 )
@@ -82,4 +84,160 @@ func (e *Engine) WaitApplied(ctx context.Context, index uint64) error {
 		return fmt.Errorf("%w: this replica is behind: %w", group.ErrNoLeader, err)
 	}
 	return nil
+}
+
+// progress is how far the log has been applied here: the index of the last entry
+// that held commands. Entries without commands do not count, for Raft does not
+// show them to its state machine; so the figure means the same on every replica.
+type progress struct {
+	mu    sync.Mutex
+	index uint64
+	moved chan struct{} // closed when index grows; nil while nobody waits
+}
+
+// set notes that index was applied.
+func (p *progress) set(index uint64) {
+	p.mu.Lock()
+	p.index = index
+	if p.moved != nil {
+		close(p.moved)
+		p.moved = nil
+	}
+	p.mu.Unlock()
+}
+
+func (p *progress) get() uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.index
+}
+
+// wait returns nil once index is applied, ctx's cause when it ends first, and group.ErrShutdown when closed is closed.
+func (p *progress) wait(ctx context.Context, index uint64, closed <-chan struct{}) error {
+	for {
+		moved := p.behind(index)
+		if moved == nil {
+			return nil
+		}
+		select {
+		case <-moved:
+		case <-closed:
+			return group.ErrShutdown
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// behind returns nil if index is applied, and otherwise what to wait for.
+func (p *progress) behind(index uint64) <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.index >= index {
+		return nil
+	}
+	if p.moved == nil {
+		p.moved = make(chan struct{})
+	}
+	return p.moved
+}
+
+// Verify asks other voters whether they know of a term after this one, and
+// returns nil once need of them do not. What they say must have been said after
+// the call: an answer that was under way before proves nothing.
+type Verify func(ctx context.Context, term uint64, others []string, need int) error
+
+// Confirm implements group.Engine.
+//
+// An only voter that has passed its barrier cannot have been replaced, and it
+// applies before it acknowledges, so its state is current as it stands. Among
+// several, a majority must still be in this node's term: to be elected, a later
+// leader needs a majority that has moved on to its term, and each majority has a
+// member in common with the one that says, after the call, that it has not.
+func (e *Engine) Confirm(ctx context.Context) error {
+	if err := e.leadership.wait(ctx, e.elsewhere); err != nil || e.alone.Load() {
+		return err
+	}
+	term := e.leadership.term()
+	if term == 0 {
+		return group.ErrNoLeader
+	}
+	others, need := e.quorum()
+	return e.confirm(ctx, term, others, need)
+}
+
+// confirm shows that so many others agree that this node leads in term.
+func (e *Engine) confirm(ctx context.Context, term uint64, others []string, need int) error {
+	if need > 0 {
+		if err := e.options.Verify(ctx, term, others, need); err != nil {
+			return fmt.Errorf("%w: leadership is not confirmed: %w", group.ErrNoLeader, err)
+		}
+	}
+	if !e.leadsIn(term) {
+		return group.ErrNoLeader
+	}
+	return nil
+}
+
+// leadsIn reports whether this node leads in term and knows of no later one. It
+// must ask Raft: the news that a leadership ended comes here after the fact, and
+// by then this node may have voted for another.
+func (e *Engine) leadsIn(term uint64) bool {
+	return term != 0 && e.leadership.term() == term && e.raft.CurrentTerm() == term
+}
+
+// foretold is the leader's newest position that this node's log had not reached
+// when it was told. An entry that a majority has may still be on its way here, or
+// be being written.
+type foretold struct {
+	mu     sync.Mutex
+	leader string
+	at     group.Position
+	pause  time.Duration // until it is looked at again; 0 while nothing is planned
+}
+
+// tellAgain is the first pause; it grows until Raft itself would repeat what is
+// committed.
+const tellAgain = 2 * time.Millisecond
+
+// Advance tells this node's Raft what the leader said of its position, in the
+// form that the leader itself would use: a message without entries. Raft checks
+// it like any other. So a follower learns at once what is committed, and need
+// not wait for the next entry. It never waits.
+func (e *Engine) Advance(leader string, p group.Position) {
+	if e.tell(leader, p) {
+		return
+	}
+	f := &e.foretold
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	planned := f.pause > 0
+	if planned && f.at.Commit >= p.Commit {
+		return
+	}
+	f.leader, f.at, f.pause = leader, p, tellAgain
+	if !planned {
+		time.AfterFunc(f.pause, e.retell)
+	}
+}
+
+// retell looks at what was foretold once more.
+func (e *Engine) retell() {
+	f := &e.foretold
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.pause *= 2
+	if e.tell(f.leader, f.at) || f.pause >= e.options.Timers.Commit {
+		f.pause = 0
+		return
+	}
+	time.AfterFunc(f.pause, e.retell)
+}
+
+// tell reports whether Raft knows of p, or will as soon as it looks.
+func (e *Engine) tell(leader string, p group.Position) bool {
+	if e.forged.to == nil || e.raft.CommitIndex() >= p.Commit {
+		return true
+	}
+	return e.raft.LastIndex() >= p.Commit && e.forged.heartbeat(leader, p)
 }

@@ -1,11 +1,14 @@
 package raftgroup
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -80,3 +83,192 @@ func (s sink) Close() error { return s.Commit() }
 
 // Cancel implements raft.SnapshotSink.
 func (s sink) Cancel() error { return s.Abort() }
+
+// snapshotStore is a snapshot store that remembers why a snapshot could not be opened:
+// Raft logs it and goes on to say that there is none. It also sees which are sent.
+type snapshotStore struct {
+	raft.SnapshotStore
+	tail    *tailLog
+	arrived *atomic.Pointer[decoder] // the machine's
+
+	mu     sync.Mutex
+	failed error
+	sender *raft.Raft // nil until it has begun
+	sent   string     // the snapshot that was sent last
+	times  int
+}
+
+// Open implements raft.SnapshotStore.
+func (w *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	meta, content, err := w.SnapshotStore.Open(id)
+	w.renew(id) // only now: a newer one takes the place of the old
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.failed = err
+	return meta, content, err
+}
+
+func (w *snapshotStore) cause() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.failed
+}
+
+// sends says who sends snapshots from now on.
+func (w *snapshotStore) sends(r *raft.Raft) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.sender = r
+}
+
+// renew has a leader take a snapshot anew when it has sent the newest one to everybody and
+// is to send it again. Who asks for it may have a later one, from a former leader, and not
+// the entry that this one ends with: it can neither install it nor go on behind it. What is
+// taken now ends no earlier than anybody's. The first that is sent again is still the old one.
+func (w *snapshotStore) renew(id string) {
+	w.mu.Lock()
+	r := w.sender
+	w.mu.Unlock()
+	if r == nil || r.State() != raft.Leader || !w.again(id, r) {
+		return
+	}
+	_ = r.Snapshot().Error() // or else with the next attempt
+}
+
+// again counts how often a snapshot is sent, and says whether it was sent more often than
+// there are others.
+func (w *snapshotStore) again(id string, r *raft.Raft) bool {
+	f := r.GetConfiguration()
+	if f.Error() != nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.sent != id {
+		w.sent, w.times = id, 0
+	}
+	w.times++
+	if members := len(f.Configuration().Servers); members == 1 || w.times < members {
+		return false // alone, Raft opens a snapshot only to restore it
+	}
+	w.times = 0
+	return true
+}
+
+// heldError refuses a snapshot from the leader that this log holds already: it was
+// overtaken by entries on its way, or its answer was lost. Raft would go back to it
+// and, as the log is monotonic, forget the entries behind it, which were acknowledged.
+// Transports tell the leader that it is installed: the log matches up to there.
+type heldError struct{ index uint64 }
+
+func (e heldError) Error() string {
+	return fmt.Sprintf("the snapshot up to index %d is held already", e.index)
+}
+
+// Held tells transports that the snapshot need not be installed.
+func (heldError) Held() bool { return true }
+
+// Create implements raft.SnapshotStore.
+func (w *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
+	configurationIndex uint64, t raft.Transport,
+) (raft.SnapshotSink, error) {
+	before, err := w.List()
+	if err != nil {
+		return nil, err
+	}
+	sink, err := w.SnapshotStore.Create(version, index, term, configuration, configurationIndex, t)
+	if err != nil {
+		return nil, err
+	}
+	last := lastOf(&raft.SnapshotMeta{
+		Index: index, Term: term, Configuration: configuration, ConfigurationIndex: configurationIndex,
+	})
+	return &incoming{
+		SnapshotSink: sink, last: last, store: w, held: func() bool { return w.holds(index, term, before) },
+	}, nil
+}
+
+// holds says whether everything up to an entry is here, in the log or in the newest
+// snapshot. Raft asks from its main loop, so nothing is appended meanwhile.
+func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) bool {
+	var entry raft.Log
+	if w.tail.GetLog(index, &entry) == nil {
+		return entry.Term == term
+	}
+	return len(newest) > 0 && newest[0].Index >= index
+}
+
+// incoming is a snapshot on its way to the store. One that this node takes itself is
+// marked as its own before it is written.
+type incoming struct {
+	raft.SnapshotSink
+	last     raft.Log // that it covers
+	store    *snapshotStore
+	held     func() bool // nil when it was asked, or need not be
+	own      bool
+	received *decoder // nil until the first byte from the leader
+}
+
+// Write implements raft.SnapshotSink.
+func (s *incoming) Write(b []byte) (int, error) {
+	if s.own {
+		return s.SnapshotSink.Write(b)
+	}
+	if s.received == nil {
+		if s.held() {
+			return 0, heldError{s.last.Index}
+		}
+		s.received = newDecoder()
+	}
+	if _, err := s.received.Write(b); err != nil {
+		return 0, fmt.Errorf("read snapshot: %w", err)
+	}
+	return s.SnapshotSink.Write(b)
+}
+
+// Close implements raft.SnapshotSink.
+func (s *incoming) Close() error {
+	if s.own {
+		return s.SnapshotSink.Close()
+	}
+	if s.received == nil {
+		s.received = newDecoder()
+	}
+	if err := s.received.end(io.EOF); err != nil {
+		return errors.Join(fmt.Errorf("read snapshot: %w", err), s.SnapshotSink.Cancel())
+	}
+	if err := s.SnapshotSink.Close(); err != nil {
+		return err
+	}
+	s.store.arrived.Store(s.received)
+	return s.store.tail.replace(s.last)
+}
+
+// Cancel implements raft.SnapshotSink.
+func (s *incoming) Cancel() error {
+	if s.received != nil {
+		_ = s.received.end(io.ErrUnexpectedEOF)
+	}
+	return s.SnapshotSink.Cancel()
+}
+
+// DiscardLog takes a snapshot and deletes the entries before an applied index, which Compact may keep for slow followers. The
+// entry at the index stays, so the log does not become empty.
+func (e *Engine) DiscardLog(ctx context.Context, index uint64) error {
+	if err := e.Compact(ctx); err != nil {
+		return err
+	}
+	newest, err := e.options.Snapshots.List()
+	if err != nil {
+		return err
+	}
+	if len(newest) == 0 || newest[0].ID == firstID || newest[0].Index < index {
+		return errors.New("the newest snapshot does not reach the entries to discard")
+	}
+	// This bypasses tailLog, which would take the call for a part of a snapshot's installation. Committed entries that a durable
+	// snapshot covers may be deleted at any time.
+	if err := e.options.Logs.DeleteRange(0, max(index, 1)-1); err != nil {
+		return fmt.Errorf("discard the log before %d: %w", index, err)
+	}
+	return nil
+}

@@ -2,15 +2,19 @@ package raftgroup
 
 import (
 	"errors"
+	"fmt"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ursula/core/replication/group"
 )
 
 // tailLog is the log as Raft has it. Raft keeps in memory where its log ends, and is
 // wrong about it in two cases: when it cleared a conflicting end and what takes its place
 // could not be stored, and when it installed a snapshot in place of a log that conflicts
-// with it and is no shorter. Until Raft has been told (correct.go) the log ends where it
+// with it and is no shorter. Until Raft has been told (Engine.correct) the log ends where it
 // was cut: nothing behind that is shown, not even a part that was stored, and nothing is
 // stored but what takes the place. DESIGN.md of core/replication/group says why that is safe.
 type tailLog struct {
@@ -88,4 +92,225 @@ func (l *tailLog) cutAt() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.cut
+}
+
+// DeleteRange implements raft.LogStore. A log that a snapshot has replaced is gone,
+// whether or not the disk has room to say so.
+func (l *tailLog) DeleteRange(from, to uint64) error {
+	last, err := l.LastIndex()
+	if err != nil {
+		return err
+	}
+	upTo, err := l.reach(from, to)
+	if err != nil {
+		return err
+	}
+	if upTo < last {
+		return l.LogStore.DeleteRange(from, to)
+	}
+	failed := l.LogStore.DeleteRange(from, upTo)
+	end, replaced, err := tail(l.LogStore, l.snapshots)
+	if err != nil {
+		return errors.Join(failed, err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.replacing, l.gone = false, replaced
+	if end.Index < to && (replaced || failed == nil) {
+		l.cut = end.Index + 1
+	}
+	return failed
+}
+
+// reach is how far a deletion of the end goes: beyond what Raft knows of there may be what
+// it was told could not be stored. To drop the beginning is none, though nothing be left.
+func (l *tailLog) reach(from, to uint64) (uint64, error) {
+	first, err := l.LogStore.FirstIndex()
+	if err != nil {
+		return 0, err
+	}
+	l.mu.Lock()
+	replacing := l.replacing
+	l.mu.Unlock()
+	if from <= first && !replacing {
+		return to, nil
+	}
+	stored, err := l.LogStore.LastIndex()
+	return max(to, stored), err
+}
+
+// StoreLogs implements raft.LogStore.
+func (l *tailLog) StoreLogs(entries []*raft.Log) error {
+	if entries[0].Index == beyond {
+		return l.corrected(entries[len(entries)-1])
+	}
+	err := l.join(entries[0].Index)
+	if err == nil {
+		err = l.LogStore.StoreLogs(entries)
+	}
+	l.mu.Lock()
+	if err == nil {
+		l.cut, l.replacing, l.gone = 0, false, false
+	}
+	cut := l.cut
+	l.mu.Unlock()
+	if cut > 0 {
+		l.correct()
+	}
+	return err
+}
+
+// StoreLog implements raft.LogStore.
+func (l *tailLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+// join makes sure that an entry continues the log. One that a snapshot replaced is
+// deleted now if it could not be before.
+func (l *tailLog) join(index uint64) error {
+	last, err := l.LastIndex()
+	if err != nil {
+		return err
+	}
+	cut := l.cutAt()
+	if last > 0 && index <= last+1 && (cut == 0 || index == cut) {
+		return nil
+	}
+	_, replaced, err := tail(l.LogStore, l.snapshots)
+	if err != nil {
+		return err
+	}
+	end, err := l.end()
+	if err != nil {
+		return err
+	}
+	if begins := replaced || last == 0; !begins || index != end.Index+1 || cut > 0 && index != cut {
+		return fmt.Errorf("entry %d does not continue the log, which ends at %d", index, last)
+	}
+	if replaced {
+		return clearLog(l.LogStore)
+	}
+	return nil
+}
+
+// replace notes that a snapshot takes the place of the log. Raft drops the whole log next,
+// and if that was no shorter it goes on to believe in its end.
+func (l *tailLog) replace(last raft.Log) error {
+	end, err := l.LastIndex()
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	l.base, l.replacing = last, true
+	if l.cut > 0 || end >= last.Index {
+		l.cut = last.Index + 1
+	}
+	cut := l.cut
+	l.mu.Unlock()
+	if cut > 0 {
+		l.correct()
+	}
+	return nil
+}
+
+var (
+	errBusy    = errors.New("no room for a message")
+	errOutdate = errors.New("the log does not end there any more")
+)
+
+// correct tells this node's Raft where its log ends until Raft has heard it, or knows by
+// itself, because it has stored something. It needs no space on the disk.
+func (e *Engine) correct() {
+	if e.forged.to != nil {
+		e.tail.begin(func() { e.done.Go(e.keepCorrecting) })
+	}
+}
+
+func (e *Engine) keepCorrecting() {
+	for pause := tellAgain; !e.tail.settled(); {
+		if e.correctOnce() == nil {
+			continue
+		}
+		select {
+		case <-time.After(pause):
+			pause = min(2*pause, e.options.Timers.Commit)
+		case <-e.leadership.closed:
+			return
+		}
+	}
+}
+
+// correctOnce waits for Raft's answer. One that has another term by then does not listen.
+func (e *Engine) correctOnce() error {
+	end, err := e.tail.end()
+	if err != nil {
+		return err
+	}
+	answer := make(chan raft.RPCResponse, 1)
+	if !e.forged.logEnd(e.raft, end, answer) {
+		return errBusy
+	}
+	select {
+	case <-answer:
+		return nil
+	case <-e.leadership.closed:
+		return group.ErrShutdown
+	}
+}
+
+// begin has somebody correct Raft, if nobody does yet.
+func (l *tailLog) begin(start func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.correcting && !l.closed {
+		l.correcting = true
+		start()
+	}
+}
+
+// open lets correcting begin: Raft can be asked now.
+func (l *tailLog) open() {
+	l.mu.Lock()
+	l.correcting = false
+	cut := l.cut
+	l.mu.Unlock()
+	if cut > 0 {
+		l.correct()
+	}
+}
+
+// close returns when nothing begins any more.
+func (l *tailLog) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+}
+
+// settled ends the correcting when there is nothing to correct.
+func (l *tailLog) settled() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.correcting = l.cut > 0
+	return !l.correcting
+}
+
+// end is the last entry of the log as it is shown, or of the snapshot that it was begun
+// behind.
+func (l *tailLog) end() (raft.Log, error) {
+	end, _, err := tail(l, l.snapshots)
+	return end, err
+}
+
+// corrected is asked by Raft's main loop, so nothing is stored meanwhile. A part that was
+// stored behind the cut shows again; Raft takes it for nothing, and overwrites it.
+func (l *tailLog) corrected(end *raft.Log) error {
+	now, err := l.end()
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cut != end.Index+1 || now.Index != end.Index || now.Term != end.Term {
+		return errOutdate
+	}
+	l.cut = 0
+	return nil
 }

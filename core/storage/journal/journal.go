@@ -1,12 +1,42 @@
+// Package journal keeps the records of many groups in append-only files: one
+// file at a time for each shard, one write and one sync for all that waits.
+//
+// Writer.Append returns when its records are on disk. A caller that finds no
+// sync under way writes one frame with the records of all waiting callers; later
+// callers form the next frame. There is no timer, and at most one frame per shard
+// is unsynced at any time.
+//
+// Invariants:
+//   - The records of one Append are contiguous, in order, and all or none of
+//     them survive a crash.
+//   - A segment takes its first frame only when the seal of the segment before
+//     it is on disk. So an invalid frame is a torn tail, and cut, only at the
+//     very end of a shard's last segment; anywhere else it is damage to records
+//     that were acknowledged, and Open refuses with a CorruptionError.
+//   - Every Open writes fresh segments with higher numbers. A group belongs to
+//     one writer until the next Open, so replay in segment order is replay in
+//     append order, whatever the number of shards was.
+//   - Segments leave in order: one that could hold an older record of the same
+//     group is removed first. So what replay delivers is always a suffix of the
+//     history, and a record that overrides an older one need not be kept for
+//     that alone.
+//   - After a failed write or sync nothing is acknowledged any more.
+//
+// What the records mean is the caller's: the journal knows neither logs nor
+// streams. DESIGN.md beside this file says what it assumes of disks and which
+// designs were refused; docs/formats/journal.md has the bytes.
 package journal
 
 import (
+	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ursula/core/storage/vfs"
 )
@@ -155,4 +185,136 @@ func makeDir(fsys vfs.FS, dir string) error {
 		return err
 	}
 	return fsys.SyncDir(filepath.Dir(dir))
+}
+
+// Limits and defaults.
+const (
+	DefaultSegmentBytes = 64 << 20
+	MinSegmentBytes     = 4 << 10
+	MaxSegmentBytes     = 1 << 30
+	MaxShards           = 1 << 12
+
+	defaultQueueBytes = 16 << 20
+	maxReserveBytes   = 1 << 20
+	segmentOverhead   = headerSize + frameHeaderSize + sealSize // of one frame
+	firstSegmentBytes = 1 << 20                                 // a start waits for this much to be zeroed
+	maxFrameBytes     = 4 << 20                                 // beyond this only a single Append makes a frame larger
+	zeroChunk         = 1 << 20
+)
+
+// Options say where the journal lies and how it behaves. FS, Dir and Shards
+// are required.
+type Options struct {
+	FS     vfs.FS
+	Dir    string
+	Shards int
+
+	// SegmentBytes is the size of a segment, DefaultSegmentBytes when zero. One that is
+	// begun for a larger Append is as large as that needs.
+	SegmentBytes int64
+	// KeepFree returns how many bytes must stay free on the disk for work that lets the
+	// journal release records, such as snapshots. Optional.
+	KeepFree func() int64
+	// QueueBytes bounds what waits for a shard's next frame, 16 MiB when zero.
+	// Append waits for room.
+	QueueBytes int64
+	// ReserveBytes is what Reserve keeps back for appends that must not fail:
+	// 1 MiB or a quarter of a segment, whichever is less, when zero.
+	ReserveBytes int64
+	// RetryAfter is how often a missing spare segment is tried again while
+	// somebody asks for room, 500 ms when zero, always when negative.
+	RetryAfter time.Duration
+	// OnFatal is called once, when a disk operation failed for another reason
+	// than lack of space. All later appends fail, so the process should end. It runs
+	// on a goroutine of the journal or of an appender, and must not call Close.
+	OnFatal func(error)
+	// OnSegment is called when a writer has gone on to its next segment, and when the disk
+	// had no room for another one: it may be time to release records. It must not block.
+	// Optional.
+	OnSegment func()
+	// OnSync is called after each frame, with its size and the time that write
+	// and sync took, on the goroutine of an appender.
+	OnSync func(bytes int, took time.Duration)
+	// Rand gives segments their salts, crypto/rand when nil.
+	Rand io.Reader
+}
+
+func (o Options) withDefaults() (Options, error) {
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, DefaultSegmentBytes)
+	o.QueueBytes = cmp.Or(o.QueueBytes, defaultQueueBytes)
+	o.ReserveBytes = cmp.Or(o.ReserveBytes, min(maxReserveBytes, o.SegmentBytes/4))
+	o.RetryAfter = cmp.Or(o.RetryAfter, 500*time.Millisecond)
+	if o.Rand == nil {
+		o.Rand = rand.Reader
+	}
+	if o.Shards < 1 || o.Shards > MaxShards {
+		return o, fmt.Errorf("journal: %d shards: want 1 to %d", o.Shards, MaxShards)
+	}
+	if o.SegmentBytes < MinSegmentBytes || o.SegmentBytes > MaxSegmentBytes || o.SegmentBytes%alignment != 0 {
+		return o, fmt.Errorf("journal: segments of %d bytes: want a multiple of %d from %d to %d",
+			o.SegmentBytes, alignment, MinSegmentBytes, MaxSegmentBytes)
+	}
+	return o, nil
+}
+
+var (
+	// ErrNoSpace says that the disk has no room for the records. It passes when
+	// space comes back.
+	ErrNoSpace = errors.New("journal: no space left on disk")
+	// ErrTooLarge says that records do not fit into one segment together.
+	ErrTooLarge = errors.New("journal: records do not fit into a segment")
+	// ErrClosed says that the journal was closed.
+	ErrClosed = errors.New("journal: closed")
+	// ErrReleased says that a record's segment is not there any more.
+	ErrReleased = errors.New("journal: record was released")
+
+	errChecksum = errors.New("checksum does not match")
+	errBounds   = errors.New("length exceeds what surrounds it")
+	errMagic    = errors.New("not a journal segment")
+	errVersion  = errors.New("unknown format version")
+)
+
+// CorruptionError says that bytes which were acknowledged cannot be read back.
+type CorruptionError struct {
+	File   string
+	Offset int64
+	Err    error
+}
+
+// Error tells where the damage is and what can be done.
+func (e *CorruptionError) Error() string {
+	return fmt.Sprintf("journal: %s is damaged at offset %d: %v; records after it were acknowledged, "+
+		"so it is not cut off: restore the data directory from a backup, "+
+		"or remove this node from its cluster and let it join again empty", e.File, e.Offset, e.Err)
+}
+
+// Unwrap returns the cause.
+func (e *CorruptionError) Unwrap() error { return e.Err }
+
+// OpenReadOnly replays a journal without changing its directory. The journal has no
+// writers: only ReadAt and Close may be called. The caller keeps other processes out.
+//
+// Replay stops at the first damage. The error is then a *CorruptionError, and the journal is
+// returned with it, so that the records before the damage can be read.
+func OpenReadOnly(files vfs.FS, dir string, replay Replay) (*Journal, error) {
+	names, err := files.List(dir)
+	if err != nil {
+		return nil, fmt.Errorf("journal: %w", err)
+	}
+	j := newJournal(Options{FS: files, Dir: dir}, io.NopCloser(nil))
+	r := &recovery{journal: j, replay: replay, last: make(map[lineage]*opened)}
+	for _, name := range names {
+		number, ok := parseSegmentName(name)
+		if !ok {
+			continue
+		}
+		err := r.read(number)
+		if _, damaged := errors.AsType[*CorruptionError](err); damaged {
+			return j, err
+		}
+		if err != nil {
+			return nil, errors.Join(err, j.closeFiles())
+		}
+	}
+	return j, nil
 }

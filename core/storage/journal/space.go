@@ -2,8 +2,10 @@ package journal
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
+	"time"
 )
 
 // SegmentInfo describes one segment, for the choice of groups to snapshot or to move.
@@ -116,4 +118,159 @@ func (j *Journal) Stats() Stats {
 		Frames: j.frames.Load(), Records: j.records.Load(),
 		Bytes: j.bytes.Load(), Segments: segments,
 	}
+}
+
+// room describes the space ahead of a writer. The writer's mutex guards it.
+type room struct {
+	segment  uint64        // number of the segment that takes the next frame
+	free     int64         // bytes of records that the current segment still takes
+	spare    *segment      // follows the current one
+	least    int64         // bytes of records that the spare must take; mostly 0
+	wanted   bool          // tend must prepare a spare
+	missing  error         // why the last attempt failed
+	tried    time.Time     // when it failed
+	prepared chan struct{} // closed when the attempt under way ends
+}
+
+// Reserve says whether n bytes of records, by RecordSize, find room without
+// touching the reserve for appends that must not fail. It returns ErrNoSpace if the
+// disk is known to be full, and then has the disk checked again. It never waits and
+// sets nothing aside: use it as a gate in front of work that will append soon.
+func (w *Writer) Reserve(n int64) error {
+	return w.reserve(n, w.journal.options.ReserveBytes)
+}
+
+// ReserveHalf is Reserve for work that was accepted already: it may use half of the
+// reserve.
+func (w *Writer) ReserveHalf(n int64) error {
+	return w.reserve(n, w.journal.options.ReserveBytes/2)
+}
+
+func (w *Writer) reserve(n, keep int64) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.roomAhead() >= n+w.queued+keep {
+		return nil
+	}
+	if w.room.missing != nil {
+		w.askAgain()
+		return w.noSpace()
+	}
+	if n > w.Limit() { // it may need a larger segment than those that there was room for
+		if err := w.journal.roomFor(n); err != nil {
+			return fmt.Errorf("%w: %w", ErrNoSpace, err)
+		}
+	}
+	return nil
+}
+
+// Segment returns the number of the segment that takes the next frame.
+func (w *Writer) Segment() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.room.segment
+}
+
+// roomAhead is the size of the largest Append that needs no more space from the disk.
+func (w *Writer) roomAhead() int64 {
+	if w.room.spare != nil {
+		return int64(w.room.spare.capacity) - segmentOverhead
+	}
+	return w.room.free
+}
+
+// askAgain has tend try again unless the last attempt was a moment ago.
+func (w *Writer) askAgain() {
+	if !w.room.wanted && time.Since(w.room.tried) >= w.journal.options.RetryAfter {
+		w.want()
+	}
+}
+
+// lookAgain has tend try again to make a spare for which the disk had no room.
+func (w *Writer) lookAgain() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.room.missing != nil && !w.room.wanted {
+		w.want()
+	}
+}
+
+func (w *Writer) want() {
+	w.room.wanted = true
+	w.room.prepared = make(chan struct{})
+	w.journal.poke()
+}
+
+func (w *Writer) noSpace() error { return fmt.Errorf("%w: %w", ErrNoSpace, w.room.missing) }
+
+// freeBytes is the room for records in the current segment, without a frame's header and
+// the seal.
+func (w *Writer) freeBytes() int64 {
+	return int64(w.current.capacity) - w.offset - frameHeaderSize - sealSize
+}
+
+// makeRoom goes on to the spare segment when the current one is full.
+func (w *Writer) makeRoom(size int64) error {
+	if size <= w.freeBytes() {
+		return nil
+	}
+	return w.advance(size)
+}
+
+// advance seals the current segment, and goes on to one that takes size bytes of records.
+func (w *Writer) advance(size int64) error {
+	next, err := w.takeSpare(size)
+	if err != nil {
+		return err
+	}
+	if err := w.seal(); err != nil {
+		return w.journal.fail(err)
+	}
+	w.journal.registry.retired(w.current, w.offset+sealSize)
+	w.journal.poke()
+	w.current, w.offset = next, headerSize
+	w.journal.segmentsChanged()
+	return nil
+}
+
+// takeSpare returns a spare that takes size bytes of records. It waits for attempts to make
+// one, until one fails.
+func (w *Writer) takeSpare(size int64) (*segment, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for asked := false; !w.room.spare.takes(size); asked = w.await(size) {
+		if err := w.journal.failed(); err != nil {
+			return nil, err
+		}
+		if asked && w.room.missing != nil {
+			return nil, w.noSpace()
+		}
+	}
+	next := w.room.spare
+	w.room.spare = nil
+	w.want()
+	return next, nil
+}
+
+// await returns when an attempt to make a spare has ended. It reports whether that attempt
+// was made for size bytes of records; an earlier one may have been for less.
+func (w *Writer) await(size int64) (asked bool) {
+	w.room.least = size
+	defer func() { w.room.least = 0 }()
+	if asked = !w.room.wanted; asked {
+		w.want()
+	}
+	attempt := w.room.prepared
+	w.mu.Unlock()
+	<-attempt
+	w.mu.Lock()
+	return asked
+}
+
+// seal writes the last frame of a segment.
+func (w *Writer) seal() error {
+	if _, err := w.current.file.WriteAt(encodeSeal(w.current.salt, w.sequence), w.offset); err != nil {
+		return err
+	}
+	return w.current.file.Sync()
 }

@@ -1,5 +1,16 @@
 package journal
 
+import (
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"ursula/core/storage/vfs"
+)
+
 // tend does the work that appenders should not wait for: it trims closed segments to
 // their seals, removes segments without live records, and keeps a spare ready for every
 // writer.
@@ -88,4 +99,155 @@ func (j *Journal) trim(s *segment) error {
 	}
 	j.registry.resized(s, s.end)
 	return nil
+}
+
+// prepareSpare makes a spare segment if the writer wants one. A spare that is there already
+// was too small.
+func (w *Writer) prepareSpare() {
+	w.mu.Lock()
+	wanted, small, least := w.room.wanted, w.room.spare, w.room.least
+	if wanted {
+		w.room.spare = nil
+	}
+	w.mu.Unlock()
+	if !wanted {
+		return
+	}
+	s, err := w.journal.createSpare(w.shard, least, small)
+	w.setSpare(s, err)
+	if err != nil {
+		w.journal.segmentsChanged()
+	}
+}
+
+// setSpare ends an attempt to make a spare, successful or not.
+func (w *Writer) setSpare(s *segment, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.room.spare, w.room.missing, w.room.wanted = s, err, false
+	if err != nil {
+		w.room.tried = time.Now()
+	}
+	close(w.room.prepared)
+}
+
+// createSpare makes a segment for at least so many bytes of records, and discards the one
+// that was too small. A full disk is a passing error; any other error makes the journal fail.
+//
+// If the disk has no room for a whole segment, an append that needs one gets a segment
+// little larger than itself, together with the error. An append that comes this far was
+// accepted already, or helps to free the journal.
+func (j *Journal) createSpare(shard int, least int64, small *segment) (*segment, error) {
+	if err := j.failed(); err != nil {
+		return nil, err
+	}
+	if err := j.discard(small); err != nil {
+		return nil, j.fail(err)
+	}
+	need := int64(padded(int(least))) + segmentOverhead
+	capacity := max(j.options.SegmentBytes, need)
+	full := j.roomFor(capacity)
+	if full != nil && least == 0 {
+		return nil, full
+	}
+	if full != nil {
+		capacity = need + j.options.ReserveBytes
+	}
+	s, err := j.createSegment(shard, capacity)
+	if err == nil || errors.Is(err, syscall.ENOSPC) || errors.Is(err, ErrClosed) {
+		return s, errors.Join(full, err)
+	}
+	return nil, j.fail(err)
+}
+
+// roomFor returns an error if the disk has no room for a segment and the space that must
+// stay free: for writing each live record once more, and for KeepFree. Without that space a
+// full journal could never be emptied, because releasing records takes space first.
+func (j *Journal) roomFor(capacity int64) error {
+	free, err := j.fs.Free(j.options.Dir)
+	if err != nil {
+		return nil // the disk itself will say
+	}
+	keep := int64(0)
+	if j.options.KeepFree != nil {
+		_, live := j.Held()
+		keep = live + 2*capacity + j.options.KeepFree()
+	}
+	if free < capacity+keep {
+		return fmt.Errorf("%w: %d MiB are free, and the journal goes on at %d MiB",
+			syscall.ENOSPC, free>>20, (capacity+keep)>>20)
+	}
+	return nil
+}
+
+// createSegment makes a segment of zeros behind a header. It gets its name when
+// its bytes are durable, so a segment with an invalid header is damaged.
+func (j *Journal) createSegment(shard int, capacity int64) (*segment, error) {
+	h, err := j.nextHeader(shard, capacity)
+	if err != nil {
+		return nil, err
+	}
+	draft := filepath.Join(j.options.Dir, segmentName(h.number, spareSuffix))
+	f, err := j.fs.Create(draft)
+	if err != nil {
+		return nil, err
+	}
+	err = errors.Join(j.fill(f, h), f.Close())
+	if err != nil {
+		return nil, errors.Join(err, j.fs.Remove(draft))
+	}
+	return j.publish(draft, h)
+}
+
+// publish gives a finished segment its name and opens it for appending.
+func (j *Journal) publish(draft string, h header) (*segment, error) {
+	name := filepath.Join(j.options.Dir, segmentName(h.number, segmentSuffix))
+	if err := vfs.Publish(j.fs, draft, name); err != nil {
+		return nil, err
+	}
+	f, err := j.fs.OpenReadWrite(name)
+	if err != nil {
+		return nil, err
+	}
+	s := &segment{header: h, name: name, file: f, size: int64(h.capacity)}
+	j.registry.add(s)
+	return s, nil
+}
+
+func (j *Journal) nextHeader(shard int, capacity int64) (header, error) {
+	var salt [8]byte
+	if _, err := io.ReadFull(j.options.Rand, salt[:]); err != nil {
+		return header{}, fmt.Errorf("salt: %w", err)
+	}
+	j.lastNumber++
+	return header{
+		generation: j.generation,
+		number:     j.lastNumber,
+		salt:       le.Uint64(salt[:]),
+		shard:      uint32(shard),
+		shards:     uint32(j.options.Shards),
+		capacity:   uint32(capacity),
+	}, nil
+}
+
+// fill writes zeros in chunks and syncs each one, so that neither an appender's sync nor
+// Close waits for a whole segment.
+func (j *Journal) fill(f vfs.File, h header) error {
+	zeros := make([]byte, min(zeroChunk, h.capacity))
+	for at := int64(0); at < int64(h.capacity); at += int64(len(zeros)) {
+		if j.stopping() {
+			return ErrClosed
+		}
+		chunk := zeros[:min(int64(len(zeros)), int64(h.capacity)-at)]
+		if _, err := f.WriteAt(chunk, at); err != nil {
+			return err
+		}
+		if err := f.Sync(); err != nil {
+			return err
+		}
+	}
+	if _, err := f.WriteAt(h.encode(), 0); err != nil {
+		return err
+	}
+	return f.Sync()
 }

@@ -1,8 +1,12 @@
 package raftlog
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -87,3 +91,208 @@ func (l *Log) Reserve(n int) error { return l.writer.Reserve(int64(n)) }
 // AwaitSync waits for the frame that the journal is writing, if there is one. A new entry
 // would have to wait for that frame anyway.
 func (l *Log) AwaitSync() { l.writer.AwaitSync() }
+
+// chunkBytes is how much of a StoreLogs goes into one Append.
+const chunkBytes = 1 << 20
+
+// StoreLog implements raft.LogStore.
+func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
+
+// StoreLogs implements raft.LogStore. The entries must be consecutive and
+// follow the last one, or overwrite the end of the log, or begin an empty log.
+// After an error some of the first entries may be stored. A full disk gives
+// journal.ErrNoSpace.
+func (l *Log) StoreLogs(entries []*raft.Log) error {
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	if err := l.checkConsecutive(entries); err != nil {
+		return fmt.Errorf("wal: group %d: %w", l.group, err)
+	}
+	for len(entries) > 0 {
+		n, size := l.chunk(entries)
+		if err := l.storeChunk(entries[:n], size); err != nil {
+			return fmt.Errorf("wal: group %d: store entries from %d: %w", l.group, entries[0].Index, err)
+		}
+		entries = entries[n:]
+	}
+	return nil
+}
+
+func (l *Log) checkConsecutive(entries []*raft.Log) error {
+	first, last := l.bounds()
+	for n, e := range entries {
+		if _, err := checkIndex(e.Index); err != nil {
+			return err
+		}
+		switch {
+		case n > 0 && e.Index != entries[n-1].Index+1:
+			return fmt.Errorf("entry %d follows entry %d", e.Index, entries[n-1].Index)
+		case n == 0 && last > 0 && (e.Index > last+1 || e.Index < first):
+			return fmt.Errorf("entry %d does not continue the log of %d to %d", e.Index, first, last)
+		}
+	}
+	return nil
+}
+
+// chunk returns how many entries go into the next Append, and their bytes.
+func (l *Log) chunk(entries []*raft.Log) (n int, size int64) {
+	for _, e := range entries {
+		further := journal.RecordSize(entrySize(e))
+		if n > 0 && size+further > l.chunkLimit() {
+			break
+		}
+		size += further
+		n++
+	}
+	return n, size
+}
+
+func (l *Log) chunkLimit() int64 { return min(chunkBytes, l.writer.Limit()) }
+
+func (l *Log) storeChunk(entries []*raft.Log, size int64) error {
+	if err := l.writer.ReserveHalf(size); err != nil {
+		return err
+	}
+	buffer := make([]byte, 0, size)
+	records := make([]journal.Record, len(entries))
+	for n, e := range entries {
+		at := len(buffer)
+		buffer = appendEntry(buffer, e)
+		records[n] = journal.Record{Group: l.group, Kind: kindEntry, Payload: buffer[at:]}
+	}
+	positions, err := l.writer.Append(records)
+	if err != nil {
+		return err
+	}
+	l.stored(entries, positions)
+	return nil
+}
+
+// stored shows durable entries to readers.
+func (l *Log) stored(entries []*raft.Log, positions []journal.Position) {
+	l.mu.Lock()
+	overwritten := l.index.truncate(entries[0].Index)
+	for n, e := range entries {
+		l.index.add(e.Index, positions[n])
+	}
+	l.mu.Unlock()
+	l.set.journal.Release(overwritten...)
+}
+
+// DeleteRange implements raft.LogStore for ranges that reach the beginning of
+// the log, which is compaction, or its end, which is truncation. It returns when
+// the deletion is on disk.
+func (l *Log) DeleteRange(from, to uint64) error {
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	first, last := l.bounds()
+	switch {
+	case last == 0 || to < first || from > last || to < from:
+		return nil
+	case from <= first:
+		return l.delete(kindCompact, min(to, last)+1, first, min(to, last))
+	case to >= last:
+		return l.delete(kindTruncate, from, from, last)
+	}
+	return fmt.Errorf("wal: group %d: delete entries %d to %d: would leave a gap in %d to %d",
+		l.group, from, to, first, last)
+}
+
+func (l *Log) delete(kind uint8, index, from, to uint64) error {
+	positions, err := l.append(kind, encodeIndex(index))
+	if err != nil {
+		return fmt.Errorf("wal: group %d: delete entries %d to %d: %w", l.group, from, to, err)
+	}
+	l.mu.Lock()
+	obsolete := l.cut(kind, index)
+	l.mu.Unlock()
+	l.set.journal.Release(append(obsolete, positions...)...)
+	return nil
+}
+
+func (l *Log) append(kind uint8, payload []byte) ([]journal.Position, error) {
+	return l.writer.Append([]journal.Record{{Group: l.group, Kind: kind, Payload: payload}})
+}
+
+// ErrKeyNotFound is what Get returns for a key that was never set. Raft knows
+// it by its text.
+var ErrKeyNotFound = errors.New("not found")
+
+var _ raft.StableStore = (*Log)(nil)
+
+// values are the stable values of a group.
+type values map[string]value
+
+type value struct {
+	bytes    []byte
+	position journal.Position
+}
+
+// set copies the bytes and returns the position that became obsolete.
+func (v values) set(key string, b []byte, p journal.Position) []journal.Position {
+	before, replaced := v[key]
+	v[key] = value{bytes: bytes.Clone(b), position: p}
+	if replaced {
+		return []journal.Position{before.position}
+	}
+	return nil
+}
+
+// Set implements raft.StableStore. It returns when the value is on disk.
+func (l *Log) Set(key, val []byte) error { return l.SetAll(map[string][]byte{string(key): val}) }
+
+// SetAll sets several values in one write, so that a crash keeps all of them or none. It returns when they are on disk.
+func (l *Log) SetAll(values map[string][]byte) error {
+	keys := slices.Sorted(maps.Keys(values))
+	records := make([]journal.Record, len(keys))
+	for n, key := range keys {
+		if len(key) > maxKeySize {
+			return fmt.Errorf("wal: stable key of %d bytes: at most %d", len(key), maxKeySize)
+		}
+		records[n] = journal.Record{Group: l.group, Kind: kindStable, Payload: appendStable(nil, []byte(key), values[key])}
+	}
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	positions, err := l.writer.Append(records)
+	if err != nil {
+		return fmt.Errorf("wal: set %q: %w", keys, err)
+	}
+	var obsolete []journal.Position
+	l.mu.Lock()
+	for n, key := range keys {
+		obsolete = append(obsolete, l.stable.set(key, values[key], positions[n])...)
+	}
+	l.mu.Unlock()
+	l.set.journal.Release(obsolete...)
+	return nil
+}
+
+// Get implements raft.StableStore. It returns ErrKeyNotFound for a key that was
+// never set. The caller must not change the value.
+func (l *Log) Get(key []byte) ([]byte, error) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	v, ok := l.stable[string(key)]
+	if !ok {
+		return nil, ErrKeyNotFound
+	}
+	return v.bytes, nil
+}
+
+// SetUint64 implements raft.StableStore. The keys are those of Set.
+func (l *Log) SetUint64(key []byte, val uint64) error {
+	return l.Set(key, binary.BigEndian.AppendUint64(nil, val))
+}
+
+// GetUint64 implements raft.StableStore. It returns 0 for a key that was never
+// set.
+func (l *Log) GetUint64(key []byte) (uint64, error) {
+	b, err := l.Get(key)
+	if errors.Is(err, ErrKeyNotFound) {
+		return 0, nil
+	}
+	if len(b) != 8 {
+		return 0, fmt.Errorf("wal: stable key %q holds %d bytes and no number", key, len(b))
+	}
+	return binary.BigEndian.Uint64(b), nil
+}

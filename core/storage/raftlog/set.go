@@ -1,13 +1,37 @@
+// Package raftlog keeps the Raft logs and the stable values of all groups of a
+// node, over one journal. A Log serves one group to hashicorp/raft as its
+// LogStore, StableStore and MonotonicLogStore.
+//
+// In memory a log takes 16 bytes for each entry: its position in the journal. Replay
+// rebuilds the positions. Entries are read from the journal's files, of which the
+// operating system has the newest part in memory.
+//
+// Invariants:
+//   - The entries of a log have consecutive indexes.
+//   - A method that changes something returns when the change is on disk; only
+//     then do readers see it.
+//   - Live in the journal are a log's entries and the newest value of each
+//     stable key. Records of truncation and compaction are released as soon as
+//     they are written: the journal removes segments in order, so they outlast
+//     what they cancel.
+//   - MoveForward repeats what is live in old segments at the head, marked as
+//     moved. A moved entry replaces its older copy and truncates nothing.
+//
+// The package knows nothing of streams, nor of when a group should snapshot.
 package raftlog
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"github.com/hashicorp/raft"
+
 	"ursula/core/storage/journal"
+	"ursula/core/storage/vfs"
 )
 
 // Set is the logs of all groups of a node. Group g appends to the journal's
@@ -96,3 +120,63 @@ func (s *Set) Stats() journal.Stats { return s.journal.Stats() }
 // Close closes the journal after the current appends. Call it once, after all users of the
 // logs have ended.
 func (s *Set) Close() error { return s.journal.Close() }
+
+// ReadOnly is the logs in a journal that is read without being changed.
+type ReadOnly struct {
+	set *Set
+
+	// Damage says why the logs may lack entries that the node had stored. It is nil for an
+	// intact journal.
+	Damage error
+}
+
+// OpenReadOnly rebuilds the logs of a journal that no process has open. A damaged journal is read up
+// to the damage.
+func OpenReadOnly(files vfs.FS, dir string) (*ReadOnly, error) {
+	s := &Set{logs: make(map[uint32]*Log)}
+	j, err := journal.OpenReadOnly(files, dir, func(r journal.Record, p journal.Position) ([]journal.Position, error) {
+		return s.log(r.Group).replay(r, p)
+	})
+	if j == nil {
+		return nil, fmt.Errorf("wal: %w", err)
+	}
+	s.journal = j
+	r := &ReadOnly{set: s, Damage: err}
+	for _, group := range s.Groups() {
+		if err := s.logs[group].index.endReplay(); err != nil { // the entries before the gap stay readable
+			r.Damage = errors.Join(r.Damage, fmt.Errorf("wal: group %d: %w", group, err))
+		}
+	}
+	return r, nil
+}
+
+// Log returns the entries of a group, to be read only. It is empty for a group that the journal
+// does not know.
+func (r *ReadOnly) Log(group uint32) raft.LogStore { return r.set.log(group) }
+
+// Close closes the journal's files.
+func (r *ReadOnly) Close() error { return r.set.Close() }
+
+// Rewrite copies all live records to new segments and removes the old ones. Afterwards no file has an entry that was deleted
+// from its log before the call. The logs can be used meanwhile.
+func (s *Set) Rewrite() error {
+	if err := s.journal.Roll(); err != nil {
+		return fmt.Errorf("wal: begin new segments: %w", err)
+	}
+	old := slices.DeleteFunc(s.Segments(), func(s journal.SegmentInfo) bool { return !s.Closed })
+	for _, group := range s.Groups() {
+		l := s.Log(group)
+		if _, err := l.MoveForward(l.Head()); err != nil {
+			return err
+		}
+	}
+	if err := s.journal.Reclaim(); err != nil {
+		return fmt.Errorf("wal: remove old segments: %w", err)
+	}
+	for _, left := range s.Segments() {
+		if slices.ContainsFunc(old, func(s journal.SegmentInfo) bool { return s.Number == left.Number }) {
+			return fmt.Errorf("wal: segment %d is still in use", left.Number)
+		}
+	}
+	return nil
+}

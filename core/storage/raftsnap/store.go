@@ -1,9 +1,20 @@
+// Package raftsnap keeps the snapshots of one group as files.
+//
+// A Store owns a directory. A snapshot becomes visible when it is complete and
+// durable, and never before: it is written under a temporary name, synced,
+// renamed, and the directory synced. Its content is checksummed block by block
+// and a reader returns only verified bytes. A new snapshot replaces the older one; readers
+// that have the older one open can finish.
+//
+// The package does not know what a snapshot contains, nor Raft: the caller
+// gives an order (a sequence number) and an opaque description.
 package raftsnap
 
 import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path"
 	"strings"
 	"sync"
@@ -150,4 +161,21 @@ func (s *Store) prune() error {
 		}
 	}
 	return nil
+}
+
+// OpenReadOnly opens a store without creating or cleaning its directory. Only List and Open may
+// be called. A missing directory is an empty store.
+func OpenReadOnly(files vfs.FS, dir string) *Store {
+	return &Store{fs: missingIsEmpty{files}, dir: dir}
+}
+
+type missingIsEmpty struct{ vfs.FS }
+
+// List implements vfs.FS.
+func (m missingIsEmpty) List(dir string) ([]string, error) {
+	names, err := m.FS.List(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return names, err
 }

@@ -16,8 +16,13 @@ package faultfs
 
 import (
 	"fmt"
+	"io"
+	"io/fs"
 	"path"
+	"slices"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"ursula/core/storage/vfs"
@@ -172,4 +177,122 @@ func (m *FS) Age(name string) (time.Duration, error) {
 		return 0, err
 	}
 	return time.Since(n.changed), nil
+}
+
+// change runs one operation that changes something and tells the observer.
+func (m *FS) change(op Op, name string, do func() error) error {
+	m.mu.Lock()
+	err := m.enter(op, name)
+	if err == nil {
+		err = do()
+	}
+	observer := m.observer
+	m.mu.Unlock()
+	if err == nil && observer != nil {
+		observer(op, name)
+	}
+	return err
+}
+
+func (m *FS) split(name string) (*directory, string) {
+	return m.dirs[path.Dir(path.Clean(name))], path.Base(name)
+}
+
+func (m *FS) lookup(op Op, name string) (*node, error) {
+	dir, base := m.split(name)
+	if dir == nil || dir.entries[base] == nil {
+		return nil, missing(op, name)
+	}
+	return dir.entries[base], nil
+}
+
+func (m *FS) link(name string, n *node) error {
+	dir, base := m.split(name)
+	if dir == nil || strings.HasSuffix(name, "/") {
+		return missing(OpCreate, name)
+	}
+	if replaced := dir.entries[base]; replaced != nil {
+		m.used -= replaced.pages()
+	}
+	dir.apply(entryChange{added: base, node: n})
+	return nil
+}
+
+func missing(op Op, name string) error {
+	return &fs.PathError{Op: string(op), Path: name, Err: fs.ErrNotExist}
+}
+
+// MkdirAll implements vfs.FS.
+func (m *FS) MkdirAll(dir string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for dir = path.Clean(dir); m.dirs[dir] == nil; dir = path.Dir(dir) {
+		m.dirs[dir] = newDirectory()
+	}
+	return nil
+}
+
+func (m *FS) removeDir(name string, d *directory) error {
+	if len(d.entries) > 0 {
+		return &fs.PathError{Op: string(OpRemove), Path: name, Err: syscall.ENOTEMPTY}
+	}
+	delete(m.dirs, path.Clean(name))
+	return nil
+}
+
+// List implements vfs.FS.
+func (m *FS) List(dir string) ([]string, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	d := m.dirs[path.Clean(dir)]
+	if d == nil {
+		return nil, missing("list", dir)
+	}
+	var names []string
+	for name := range d.entries {
+		names = append(names, name)
+	}
+	for child := range m.dirs {
+		if child != path.Clean(dir) && path.Dir(child) == path.Clean(dir) {
+			names = append(names, path.Base(child))
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// SyncDir implements vfs.FS.
+func (m *FS) SyncDir(dir string) error {
+	return m.change(OpSyncDir, dir, func() error {
+		d := m.dirs[path.Clean(dir)]
+		if d == nil {
+			return missing(OpSyncDir, dir)
+		}
+		d.sync()
+		return nil
+	})
+}
+
+// Lock implements vfs.FS. A crash gives all locks back.
+func (m *FS) Lock(name string) (io.Closer, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.locks[name] {
+		return nil, fmt.Errorf("lock %s: %w", name, vfs.ErrLocked)
+	}
+	m.locks[name] = true
+	return &held{fs: m, name: name}, nil
+}
+
+type held struct {
+	fs   *FS
+	name string
+}
+
+// Close implements io.Closer.
+func (h *held) Close() error {
+	h.fs.mu.Lock()
+	defer h.fs.mu.Unlock()
+	delete(h.fs.locks, h.name)
+	return nil
 }
