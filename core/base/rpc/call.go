@@ -1,0 +1,95 @@
+package rpc
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+)
+
+var (
+	// ErrUnreachable means that a request was not carried out, and will not be. After any other
+	// error it may have been.
+	ErrUnreachable = errors.New("node cannot be reached")
+	// ErrStarting is the answer of a node that cannot serve a call yet. Only its text reaches the caller.
+	ErrStarting = errors.New("node is starting")
+)
+
+// Caller sends calls to nodes. It is safe for concurrent use.
+type Caller interface {
+	// Call sends the parts of a payload, which it does not keep, and returns the answer, which
+	// belongs to the caller.
+	Call(ctx context.Context, peer string, m Method, payload ...[]byte) ([]byte, error)
+	// CallUntil is Call, but may end sooner.
+	CallUntil(ctx context.Context, u Until, peer string, m Method, payload ...[]byte) ([]byte, error)
+	// Tell sends a message without waiting, and reports whether it was queued. It may still be lost.
+	Tell(peer string, m Method, payload []byte) bool
+}
+
+// Until says when a call is no longer worth waiting for. The zero value never does.
+type Until struct {
+	// Over ends the call when it is closed, with ErrUnreachable, unless the request has been sent.
+	Over <-chan struct{}
+	// Again says that the caller can repeat the call. Then Over also ends one that was sent, unless
+	// the answer is about to arrive.
+	Again bool
+}
+
+// Handler answers a call on a goroutine of its own. It owns the payload. The context is canceled when
+// the caller gives up or its connection closes, and the handler returns soon after that. The text of
+// an error reaches the caller.
+type Handler func(ctx context.Context, from string, payload []byte) ([]byte, error)
+
+// Mux passes incoming calls to their handlers. Handle may be called at any time.
+type Mux interface {
+	Handle(Method, Handler)
+}
+
+// JSON is a method whose request and answer are JSON. The package that owns the call declares it once,
+// so that both ends agree on the types:
+//
+//	const count = rpc.JSON[Totals, Usage](rpc.Count)
+type JSON[Request, Answer any] Method
+
+// None stands for an empty request or answer.
+type None struct{}
+
+// Ask calls the method on a peer.
+func (m JSON[Request, Answer]) Ask(ctx context.Context, c Caller, peer string, request Request) (answer Answer, err error) {
+	payload, err := encode(request)
+	if err == nil {
+		payload, err = c.Call(ctx, peer, Method(m), payload)
+	}
+	if err != nil {
+		return answer, err
+	}
+	return decode[Answer](payload)
+}
+
+// Handle has f answer the method.
+func (m JSON[Request, Answer]) Handle(mux Mux, f func(ctx context.Context, from string, request Request) (Answer, error)) {
+	mux.Handle(Method(m), func(ctx context.Context, from string, payload []byte) ([]byte, error) {
+		request, err := decode[Request](payload)
+		if err != nil {
+			return nil, err
+		}
+		answer, err := f(ctx, from, request)
+		if err != nil {
+			return nil, err
+		}
+		return encode(answer)
+	})
+}
+
+func encode(v any) ([]byte, error) {
+	if _, empty := v.(None); empty {
+		return nil, nil
+	}
+	return json.Marshal(v)
+}
+
+func decode[T any](payload []byte) (v T, err error) {
+	if _, empty := any(v).(None); !empty {
+		err = json.Unmarshal(payload, &v)
+	}
+	return v, err
+}
