@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/cold/manifest"
 	"ursula/core/node/buckets/remote"
 	"ursula/core/replication/forward"
@@ -19,7 +21,7 @@ type Cluster struct {
 	// Transport carries a group's Raft messages.
 	Transport func(group uint32) raftgroup.Transport
 	// Calls carries what is forwarded.
-	Calls forward.Caller
+	Calls rpc.Caller
 	// Peers names the other members of the moment.
 	Peers func() []string
 	// Replicas names the members that are to have a replica of a group, as far as this node

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/admin"
 	"ursula/core/cold/manifest"
 	"ursula/core/httpapi/problem"
@@ -62,15 +64,15 @@ func (p backupsPort) tell(ctx context.Context) {
 	defer cancel()
 	var told sync.WaitGroup
 	for _, peer := range p.cluster.peerIDs() {
-		told.Go(func() { _, _ = calls{p.cluster.links}.Call(ctx, peer, methodBackups) })
+		told.Go(func() { _, _ = p.cluster.links.Call(ctx, peer, rpc.Backups) })
 	}
 	told.Wait()
 }
 
-// answerBackups answers methodBackups.
+// answerBackups answers rpc.Backups.
 func (c *cluster) answerBackups(context.Context, string, []byte) ([]byte, error) {
 	if c.reconciler.Load() == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	c.node.LookAtBackups()
 	return nil, nil

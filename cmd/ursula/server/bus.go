@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/membership"
 	"ursula/core/feed"
 	"ursula/core/feed/poll"
@@ -23,9 +25,9 @@ func (c *cluster) openBus(hub *feed.Hub, tune func(*natsd.Options)) (*remoteTail
 	options := natsd.Options{
 		NodeID: c.config.NodeID, Cluster: c.directory.Identity().Cluster,
 		Open: func(ctx context.Context, peer string) (net.Conn, error) {
-			return c.links.Open(ctx, peer, serviceTails)
+			return c.links.Open(ctx, peer, rpc.ServiceTails)
 		},
-		Listener: c.links.Service(serviceTails), Edges: c.links.Service(serviceEvents),
+		Listener: c.links.Service(rpc.ServiceTails), Edges: c.links.Service(rpc.ServiceEvents),
 		Deliver: hub.Hint, Lost: poller.AskAll, Dropped: c.resync.Mark, Logger: c.log,
 	}
 	if tune != nil {

@@ -100,7 +100,7 @@ func (c *cluster) nodeOptions(o *node.Options) {
 	c.elections = c.newElections(c.directory.Identity().Groups)
 	o.Cluster = &node.Cluster{
 		Transport:    func(group uint32) raftgroup.Transport { return c.raft.Group(group) },
-		Calls:        calls{c.links},
+		Calls:        c.links,
 		Check:        c.checkLogs,
 		Peers:        c.peerIDs,
 		Replicas:     c.replicas,
@@ -114,7 +114,7 @@ func (c *cluster) nodeOptions(o *node.Options) {
 		Silent:       c.elections.Silent,
 		Statuses:     c.statuses,
 		Count:        c.count,
-		Metadata:     calls{c.links}.nextMetadata,
+		Metadata:     metadataFrom(c.links),
 	}
 }
 
@@ -134,7 +134,7 @@ const reportPerGroup = 5 * time.Millisecond
 func (c *cluster) attach(n *node.Node) {
 	c.node = n
 	k := reconciler.New(reconciler.Options{
-		Self: c.config.NodeID, Members: c.list(), Groups: groupsPort{n}, Peers: reportsPort{calls{c.links}},
+		Self: c.config.NodeID, Members: c.list(), Groups: groupsPort{n}, Peers: reportsPort{c.links},
 		First: c.first(), Traits: c.traits, ReplaceAfter: c.config.ReplaceAfter, Unfit: n.Unfit, Cold: c.cold, Bill: c.bill,
 		Volume: c.volume, Health: c.monitor.health, Log: c.log,
 		PerGroup: reportPerGroup, Outage: outage(c.directory.Identity().Groups),

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/cmd/ursula/release"
 	"ursula/control/admin"
 	"ursula/control/membership"
@@ -46,7 +48,7 @@ func (p adminPort) Runs(ctx context.Context, id string) bool {
 	return err == nil && who.Disk == m.Disk
 }
 
-// transferRequest is the body of methodTransfer.
+// transferRequest is the body of rpc.Transfer.
 type transferRequest struct {
 	Group uint32 `json:"group"`
 	To    string `json:"to"`
@@ -71,18 +73,18 @@ func (p adminPort) Transfer(ctx context.Context, id uint32, to string) error {
 	if err != nil {
 		return err
 	}
-	_, err = calls{c.links}.Call(ctx, leader, methodTransfer, body)
+	_, err = c.links.Call(ctx, leader, rpc.Transfer, body)
 	return err
 }
 
-// answerTransfer answers methodTransfer.
+// answerTransfer answers rpc.Transfer.
 func (c *cluster) answerTransfer(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	var r transferRequest
 	if err := json.Unmarshal(payload, &r); err != nil {
 		return nil, err
 	}
 	if c.reconciler.Load() == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	return nil, groupsPort{c.node}.Transfer(ctx, r.Group, r.To)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/store/namespace"
 )
 
@@ -13,21 +15,21 @@ func (c *cluster) count(ctx context.Context, member string, totals map[string]na
 	if err != nil {
 		return found, err
 	}
-	answer, err := calls{c.links}.Call(ctx, member, methodCount, question)
+	answer, err := c.links.Call(ctx, member, rpc.Count, question)
 	if err != nil {
 		return found, err
 	}
 	return found, json.Unmarshal(answer, &found)
 }
 
-// answerCount answers methodCount.
+// answerCount answers rpc.Count.
 func (c *cluster) answerCount(_ context.Context, _ string, payload []byte) ([]byte, error) {
 	var totals map[string]namespace.Used
 	if err := json.Unmarshal(payload, &totals); err != nil {
 		return nil, err
 	}
 	if c.reconciler.Load() == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	return json.Marshal(c.node.Count(totals))
 }

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"sync"
 
+	"ursula/core/base/rpc"
+
 	"ursula/cmd/ursula/config"
 	"ursula/control/membership"
 	"ursula/core/httpapi/problem"
@@ -60,8 +62,8 @@ func (s *Server) openEdge(ctx context.Context) (err error) {
 	options.NodeID, options.Groups, options.CheckpointEvery = s.edge.id, s.edge.view.List().Groups, 0
 	options.Objects, options.PieceBytes = s.openEdgeObjects, edgePiece
 	options.Cluster = &node.Cluster{
-		Calls: calls{s.edge.links}, Peers: s.edge.view.IDs, Replicas: s.edge.view.Replicas,
-		Level: func() uint64 { return s.edge.view.List().CommonLevel() }, Metadata: calls{s.edge.links}.nextMetadata,
+		Calls: s.edge.links, Peers: s.edge.view.IDs, Replicas: s.edge.view.Replicas,
+		Level: func() uint64 { return s.edge.view.List().CommonLevel() }, Metadata: metadataFrom(s.edge.links),
 		Buckets: s.edge.buckets(),
 	}
 	if s.node, err = node.OpenEdge(options); err != nil {
@@ -88,12 +90,12 @@ func newEdge(env Environment, c *config.Config, origin membership.Origin, log *s
 		return nil, fmt.Errorf("connect to the cluster: %w", err)
 	}
 	e.links = links
-	e.objects = objecthttp.NewClient(objecthttp.ClientOptions{Dial: e.open(serviceReads)})
+	e.objects = objecthttp.NewClient(objecthttp.ClientOptions{Dial: e.open(rpc.ServiceReads)})
 	return e, nil
 }
 
 // open returns a function that opens streams to a service of a node.
-func (e *edge) open(service string) func(ctx context.Context, node string) (net.Conn, error) {
+func (e *edge) open(service rpc.Service) func(ctx context.Context, node string) (net.Conn, error) {
 	return func(ctx context.Context, node string) (net.Conn, error) { return e.links.Open(ctx, node, service) }
 }
 
@@ -161,7 +163,7 @@ func askHello(ctx context.Context, links *transport.Transport, id string, own me
 	if err != nil {
 		return membership.Hello{}, err
 	}
-	answer, err := calls{links}.Call(ctx, id, methodHello, hello)
+	answer, err := links.Call(ctx, id, rpc.Hello, hello)
 	if err != nil {
 		return membership.Hello{}, err
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/access"
 	"ursula/core/node/buckets/remote"
@@ -17,14 +19,14 @@ import (
 // buckets returns the buckets as an edge has them: members carry out what is to be done.
 func (e *edge) buckets() *remote.Client {
 	return remote.NewClient(e.view.IDs, func(ctx context.Context, member string, payload []byte) ([]byte, error) {
-		return calls{e.links}.Call(ctx, member, methodBuckets, payload)
+		return e.links.Call(ctx, member, rpc.Buckets, payload)
 	})
 }
 
-// answerBuckets answers methodBuckets.
+// answerBuckets answers rpc.Buckets.
 func (c *cluster) answerBuckets(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	if c.reconciler.Load() == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	return remote.Answer(ctx, c.node.Buckets(), payload)
 }

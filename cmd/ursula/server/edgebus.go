@@ -8,6 +8,8 @@ import (
 	"net"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/membership"
 	"ursula/core/feed"
 	"ursula/core/feed/poll"
@@ -68,7 +70,7 @@ func (e *edge) openEvents(ctx context.Context) (net.Conn, error) {
 	var failures []error
 	for _, id := range ids {
 		opening, cancel := context.WithTimeout(ctx, eventsTimeout)
-		conn, err := e.links.Open(opening, id, serviceEvents)
+		conn, err := e.links.Open(opening, id, rpc.ServiceEvents)
 		cancel()
 		if err == nil {
 			return conn, nil

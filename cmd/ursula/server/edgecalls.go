@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/node"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
@@ -11,16 +13,8 @@ import (
 	"ursula/infra/rpc/transport"
 )
 
-// edgeRights are what a member answers to edges: who the members are, which group has a stream, who leads it, commands of
-// clients, reads, operations on buckets, and the status of the cluster. Requests about subscriptions come as HTTP. Edges also hear tail events.
 func edgeRights() transport.EdgeRights {
-	rights := transport.EdgeRights{Services: []string{serviceControl, serviceReads, serviceEvents}}
-	for _, m := range []method{
-		methodHello, methodMetadata, methodBuckets, methodStatus, forward.MethodLeader, forward.MethodPropose, forward.MethodDrive, forward.MethodPlan,
-	} {
-		rights.Methods = append(rights.Methods, transport.Method(m))
-	}
-	return rights
+	return transport.EdgeRights{Methods: rpc.Methods(rpc.Edges), Services: rpc.Services(rpc.Edges)}
 }
 
 // forEdges is the node as edges may use it: they propose what clients ask for, and not what nodes

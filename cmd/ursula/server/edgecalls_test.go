@@ -4,10 +4,11 @@ import (
 	"errors"
 	"testing"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/admin"
 	"ursula/control/membership"
 	"ursula/core/cold/coldobject"
-	"ursula/core/replication/forward"
 	"ursula/core/stream"
 	"ursula/infra/rpc/transport"
 )
@@ -33,7 +34,7 @@ func TestEdgesProposeWhatClientsAskFor(t *testing.T) {
 // TestEdgesReadNoMetadata keeps the admin secret, which is a metadata entry, from edges.
 func TestEdgesReadNoMetadata(t *testing.T) {
 	for _, m := range edgeRights().Methods {
-		if m == transport.Method(forward.MethodList) || m == transport.Method(methodJoin) {
+		if m == rpc.List || m == rpc.Join {
 			t.Errorf("edges may call method %d", m)
 		}
 	}

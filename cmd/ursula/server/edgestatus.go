@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/placement/place"
 )
 
@@ -16,7 +18,7 @@ func (e *edge) status() (status place.Status, known bool) {
 	ctx, cancel := context.WithTimeout(e.ctx, statusTimeout)
 	defer cancel()
 	for _, id := range e.view.IDs() {
-		answer, err := calls{e.links}.Call(ctx, id, methodStatus)
+		answer, err := e.links.Call(ctx, id, rpc.Status)
 		if err == nil && json.Unmarshal(answer, &status) == nil {
 			return status, true
 		}
@@ -24,11 +26,11 @@ func (e *edge) status() (status place.Status, known bool) {
 	return place.Status{}, false
 }
 
-// answerStatus answers methodStatus.
+// answerStatus answers rpc.Status.
 func (c *cluster) answerStatus(context.Context, string, []byte) ([]byte, error) {
 	k := c.reconciler.Load()
 	if k == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	return json.Marshal(k.Status())
 }

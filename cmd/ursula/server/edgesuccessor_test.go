@@ -6,12 +6,14 @@ import (
 	"net"
 	"testing"
 
+	"ursula/core/base/rpc"
+
 	"ursula/cmd/ursula/config"
 	"ursula/infra/rpc/transport"
 )
 
 func TestAScoutsVisitEndsNoCallOfItsEdge(t *testing.T) {
-	const method = transport.Method(methodHello)
+	const method = rpc.Hello
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

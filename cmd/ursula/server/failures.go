@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/membership/detector"
 	"ursula/control/membership/rollback"
 	"ursula/core/node"
@@ -33,7 +35,7 @@ func (c *cluster) newElections(groups int) *election.Elections {
 			return replicas
 		},
 		Hears: func(ctx context.Context, peer string, within time.Duration, groups []uint32) ([]bool, error) {
-			return forward.Hears(ctx, calls{c.links}, peer, within, groups)
+			return forward.Hears(ctx, c.links, peer, within, groups)
 		},
 	})
 }
@@ -67,14 +69,14 @@ func (c *cluster) acknowledged(note func(directory string, group uint32, end rol
 	}
 }
 
-// answerAcknowledged answers methodAcknowledged.
+// answerAcknowledged answers rpc.Acknowledged.
 func (c *cluster) answerAcknowledged(_ context.Context, _ string, directory []byte) ([]byte, error) {
 	return c.memory.Answer(string(directory))
 }
 
 // askAcknowledged is rollback.Ask.
 func (c *cluster) askAcknowledged(ctx context.Context, peer, directory string) ([]byte, error) {
-	return calls{c.links}.Call(ctx, peer, methodAcknowledged, []byte(directory))
+	return c.links.Call(ctx, peer, rpc.Acknowledged, []byte(directory))
 }
 
 // checkLogs implements node.Cluster's Check.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/subscription"
 )
 
@@ -14,7 +16,7 @@ const handoverTimeout = 5 * time.Second
 
 var errNoDriver = errors.New("nobody else is known to drive it")
 
-// takeOverRequest is the body of methodTakeOver.
+// takeOverRequest is the body of rpc.TakeOver.
 type takeOverRequest struct {
 	Subscription string `json:"subscription"`
 }
@@ -22,7 +24,7 @@ type takeOverRequest struct {
 // newHandover returns subscription.Options.HandOver: the driver is told of the
 // subscription, and its answer is an error unless it drives it.
 func newHandover(leader func(home string) (node string, here bool),
-	call func(ctx context.Context, node string, m method, payload ...[]byte) ([]byte, error),
+	call func(ctx context.Context, node string, m rpc.Method, payload ...[]byte) ([]byte, error),
 ) func(ctx context.Context, id string) error {
 	return func(ctx context.Context, id string) error {
 		node, here := leader(subscription.Home(id))
@@ -35,12 +37,12 @@ func newHandover(leader func(home string) (node string, here bool),
 		}
 		ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 		defer cancel()
-		_, err = call(ctx, node, methodTakeOver, body)
+		_, err = call(ctx, node, rpc.TakeOver, body)
 		return err
 	}
 }
 
-// answerTakeOver answers methodTakeOver.
+// answerTakeOver answers rpc.TakeOver.
 func (c *cluster) answerTakeOver(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	var r takeOverRequest
 	if err := json.Unmarshal(payload, &r); err != nil {
@@ -48,7 +50,7 @@ func (c *cluster) answerTakeOver(ctx context.Context, _ string, payload []byte) 
 	}
 	m := c.subscriptions.Load()
 	if m == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	return nil, m.TakeOver(ctx, r.Subscription)
 }

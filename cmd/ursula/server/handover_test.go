@@ -6,6 +6,8 @@ import (
 	"errors"
 	"testing"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
 )
@@ -22,8 +24,8 @@ func TestAHandoverSucceedsOnlyWithTheDriver(t *testing.T) {
 	other, leader, here := &cluster{}, "2", false
 	handOver := newHandover(
 		func(string) (string, bool) { return leader, here },
-		func(ctx context.Context, node string, m method, payload ...[]byte) ([]byte, error) {
-			if node != "2" || m != methodTakeOver {
+		func(ctx context.Context, node string, m rpc.Method, payload ...[]byte) ([]byte, error) {
+			if node != "2" || m != rpc.TakeOver {
 				t.Errorf("node %s is asked for %d", node, m)
 			}
 			return other.answerTakeOver(ctx, "1", bytes.Join(payload, nil))
@@ -34,7 +36,7 @@ func TestAHandoverSucceedsOnlyWithTheDriver(t *testing.T) {
 			t.Errorf("%s: %v, want %v", when, err, want)
 		}
 	}
-	want("the other node starts", errStarting)
+	want("the other node starts", rpc.ErrStarting)
 	other.subscriptions.Store(m)
 	metadata.Hide(subscription.Home("s"))
 	want("it does not lead", subscription.ErrElsewhere)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"ursula/core/base/rpc"
+
 	"ursula/cmd/ursula/config"
 	"ursula/control/membership"
 	"ursula/core/replication/forward"
@@ -75,42 +77,42 @@ func (c *cluster) addresses(r membership.List) map[string]string {
 }
 
 func (c *cluster) handle() {
-	for m, h := range map[method]transport.Handler{
-		methodHello:        c.answerHello,
-		methodJoin:         c.answerJoin,
-		methodReport:       c.answerReport,
-		methodTransfer:     c.answerTransfer,
-		methodTakeOver:     c.answerTakeOver,
-		methodAcknowledged: c.answerAcknowledged,
-		methodBackups:      c.answerBackups,
-		methodStatuses:     c.answerStatuses,
-		methodCount:        c.answerCount,
-		methodMetadata:     c.answerMetadata,
-		methodListen:       c.answerListen,
-		methodChanges:      c.answerChanges,
-		methodResync:       c.answerResync,
-		methodBuckets:      c.answerBuckets,
-		methodStatus:       c.answerStatus,
+	for m, h := range map[rpc.Method]rpc.Handler{
+		rpc.Hello:        c.answerHello,
+		rpc.Join:         c.answerJoin,
+		rpc.Report:       c.answerReport,
+		rpc.Transfer:     c.answerTransfer,
+		rpc.TakeOver:     c.answerTakeOver,
+		rpc.Acknowledged: c.answerAcknowledged,
+		rpc.Backups:      c.answerBackups,
+		rpc.Statuses:     c.answerStatuses,
+		rpc.Count:        c.answerCount,
+		rpc.Metadata:     c.answerMetadata,
+		rpc.Listen:       c.answerListen,
+		rpc.Changes:      c.answerChanges,
+		rpc.Resync:       c.answerResync,
+		rpc.Buckets:      c.answerBuckets,
+		rpc.Status:       c.answerStatus,
 	} {
-		c.links.Handle(transport.Method(m), h)
+		c.links.Handle(m, h)
 	}
 	for _, m := range forward.Methods() {
-		c.links.Handle(transport.Method(m), c.forwarded(m))
+		c.links.Handle(m, c.forwarded(m))
 	}
-	c.links.HandlePromptly(transport.Method(forward.MethodReadIndex), func(from string, payload []byte) ([]byte, bool) {
+	c.links.HandlePromptly(rpc.ReadIndex, func(from string, payload []byte) ([]byte, bool) {
 		if s := c.server.Load(); s != nil {
 			return s.ReadIndexPromptly(from, payload)
 		}
 		return nil, false
 	})
-	c.links.HandleLater(transport.Method(forward.MethodPropose), func(from string, payload []byte, reply *transport.Reply) bool {
+	c.links.HandleLater(rpc.Propose, func(from string, payload []byte, reply *transport.Reply) bool {
 		s := c.answering(from)
 		return s != nil && s.Begin(payload, reply)
 	})
 }
 
 // forwarded hands a call to the node, once there is one.
-func (c *cluster) forwarded(m method) transport.Handler {
+func (c *cluster) forwarded(m rpc.Method) rpc.Handler {
 	return func(ctx context.Context, from string, payload []byte) ([]byte, error) {
 		if s := c.answering(from); s != nil {
 			return s.Answer(ctx, m, from, payload)
@@ -125,30 +127,4 @@ func (c *cluster) answering(from string) *forward.Server {
 		return c.edges.Load()
 	}
 	return c.server.Load()
-}
-
-var errStarting = errors.New("node is starting")
-
-// calls is the transport as forwarding sees it.
-type calls struct{ links *transport.Transport }
-
-var _ forward.Caller = calls{}
-
-// Call implements forward.Caller.
-func (c calls) Call(ctx context.Context, peer string, m method, payload ...[]byte) ([]byte, error) {
-	return c.CallUntil(ctx, forward.Until{}, peer, m, payload...)
-}
-
-// CallUntil implements forward.Caller.
-func (c calls) CallUntil(ctx context.Context, u forward.Until, peer string, m method, payload ...[]byte) ([]byte, error) {
-	answer, err := c.links.CallUntil(ctx, transport.Until(u), peer, transport.Method(m), payload...)
-	if errors.Is(err, transport.ErrUnreachable) || errors.Is(err, transport.ErrTooLarge) {
-		err = fmt.Errorf("%w: %w", forward.ErrUnreachable, err)
-	}
-	return answer, err
-}
-
-// Tell implements forward.Caller.
-func (c calls) Tell(peer string, m method, payload []byte) {
-	c.links.Tell(peer, transport.Method(m), payload)
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/cmd/ursula/config"
 	"ursula/control/membership"
 	"ursula/control/membership/bootstrap"
@@ -55,12 +57,12 @@ type bootstrapPort struct{ cluster *cluster }
 
 // Hello implements bootstrap.Peers.
 func (p bootstrapPort) Hello(ctx context.Context, peer string, hello []byte) ([]byte, error) {
-	return calls{p.cluster.links}.Call(ctx, peer, methodHello, hello)
+	return p.cluster.links.Call(ctx, peer, rpc.Hello, hello)
 }
 
 // Join implements bootstrap.Peers.
 func (p bootstrapPort) Join(ctx context.Context, peer string, hello []byte) ([]byte, error) {
-	return calls{p.cluster.links}.Call(ctx, peer, methodJoin, hello)
+	return p.cluster.links.Call(ctx, peer, rpc.Join, hello)
 }
 
 func peers(c config.Cluster) (peers []membership.Peer) {

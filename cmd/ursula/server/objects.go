@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/membership"
 	"ursula/control/placement/place"
 	"ursula/core/cold/coldobject"
@@ -86,22 +88,22 @@ func (c *cluster) shareObjects(local node.Objects) node.Objects {
 	o.local = local
 	o.client = objecthttp.NewClient(objecthttp.ClientOptions{
 		Dial: func(ctx context.Context, peer string) (net.Conn, error) {
-			return c.links.Open(ctx, peer, serviceObjects)
+			return c.links.Open(ctx, peer, rpc.ServiceObjects)
 		},
 	})
 	served := objstore.Store(local)
 	if c.store.Shared() {
 		served = pushed{local}
 	}
-	o.server = c.serveObjects(serviceObjects, served)
-	o.reads = c.serveObjects(serviceReads, readOnly{served})
+	o.server = c.serveObjects(rpc.ServiceObjects, served)
+	o.reads = c.serveObjects(rpc.ServiceReads, readOnly{served})
 	return sharedObjects{
 		peerstore.New(peerstore.Options{Local: c.withPeerReads(local), Remote: o.client, Peers: c.holders, Logger: c.log}), local,
 	}
 }
 
 // serveObjects serves a bucket to those who open streams to a service.
-func (c *cluster) serveObjects(service string, b objstore.Store) *objecthttp.Server {
+func (c *cluster) serveObjects(service rpc.Service, b objstore.Store) *objecthttp.Server {
 	server := objecthttp.NewServer(objecthttp.ServerOptions{Bucket: b, Logger: c.log})
 	go func() {
 		if err := server.Serve(c.links.Service(service)); err != nil && !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {

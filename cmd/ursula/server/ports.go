@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/membership"
 	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
@@ -114,35 +116,35 @@ func (p groupsPort) Transfer(ctx context.Context, group uint32, id string) error
 }
 
 // reportsPort asks members how they are.
-type reportsPort struct{ calls calls }
+type reportsPort struct{ calls rpc.Caller }
 
 // Report implements reconciler.Peers.
 func (p reportsPort) Report(ctx context.Context, id string) (place.Report, error) {
-	answer, err := p.calls.Call(ctx, id, methodReport)
+	answer, err := p.calls.Call(ctx, id, rpc.Report)
 	if err != nil {
 		return place.Report{}, err
 	}
 	return place.DecodeReport(answer)
 }
 
-// answerReport answers methodReport.
+// answerReport answers rpc.Report.
 func (c *cluster) answerReport(context.Context, string, []byte) ([]byte, error) {
 	k := c.reconciler.Load()
 	if k == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	return k.Report().Encode()
 }
 
-// answerHello answers methodHello.
+// answerHello answers rpc.Hello.
 func (c *cluster) answerHello(_ context.Context, _ string, hello []byte) ([]byte, error) {
 	return c.bootstrap.Answer(hello)
 }
 
-// answerJoin answers methodJoin.
+// answerJoin answers rpc.Join.
 func (c *cluster) answerJoin(ctx context.Context, _ string, hello []byte) ([]byte, error) {
 	if c.reconciler.Load() == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	return c.bootstrap.AnswerJoin(ctx, hello, c.list().Update)
 }

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/conns"
 	"ursula/core/httpapi/control"
@@ -80,7 +82,7 @@ func (s *Server) controlHandler() http.Handler {
 	}
 	options.Proxied = true
 	proxied := control.New(s.subscriptions.Load(), options)
-	s.serve(&http.Server{Handler: pace.New(pace.Default(), 0).Handler(s.telemetry.Hop(proxied)), ReadHeaderTimeout: readHeaderTimeout}, s.cluster.links.Service(serviceControl))
+	s.serve(&http.Server{Handler: pace.New(pace.Default(), 0).Handler(s.telemetry.Hop(proxied)), ReadHeaderTimeout: readHeaderTimeout}, s.cluster.links.Service(rpc.ServiceControl))
 	return newSubscriptionHop(here, s.node.LeaderOfHome, s.cluster.openControl, s.telemetry.Inject)
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/binary"
 	"time"
+
+	"ursula/core/base/rpc"
 )
 
 // resyncPause is the time between two messages, so that an overloaded node sends few.
@@ -24,7 +26,7 @@ func (c *cluster) tellResync(ctx context.Context) {
 			groups = binary.LittleEndian.AppendUint32(groups, group)
 		}
 		for _, peer := range c.peerIDs() {
-			calls{c.links}.Tell(peer, methodResync, groups)
+			c.links.Tell(peer, rpc.Resync, groups)
 		}
 		select {
 		case <-time.After(resyncPause):
@@ -33,10 +35,10 @@ func (c *cluster) tellResync(ctx context.Context) {
 	}
 }
 
-// answerResync takes methodResync.
+// answerResync takes rpc.Resync.
 func (c *cluster) answerResync(_ context.Context, _ string, groups []byte) ([]byte, error) {
 	if c.reconciler.Load() == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	for ; len(groups) >= 4; groups = groups[4:] {
 		c.node.Succeeded(binary.LittleEndian.Uint32(groups))

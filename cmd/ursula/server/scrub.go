@@ -8,9 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/admin"
 	"ursula/core/objstore/blockcache"
-	"ursula/infra/rpc/transport"
 )
 
 // scrubbedKey is the metadata entry that changes after each scrub. Edges follow it.
@@ -43,7 +44,7 @@ func (s *Server) openScrub() error {
 	scrub.handler = admin.NewScrub(scrub, secret.Get, s.log)
 	s.scrub.Store(scrub)
 	if s.cluster != nil {
-		s.cluster.links.Handle(transport.Method(methodScrub), scrub.answer)
+		s.cluster.links.Handle(rpc.Scrub, scrub.answer)
 	}
 	return nil
 }
@@ -80,7 +81,7 @@ func (s *clusterScrub) Scrub(ctx context.Context, r admin.ScrubRequest) (admin.S
 	}
 	members := s.cluster.members.List().Members
 	if len(members) == 0 {
-		return status, errStarting
+		return status, rpc.ErrStarting
 	}
 	for _, m := range members {
 		if m.ID != s.local.id {
@@ -106,21 +107,21 @@ func (s *clusterScrub) ask(ctx context.Context, r admin.ScrubRequest, member *ad
 	if err != nil {
 		return err
 	}
-	answer, err := calls{s.cluster.links}.Call(ctx, member.Node, methodScrub, question)
+	answer, err := s.cluster.links.Call(ctx, member.Node, rpc.Scrub, question)
 	if err != nil {
 		return err
 	}
 	return json.Unmarshal(answer, member)
 }
 
-// answer answers methodScrub.
+// answer answers rpc.Scrub.
 func (s *clusterScrub) answer(_ context.Context, _ string, payload []byte) ([]byte, error) {
 	var r admin.ScrubRequest
 	if err := json.Unmarshal(payload, &r); err != nil {
 		return nil, err
 	}
 	if s.cluster.reconciler.Load() == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	return json.Marshal(s.local.step(r))
 }

@@ -4,22 +4,24 @@ import (
 	"context"
 	"encoding/json"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/cold/manifest"
 )
 
 // statuses asks a member what it confirms for the manifest's heartbeat.
 func (c *cluster) statuses(ctx context.Context, member string) (found map[uint32]manifest.GroupStatus, err error) {
-	answer, err := calls{c.links}.Call(ctx, member, methodStatuses)
+	answer, err := c.links.Call(ctx, member, rpc.Statuses)
 	if err != nil {
 		return nil, err
 	}
 	return found, json.Unmarshal(answer, &found)
 }
 
-// answerStatuses answers methodStatuses.
+// answerStatuses answers rpc.Statuses.
 func (c *cluster) answerStatuses(ctx context.Context, _ string, _ []byte) ([]byte, error) {
 	if c.reconciler.Load() == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	return json.Marshal(c.node.Statuses(ctx))
 }

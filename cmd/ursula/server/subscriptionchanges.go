@@ -4,8 +4,9 @@ import (
 	"context"
 	"encoding/json"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/feed/changes"
-	"ursula/core/replication/forward"
 	"ursula/infra/rpc/transport"
 )
 
@@ -40,13 +41,13 @@ func (c *cluster) missed() {
 // askToListen implements changes.ListenerOptions' Ask.
 func (c *cluster) askToListen(ctx context.Context, node string, r changes.Request) (known bool, err error) {
 	if !c.isConnected(node) {
-		return false, forward.ErrUnreachable
+		return false, rpc.ErrUnreachable
 	}
 	request, err := json.Marshal(r)
 	if err != nil {
 		return false, err
 	}
-	answer, err := calls{c.links}.Call(ctx, node, methodListen, request)
+	answer, err := c.links.Call(ctx, node, rpc.Listen, request)
 	if err != nil {
 		return false, err
 	}
@@ -72,7 +73,7 @@ func isCallable(p transport.PeerStatus) bool {
 	return false
 }
 
-// answerListen answers methodListen.
+// answerListen answers rpc.Listen.
 func (c *cluster) answerListen(_ context.Context, from string, request []byte) ([]byte, error) {
 	var r changes.Request
 	if err := json.Unmarshal(request, &r); err != nil {
@@ -87,11 +88,11 @@ func (c *cluster) tellChanges(ctx context.Context, node string, n changes.News) 
 	if err != nil {
 		return err
 	}
-	_, err = calls{c.links}.Call(ctx, node, methodChanges, news)
+	_, err = c.links.Call(ctx, node, rpc.Changes, news)
 	return err
 }
 
-// answerChanges answers methodChanges.
+// answerChanges answers rpc.Changes.
 func (c *cluster) answerChanges(_ context.Context, _ string, news []byte) ([]byte, error) {
 	var n changes.News
 	if err := json.Unmarshal(news, &n); err != nil {
@@ -99,7 +100,7 @@ func (c *cluster) answerChanges(_ context.Context, _ string, news []byte) ([]byt
 	}
 	m := c.subscriptions.Load()
 	if m == nil {
-		return nil, errStarting
+		return nil, rpc.ErrStarting
 	}
 	m.Changed(n.Paths)
 	if n.Lost {

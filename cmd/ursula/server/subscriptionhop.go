@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strings"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/httpapi/control"
 	"ursula/core/httpapi/problem"
 	"ursula/core/subscription"
@@ -40,7 +42,7 @@ func newSubscriptionHop(here http.Handler, leader func(string) (string, bool),
 
 // openControl opens a stream for requests about subscriptions.
 func (c *cluster) openControl(ctx context.Context, node string) (net.Conn, error) {
-	return c.links.Open(ctx, node, serviceControl)
+	return c.links.Open(ctx, node, rpc.ServiceControl)
 }
 
 // toNodes carries HTTP to nodes, which are the hosts of its URLs.

@@ -20,7 +20,7 @@ func (s *Server) openSubscriptions() error {
 		Limits: subscription.Limits{Deliveries: webhooksWithin(s.env.OpenFiles)},
 	}
 	if s.cluster != nil {
-		options.HandOver = newHandover(s.node.LeaderOfHome, calls{s.cluster.links}.Call)
+		options.HandOver = newHandover(s.node.LeaderOfHome, s.cluster.links.Call)
 		options.Cover = s.cluster.openListener().Cover
 	}
 	manager, err := subscription.Open(s.node.Metadata(), s.node.Streams(), options)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 )
@@ -11,11 +13,11 @@ import (
 // Every call that is listed is answered, and no other.
 func TestEachMethodIsAnswered(t *testing.T) {
 	s := forward.NewServer(&fakeNode{})
-	listed := make(map[forward.Method]bool)
+	listed := make(map[rpc.Method]bool)
 	for _, m := range forward.Methods() {
 		listed[m] = true
 	}
-	for m := range forward.Method(255) {
+	for m := range rpc.Method(255) {
 		_, err := s.Answer(t.Context(), m, "a", []byte{1})
 		if known := err == nil || err.Error() == "malformed call between nodes"; known != listed[m] {
 			t.Errorf("method %d, listed %v: %v", m, listed[m], err)
@@ -27,7 +29,7 @@ func TestEachMethodIsAnswered(t *testing.T) {
 func TestNotServing(t *testing.T) {
 	for _, m := range forward.Methods() {
 		answer, err := forward.NotServing(m)
-		command := m == forward.MethodPropose || m == forward.MethodDrive
+		command := m == rpc.Propose || m == rpc.Drive
 		if command != (err == nil) || command && answer[0] != 2 || !command && !errors.Is(err, group.ErrNoLeader) {
 			t.Errorf("method %d: % x, %v", m, answer, err)
 		}

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/base/buffer"
 	"ursula/core/base/trace"
 	"ursula/core/replication/group"
@@ -26,7 +28,7 @@ type Engine struct {
 }
 
 // New returns the engine of group id on node self.
-func New(id uint32, self string, local Local, calls Caller, readIndex *ReadIndex, clock func() int64) *Engine {
+func New(id uint32, self string, local Local, calls rpc.Caller, readIndex *ReadIndex, clock func() int64) *Engine {
 	return &Engine{Local: local, sender: sender{id: id, calls: calls}, self: self, readIndex: readIndex, clock: clock}
 }
 
@@ -56,7 +58,7 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 
 func (e *Engine) propose(ctx context.Context, leader string, c *stream.Command) (stream.Result, error) {
 	if leader != e.self {
-		return e.send(ctx, leader, e.Local.Succeeded(leader), MethodPropose, c)
+		return e.send(ctx, leader, e.Local.Succeeded(leader), rpc.Propose, c)
 	}
 	ctx, cancel := e.await(ctx)
 	defer cancel()
@@ -145,13 +147,13 @@ func (e *Engine) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 	if leader == e.self {
 		return stream.Result{}, group.ErrNoLeader
 	}
-	return e.send(ctx, leader, e.Local.Succeeded(leader), MethodDrive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
+	return e.send(ctx, leader, e.Local.Succeeded(leader), rpc.Drive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
 }
 
 // sender sends the commands of a group to other nodes.
 type sender struct {
 	id      uint32
-	calls   Caller
+	calls   rpc.Caller
 	counts  counts
 	buffers buffer.Pool  // for encoded commands
 	tracer  trace.Tracer // nil: nothing is traced
@@ -175,19 +177,19 @@ var errLeft = fmt.Errorf("%w here", group.ErrShutdown)
 // send has the leader carry out a command. When succeeded is closed, another node leads: the
 // leader is left then if the command can be sent again.
 func (s *sender) send(
-	ctx context.Context, leader string, succeeded <-chan struct{}, m Method, c *stream.Command,
+	ctx context.Context, leader string, succeeded <-chan struct{}, m rpc.Method, c *stream.Command,
 ) (stream.Result, error) {
 	head, call := s.traced(ctx, leader, m)
-	r, err := s.sendWith(ctx, leader, Until{Over: succeeded, Again: recognised(c)}, m, head, c)
+	r, err := s.sendWith(ctx, leader, rpc.Until{Over: succeeded, Again: recognised(c)}, m, head, c)
 	end(call, err)
-	if m == MethodPropose {
+	if m == rpc.Propose {
 		s.counts.sent(err)
 	}
 	return r, err
 }
 
 func (s *sender) sendWith(
-	ctx context.Context, leader string, until Until, m Method, head []byte, c *stream.Command,
+	ctx context.Context, leader string, until rpc.Until, m rpc.Method, head []byte, c *stream.Command,
 ) (stream.Result, error) {
 	encoded := stream.AppendCommand(s.buffers.Get(len(c.Data)+commandOverhead), c)
 	answer, err := s.calls.CallUntil(ctx, until, leader, m, head, encoded)
@@ -203,7 +205,7 @@ const commandOverhead = 512
 
 // lost says what a call means that has no answer.
 func lost(err error) error {
-	if errors.Is(err, ErrUnreachable) {
+	if errors.Is(err, rpc.ErrUnreachable) {
 		return fmt.Errorf("%w: %w", group.ErrNoLeader, err)
 	}
 	return fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
@@ -80,7 +82,7 @@ func TestWhatIsSentAgain(t *testing.T) {
 		again    bool
 		want     error
 	}{
-		{"unreachable", forward.ErrUnreachable, nil, []*stream.Command{addition("x")}, true, group.ErrNoLeader},
+		{"unreachable", rpc.ErrUnreachable, nil, []*stream.Command{addition("x")}, true, group.ErrNoLeader},
 		{"leads no more", nil, group.ErrNoLeader, []*stream.Command{addition("x")}, true, group.ErrNoLeader},
 		{"shuts down", nil, group.ErrShutdown, []*stream.Command{addition("x")}, true, group.ErrShutdown},
 		{"lost", lost, nil, []*stream.Command{addition("x"), creation()}, false, group.ErrUnknownOutcome},
@@ -136,7 +138,7 @@ func TestARefusalOfARepetitionIsNoRefusal(t *testing.T) {
 			}{{calls, e}, {far, r}} {
 				answer, sent := c.calls.answer, 0
 				c.calls.answer = func(ctx context.Context, m message) ([]byte, error) {
-					if m.method != forward.MethodPropose {
+					if m.method != rpc.Propose {
 						return answer(ctx, m)
 					}
 					if sent++; sent == 1 {
@@ -180,7 +182,7 @@ func TestALeaderIsElectedMeanwhile(t *testing.T) {
 			answer := calls.answer
 			calls.answer = func(ctx context.Context, m message) ([]byte, error) {
 				if m.peer == "c" {
-					return nil, forward.ErrUnreachable
+					return nil, rpc.ErrUnreachable
 				}
 				return answer(ctx, m)
 			}

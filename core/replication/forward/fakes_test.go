@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
@@ -205,7 +207,7 @@ func (n *fakeNode) Clock() int64 { return n.clock }
 // message is what was sent to a node.
 type message struct {
 	peer    string
-	method  forward.Method
+	method  rpc.Method
 	payload []byte
 }
 
@@ -228,11 +230,11 @@ func silent(peer string) *fakeCalls {
 	}}
 }
 
-func (c *fakeCalls) Call(ctx context.Context, peer string, m forward.Method, payload ...[]byte) ([]byte, error) {
+func (c *fakeCalls) Call(ctx context.Context, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	return c.answer(ctx, c.keep(peer, m, payload...))
 }
 
-func (c *fakeCalls) CallUntil(ctx context.Context, u forward.Until, peer string, m forward.Method, payload ...[]byte) ([]byte, error) {
+func (c *fakeCalls) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	if u.Again {
@@ -247,9 +249,12 @@ func (c *fakeCalls) CallUntil(ctx context.Context, u forward.Until, peer string,
 	return c.Call(ctx, peer, m, payload...)
 }
 
-func (c *fakeCalls) Tell(peer string, m forward.Method, payload []byte) { c.keep(peer, m, payload) }
+func (c *fakeCalls) Tell(peer string, m rpc.Method, payload []byte) bool {
+	c.keep(peer, m, payload)
+	return true
+}
 
-func (c *fakeCalls) keep(peer string, m forward.Method, payload ...[]byte) message {
+func (c *fakeCalls) keep(peer string, m rpc.Method, payload ...[]byte) message {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	kept := message{peer, m, slices.Concat(payload...)}

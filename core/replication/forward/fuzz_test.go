@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
 )
@@ -53,7 +55,7 @@ func FuzzServer(f *testing.F) {
 		if answer, err := s.Hear(payload); err == nil && len(answer) != len(payload)/4-1 {
 			t.Errorf("%d bytes answer %d", len(answer), len(payload))
 		}
-		for m, least := range map[forward.Method]int{forward.MethodPlan: 41, forward.MethodList: len("{}"), forward.MethodLeader: 4} {
+		for m, least := range map[rpc.Method]int{rpc.Plan: 41, rpc.List: len("{}"), rpc.Leader: 4} {
 			if _, err := s.Answer(t.Context(), m, "a", payload); err == nil && len(payload) < least {
 				t.Errorf("method %d took %d bytes", m, len(payload))
 			}

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/base/trace/tracetest"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
@@ -79,7 +81,7 @@ func exchange(t *testing.T) string {
 		node := &fakeNode{groups: map[uint32]*fakeLocal{theGroup: there}}
 		forward.NewNotices(node, told, func(uint32) []string { return []string{"a"} }).Committed(theGroup)
 		time.Sleep(time.Second)
-		note(methods()[forward.MethodAdvance], told.messages()[0].payload)
+		note(methods()[rpc.Advance], told.messages()[0].payload)
 	})
 	if _, err := forward.Hears(t.Context(), calls, "b", time.Second, []uint32{theGroup, theGroup + 1}); err != nil {
 		t.Fatal(err)
@@ -144,8 +146,8 @@ func proposeTraced(t *testing.T, e *forward.Engine) {
 	}
 }
 
-func methods() map[forward.Method]string {
-	return map[forward.Method]string{
+func methods() map[rpc.Method]string {
+	return map[rpc.Method]string{
 		16: "propose (16)", 17: "read index (17)", 19: "advance (19), not answered",
 		20: "drive (20)", 21: "hear (21)", 22: "plan (22)", 23: "list (23)", 24: "leader (24)",
 		25: "release (25)", 26: "agree (26)",

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"sync"
 	"time"
+
+	"ursula/core/base/rpc"
 )
 
 // Notices tells followers what is committed when no further entry does. Raft tells them only after its
@@ -12,7 +14,7 @@ import (
 // would wait for it.
 type Notices struct {
 	node  Node
-	calls Caller
+	calls rpc.Caller
 	nodes func(group uint32) []string
 
 	mu     sync.Mutex
@@ -25,7 +27,7 @@ type Notices struct {
 const noticeDelay = 2 * time.Millisecond
 
 // NewNotices returns notices to the nodes that have a replica of a group, as nodes names the others.
-func NewNotices(n Node, calls Caller, nodes func(group uint32) []string) *Notices {
+func NewNotices(n Node, calls rpc.Caller, nodes func(group uint32) []string) *Notices {
 	return &Notices{node: n, calls: calls, nodes: nodes, groups: make(map[uint32]struct{})}
 }
 
@@ -42,7 +44,7 @@ func (n *Notices) Committed(group uint32) {
 
 func (n *Notices) send() {
 	for node, payload := range n.encode(n.take()) {
-		n.calls.Tell(node, MethodAdvance, payload)
+		n.calls.Tell(node, rpc.Advance, payload)
 	}
 }
 
@@ -74,12 +76,12 @@ func (n *Notices) encode(groups map[uint32]struct{}) map[string][]byte {
 
 // Hears asks a node whether it has heard from the leaders of some groups within a time,
 // which it says for each of them.
-func Hears(ctx context.Context, calls Caller, peer string, within time.Duration, groups []uint32) ([]bool, error) {
+func Hears(ctx context.Context, calls rpc.Caller, peer string, within time.Duration, groups []uint32) ([]bool, error) {
 	payload := binary.LittleEndian.AppendUint32(nil, uint32(within.Milliseconds()))
 	for _, id := range groups {
 		payload = binary.LittleEndian.AppendUint32(payload, id)
 	}
-	answer, err := calls.Call(ctx, peer, MethodHear, payload)
+	answer, err := calls.Call(ctx, peer, rpc.Hear, payload)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +95,7 @@ func Hears(ctx context.Context, calls Caller, peer string, within time.Duration,
 	return heard, nil
 }
 
-// Hear answers MethodHear. It waits for nothing.
+// Hear answers rpc.Hear. It waits for nothing.
 func (s *Server) Hear(payload []byte) ([]byte, error) {
 	if len(payload) < 4 || len(payload)%4 != 0 {
 		return nil, errWire

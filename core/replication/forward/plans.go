@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/base/trace"
 	"ursula/core/stream"
 )
@@ -15,9 +17,9 @@ import (
 // whatever their groups are, and equal ones share an answer. A query never gets the answer to a call
 // that began before its reader began to wait. Methods may be called concurrently.
 type Plans struct {
-	calls  Caller
-	method Method // MethodPlan, or MethodList
-	lists  *Plans // those of the other method; nil there
+	calls  rpc.Caller
+	method rpc.Method // rpc.Plan, or rpc.List
+	lists  *Plans     // those of the other method; nil there
 
 	queries, called atomic.Uint64
 
@@ -26,9 +28,9 @@ type Plans struct {
 }
 
 // NewPlans returns the sender of a node's queries.
-func NewPlans(calls Caller) *Plans {
-	lists := &Plans{calls: calls, method: MethodList, peers: make(map[string]*planQueue)}
-	return &Plans{calls: calls, method: MethodPlan, lists: lists, peers: make(map[string]*planQueue)}
+func NewPlans(calls rpc.Caller) *Plans {
+	lists := &Plans{calls: calls, method: rpc.List, peers: make(map[string]*planQueue)}
+	return &Plans{calls: calls, method: rpc.Plan, lists: lists, peers: make(map[string]*planQueue)}
 }
 
 // ask returns the answer of a node, which begins with a status, to a query for size bytes. Others may
@@ -239,7 +241,7 @@ func (q *planQueue) pass(b *planBatch) {
 // longer is empty, and its reader asks again, alone.
 const togetherTimeout = 50 * time.Millisecond
 
-// Plan answers MethodPlan: one query or more, whose readers do not wait for each other for long.
+// Plan answers rpc.Plan: one query or more, whose readers do not wait for each other for long.
 func (s *Server) Plan(ctx context.Context, payload []byte) ([]byte, error) {
 	queries, err := decodeQueries(payload)
 	if err != nil {
@@ -295,7 +297,7 @@ func (s *Server) plan(ctx context.Context, q *groupQuery) []byte {
 	if err := s.has(q.group); err != nil {
 		return encodeOutcome(&stream.Result{}, err)
 	}
-	ctx, span := s.resume(ctx, q.trace, MethodPlan)
+	ctx, span := s.resume(ctx, q.trace, rpc.Plan)
 	plan, err := s.node.PlanHere(ctx, q.group, &q.Query)
 	if unanswered(err) {
 		end(span, err)

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
 )
@@ -124,7 +126,7 @@ func TestAFailureIsNotSharedAgain(t *testing.T) {
 		answer := to(forward.NewServer(n))
 		r := forward.NewRemote(theGroup, func(uint32) []string { return []string{"b"} }, forward.NewPlans(&fakeCalls{
 			answer: func(ctx context.Context, m message) ([]byte, error) {
-				if m.method == forward.MethodPlan && failures > 0 {
+				if m.method == rpc.Plan && failures > 0 {
 					failures--
 					return nil, errors.New("cut off")
 				}

@@ -24,54 +24,11 @@ package forward
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
-
-// Method is what a call between nodes asks for. Its values are part of the wire format.
-type Method uint8
-
-// The calls of this package.
-const (
-	MethodPropose   Method = 16 // a command, for the leader
-	MethodReadIndex Method = 17 // do you know of later terms, and if you lead, how far are you?
-	MethodAdvance   Method = 19 // so far have I committed; not answered
-	MethodDrive     Method = 20 // bring a fork in the making to its end
-	MethodHear      Method = 21 // have you heard from these groups' leaders within this time?
-	MethodPlan      Method = 22 // a stream, and where its bytes are
-	MethodList      Method = 23 // streams or metadata entries of a group
-	MethodLeader    Method = 24 // who leads a group?
-	MethodRelease   Method = 25 // may I drop my replica of a group, which you lead?
-	MethodAgree     Method = 26 // do you agree to vote in a group?
-)
-
-// ErrUnreachable means that a call did not reach the other node. After any other error the node may
-// have carried it out.
-var ErrUnreachable = errors.New("node cannot be reached")
-
-// Caller carries calls to other nodes. It may be used concurrently.
-type Caller interface {
-	// Call sends the parts of a payload, which it does not keep, and returns the
-	// answer, which is the caller's.
-	Call(ctx context.Context, peer string, m Method, payload ...[]byte) ([]byte, error)
-	// CallUntil is Call, but may end sooner.
-	CallUntil(ctx context.Context, u Until, peer string, m Method, payload ...[]byte) ([]byte, error)
-	// Tell sends a message without waiting. The message may be lost.
-	Tell(peer string, m Method, payload []byte)
-}
-
-// Until says when a call need not go on.
-type Until struct {
-	// Over ends the call when it is closed, with ErrUnreachable, if the call has not reached the
-	// other node yet.
-	Over <-chan struct{}
-	// Again lets Over end the call also after it has reached the node, unless the answer is
-	// on its way.
-	Again bool
-}
 
 // Local is this node's replica of a group.
 type Local interface {

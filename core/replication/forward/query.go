@@ -132,7 +132,7 @@ func decodeQuery(b []byte) (q groupQuery, err error) {
 // listBytes is about what a list has of a group's streams, in bytes.
 const listBytes = 64 << 10
 
-// List answers MethodList: one list or more, as Plan does.
+// List answers rpc.List: one list or more, as Plan does.
 func (s *Server) List(ctx context.Context, payload []byte) ([]byte, error) {
 	parts, err := cutParts(payload)
 	if err != nil || len(parts) == 0 || len(parts) > maxQueries {
@@ -163,7 +163,7 @@ func (s *Server) list(ctx context.Context, l *List) []byte {
 	return append([]byte{statusAnswer}, encoded...)
 }
 
-// Leader answers MethodLeader with the id of the node that this one believes to lead a group. During an election it waits for
+// Leader answers rpc.Leader with the id of the node that this one believes to lead a group. During an election it waits for
 // the outcome, but less than the caller does.
 func (s *Server) Leader(ctx context.Context, payload []byte) ([]byte, error) {
 	if len(payload) != 4 {

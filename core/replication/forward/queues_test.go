@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
@@ -63,7 +65,7 @@ type routed struct {
 	latency time.Duration
 }
 
-func (r *routed) Call(ctx context.Context, peer string, m forward.Method, payload ...[]byte) ([]byte, error) {
+func (r *routed) Call(ctx context.Context, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	time.Sleep(r.latency)
 	var all []byte
 	for _, p := range payload {
@@ -87,11 +89,11 @@ func (r *routed) Call(ctx context.Context, peer string, m forward.Method, payloa
 	}
 }
 
-func (r *routed) CallUntil(ctx context.Context, _ forward.Until, peer string, m forward.Method, payload ...[]byte) ([]byte, error) {
+func (r *routed) CallUntil(ctx context.Context, _ rpc.Until, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	return r.Call(ctx, peer, m, payload...)
 }
 
-func (r *routed) Tell(string, forward.Method, []byte) {}
+func (r *routed) Tell(string, rpc.Method, []byte) bool { return true }
 
 // Five nodes lead some groups each, and each node reads all of them: answers that
 // wait for further voters hold up no leader's question, or nodes wait in a circle.

@@ -9,7 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/replication/forward"
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/group"
 )
 
@@ -75,7 +76,7 @@ func TestReadsShareAQuestion(t *testing.T) {
 
 // A read goes on asking until its time is over, whatever happens to the calls.
 func TestAReadWithoutALeader(t *testing.T) {
-	for _, failure := range []error{forward.ErrUnreachable, errors.New("connection broke")} {
+	for _, failure := range []error{rpc.ErrUnreachable, errors.New("connection broke")} {
 		synctest.Test(t, func(t *testing.T) {
 			e, _, _, calls := pair()
 			answer, works := calls.answer, atomic.Bool{}

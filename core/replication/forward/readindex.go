@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/group"
 )
 
@@ -17,7 +19,7 @@ import (
 // whatever their groups are. A call has each group once. Its methods may be called concurrently.
 type ReadIndex struct {
 	node  Node
-	calls Caller
+	calls rpc.Caller
 
 	requests, called atomic.Uint64 // requests, and the calls that carried them
 
@@ -26,7 +28,7 @@ type ReadIndex struct {
 }
 
 // NewReadIndex returns the sender of requests about the groups of n.
-func NewReadIndex(n Node, calls Caller) *ReadIndex {
+func NewReadIndex(n Node, calls rpc.Caller) *ReadIndex {
 	return &ReadIndex{node: n, calls: calls, peers: make(map[queue]*batches)}
 }
 
@@ -57,7 +59,7 @@ func (r *ReadIndex) of(to queue) *batches {
 // ask puts a request into the next call to a node.
 func (r *ReadIndex) ask(to queue, id uint32) pending { return r.of(to).ask(id) }
 
-// ReadIndex answers MethodReadIndex. Where further voters have to confirm that this node leads, it
+// ReadIndex answers rpc.ReadIndex. Where further voters have to confirm that this node leads, it
 // asks them for all groups at the same time.
 func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]byte, error) {
 	if len(payload)%requestBytes != 0 {
@@ -239,7 +241,7 @@ func (b *batches) run() {
 			return
 		}
 		b.called.Add(1)
-		response, err := b.calls.Call(ctx, b.peer, MethodReadIndex, b.encode(c))
+		response, err := b.calls.Call(ctx, b.peer, rpc.ReadIndex, b.encode(c))
 		if err == nil && len(response) == len(c.groups)*responseBytes {
 			c.answer = response
 		}

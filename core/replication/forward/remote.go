@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"golang.org/x/sync/singleflight"
 
 	"ursula/core/replication/group"
@@ -39,7 +41,7 @@ func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.
 		return mayRepeat(c, err)
 	}
 	_, err = askLeader(ctx, r, again, func(leader string) (_ struct{}, err error) {
-		result, err = r.send(ctx, leader, nil, MethodPropose, c)
+		result, err = r.send(ctx, leader, nil, rpc.Propose, c)
 		return struct{}{}, err
 	})
 	if err == nil && doubtful {
@@ -51,7 +53,7 @@ func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.
 // Drive has the leader complete a fork. It is not tried again, as Engine's.
 func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	return askLeader(ctx, r, func(error) bool { return false }, func(leader string) (stream.Result, error) {
-		return r.send(ctx, leader, nil, MethodDrive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
+		return r.send(ctx, leader, nil, rpc.Drive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
 	})
 }
 
@@ -195,7 +197,7 @@ func (r *Remote) find(refused string) (leader string, err error) {
 	answers := make(chan string, len(nodes))
 	for _, node := range nodes {
 		go func() {
-			answer, _ := r.calls.Call(asking, node, MethodLeader, proposeHead(r.id))
+			answer, _ := r.calls.Call(asking, node, rpc.Leader, proposeHead(r.id))
 			answers <- string(answer)
 		}()
 	}
@@ -213,10 +215,10 @@ func (r *Remote) find(refused string) (leader string, err error) {
 	return leader, nil
 }
 
-// consent is the answer to MethodRelease and MethodAgree.
+// consent is the answer to rpc.Release and rpc.Agree.
 type consent struct {
 	Refused string `json:"refused,omitempty"` // why not; empty for a yes
-	Term    uint64 `json:"term,omitempty"`    // of an entry that the group has committed, with MethodRelease
+	Term    uint64 `json:"term,omitempty"`    // of an entry that the group has committed, with rpc.Release
 	Index   uint64 `json:"index,omitempty"`   // of the same
 }
 
@@ -227,18 +229,18 @@ var ErrRefused = errors.New("refused")
 // by then.
 func (r *Remote) Release(ctx context.Context) (group.Position, error) {
 	return askLeader(ctx, r, unanswered, func(leader string) (group.Position, error) {
-		c, err := askConsent(ctx, r.calls, leader, MethodRelease, r.id)
+		c, err := askConsent(ctx, r.calls, leader, rpc.Release, r.id)
 		return group.Position{Term: c.Term, Commit: c.Index}, err
 	})
 }
 
 // Agree asks a node whether it agrees to vote in a group.
-func Agree(ctx context.Context, calls Caller, node string, id uint32) error {
-	_, err := askConsent(ctx, calls, node, MethodAgree, id)
+func Agree(ctx context.Context, calls rpc.Caller, node string, id uint32) error {
+	_, err := askConsent(ctx, calls, node, rpc.Agree, id)
 	return err
 }
 
-func askConsent(ctx context.Context, calls Caller, node string, m Method, id uint32) (c consent, err error) {
+func askConsent(ctx context.Context, calls rpc.Caller, node string, m rpc.Method, id uint32) (c consent, err error) {
 	answer, err := calls.Call(ctx, node, m, proposeHead(id))
 	if answer, err = content(node, answer, err); err != nil {
 		return c, err
@@ -249,7 +251,7 @@ func askConsent(ctx context.Context, calls Caller, node string, m Method, id uin
 	return c, err
 }
 
-// Release answers MethodRelease.
+// Release answers rpc.Release.
 func (s *Server) Release(ctx context.Context, from string, payload []byte) ([]byte, error) {
 	if len(payload) != groupBytes {
 		return nil, errWire
@@ -258,7 +260,7 @@ func (s *Server) Release(ctx context.Context, from string, payload []byte) ([]by
 	return consented(consent{Term: p.Term, Index: p.Commit}, err)
 }
 
-// Agree answers MethodAgree.
+// Agree answers rpc.Agree.
 func (s *Server) Agree(payload []byte) ([]byte, error) {
 	if len(payload) != groupBytes {
 		return nil, errWire

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
@@ -36,7 +38,7 @@ func TestARemoteGroupIsOneCallAway(t *testing.T) {
 		}
 	}
 	others := func() int {
-		return len(slices.DeleteFunc(calls.messages(), func(m message) bool { return m.method == forward.MethodLeader }))
+		return len(slices.DeleteFunc(calls.messages(), func(m message) bool { return m.method == rpc.Leader }))
 	}
 	if n := others(); n != 3 || len(b.seen()) != 3 {
 		t.Errorf("%d calls for %d proposals", n, len(b.seen()))
@@ -92,7 +94,7 @@ func TestARemoteGroupChangesItsLeader(t *testing.T) {
 		answer := calls.answer
 		calls.answer = func(ctx context.Context, m message) ([]byte, error) {
 			if m.peer == "b" {
-				return nil, forward.ErrUnreachable
+				return nil, rpc.ErrUnreachable
 			}
 			return answer(ctx, m)
 		}

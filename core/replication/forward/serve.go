@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/base/trace"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
@@ -26,14 +28,14 @@ func NewServer(n Node) *Server { return &Server{node: n} }
 // knows no other node to ask.
 const electionTimeout = 2 * time.Second
 
-// Propose answers MethodPropose. The command becomes the group's; payload must
+// Propose answers rpc.Propose. The command becomes the group's; payload must
 // not be used again.
 func (s *Server) Propose(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	p, err := decodePropose(payload)
 	if err != nil {
 		return nil, err
 	}
-	ctx, span := s.resume(ctx, p.trace, MethodPropose)
+	ctx, span := s.resume(ctx, p.trace, rpc.Propose)
 	r, err := s.propose(ctx, &p)
 	end(span, err)
 	return encodeOutcome(&r, err), nil
@@ -48,13 +50,13 @@ func (s *Server) propose(ctx context.Context, p *proposal) (stream.Result, error
 	return s.node.ProposeHere(ctx, p.group, &p.command)
 }
 
-// Drive answers MethodDrive, which names the fork in a command.
+// Drive answers rpc.Drive, which names the fork in a command.
 func (s *Server) Drive(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	p, err := decodePropose(payload)
 	if err != nil || p.command.Fork == nil {
 		return nil, errWire
 	}
-	ctx, span := s.resume(ctx, p.trace, MethodDrive)
+	ctx, span := s.resume(ctx, p.trace, rpc.Drive)
 	r, err := s.node.DriveHere(ctx, p.command.Name, p.command.Fork)
 	end(span, err)
 	return encodeOutcome(&r, err), nil
@@ -83,7 +85,7 @@ func (s *Server) has(id uint32) error {
 
 func notOpen(id uint32) error { return fmt.Errorf("%w: group %d is not open", group.ErrNoLeader, id) }
 
-// Advance answers MethodAdvance: the sender has committed entries, and sends no further entry that would
+// Advance answers rpc.Advance: the sender has committed entries, and sends no further entry that would
 // tell so.
 func (s *Server) Advance(_ context.Context, from string, payload []byte) ([]byte, error) {
 	const size = 4 + positionBytes
@@ -101,32 +103,32 @@ func (s *Server) Advance(_ context.Context, from string, payload []byte) ([]byte
 var _ group.Engine = (*Engine)(nil)
 
 // Methods lists the calls that a Server answers.
-func Methods() []Method {
-	return []Method{MethodPropose, MethodReadIndex, MethodAdvance, MethodDrive, MethodHear, MethodPlan, MethodList, MethodLeader, MethodRelease, MethodAgree}
+func Methods() []rpc.Method {
+	return []rpc.Method{rpc.Propose, rpc.ReadIndex, rpc.Advance, rpc.Drive, rpc.Hear, rpc.Plan, rpc.List, rpc.Leader, rpc.Release, rpc.Agree}
 }
 
 // Answer answers a call of another node, whichever it is.
-func (s *Server) Answer(ctx context.Context, m Method, from string, payload []byte) ([]byte, error) {
+func (s *Server) Answer(ctx context.Context, m rpc.Method, from string, payload []byte) ([]byte, error) {
 	switch m {
-	case MethodPropose:
+	case rpc.Propose:
 		return s.Propose(ctx, from, payload)
-	case MethodReadIndex:
+	case rpc.ReadIndex:
 		return s.ReadIndex(ctx, from, payload)
-	case MethodAdvance:
+	case rpc.Advance:
 		return s.Advance(ctx, from, payload)
-	case MethodDrive:
+	case rpc.Drive:
 		return s.Drive(ctx, from, payload)
-	case MethodHear:
+	case rpc.Hear:
 		return s.Hear(payload)
-	case MethodPlan:
+	case rpc.Plan:
 		return s.Plan(ctx, payload)
-	case MethodList:
+	case rpc.List:
 		return s.List(ctx, payload)
-	case MethodLeader:
+	case rpc.Leader:
 		return s.Leader(ctx, payload)
-	case MethodRelease:
+	case rpc.Release:
 		return s.Release(ctx, from, payload)
-	case MethodAgree:
+	case rpc.Agree:
 		return s.Agree(payload)
 	}
 	return nil, fmt.Errorf("%w: method %d", errWire, m)
@@ -134,9 +136,9 @@ func (s *Server) Answer(ctx context.Context, m Method, from string, payload []by
 
 // NotServing is the answer to a call while the node is not open. Who sent a
 // command learns from it that nothing happened.
-func NotServing(m Method) ([]byte, error) {
+func NotServing(m rpc.Method) ([]byte, error) {
 	err := fmt.Errorf("%w: the node is starting", group.ErrNoLeader)
-	if m == MethodPropose || m == MethodDrive {
+	if m == rpc.Propose || m == rpc.Drive {
 		return encodeOutcome(nil, err), nil
 	}
 	return nil, err
@@ -145,7 +147,7 @@ func NotServing(m Method) ([]byte, error) {
 // ErrWaits says that a command has to wait before it is proposed.
 var ErrWaits = errors.New("the command waits for another one")
 
-// Begin answers MethodPropose through reply, without waiting, if this node leads and the command is not
+// Begin answers rpc.Propose through reply, without waiting, if this node leads and the command is not
 // traced. It reports whether it does. The payload belongs to the command then.
 func (s *Server) Begin(payload []byte, reply Reply) (ok bool) {
 	p, err := decodePropose(payload)

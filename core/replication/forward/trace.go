@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/base/trace"
 )
 
@@ -17,7 +19,7 @@ func (s *Server) Trace(t trace.Tracer) { s.tracer = t }
 
 // traced returns the head of a call to a node, and the span of the call, nil if it is not
 // traced.
-func (s *sender) traced(ctx context.Context, leader string, m Method) (head []byte, call trace.Span) {
+func (s *sender) traced(ctx context.Context, leader string, m rpc.Method) (head []byte, call trace.Span) {
 	if call = s.span(ctx, leader, m); call == nil {
 		return proposeHead(s.id), nil
 	}
@@ -27,7 +29,7 @@ func (s *sender) traced(ctx context.Context, leader string, m Method) (head []by
 // tracedQuery is traced for an encoded query, which begins with its group. A traced one equals
 // no other, so it has an answer of its own.
 func (s *sender) tracedQuery(ctx context.Context, leader string, query []byte) ([]byte, trace.Span) {
-	call := s.span(ctx, leader, MethodPlan)
+	call := s.span(ctx, leader, rpc.Plan)
 	if call == nil {
 		return query, nil
 	}
@@ -35,7 +37,7 @@ func (s *sender) tracedQuery(ctx context.Context, leader string, query []byte) (
 }
 
 // span begins the span of a call to a node, nil if its request is not traced.
-func (s *sender) span(ctx context.Context, leader string, m Method) trace.Span {
+func (s *sender) span(ctx context.Context, leader string, m rpc.Method) trace.Span {
 	if s.tracer == nil {
 		return nil
 	}
@@ -56,18 +58,18 @@ func end(s trace.Span, err error) {
 }
 
 // resume continues the trace of the caller.
-func (s *Server) resume(ctx context.Context, c *trace.Context, m Method) (context.Context, trace.Span) {
+func (s *Server) resume(ctx context.Context, c *trace.Context, m rpc.Method) (context.Context, trace.Span) {
 	if s.tracer == nil || c == nil {
 		return ctx, nil
 	}
 	return s.tracer.Continue(ctx, *c, spanName(m))
 }
 
-func spanName(m Method) string {
+func spanName(m rpc.Method) string {
 	switch m {
-	case MethodDrive:
+	case rpc.Drive:
 		return "forward/drive"
-	case MethodPlan:
+	case rpc.Plan:
 		return "forward/plan"
 	}
 	return "forward/propose"

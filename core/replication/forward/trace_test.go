@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/base/trace"
 	"ursula/core/base/trace/tracetest"
 	"ursula/core/replication/forward"
@@ -154,7 +156,7 @@ func TestMalformedContexts(t *testing.T) {
 		"nothing": binary.LittleEndian.AppendUint32(nil, theGroup|1<<31), "cut short": call(make([]byte, 26)...)[:30],
 		"state beyond the end": call(sized(500, 0)...), "too much state": call(sized(513, 513)...),
 	} {
-		for _, m := range []forward.Method{forward.MethodPropose, forward.MethodDrive} {
+		for _, m := range []rpc.Method{rpc.Propose, rpc.Drive} {
 			if _, err := s.Answer(t.Context(), m, "a", payload); err == nil {
 				t.Errorf("%s: method %d took it", name, m)
 			}

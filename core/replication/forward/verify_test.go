@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 )
@@ -88,7 +90,7 @@ func TestVerifyNeedsAMajority(t *testing.T) {
 	others := []string{"b", "c", "d", "e"}
 	for name, answer := range map[string]func(message) ([]byte, error){
 		"denied":    func(message) ([]byte, error) { return make([]byte, 33), nil },
-		"failed":    func(message) ([]byte, error) { return nil, forward.ErrUnreachable },
+		"failed":    func(message) ([]byte, error) { return nil, rpc.ErrUnreachable },
 		"too short": func(m message) ([]byte, error) { return agreeing(m)[:32], nil },
 		"too long":  func(m message) ([]byte, error) { return append(agreeing(m), 1), nil },
 		"not a yes": func(message) ([]byte, error) { return append([]byte{2}, make([]byte, 32)...), nil },

@@ -9,14 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"github.com/hashicorp/raft"
 
 	"ursula/infra/rpc/rafttransport/message"
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/wire"
 )
-
-const snapshotService = "raft/snapshot"
 
 // First byte of a record that answers on a snapshot's stream.
 const (
@@ -58,7 +58,7 @@ func (c idleLimited) Write(b []byte) (int, error) {
 func (t *Transport) sendSnapshot(peer string, group uint32, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	ctx, cancel := context.WithTimeout(context.Background(), t.options.Timeout)
 	defer cancel()
-	raw, err := t.links.Open(ctx, peer, snapshotService)
+	raw, err := t.links.Open(ctx, peer, rpc.ServiceSnapshot)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/infra/rpc/transport"
 )
 
@@ -45,7 +47,7 @@ func New(links *transport.Transport, o Options) *Transport {
 		o.SnapshotIdle = 30 * time.Second
 	}
 	t := &Transport{
-		links: links, options: o, snapshots: links.Service(snapshotService), groups: map[uint32]*Group{},
+		links: links, options: o, snapshots: links.Service(rpc.ServiceSnapshot), groups: map[uint32]*Group{},
 		acknowledged: acknowledged{newest: map[logOf]position{}},
 		heartbeats:   heartbeats{collecting: map[*transport.Conn]*round{}},
 	}

@@ -4,28 +4,32 @@ import (
 	"context"
 	"fmt"
 
+	"ursula/core/base/rpc"
+
 	"ursula/infra/rpc/transport/wire"
 )
 
 // MaxCall bounds the payload of a call, and of its answer, in bytes.
 const MaxCall = 48 << 20
 
-// Method names a procedure that peers can call. The callers agree on the numbers.
-type Method uint8
+var (
+	_ rpc.Caller = (*Transport)(nil)
+	_ rpc.Mux    = (*Transport)(nil)
+)
 
 // Call sends a request to a peer and returns its answer. The parts of the payload are sent
 // one after the other. The caller may reuse them when Call returns.
 //
-// It fails with ErrTooLarge, ErrUnreachable, ErrLost or a *RemoteError. The handler has not
-// run, and will not, in the first two cases only.
-func (t *Transport) Call(ctx context.Context, peer string, m Method, payload ...[]byte) (answer []byte, err error) {
-	return t.CallUntil(ctx, Until{}, peer, m, payload...)
+// It fails with ErrUnreachable, ErrLost or a *RemoteError. The handler has not run, and will
+// not, in the first case only.
+func (t *Transport) Call(ctx context.Context, peer string, m rpc.Method, payload ...[]byte) (answer []byte, err error) {
+	return t.CallUntil(ctx, rpc.Until{}, peer, m, payload...)
 }
 
 // CallUntil is Call that may end earlier.
-func (t *Transport) CallUntil(ctx context.Context, u Until, peer string, m Method, payload ...[]byte) (answer []byte, err error) {
+func (t *Transport) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.Method, payload ...[]byte) (answer []byte, err error) {
 	if n := size(payload); n > MaxCall {
-		return nil, fmt.Errorf("%w: call of %d bytes, limit %d", ErrTooLarge, n, MaxCall)
+		return nil, unreachable(fmt.Errorf("%w: call of %d bytes, limit %d", ErrTooLarge, n, MaxCall))
 	}
 	p, err := t.peer(peer)
 	if err != nil {
@@ -78,7 +82,7 @@ func (w *call) Lost(cause error) {
 	close(w.done)
 }
 
-func (w *call) wait(ctx context.Context, u Until) ([]byte, error) {
+func (w *call) wait(ctx context.Context, u rpc.Until) ([]byte, error) {
 	var cause error
 	select {
 	case <-w.done:
@@ -128,7 +132,7 @@ func (w *call) cancel() wire.Header { return wire.Header{Kind: wire.Cancel, ID: 
 // Tell sends a notice of up to 64 KiB, to which there is no answer. It never waits, and
 // returns false if the peer is not connected or there is no room. A notice may still be lost,
 // or overtake another one.
-func (t *Transport) Tell(peer string, m Method, payload []byte) bool {
+func (t *Transport) Tell(peer string, m rpc.Method, payload []byte) bool {
 	p, err := t.peer(peer)
 	if err != nil || len(payload) > wire.MaxBody {
 		return false

@@ -8,13 +8,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/transporttest"
 )
 
 const (
-	slow    transport.Method = 2
-	failing transport.Method = 3
+	slow    rpc.Method = 2
+	failing rpc.Method = 3
 )
 
 // waiting is a handler that tells when it begins and waits to be released.
@@ -54,7 +56,7 @@ func TestACallIsAnswered(t *testing.T) {
 				t.Errorf("%d bytes: got %d, %v", len(want), len(b), err)
 			}
 		}
-		for m, text := range map[transport.Method]string{failing: "not you, 1", 77: "no method 77"} {
+		for m, text := range map[rpc.Method]string{failing: "not you, 1", 77: "no method 77"} {
 			_, err := one.Call(t.Context(), "2", m)
 			if remote := (*transport.RemoteError)(nil); !errors.As(err, &remote) || remote.Text != text {
 				t.Errorf("method %d: %v", m, err)

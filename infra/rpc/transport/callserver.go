@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"ursula/core/base/rpc"
+
 	"ursula/infra/rpc/transport/wire"
 )
 
@@ -40,9 +42,9 @@ func (s *callServer) receive(m Message) error {
 		return s.c.Refuse(m.Header, wire.Failed, "unknown request")
 	}
 	if m.Channel >= uint32(len(s.t.handlers)) || s.t.handlers[m.Channel].Load() == nil {
-		return s.refuse(m.Header, wire.Failed, fmt.Sprintf("no method %d", m.Channel))
+		return s.refuse(m.Header, wire.Failed, rpc.Unanswered(m.Channel).Error())
 	}
-	if from := s.c.peer.Node; IsEdge(from) && !s.t.options.Edges.call(Method(m.Channel)) {
+	if from := s.c.peer.Node; IsEdge(from) && !s.t.options.Edges.call(rpc.Method(m.Channel)) {
 		return s.refuse(m.Header, wire.Failed, fmt.Sprintf("edges must not call method %d", m.Channel))
 	}
 	if answered, err := s.promptly(m); answered || err != nil {
@@ -97,7 +99,7 @@ func (s *callServer) admit(m Message) bool {
 	return true
 }
 
-func (s *callServer) run(handle Handler, h wire.Header, payload []byte) {
+func (s *callServer) run(handle rpc.Handler, h wire.Header, payload []byte) {
 	ctx, cancel := context.WithCancel(s.c.ctx)
 	if h.Kind == wire.Call {
 		s.mu.Lock()

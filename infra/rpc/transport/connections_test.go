@@ -9,12 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/transporttest"
 	"ursula/infra/rpc/transport/wire"
 )
 
-const echo transport.Method = 1
+const echo rpc.Method = 1
 
 func echoing(n *transporttest.Node) {
 	n.Handle(echo, func(_ context.Context, _ string, payload []byte) ([]byte, error) { return payload, nil })

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"ursula/core/base/rpc"
+
 	"ursula/infra/rpc/transport/nodetls"
 )
 
@@ -23,11 +25,11 @@ func IsEdge(id string) bool { return strings.HasPrefix(id, edgePrefix) }
 // EdgeRights are the calls that a node answers to edges, and the services to which they may open
 // streams.
 type EdgeRights struct {
-	Methods  []Method
-	Services []string
+	Methods  []rpc.Method
+	Services []rpc.Service
 }
 
-func (r *EdgeRights) call(m Method) bool { return slices.Contains(r.Methods, m) }
+func (r *EdgeRights) call(m rpc.Method) bool { return slices.Contains(r.Methods, m) }
 
 // admit refuses connections on which edges have nothing to say.
 func (r *EdgeRights) admit(class Class) error {

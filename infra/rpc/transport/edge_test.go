@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/core/base/rpc"
+
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/transporttest"
 )
@@ -29,7 +31,7 @@ func newEdge(t *testing.T, node *transporttest.Node) *transport.Transport {
 // TestAnEdgeMayDoWhatItsRightsList gives edges one method and one service of two each.
 func TestAnEdgeMayDoWhatItsRightsList(t *testing.T) {
 	node := transporttest.OnTCP(t, "1", func(o *transport.Options) {
-		o.Edges = transport.EdgeRights{Methods: []transport.Method{echo}, Services: []string{"open"}}
+		o.Edges = transport.EdgeRights{Methods: []rpc.Method{echo}, Services: []rpc.Service{"open"}}
 	})
 	echoing(node)
 	node.Handle(failing, nil)

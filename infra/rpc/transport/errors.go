@@ -3,12 +3,14 @@ package transport
 import (
 	"errors"
 	"fmt"
+
+	"ursula/core/base/rpc"
 )
 
 // Errors of requests.
 var (
 	// ErrUnreachable: the request was certainly not carried out, and will not be.
-	ErrUnreachable = errors.New("peer cannot be reached")
+	ErrUnreachable = rpc.ErrUnreachable
 	// ErrBusy is wrapped beside ErrUnreachable if the peer had no room.
 	ErrBusy = errors.New("peer is busy")
 	// ErrRefused is wrapped beside ErrUnreachable, with the reason, if one of the two nodes
@@ -17,7 +19,7 @@ var (
 	// ErrLost: the request may have been carried out, or may still be. Its connection broke,
 	// or the caller stopped waiting.
 	ErrLost = errors.New("no answer")
-	// ErrTooLarge: the payload is beyond MaxCall.
+	// ErrTooLarge is wrapped beside ErrUnreachable if the payload is beyond MaxCall.
 	ErrTooLarge = errors.New("message is too large")
 	// ErrClosed is wrapped if the transport was closed.
 	ErrClosed = errors.New("transport is closed")

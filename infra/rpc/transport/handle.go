@@ -1,6 +1,8 @@
 package transport
 
-import "context"
+import (
+	"ursula/core/base/rpc"
+)
 
 // There are three ways to answer a call: Prompt, Later and Handler. The first that takes it
 // does.
@@ -14,17 +16,12 @@ type Prompt func(from string, payload []byte) (answer []byte, ok bool)
 // call takes no goroutine. Nobody is told if the caller gives up.
 type Later func(from string, payload []byte, reply *Reply) (ok bool)
 
-// Handler answers a call on a goroutine of its own. It owns the payload. The context ends
-// when the caller gives up or its connection ends; the handler returns soon after that. The
-// text of an error reaches the caller as a RemoteError.
-type Handler func(ctx context.Context, from string, payload []byte) ([]byte, error)
-
 // HandlePromptly sets a method's Prompt. The method needs a Handler too.
-func (t *Transport) HandlePromptly(m Method, p Prompt) { t.prompts[m].Store(&p) }
+func (t *Transport) HandlePromptly(m rpc.Method, p Prompt) { t.prompts[m].Store(&p) }
 
 // HandleLater sets a method's Later. The method needs a Handler too.
-func (t *Transport) HandleLater(m Method, l Later) { t.laters[m].Store(&l) }
+func (t *Transport) HandleLater(m rpc.Method, l Later) { t.laters[m].Store(&l) }
 
-// Handle sets a method's Handler. Calls of a method without one fail with a RemoteError, so
-// set it before the first peer connects.
-func (t *Transport) Handle(m Method, h Handler) { t.handlers[m].Store(&h) }
+// Handle sets a method's Handler. Until then its calls fail with a RemoteError that has the
+// text of rpc.Unanswered.
+func (t *Transport) Handle(m rpc.Method, h rpc.Handler) { t.handlers[m].Store(&h) }

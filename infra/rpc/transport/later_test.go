@@ -9,12 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/transporttest"
 	"ursula/infra/rpc/transport/wire"
 )
 
-const latently transport.Method = 7
+const latently rpc.Method = 7
 
 // taken keeps the calls that are answered later.
 type taken struct {

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"net"
 	"sync"
+
+	"ursula/core/base/rpc"
 )
 
 // listener implements net.Listener.
 type listener struct {
 	services *services
-	name     string
+	name     rpc.Service
 	addr     Addr
 	queue    chan net.Conn
 	done     chan struct{} // closed when closed is set

@@ -8,6 +8,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"ursula/core/base/rpc"
 )
 
 const (
@@ -36,7 +38,7 @@ func (a Addr) String() string { return string(a) }
 // Open opens a stream to a service of a peer. It returns when the peer has queued the stream
 // for the service. Its error wraps ErrRefused if there is no such service, and ErrBusy if the
 // service's queue is full.
-func (t *Transport) Open(ctx context.Context, peer, service string) (net.Conn, error) {
+func (t *Transport) Open(ctx context.Context, peer string, service rpc.Service) (net.Conn, error) {
 	if len(service) > maxServiceName {
 		return nil, fmt.Errorf("transport: the name of service %q is too long", service)
 	}
@@ -59,7 +61,12 @@ func (t *Transport) Open(ctx context.Context, peer, service string) (net.Conn, e
 	return newStream(raw, peer), nil
 }
 
-func request(ctx context.Context, raw net.Conn, service string) error {
+// Dialer returns a function that opens streams to a service.
+func (t *Transport) Dialer(service rpc.Service) func(ctx context.Context, peer string) (net.Conn, error) {
+	return func(ctx context.Context, peer string) (net.Conn, error) { return t.Open(ctx, peer, service) }
+}
+
+func request(ctx context.Context, raw net.Conn, service rpc.Service) error {
 	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	err := ask(raw, service)
 	if !stop() {
@@ -68,7 +75,7 @@ func request(ctx context.Context, raw net.Conn, service string) error {
 	return err
 }
 
-func ask(raw net.Conn, service string) error {
+func ask(raw net.Conn, service rpc.Service) error {
 	if _, err := raw.Write(append([]byte{byte(len(service))}, service...)); err != nil {
 		return err
 	}
@@ -98,8 +105,8 @@ func (t *Transport) serveStream(raw net.Conn, from string) {
 		_ = raw.Close()
 		return
 	}
-	if IsEdge(from) && !slices.Contains(t.options.Edges.Services, string(service)) {
+	if IsEdge(from) && !slices.Contains(t.options.Edges.Services, rpc.Service(service)) {
 		service = nil // no service has this name
 	}
-	t.services.deliver(string(service), newStream(raw, from))
+	t.services.deliver(rpc.Service(service), newStream(raw, from))
 }

@@ -4,18 +4,20 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"ursula/core/base/rpc"
 )
 
 // services are the listeners for streams, by name.
 type services struct {
 	mu        sync.Mutex
 	closed    bool
-	listeners map[string]*listener
+	listeners map[rpc.Service]*listener
 }
 
 // Service returns a listener for the streams that peers open to a name. Their RemoteAddr is
 // an Addr. While a name has a listener, others for it are closed.
-func (t *Transport) Service(name string) net.Listener {
+func (t *Transport) Service(name rpc.Service) net.Listener {
 	s := &t.services
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -27,13 +29,13 @@ func (t *Transport) Service(name string) net.Listener {
 		return l
 	}
 	if s.listeners == nil {
-		s.listeners = map[string]*listener{}
+		s.listeners = map[rpc.Service]*listener{}
 	}
 	s.listeners[name] = l
 	return l
 }
 
-func (s *services) deliver(name string, conn net.Conn) {
+func (s *services) deliver(name rpc.Service, conn net.Conn) {
 	answer := byte(streamUnknown)
 	s.mu.Lock()
 	l := s.listeners[name]

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync/atomic"
 )
@@ -40,6 +41,15 @@ func (t *Transport) Peers() []PeerStatus {
 	}
 	slices.SortFunc(list, func(a, b PeerStatus) int { return cmp.Compare(a.ID, b.ID) })
 	return list
+}
+
+// PeerIDs returns the sorted ids of all peers.
+func (t *Transport) PeerIDs() []string { return slices.Sorted(maps.Keys(t.allPeers())) }
+
+// Callable reports whether a call to a peer need not wait for a connection.
+func (t *Transport) Callable(id string) bool {
+	p, err := t.peer(id)
+	return err == nil && p.call.status(ClassCall).Connected
 }
 
 func (l *link[C]) status(class Class) LinkStatus {

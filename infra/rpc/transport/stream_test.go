@@ -9,11 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/infra/rpc/transport/transporttest"
 )
 
 // streamPair returns both ends of a stream, and the node of the accepting end.
-func streamPair(t *testing.T, service string) (opened, accepted net.Conn, server *transporttest.Node) {
+func streamPair(t *testing.T, service rpc.Service) (opened, accepted net.Conn, server *transporttest.Node) {
 	t.Helper()
 	one, two := tcpPair(t)
 	l := two.Service(service)
@@ -119,7 +121,7 @@ func TestLostConnectionInterruptsReadAndWrite(t *testing.T) {
 }
 
 func TestLongestServiceName(t *testing.T) {
-	_, accepted, _ := streamPair(t, strings.Repeat("x", 255))
+	_, accepted, _ := streamPair(t, rpc.Service(strings.Repeat("x", 255)))
 	if got := accepted.RemoteAddr().String(); got != "1" {
 		t.Errorf("accepted a stream from %q", got)
 	}

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/base/backoff"
 	"ursula/infra/rpc/transport/nodetls"
 )
@@ -19,7 +21,7 @@ type Transport struct {
 	inbound      *inbound
 	services     services
 
-	handlers [256]atomic.Pointer[Handler]
+	handlers [256]atomic.Pointer[rpc.Handler]
 	prompts  [256]atomic.Pointer[Prompt]
 	laters   [256]atomic.Pointer[Later]
 	raw      atomic.Pointer[func(*Conn, Message) error]

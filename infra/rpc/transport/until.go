@@ -6,16 +6,6 @@ import (
 	"time"
 )
 
-// Until says when a call is no longer worth waiting for. The zero value never does.
-type Until struct {
-	// Over ends a call when it is closed. A call that has not been sent to its end fails at
-	// once, with ErrUnreachable.
-	Over <-chan struct{}
-	// Again says that the caller can repeat the call. Then Over also ends one that was sent,
-	// with ErrLost, if no answer arrives within answerGrace.
-	Again bool
-}
-
 var errOver = errors.New("the call is over")
 
 // answerGrace is how long an answer may take after Over. A peer that is alive has sent it by

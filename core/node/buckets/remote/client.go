@@ -7,7 +7,8 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"ursula/core/replication/forward"
+	"ursula/core/base/rpc"
+
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
@@ -23,7 +24,7 @@ type Client struct {
 
 var _ Buckets = (*Client)(nil)
 
-// NewClient returns a client of the members of the moment. call returns what Answer returns there, or forward.ErrUnreachable.
+// NewClient returns a client of the members of the moment. call returns what Answer returns there, or rpc.ErrUnreachable.
 func NewClient(members func() []string, call func(ctx context.Context, member string, payload []byte) ([]byte, error)) *Client {
 	return &Client{members: members, call: call}
 }
@@ -46,7 +47,7 @@ func (c *Client) ask(ctx context.Context, r request) (answer, error) {
 		}
 		c.failed.CompareAndSwap(failed, failed+1)
 		once := r.Operation == create || r.Operation == configure || r.Operation == remove
-		if once && !errors.Is(err, forward.ErrUnreachable) || ctx.Err() != nil {
+		if once && !errors.Is(err, rpc.ErrUnreachable) || ctx.Err() != nil {
 			break
 		}
 	}

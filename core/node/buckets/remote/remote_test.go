@@ -8,8 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/node/buckets/remote"
-	"ursula/core/replication/forward"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
@@ -124,7 +125,7 @@ func TestAMemberThatFailsIsLeft(t *testing.T) {
 		if call(c); len(down.asked) != 1 {
 			t.Errorf("%s: the first member is asked again", name)
 		}
-		results = call(client(&here{err: forward.ErrUnreachable}, up))
+		results = call(client(&here{err: rpc.ErrUnreachable}, up))
 		if err := results[len(results)-1]; err != nil {
 			t.Errorf("%s: %v although another member can be reached", name, err)
 		}

@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"sync"
 
+	"ursula/core/base/rpc"
+
 	"ursula/core/replication/forward"
 )
 
@@ -38,7 +40,7 @@ func (c *Calls) Serve(node string, s *forward.Server) {
 }
 
 // From returns the calls of a node.
-func (c *Calls) From(node string) forward.Caller { return caller{c, node} }
+func (c *Calls) From(node string) rpc.Caller { return caller{c, node} }
 
 // Wait returns when nothing that was told is on its way.
 func (c *Calls) Wait() { c.told.Wait() }
@@ -48,12 +50,12 @@ type caller struct {
 	node  string
 }
 
-// Call implements forward.Caller.
-func (c caller) Call(ctx context.Context, peer string, m forward.Method, payload ...[]byte) ([]byte, error) {
+// Call implements rpc.Caller.
+func (c caller) Call(ctx context.Context, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	sent := bytes.Join(payload, nil)
 	server := c.calls.server(peer)
 	if server == nil {
-		return nil, fmt.Errorf("%w: %s", forward.ErrUnreachable, peer)
+		return nil, fmt.Errorf("%w: %s", rpc.ErrUnreachable, peer)
 	}
 	if err := c.calls.links.Carry(ctx, c.node, peer); err != nil {
 		return nil, err
@@ -65,8 +67,8 @@ func (c caller) Call(ctx context.Context, peer string, m forward.Method, payload
 	return answer, c.calls.links.Carry(ctx, peer, c.node)
 }
 
-// CallUntil implements forward.Caller. What is on its way may have arrived.
-func (c caller) CallUntil(ctx context.Context, u forward.Until, peer string, m forward.Method, payload ...[]byte) ([]byte, error) {
+// CallUntil implements rpc.Caller. What is on its way may have arrived.
+func (c caller) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	if u.Again {
 		var leave context.CancelFunc
 		ctx, leave = context.WithCancel(ctx)
@@ -84,9 +86,9 @@ func (c caller) CallUntil(ctx context.Context, u forward.Until, peer string, m f
 
 // answered calls a server as the transport does: a command without a goroutine where
 // the server can.
-func answered(ctx context.Context, s *forward.Server, m forward.Method, from string, payload []byte) ([]byte, error) {
+func answered(ctx context.Context, s *forward.Server, m rpc.Method, from string, payload []byte) ([]byte, error) {
 	r := reply{answer: make(chan []byte, 1), sent: make(chan struct{})}
-	if m != forward.MethodPropose || !s.Begin(payload, r) {
+	if m != rpc.Propose || !s.Begin(payload, r) {
 		return s.Answer(bare{ctx}, m, from, payload)
 	}
 	select {
@@ -109,10 +111,11 @@ func (r reply) Answer(answer []byte) { r.answer <- answer }
 // Send implements forward.Reply.
 func (r reply) Send() { close(r.sent) }
 
-// Tell implements forward.Caller.
-func (c caller) Tell(peer string, m forward.Method, payload []byte) {
+// Tell implements rpc.Caller.
+func (c caller) Tell(peer string, m rpc.Method, payload []byte) bool {
 	sent := bytes.Clone(payload)
 	c.calls.told.Go(func() { _, _ = c.Call(context.Background(), peer, m, sent) })
+	return true
 }
 
 func (c *Calls) server(node string) *forward.Server {

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/nodetls"
 	"ursula/infra/rpc/transport/transporttest"
@@ -18,7 +20,7 @@ import (
 func TestServicesForEdgesNeedTheirCertificate(t *testing.T) {
 	ca := newAuthority(t)
 	node := transporttest.OnTCP(t, "1", secured(ca.issue(t, t.TempDir(), 2)), func(o *transport.Options) {
-		o.Edges = transport.EdgeRights{Services: []string{"events"}}
+		o.Edges = transport.EdgeRights{Services: []rpc.Service{"events"}}
 	})
 	defer node.Service("events").Close()
 	for serial, role := range []pkix.Name{{OrganizationalUnit: []string{nodetls.EdgeUnit}}, {}} {
