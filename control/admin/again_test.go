@@ -6,7 +6,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/admin/admintest"
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // TestAReplacementIsAskedForAgain: the command may be repeated until the new disk is
@@ -33,7 +33,7 @@ func TestAReplacementIsAskedForAgain(t *testing.T) {
 }
 
 func TestALeavingMemberSaysWhomItAwaits(t *testing.T) {
-	status := admin.Status{Status: place.Status{MemberList: 2, Members: []place.MemberStatus{
+	status := admin.Status{Status: placement.Status{MemberList: 2, Members: []placement.MemberStatus{
 		{ID: "2", State: membership.Leaving, Reachable: true, Votes: 4}, {ID: "3", State: membership.Joining},
 	}}}
 	for reachable, want := range map[bool]string{

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // Goal is what somebody waits for: whether a status shows it, and in words how far
@@ -46,7 +46,7 @@ func Joined(id string, list uint64) Goal {
 }
 
 // share says which groups an active member has.
-func share(m place.MemberStatus, groups int) string {
+func share(m placement.MemberStatus, groups int) string {
 	if m.Votes == groups {
 		return fmt.Sprintf("a voter of all %d groups", groups)
 	}
@@ -67,7 +67,7 @@ func Left(id string, list uint64) Goal {
 
 // awaits says whom a leaving member waits for, if there is somebody: one that still
 // answers goes after those that come.
-func awaits(s Status, leaving place.MemberStatus) string {
+func awaits(s Status, leaving placement.MemberStatus) string {
 	for _, m := range s.Members {
 		if m.State == membership.Joining && leaving.Reachable && leaving.Votes > 0 {
 			return fmt.Sprintf("; it stays until node %s has joined", m.ID)

@@ -14,14 +14,14 @@ import (
 	"time"
 
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // Cluster is what the API administers. Methods may be called concurrently, and
 // work from any node.
 type Cluster interface {
 	// Status describes the cluster as this node sees it. It does not wait.
-	Status() place.Status
+	Status() placement.Status
 	// Update replaces the member list by what change makes of it, again when somebody
 	// else was faster. The error of change is returned in the chain.
 	Update(ctx context.Context, change func(membership.List) (membership.List, error)) error

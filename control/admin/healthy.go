@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // Healthy is reached when every member answers, may lead or drains, has caught up as a
@@ -73,11 +73,11 @@ func groupsOf(s Status, id string) (n int) {
 	return n
 }
 
-func ailing(m place.MemberStatus, groups int) string {
+func ailing(m placement.MemberStatus, groups int) string {
 	switch {
 	case m.State != membership.Active && m.State != membership.Draining:
 		return fmt.Sprintf("is %s", m.State)
-	case m.Unfit != "" && m.Unfit != place.StoreUnfit: // the latter as a member of an earlier release shows it
+	case m.Unfit != "" && m.Unfit != placement.StoreUnfit: // the latter as a member of an earlier release shows it
 		return fmt.Sprintf("is unfit: %s", m.Unfit)
 	case m.Votes < groups:
 		return fmt.Sprintf("is a voter of %d of %d groups", m.Votes, groups)

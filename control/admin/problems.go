@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode"
 
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // Problems lists everything that needs an operator: what Healthy finds, and what is wrong with the
@@ -26,9 +26,9 @@ func Problems(s Status) []string {
 }
 
 // HealthProblems lists the problems of one server, each as one line of printable text.
-func HealthProblems(h place.Health) (problems []string) {
+func HealthProblems(h placement.Health) (problems []string) {
 	add := func(format string, args ...any) { problems = append(problems, printable(fmt.Sprintf(format, args...))) }
-	if h.Store == place.StoreFailing {
+	if h.Store == placement.StoreFailing {
 		add("the object store has been failing since %s: %s", utc(h.FailingSince), h.StoreError)
 	}
 	if h.Late() {
@@ -52,7 +52,7 @@ func HealthProblems(h place.Health) (problems []string) {
 
 func utc(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-func damage(d place.Damage) string {
+func damage(d placement.Damage) string {
 	switch {
 	case d.First == "":
 		return strconv.FormatInt(d.Count, 10)

@@ -7,19 +7,19 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // threeInS3 is a healthy cluster whose members share a store.
 func threeInS3() (s admin.Status) {
 	ids := []string{"1", "2", "3"}
 	for _, id := range ids {
-		s.Members = append(s.Members, place.MemberStatus{
+		s.Members = append(s.Members, placement.MemberStatus{
 			ID: id, State: membership.Active, Reachable: true, Votes: 1, CaughtUp: 1,
-			Cold: place.Cold{Store: "s3://bucket"}, Health: place.Health{Store: place.StoreOK, Lag: 900, LagLimit: 900},
+			Cold: placement.Cold{Store: "s3://bucket"}, Health: placement.Health{Store: placement.StoreOK, Lag: 900, LagLimit: 900},
 		})
 	}
-	s.Groups = []place.GroupStatus{{Leader: "1", Voters: ids, Settled: true}}
+	s.Groups = []placement.GroupStatus{{Leader: "1", Voters: ids, Settled: true}}
 	return s
 }
 
@@ -29,16 +29,16 @@ func TestProblemsDoNotStopARollout(t *testing.T) {
 		t.Fatal(problems)
 	}
 	then := time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC)
-	for want, health := range map[string]place.Health{
+	for want, health := range map[string]placement.Health{
 		"the object store has been failing since 2020-01-02T03:04:05Z: denied  [2J": {
-			Store: place.StoreFailing, FailingSince: then, StoreError: "denied\n\x1b[2J",
+			Store: placement.StoreFailing, FailingSince: then, StoreError: "denied\n\x1b[2J",
 		},
 		"the oldest change that is not in the object store is 15m1s old": {Lag: 901, LagLimit: 900},
-		"missing or damaged objects: a.cold and 2 more":                  {MissingObjects: place.Damage{Count: 3, First: "a.cold"}},
-		"missing or damaged objects: 3":                                  {MissingObjects: place.Damage{Count: 3}},
-		"missing or damaged manifest roots: root.json":                   {DamagedRoots: place.Damage{Count: 1, First: "root.json"}},
+		"missing or damaged objects: a.cold and 2 more":                  {MissingObjects: placement.Damage{Count: 3, First: "a.cold"}},
+		"missing or damaged objects: 3":                                  {MissingObjects: placement.Damage{Count: 3}},
+		"missing or damaged manifest roots: root.json":                   {DamagedRoots: placement.Damage{Count: 1, First: "root.json"}},
 		`the TLS certificate "CN=a" (cluster) expired at 2020-01-02T03:04:05Z`: {
-			Certificate: place.Certificate{Use: "cluster", Subject: "CN=a", Expires: then, Expiring: true},
+			Certificate: placement.Certificate{Use: "cluster", Subject: "CN=a", Expires: then, Expiring: true},
 		},
 	} {
 		s := threeInS3()
@@ -57,7 +57,7 @@ func TestProblemsDoNotStopARollout(t *testing.T) {
 // TestLockedOutMembersCanBeRestarted lets a fix of the credentials through, and wrong ones no further than one node.
 func TestLockedOutMembersCanBeRestarted(t *testing.T) {
 	s := threeInS3()
-	s.Members[1].Cold.Unseen, s.Members[1].Health.Store = 1, place.StoreFailing
+	s.Members[1].Cold.Unseen, s.Members[1].Health.Store = 1, placement.StoreFailing
 	check := func(what string, goal admin.Goal, want bool) {
 		t.Helper()
 		if ok, why := goal(s); ok != want {

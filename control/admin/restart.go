@@ -3,7 +3,7 @@ package admin
 import (
 	"slices"
 
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // MayRestart is Healthy, except that members that are locked out of their object store do not stand
@@ -11,7 +11,7 @@ import (
 func MayRestart(id string) Goal {
 	return func(s Status) (bool, string) {
 		shared := shareStore(s)
-		return Healthy(excuse(s, func(m place.MemberStatus) bool { return m.ID == id || shared }))
+		return Healthy(excuse(s, func(m placement.MemberStatus) bool { return m.ID == id || shared }))
 	}
 }
 
@@ -20,20 +20,20 @@ func MayRestart(id string) Goal {
 func Restarted(id string) Goal {
 	return func(s Status) (bool, string) {
 		shared := shareStore(s)
-		return Healthy(excuse(s, func(m place.MemberStatus) bool { return m.ID != id && shared }))
+		return Healthy(excuse(s, func(m placement.MemberStatus) bool { return m.ID != id && shared }))
 	}
 }
 
 // shareStore reports whether all cold objects are in one store, so that no member needs the copies
 // of another one.
 func shareStore(s Status) bool {
-	return !slices.ContainsFunc(s.Members, func(m place.MemberStatus) bool {
+	return !slices.ContainsFunc(s.Members, func(m placement.MemberStatus) bool {
 		return m.Cold.Store == "" || m.Cold.Store != s.Members[0].Cold.Store || m.Cold.Moving && !m.LockedOut()
 	})
 }
 
 // excuse returns a status in which the chosen members are not locked out.
-func excuse(s Status, chosen func(place.MemberStatus) bool) Status {
+func excuse(s Status, chosen func(placement.MemberStatus) bool) Status {
 	s.Members = slices.Clone(s.Members)
 	for i, m := range s.Members {
 		if m.LockedOut() && chosen(m) {

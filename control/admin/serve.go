@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 func (h *handler) status(w http.ResponseWriter, _ *http.Request) error {
@@ -100,8 +100,8 @@ func (h *handler) transfer(w http.ResponseWriter, r *http.Request) error {
 }
 
 // transferable refuses a leader who would be made to give the group away again at once.
-func transferable(s place.Status, group uint32, to string) error {
-	i := slices.IndexFunc(s.Groups, func(g place.GroupStatus) bool { return g.ID == group })
+func transferable(s placement.Status, group uint32, to string) error {
+	i := slices.IndexFunc(s.Groups, func(g placement.GroupStatus) bool { return g.ID == group })
 	if i < 0 {
 		return ErrGroup
 	}
@@ -117,7 +117,7 @@ func transferable(s place.Status, group uint32, to string) error {
 			return fmt.Errorf("%w: node %s is %s", errNoLead, to, m.State)
 		case m.Unfit != "":
 			return fmt.Errorf("%w: node %s is unfit: %s", errNoLead, to, m.Unfit)
-		case m.Cold.Store != "" && m.Health.Store == place.StoreFailing:
+		case m.Cold.Store != "" && m.Health.Store == placement.StoreFailing:
 			return fmt.Errorf("%w: the object store of node %s fails", errNoLead, to)
 		}
 	}

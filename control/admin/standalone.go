@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // StandalonePath is where a node that is no member of a cluster describes itself. /v1/cluster
@@ -14,7 +14,7 @@ import (
 const StandalonePath = "/v1/node/status"
 
 // NewStandalone returns the handler of StandalonePath. Of the options it uses Node, Version and Boot.
-func NewStandalone(status func() place.Status, o Options) http.Handler {
+func NewStandalone(status func() placement.Status, o Options) http.Handler {
 	o.Log, o.Secret = slog.New(slog.DiscardHandler), func() string { return "" }
 	return (&handler{Options: o}).serve([]route{{"GET", StandalonePath, func(h *handler, w http.ResponseWriter, _ *http.Request) error {
 		return writeJSON(w, http.StatusOK, Status{h.Node, h.Version, h.Boot, status()})

@@ -1,13 +1,13 @@
 package admin
 
-import "ursula/control/placement/place"
+import "ursula/control/placement"
 
 // Status is the cluster as one node sees it, and which node that is.
 type Status struct {
 	Node    string `json:"node"`
 	Version string `json:"version"` // of the program
 	Boot    string `json:"boot"`    // names the process: another one after each start
-	place.Status
+	placement.Status
 }
 
 // accepted answers a change of the member list.

@@ -5,7 +5,7 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 const (
@@ -26,11 +26,11 @@ func settled() View {
 	v.Running = v.Installed
 	for _, id := range []string{"a", "b", "c"} {
 		v.Machines[id] = Machine{Disk: "disk-" + id, Program: older}
-		v.Status.Members = append(v.Status.Members, place.MemberStatus{
+		v.Status.Members = append(v.Status.Members, placement.MemberStatus{
 			ID: id, Disk: "disk-" + id, State: membership.Active, Reachable: true, Votes: 1, CaughtUp: 1,
 		})
 	}
-	v.Status.Groups = []place.GroupStatus{{Leader: "a", Voters: []string{"a", "b", "c"}, Settled: true}}
+	v.Status.Groups = []placement.GroupStatus{{Leader: "a", Voters: []string{"a", "b", "c"}, Settled: true}}
 	return v
 }
 
@@ -44,7 +44,7 @@ func newcomer() View {
 	return v
 }
 
-func (v *View) member(id string) *place.MemberStatus {
+func (v *View) member(id string) *placement.MemberStatus {
 	for i := range v.Status.Members {
 		if v.Status.Members[i].ID == id {
 			return &v.Status.Members[i]
@@ -166,7 +166,7 @@ func TestDecide(t *testing.T) {
 			v.upgrade()
 			v.Lease.Holder, v.Rolling = "a", true
 			self := &v.Status.Members[0]
-			self.Cold, self.Health.Store = place.Cold{Store: "s3://bucket", Unseen: 1}, place.StoreFailing
+			self.Cold, self.Health.Store = placement.Cold{Store: "s3://bucket", Unseen: 1}, placement.StoreFailing
 		}, Install, "", false},
 		{"a node that is down while another restarts runs what it has", settled, func(v *View) {
 			v.upgrade()

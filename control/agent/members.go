@@ -6,7 +6,7 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // change adds members, and replaces and removes them one at a time, while every group has a leader. One agent
@@ -115,7 +115,7 @@ func (v View) missing(id string) *Step {
 // hindrance says why the members cannot change now. Nodes that are added need not wait for each
 // other: the cluster makes them voters one after the other.
 func (v View) hindrance(s *Step) string {
-	if leaderless := slices.ContainsFunc(v.Status.Groups, func(g place.GroupStatus) bool { return g.Leader == "" }); leaderless {
+	if leaderless := slices.ContainsFunc(v.Status.Groups, func(g placement.GroupStatus) bool { return g.Leader == "" }); leaderless {
 		_, why := admin.Healthy(v.Status)
 		return "there is no quorum: " + why
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // Request is what an operator wants to recover. The zero value asks for the newest state that
@@ -148,7 +148,7 @@ func (v View) survivors() []string {
 
 // quorum reports whether this node sees a leader in every group.
 func (v View) quorum() bool {
-	return v.Process == Serving && !slices.ContainsFunc(v.Status.Groups, func(g place.GroupStatus) bool { return g.Leader == "" })
+	return v.Process == Serving && !slices.ContainsFunc(v.Status.Groups, func(g placement.GroupStatus) bool { return g.Leader == "" })
 }
 
 func nodes(ids []string) string {

@@ -13,7 +13,7 @@ import (
 	"net/http"
 	"strings"
 
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 	"ursula/core/httpapi/access"
 )
 
@@ -34,10 +34,10 @@ type Options struct {
 
 	// Status describes the servers. It reports false while that is not known, or never will be
 	// here. It may take some seconds.
-	Status func() (place.Status, bool)
+	Status func() (placement.Status, bool)
 
 	// EdgeHealth describes the edge that serves the console, which is not in Status. It is nil on nodes.
-	EdgeHealth func() place.Health
+	EdgeHealth func() placement.Health
 }
 
 // Console serves everything below Root. Do not mount it in an http.ServeMux, which redirects

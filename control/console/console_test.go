@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"ursula/control/console"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 	"ursula/core/httpapi/access"
 )
 
@@ -43,8 +43,10 @@ func open(public bool) (*streams, http.Handler) {
 	s := &streams{}
 	return s, console.New(console.Options{
 		Streams: s, Access: credentials{}, Public: public,
-		URL:    func(*http.Request) string { return "http://streams.test" },
-		Status: func() (place.Status, bool) { return place.Status{Members: []place.MemberStatus{{ID: "node-7"}}}, true },
+		URL: func(*http.Request) string { return "http://streams.test" },
+		Status: func() (placement.Status, bool) {
+			return placement.Status{Members: []placement.MemberStatus{{ID: "node-7"}}}, true
+		},
 	})
 }
 

@@ -7,19 +7,21 @@ import (
 	"time"
 
 	"ursula/control/console"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // TestTheServersPageShowsHealth lists the problems of members and of the edge, with a store's error as text.
 func TestTheServersPageShowsHealth(t *testing.T) {
-	member := place.MemberStatus{ID: "7", Reachable: true, Health: place.Health{
-		Store: place.StoreFailing, StoreError: "<b>denied</b>", Lag: 75, LagLimit: 900,
-		Certificate: place.Certificate{Expires: time.Date(2031, 2, 3, 0, 0, 0, 0, time.UTC)},
+	member := placement.MemberStatus{ID: "7", Reachable: true, Health: placement.Health{
+		Store: placement.StoreFailing, StoreError: "<b>denied</b>", Lag: 75, LagLimit: 900,
+		Certificate: placement.Certificate{Expires: time.Date(2031, 2, 3, 0, 0, 0, 0, time.UTC)},
 	}}
 	page := get(console.New(console.Options{
 		Streams: &streams{}, Access: credentials{}, URL: func(*http.Request) string { return "http://streams.test" },
-		Status:     func() (place.Status, bool) { return place.Status{Members: []place.MemberStatus{member}}, true },
-		EdgeHealth: func() place.Health { return place.Health{Store: place.StoreFailing} },
+		Status: func() (placement.Status, bool) {
+			return placement.Status{Members: []placement.MemberStatus{member}}, true
+		},
+		EdgeHealth: func() placement.Health { return placement.Health{Store: placement.StoreFailing} },
 	}), console.Root+"servers").Body.String()
 	for _, want := range []string{
 		"Not healthy: node 7: the object store has been failing", "&lt;b&gt;denied", "Not healthy: this edge: the object store", "1m15s", "2031-02-03",

@@ -11,7 +11,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"ursula/control/admin"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 	"ursula/core/httpapi/access"
 )
 
@@ -63,7 +63,7 @@ func (c *Console) refuseServers(w http.ResponseWriter, r *http.Request, status i
 	}
 }
 
-func (c *Console) health(s place.Status) g.Node {
+func (c *Console) health(s placement.Status) g.Node {
 	problems := admin.Problems(admin.Status{Status: s})
 	if c.EdgeHealth != nil {
 		for _, p := range admin.HealthProblems(c.EdgeHealth()) {
@@ -77,7 +77,7 @@ func (c *Console) health(s place.Status) g.Node {
 }
 
 // sums are the figures of the whole cluster.
-func sums(s place.Status) g.Node {
+func sums(s placement.Status) g.Node {
 	var bytes, streams int64
 	var appends, dollars float64
 	for _, group := range s.Groups {
@@ -96,12 +96,12 @@ func sums(s place.Status) g.Node {
 		g.If(certified != "", figure("First certificate expires", certificate.Expires.UTC().Format(time.DateOnly))))
 }
 
-func nodes(s place.Status) g.Node {
-	return section("Nodes", []string{"Node", "State", "Leads", "Lag", "Disk", "S3"}, g.Map(s.Members, func(m place.MemberStatus) g.Node {
+func nodes(s placement.Status) g.Node {
+	return section("Nodes", []string{"Node", "State", "Leads", "Lag", "Disk", "S3"}, g.Map(s.Members, func(m placement.MemberStatus) g.Node {
 		return h.Tr(
 			h.Th(h.Scope("row"), g.Text(m.ID), h.Span(h.Class("muted address"), g.Text(strings.TrimSpace(m.Address+" "+m.Zone)))),
 			h.Td(g.Text(string(m.State)), g.If(!m.Reachable, badge("does not answer")), g.If(m.Unfit != "", badge(m.Unfit)),
-				g.If(m.Health.Store == place.StoreFailing || m.Health.Store == place.StoreRecovering, badge("object store "+string(m.Health.Store)))),
+				g.If(m.Health.Store == placement.StoreFailing || m.Health.Store == placement.StoreRecovering, badge("object store "+string(m.Health.Store)))),
 			h.Td(g.Text(number(int64(m.Leads)))), h.Td(g.Text(number(int64(m.Lag)))),
 			h.Td(disk(m.Volume)), h.Td(g.Text(dollarsOf(m.Bill.Dollars))),
 		)
@@ -109,7 +109,7 @@ func nodes(s place.Status) g.Node {
 }
 
 // disk says how much room a node has.
-func disk(v place.Volume) g.Node {
+func disk(v placement.Volume) g.Node {
 	if v.Size == 0 {
 		return g.Text("–")
 	}
@@ -119,9 +119,9 @@ func disk(v place.Volume) g.Node {
 // mostGroups is how many groups are listed: the largest, and first of all those with a problem.
 const mostGroups = 50
 
-func groups(s place.Status) g.Node {
+func groups(s placement.Status) g.Node {
 	sorted := slices.Clone(s.Groups)
-	slices.SortStableFunc(sorted, func(a, b place.GroupStatus) int {
+	slices.SortStableFunc(sorted, func(a, b placement.GroupStatus) int {
 		switch {
 		case (a.Leader == "") != (b.Leader == ""):
 			return strings.Compare(a.Leader, b.Leader)
@@ -134,7 +134,7 @@ func groups(s place.Status) g.Node {
 	if len(sorted) > mostGroups {
 		title, sorted = "Groups: the 50 largest of "+number(int64(len(sorted))), sorted[:mostGroups]
 	}
-	return section(title, []string{"Group", "Leader", "Voters", "Lag", "Streams", "Size", "Appends"}, g.Map(sorted, func(p place.GroupStatus) g.Node {
+	return section(title, []string{"Group", "Leader", "Voters", "Lag", "Streams", "Size", "Appends"}, g.Map(sorted, func(p placement.GroupStatus) g.Node {
 		leader := g.Text(p.Leader)
 		if p.Leader == "" {
 			leader = badge("none")
@@ -146,7 +146,7 @@ func groups(s place.Status) g.Node {
 	}))
 }
 
-func moves(s place.Status) g.Node {
+func moves(s placement.Status) g.Node {
 	if len(s.Moves) == 0 {
 		return nil
 	}

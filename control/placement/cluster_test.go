@@ -11,12 +11,12 @@ type failer interface{ Fatalf(string, ...any) }
 
 // cluster brings placements about at once.
 type cluster struct {
-	view    placement.View
+	view    placement.Input
 	now     placement.Placement
 	stepped func() // nil, or called after each step of settle
 }
 
-func (c *cluster) put(g placement.Group, on []string) {
+func (c *cluster) put(g placement.GroupLoad, on []string) {
 	if c.now.Groups != nil || len(on) > 0 {
 		c.now.Groups = slices.Clone(c.now.Groups)
 	}

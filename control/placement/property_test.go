@@ -30,7 +30,7 @@ func TestEveryPlacementIsMendedStepByStep(t *testing.T) {
 }
 
 func drawCluster(t *rapid.T) *cluster {
-	c := &cluster{view: placement.View{Replicas: rapid.SampledFrom([]int{3, 5}).Draw(t, "replicas"), Shared: true}}
+	c := &cluster{view: placement.Input{Replicas: rapid.SampledFrom([]int{3, 5}).Draw(t, "replicas"), Shared: true}}
 	zone := rapid.SampledFrom([]string{"", "a", "a", "b", "c", "d"})
 	state := rapid.SampledFrom([]membership.State{membership.Active, membership.Active, membership.Active, membership.Leaving})
 	names := ids(rapid.IntRange(2, 9).Draw(t, "nodes"))
@@ -45,7 +45,7 @@ func drawCluster(t *rapid.T) *cluster {
 	for g := range rapid.IntRange(1, 20).Draw(t, "groups") {
 		nodes := rapid.SliceOfNDistinct(rapid.SampledFrom(append(names, "gone")), 1, 5, rapid.ID).Draw(t, "on")
 		slices.SortFunc(nodes, membership.CompareIDs)
-		c.put(placement.Group{ID: uint32(g), Settled: true, Voters: nodes, Bytes: amount.Draw(t, "bytes"), Streams: amount.Draw(t, "streams")}, nodes)
+		c.put(placement.GroupLoad{ID: uint32(g), Settled: true, Voters: nodes, Bytes: amount.Draw(t, "bytes"), Streams: amount.Draw(t, "streams")}, nodes)
 	}
 	return c
 }

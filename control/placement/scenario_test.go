@@ -25,7 +25,7 @@ import (
 //	forecast    says how many changes that would take
 func TestScenarios(t *testing.T) {
 	scenario.PlayAll(t, *rewrite, func(t *testing.T) func(string) string {
-		s := &stage{t: t, cluster: cluster{view: placement.View{Replicas: 3, Shared: true}}}
+		s := &stage{t: t, cluster: cluster{view: placement.Input{Replicas: 3, Shared: true}}}
 		return s.play
 	})
 }
@@ -118,7 +118,7 @@ func (s *stage) setGroups(args []string) {
 		to = from
 	}
 	for id := s.number(from); id <= s.number(to); id++ {
-		g := placement.Group{ID: uint32(id), Settled: true}
+		g := placement.GroupLoad{ID: uint32(id), Settled: true}
 		var on []string
 		for _, arg := range args[1:] {
 			key, value, _ := strings.Cut(arg, "=")

@@ -28,13 +28,15 @@ const (
 // NextSplit returns the most urgent split. There is one at a time, and only on nodes that all answer: it ends when all
 // of them have the new group's state on disk. While the members move cold objects from one store to another, a new group would
 // get no list, and nodes would not know where to look for its objects.
-func NextSplit(v View, now Placement) (next Split, due bool) {
+func NextSplit(v Input, now Placement) (next Split, due bool) {
 	if v.Splitting || len(v.Groups) >= membership.MaxGroups || now.Groups != nil && !v.Shared {
 		return next, false
 	}
-	groups := slices.DeleteFunc(slices.Clone(v.Groups), func(g Group) bool { return !v.divisible(g, now) })
-	slices.SortStableFunc(groups, func(a, b Group) int { return cmp.Or(cmp.Compare(b.Slots, a.Slots), cmp.Compare(b.Streams, a.Streams)) })
-	for _, why := range []func(Group) string{now.separate, tooLarge, v.tooFew(now)} {
+	groups := slices.DeleteFunc(slices.Clone(v.Groups), func(g GroupLoad) bool { return !v.divisible(g, now) })
+	slices.SortStableFunc(groups, func(a, b GroupLoad) int {
+		return cmp.Or(cmp.Compare(b.Slots, a.Slots), cmp.Compare(b.Streams, a.Streams))
+	})
+	for _, why := range []func(GroupLoad) string{now.separate, tooLarge, v.tooFew(now)} {
 		for _, g := range groups {
 			if reason := why(g); reason != "" {
 				return Split{Group: g.ID, All: g.ID == 0 && now.Groups != nil, Why: reason}, true
@@ -45,7 +47,7 @@ func NextSplit(v View, now Placement) (next Split, due bool) {
 }
 
 // divisible reports whether a group can be split now: it has slots to give, and is where it is to be.
-func (v View) divisible(g Group, now Placement) bool {
+func (v Input) divisible(g GroupLoad, now Placement) bool {
 	answers := func(id string) bool {
 		return slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.ID == id && n.Ready })
 	}
@@ -54,14 +56,14 @@ func (v View) divisible(g Group, now Placement) bool {
 }
 
 // separate has the member list alone in group 0, on a few nodes, as soon as groups are on some of the members only.
-func (p Placement) separate(g Group) string {
+func (p Placement) separate(g GroupLoad) string {
 	if g.ID != 0 || p.Groups == nil {
 		return ""
 	}
 	return "the member list gets a group of its own"
 }
 
-func tooLarge(g Group) string {
+func tooLarge(g GroupLoad) string {
 	switch {
 	case g.Streams > mostStreams:
 		return fmt.Sprintf("it has %d streams", g.Streams)
@@ -73,7 +75,7 @@ func tooLarge(g Group) string {
 
 // tooFew has a group split that has more than a fair part of the slots, if each node is to have some groups of its own. So
 // all groups split when the cluster has become larger than their number allows, and every node has twice as many.
-func (v View) tooFew(now Placement) func(Group) string {
+func (v Input) tooFew(now Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {
 		if n.counts() {
@@ -84,7 +86,7 @@ func (v View) tooFew(now Placement) func(Group) string {
 		slots += g.Slots
 	}
 	most := 1.1 * float64(slots) / float64(perNode*nodes) // halves may differ by one
-	return func(g Group) string {
+	return func(g GroupLoad) string {
 		if now.Groups == nil || float64(g.Slots) <= most {
 			return ""
 		}
@@ -93,7 +95,7 @@ func (v View) tooFew(now Placement) func(Group) string {
 }
 
 // Divide returns the view after a split: the new group has half of the load, or all, and begins on the same nodes.
-func (v View) Divide(s Split) View {
+func (v Input) Divide(s Split) Input {
 	v.Groups = slices.Clone(v.Groups)
 	old := &v.Groups[s.Group]
 	made := *old

@@ -45,11 +45,11 @@ type year struct {
 
 func newYear(t testing.TB, groups int) *year {
 	y := &year{rng: rand.New(rand.NewPCG(1, 2)), even: 1}
-	y.view = placement.View{Replicas: 3, Shared: true}
+	y.view = placement.Input{Replicas: 3, Shared: true}
 	around := func(mean, spread float64) float64 { return mean * math.Exp(spread*y.rng.NormFloat64()) }
 	for g := range groups {
 		size := around(1, 0.7)
-		y.view.Groups = append(y.view.Groups, placement.Group{
+		y.view.Groups = append(y.view.Groups, placement.GroupLoad{
 			ID: uint32(g), Settled: true, Voters: []string{"1", "2", "3"},
 			Bytes: int64(around(size*1e11, 0.3)), Streams: int64(around(1e5, 0.3)), Appends: around(size*1000, 0.5),
 		})
@@ -159,11 +159,11 @@ func (y *year) change(t *testing.T) {
 // checkShares fails if the share of a node in anything is off by more than a tenth, and by more than a few
 // groups could make even.
 func (y *year) checkShares(t *testing.T) {
-	for kind, amount := range map[string]func(placement.Group) float64{
-		"groups":  func(placement.Group) float64 { return 1 },
-		"bytes":   func(g placement.Group) float64 { return float64(g.Bytes) },
-		"streams": func(g placement.Group) float64 { return float64(g.Streams) },
-		"appends": func(g placement.Group) float64 { return g.Appends },
+	for kind, amount := range map[string]func(placement.GroupLoad) float64{
+		"groups":  func(placement.GroupLoad) float64 { return 1 },
+		"bytes":   func(g placement.GroupLoad) float64 { return float64(g.Bytes) },
+		"streams": func(g placement.GroupLoad) float64 { return float64(g.Streams) },
+		"appends": func(g placement.GroupLoad) float64 { return g.Appends },
 	} {
 		has, largest := map[string]float64{}, 0.0
 		for _, g := range y.view.Groups {

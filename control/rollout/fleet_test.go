@@ -10,7 +10,7 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 	"ursula/control/rollout"
 	"ursula/core/storage/vfs/faultfs"
 )
@@ -102,7 +102,7 @@ func (f *fleet) status() admin.Status {
 	s := admin.Status{}
 	for _, id := range []string{"1", "2", "3"} {
 		p := f.processes[id]
-		m := place.MemberStatus{ID: id, State: membership.Active, Reachable: p.up, Votes: 6, CaughtUp: 6, Leads: p.leads}
+		m := placement.MemberStatus{ID: id, State: membership.Active, Reachable: p.up, Votes: 6, CaughtUp: 6, Leads: p.leads}
 		if p.drains {
 			m.State = membership.Draining
 		}
@@ -112,7 +112,7 @@ func (f *fleet) status() admin.Status {
 		s.Members = append(s.Members, m)
 	}
 	for i := range 6 {
-		s.Groups = append(s.Groups, place.GroupStatus{ID: uint32(i), Leader: "x", Settled: true, Voters: []string{"1", "2", "3"}})
+		s.Groups = append(s.Groups, placement.GroupStatus{ID: uint32(i), Leader: "x", Settled: true, Voters: []string{"1", "2", "3"}})
 	}
 	return s
 }

@@ -15,7 +15,7 @@ import (
 // AWS's, which has no repository yet.
 func goesIntoARegistry(t *testing.T, dist string) {
 	tree := filepath.Dir(dist)
-	said := strings.TrimSpace(run(t, "go", "-C", filepath.Join(tree, "infra", "package"), "tool", "-n", "crane"))
+	said := strings.TrimSpace(run(t, "go", "-C", filepath.Join(tree, "infra", "release"), "tool", "-n", "crane"))
 	crane := said[strings.LastIndexByte(said, '\n')+1:] // on a fresh machine, go reports its downloads first
 	address := harness.Address(t, "127.0.0.1")
 	registry := exec.CommandContext(t.Context(), crane, "registry", "serve", "--address", address)

@@ -14,7 +14,13 @@ import (
 // their order. With rewrite, the files get the answers, and nothing fails.
 func PlayAll(t *testing.T, rewrite bool, begin func(t *testing.T) (play func(input string) string)) {
 	t.Helper()
-	files, err := filepath.Glob("testdata/scenarios/*.txt")
+	PlayDir(t, "testdata/scenarios", rewrite, begin)
+}
+
+// PlayDir is PlayAll for the files of another directory.
+func PlayDir(t *testing.T, dir string, rewrite bool, begin func(t *testing.T) (play func(input string) string)) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "*.txt"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scenarios: %v", err)
 	}

@@ -31,7 +31,7 @@ nodes joined or left, and how much each node would have then.`,
 		if err != nil {
 			return err
 		}
-		view, now := s.ForPlacement()
+		view, now := s.Input()
 		if err := suppose(&view, add, remove); err != nil {
 			return err
 		}
@@ -44,7 +44,7 @@ nodes joined or left, and how much each node would have then.`,
 }
 
 // suppose changes the nodes of a view.
-func suppose(v *placement.View, add, remove []string) error {
+func suppose(v *placement.Input, add, remove []string) error {
 	find := func(id string) int {
 		return slices.IndexFunc(v.Nodes, func(n placement.Node) bool { return n.ID == id })
 	}
@@ -68,7 +68,7 @@ func suppose(v *placement.View, add, remove []string) error {
 	return nil
 }
 
-func printForecast(w io.Writer, v placement.View, now placement.Placement, every bool) error {
+func printForecast(w io.Writer, v placement.Input, now placement.Placement, every bool) error {
 	later, end, changes := placement.Forecast(v, now)
 	if err := printLoads(w, v, loads(v, now), loads(later, end)); err != nil {
 		return err
@@ -89,7 +89,7 @@ func printForecast(w io.Writer, v placement.View, now placement.Placement, every
 }
 
 // printLoads writes a row for each node, with what it has and would have.
-func printLoads(w io.Writer, v placement.View, before, after map[string]load) error {
+func printLoads(w io.Writer, v placement.Input, before, after map[string]load) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tZONE\tGROUPS\tGIB\tSTREAMS\tAPPENDS/S")
 	for _, n := range v.Nodes {
@@ -102,7 +102,7 @@ func printLoads(w io.Writer, v placement.View, before, after map[string]load) er
 
 type load struct{ groups, bytes, streams, appends float64 }
 
-func loads(v placement.View, p placement.Placement) map[string]load {
+func loads(v placement.Input, p placement.Placement) map[string]load {
 	of := map[string]load{}
 	for _, g := range v.Groups {
 		for _, id := range p.Of(g.ID, g.Voters) {

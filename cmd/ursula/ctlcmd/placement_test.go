@@ -27,7 +27,7 @@ func threeOfThree(groups int) place.Status {
 }
 
 func TestThePlanTellsWhatAnotherNodeWouldGet(t *testing.T) {
-	v, now := threeOfThree(6).ForPlacement()
+	v, now := threeOfThree(6).Input()
 	if err := suppose(&v, []string{"4=a"}, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // ErrNoMajority is what a Cluster answers while Broken.
@@ -99,19 +99,19 @@ func (c *Cluster) Runs(_ context.Context, id string) bool {
 
 // Status implements admin.Cluster, and lets everything come one step nearer to
 // what is wanted.
-func (c *Cluster) Status() place.Status {
+func (c *Cluster) Status() placement.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := place.Summarize(c.list, c.view(), place.DefaultLimits())
+	s := placement.Summarize(c.list, c.view(), placement.DefaultLimits())
 	c.step()
 	return s
 }
 
-func (c *Cluster) view() (v place.View) {
+func (c *Cluster) view() (v placement.View) {
 	var voters []string
 	lag := map[string]uint64{}
 	for _, m := range c.list.Members {
-		v.Members = append(v.Members, place.Member{ID: m.ID, State: m.State, Reachable: !c.down[m.ID]})
+		v.Members = append(v.Members, placement.Member{ID: m.ID, State: m.State, Reachable: !c.down[m.ID]})
 		if m.State != membership.Joining {
 			voters = append(voters, m.ID)
 		}
@@ -120,7 +120,7 @@ func (c *Cluster) view() (v place.View) {
 		}
 	}
 	for i, leader := range c.leaders {
-		v.Groups = append(v.Groups, place.Group{ID: uint32(i), Leader: leader, Voters: voters, Lag: lag, Settled: true})
+		v.Groups = append(v.Groups, placement.Group{ID: uint32(i), Leader: leader, Voters: voters, Lag: lag, Settled: true})
 	}
 	return v
 }

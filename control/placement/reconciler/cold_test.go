@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // A newcomer that cannot get an object stays a learner, and the status says why.
@@ -13,7 +13,7 @@ func TestANewcomerWaitsForTheColdObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
 		grow(w)
-		w.setLost("4", place.Cold{Missing: 1})
+		w.setLost("4", placement.Cold{Missing: 1})
 		w.start("4")
 		w.command(add("4"))
 		w.await("4 learns everywhere", func() bool {
@@ -27,7 +27,7 @@ func TestANewcomerWaitsForTheColdObjects(t *testing.T) {
 			}
 		}
 		w.mu.Unlock()
-		w.setLost("4", place.Cold{})
+		w.setLost("4", placement.Cold{})
 		w.await("four nodes", w.settled("1", "2", "3", "4"))
 	})
 }
@@ -37,7 +37,7 @@ func TestADeadNodeIsReplacedThoughAnObjectIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
 		for _, id := range []string{"1", "3", "4"} {
-			w.setLost(id, place.Cold{Missing: 1, Lost: 1})
+			w.setLost(id, placement.Cold{Missing: 1, Lost: 1})
 		}
 		replaceDead(w)
 		m, _ := w.running["1"].reconciler.Status().Member("4")
@@ -47,7 +47,7 @@ func TestADeadNodeIsReplacedThoughAnObjectIsLost(t *testing.T) {
 	})
 }
 
-func (w *world) setLost(id string, c place.Cold) {
+func (w *world) setLost(id string, c placement.Cold) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lost[id] = c

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // fakeGroup is a group of which all replicas know the same, but for the log of a
@@ -35,7 +35,7 @@ func (g *fakeGroup) holds(id string) bool {
 }
 
 // Cold is how far a node's copies of the objects of all its groups are.
-func (p port) Cold() (c place.Cold) {
+func (p port) Cold() (c placement.Cold) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
 	c = p.w.lost[p.id]
@@ -47,14 +47,14 @@ func (p port) Cold() (c place.Cold) {
 	return c
 }
 
-func (p port) View() (own []place.Replica) {
+func (p port) View() (own []placement.Replica) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
 	for i, g := range p.w.groups {
 		if !g.open[p.id] {
 			continue
 		}
-		r := place.Replica{Group: uint32(i), Leader: g.leader, Term: g.term, Voters: g.voters, Learners: g.learners}
+		r := placement.Replica{Group: uint32(i), Leader: g.leader, Term: g.term, Voters: g.voters, Learners: g.learners}
 		r.Leads = g.leader == p.id
 		r.Settled = r.Leads
 		if _, member := g.since[p.id]; member {

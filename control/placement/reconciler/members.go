@@ -6,12 +6,11 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
 )
 
 // first writes the member list that the cluster begins with, if this node leads group 0.
 // Any founder may be elected; a newcomer cannot be, for it has no vote.
-func (k *Reconciler) first(ctx context.Context, own []place.Replica) (progress bool) {
+func (k *Reconciler) first(ctx context.Context, own []placement.Replica) (progress bool) {
 	defer k.finish()
 	if k.First.Version == 0 || !leads(own, 0) || !k.firstPlacement(ctx) {
 		return false
@@ -59,7 +58,7 @@ func (k *Reconciler) describe(ctx context.Context, r membership.List) (progress 
 
 // keepMembers writes down what the groups have reached. It changes one member a
 // round; the next round sees the member list that comes of it.
-func (k *Reconciler) keepMembers(ctx context.Context, r membership.List, v place.View) (progress bool) {
+func (k *Reconciler) keepMembers(ctx context.Context, r membership.List, v placement.View) (progress bool) {
 	for _, m := range r.Members {
 		switch {
 		case m.State == membership.Joining && m.Disk != "" && v.Everywhere(m.ID):

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // outage is since when groups have had no leader that this node can ask. A group is
@@ -21,7 +21,7 @@ type outage struct {
 // note takes over what a round has seen. A round takes long when a move or a disk does. A
 // group that was not served before a pause longer than gap and is not after it may have
 // been served meanwhile: these are two elections, not one outage.
-func (o *outage) note(own []place.Replica, v place.View, now time.Time, gap time.Duration) {
+func (o *outage) note(own []placement.Replica, v placement.View, now time.Time, gap time.Duration) {
 	if now.Sub(o.looked) > gap {
 		o.since = nil
 	}
@@ -46,13 +46,13 @@ func (o *outage) longest() (group uint32, since time.Time) {
 }
 
 // voting are the replicas by which requests are served: others are being filled, or given up.
-func (k *Reconciler) voting(own []place.Replica) []place.Replica {
-	return slices.DeleteFunc(slices.Clone(own), func(o place.Replica) bool { return !slices.Contains(o.Voters, k.Self) })
+func (k *Reconciler) voting(own []placement.Replica) []placement.Replica {
+	return slices.DeleteFunc(slices.Clone(own), func(o placement.Replica) bool { return !slices.Contains(o.Voters, k.Self) })
 }
 
 // worse says that clients do better with another member. A group that has lost its majority is served by
 // nobody, and that must not keep clients from all others.
-func (k *Reconciler) worse(v place.View, reports map[string]place.Report) bool {
+func (k *Reconciler) worse(v placement.View, reports map[string]placement.Report) bool {
 	unserved := len(k.outage.since)
 	for id, r := range reports {
 		if id != k.Self && r.Unserved < unserved {
@@ -93,7 +93,7 @@ func (k *Reconciler) UnservedGroups() int {
 }
 
 // watch notes silent members and an outage, and logs its beginning and its end.
-func (k *Reconciler) watch(own []place.Replica, v place.View, reports map[string]place.Report) {
+func (k *Reconciler) watch(own []placement.Replica, v placement.View, reports map[string]placement.Report) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()

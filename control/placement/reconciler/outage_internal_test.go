@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // Two elections, with a long round between them, are no outage.
 func TestOnlyWhatIsSeenAllAlongIsOneOutage(t *testing.T) {
-	without := place.View{Groups: []place.Group{{ID: 0}}} // a leader
+	without := placement.View{Groups: []placement.Group{{ID: 0}}} // a leader
 	for _, c := range []struct {
 		name  string
 		every time.Duration
@@ -37,7 +37,7 @@ func TestRoundsFollowTheNumberOfGroups(t *testing.T) {
 		groups           int
 		interval, outage time.Duration
 	}{{16, time.Second, 8 * time.Second}, {1000, 5 * time.Second, 20 * time.Second}} {
-		k.status.Groups = make([]place.GroupStatus, c.groups)
+		k.status.Groups = make([]placement.GroupStatus, c.groups)
 		if interval, outage := k.interval(k.status), k.longestOutage(); interval != c.interval || outage != c.outage {
 			t.Errorf("%d groups: a round each %v, an outage after %v", c.groups, interval, outage)
 		}

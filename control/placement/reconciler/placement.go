@@ -2,20 +2,23 @@ package reconciler
 
 import (
 	"context"
+	"slices"
 
+	"golang.org/x/sync/errgroup"
+
+	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
 )
 
 // keepPlacement replaces the placement by the next one, if there is one. The groups have to reach each
 // before there is another for them. While members move their cold objects from one store to another it stays.
-func (k *Reconciler) keepPlacement(ctx context.Context, r records, v place.View) (progress bool) {
+func (k *Reconciler) keepPlacement(ctx context.Context, r records, v placement.View) (progress bool) {
 	next, why := r.placement, []placement.Change(nil)
 	switch {
 	case r.needless():
 		next = placement.Placement{Version: r.placement.Version + 1}
 	case r.list.Replicas() > 0 && r.list.Shared():
-		next, why = placement.Plan(v.ForPlacement(r.list.Replicas(), true), r.placement)
+		next, why = placement.Plan(v.Input(r.list.Replicas(), true), r.placement)
 	}
 	if next.Version == r.placement.Version {
 		return false
@@ -43,4 +46,76 @@ func (k *Reconciler) keepPlacement(ctx context.Context, r records, v place.View)
 // in a cluster that is small or shares no store.
 func (r records) needless() bool {
 	return r.placement.Groups != nil && !r.list.Spread() && r.placement.Everywhere(r.list.Settled())
+}
+
+// keepSplits has the next group split that is too large, or of which the nodes need more. The group's leader does so
+// when it reads the map of slots. During an upgrade, some members could not read what comes of it.
+func (k *Reconciler) keepSplits(ctx context.Context, r records, v placement.View) (progress bool) {
+	split, due := placement.NextSplit(v.Input(r.list.Replicas(), r.list.Shared()), r.placement)
+	if !due || !r.list.Divisible() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*k.Timeout)
+	defer cancel()
+	if err := k.Groups.Split(ctx, split.Group, split.All); err != nil {
+		k.Log.Warn("group is not split; trying again", "group", split.Group, "error", err)
+		return false
+	}
+	k.Log.Info("group splits", "group", split.Group, "why", split.Why)
+	return true
+}
+
+// atOnce bounds how many replicas are opened or dropped at a time.
+const atOnce = 16
+
+// keepReplicas opens the replicas that this node is to have, and drops those that their groups
+// do without. The groups' leaders do the rest.
+func (k *Reconciler) keepReplicas(ctx context.Context, r records, own []placement.Replica, v placement.View) (progress bool) {
+	ctx, cancel := context.WithTimeout(ctx, 10*k.Timeout)
+	defer cancel()
+	var all errgroup.Group
+	all.SetLimit(atOnce)
+	begin := func(group uint32, what string, do func() error) {
+		progress = true
+		all.Go(func() error {
+			if err := do(); err != nil {
+				k.Log.Warn("replica is not "+what+" yet; trying again", "group", group, "error", err)
+				return err
+			}
+			k.Log.Info("replica "+what, "group", group)
+			return nil
+		})
+	}
+	has := make(map[uint32]bool, len(own))
+	for _, o := range own {
+		has[o.Group] = true
+	}
+	wants := r.share(k.Self)
+	for _, g := range v.Groups {
+		switch {
+		case !has[g.ID] && wants(g.ID):
+			begin(g.ID, "opened", func() error { return k.Groups.OpenReplica(g.ID) })
+		case has[g.ID] && !wants(g.ID) && r.released(g, k.Self):
+			begin(g.ID, "dropped", func() error { return k.Groups.DropReplica(ctx, g.ID) })
+		}
+	}
+	return all.Wait() == nil && progress
+}
+
+// share returns of which groups a member is to have a replica. One that joins a cluster whose groups are about to
+// be on some of the members waits for its share.
+func (r records) share(id string) func(group uint32) bool {
+	if r.placement.Groups != nil {
+		return func(group uint32) bool { return slices.Contains(r.placement.Of(group, nil), id) }
+	}
+	m, known := r.list.Find(id)
+	every := known && m.Disk != "" && m.State != membership.Leaving && !r.list.Spread()
+	return func(uint32) bool { return every }
+}
+
+// released says that the leader of a group does without a member's replica. Without a placement nobody gives one
+// up: a member that leaves ends with all it has.
+func (r records) released(g placement.Group, id string) bool {
+	_, known := r.list.Find(id)
+	return known && r.placement.Groups != nil && g.Answers && g.Settled && !slices.Contains(g.Voters, id) && !slices.Contains(g.Learners, id)
 }

@@ -6,7 +6,6 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
 )
 
 var errCrashed = errors.New("crashed")
@@ -17,7 +16,7 @@ type port struct {
 	id string
 }
 
-var _ place.Mover = port{}
+var _ placement.Mover = port{}
 
 func (p port) Unfit() string {
 	p.w.mu.Lock()
@@ -72,13 +71,13 @@ func (p port) do(change func() error) error {
 	return change()
 }
 
-func (p port) Report(ctx context.Context, id string) (place.Report, error) {
+func (p port) Report(ctx context.Context, id string) (placement.Report, error) {
 	p.w.mu.Lock()
 	run, cut := p.w.running[id], p.w.cut[[2]string{p.id, id}]
 	p.w.mu.Unlock()
 	if run == nil || cut {
 		<-ctx.Done()
-		return place.Report{}, context.Cause(ctx)
+		return placement.Report{}, context.Cause(ctx)
 	}
 	return run.reconciler.Report(), nil
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // fakeSplit is the plan of a split, which the leader of the group carries out.
@@ -18,13 +18,13 @@ type fakeSplit struct {
 }
 
 // Slots also does what the node's leaders do when they read the map of slots.
-func (p port) Slots() place.Slots {
+func (p port) Slots() placement.Slots {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
 	if s := p.w.split; s != nil && p.w.up(p.id) && p.w.groups[s.group].leader == p.id {
 		p.w.carryOut(*s)
 	}
-	slots := place.Slots{Of: slices.Clone(p.w.slots), Into: make([]uint32, len(p.w.slots))}
+	slots := placement.Slots{Of: slices.Clone(p.w.slots), Into: make([]uint32, len(p.w.slots))}
 	if s := p.w.split; s != nil {
 		slots.Into[s.group] = uint32(len(p.w.slots) - 1)
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // ErrNoCandidate says that the member list has nobody else who may lead.
@@ -18,7 +18,7 @@ var ErrNoCandidate = errors.New("no other member may lead")
 // must be running.
 func (k *Reconciler) StepDown(ctx context.Context) error {
 	k.stopLeading()
-	for slices.ContainsFunc(k.Groups.View(), func(r place.Replica) bool { return r.Leads }) {
+	for slices.ContainsFunc(k.Groups.View(), func(r placement.Replica) bool { return r.Leads }) {
 		if !k.hasCandidate() {
 			return ErrNoCandidate
 		}

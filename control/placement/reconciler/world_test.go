@@ -9,7 +9,6 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
 	"ursula/control/placement/reconciler"
 )
 
@@ -32,8 +31,8 @@ type world struct {
 	split     *fakeSplit // that is planned
 	running   map[string]*process
 	unfit     map[string]string
-	lost      map[string]place.Cold // objects that will not come
-	cut       map[[2]string]bool    // whom a node gets no answer from
+	lost      map[string]placement.Cold // objects that will not come
+	cut       map[[2]string]bool        // whom a node gets no answer from
 
 	crashing sync.WaitGroup
 	buried   map[string]bool // killed by the story, not to come back by themselves
@@ -52,7 +51,7 @@ type process struct {
 
 // newWorld is made for node 1, which leads everything once it is started.
 func newWorld(t *testing.T, groups int) *world {
-	w := &world{t: t, running: map[string]*process{}, unfit: map[string]string{}, lost: map[string]place.Cold{}, cut: map[[2]string]bool{}, buried: map[string]bool{}}
+	w := &world{t: t, running: map[string]*process{}, unfit: map[string]string{}, lost: map[string]placement.Cold{}, cut: map[[2]string]bool{}, buried: map[string]bool{}}
 	for range groups {
 		w.groups = append(w.groups, &fakeGroup{
 			leader: "1", term: 1, voters: []string{"1"}, since: map[string]time.Time{"1": time.Now().Add(-time.Hour)}, open: map[string]bool{"1": true},

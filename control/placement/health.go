@@ -1,4 +1,4 @@
-package place
+package placement
 
 import "time"
 
@@ -69,7 +69,7 @@ func (m Member) storeFails() bool { return m.avoided() && m.Health.Store == Stor
 
 // handOff plans transfers from leaders whose object store fails to voters whose store works. If
 // the store fails for all of them, nothing moves.
-func (p *planner) handOff() {
+func (p *movePlanner) handOff() {
 	trustSilent := p.storeMayWork()
 	works := func(m Member) bool { return m.Health.Store == StoreVerified || m.Health.Store == "" && trustSilent }
 	for _, g := range p.led() {
@@ -84,7 +84,7 @@ func (p *planner) handOff() {
 
 // storeMayWork reports whether members that report no health are worth a try: the store works for
 // some member, or only one member can tell.
-func (p *planner) storeMayWork() bool {
+func (p *movePlanner) storeMayWork() bool {
 	reporting := 0
 	for _, m := range p.Members {
 		if m.Health.Store == StoreVerified {

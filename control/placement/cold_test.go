@@ -1,13 +1,13 @@
-package place_test
+package placement_test
 
 import (
 	"testing"
 
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 func TestWhatIsSaidOfColdObjects(t *testing.T) {
-	for c, want := range map[place.Cold]struct {
+	for c, want := range map[placement.Cold]struct {
 		says  string
 		whole bool
 	}{

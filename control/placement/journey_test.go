@@ -1,4 +1,4 @@
-package place_test
+package placement_test
 
 import (
 	"fmt"
@@ -8,7 +8,6 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
 )
 
 // Both planners keep a cluster together: nodes join, leave, fail and come back while groups are moved.
@@ -37,7 +36,7 @@ func TestGroupsMoveWhileNodesComeAndGo(t *testing.T) {
 }
 
 type journey struct {
-	cluster
+	moveCluster
 	rng     *rand.Rand
 	ids     int
 	silence int // rounds that a node has been silent
@@ -50,21 +49,21 @@ func newJourney(seed uint64) *journey {
 	}
 	for id := range uint32(40) {
 		voters := []string{"1", "2", "3", "4", "5"}
-		j.put(place.Group{ID: id, Leader: voters[id%5], Answers: true, Settled: true, Voters: voters, Open: voters})
+		j.put(placement.Group{ID: id, Leader: voters[id%5], Answers: true, Settled: true, Voters: voters, Open: voters})
 	}
 	return j
 }
 
 func (j *journey) join() {
 	j.ids++
-	j.view.Members = append(j.view.Members, place.Member{
+	j.view.Members = append(j.view.Members, placement.Member{
 		ID: fmt.Sprint(j.ids), State: membership.Active, Reachable: true, Zone: string("abc"[j.ids%3]),
 	})
 }
 
 // happen lets something happen to one node, and says whether the cluster has one more then.
 func (j *journey) happen() (more bool) {
-	down := slices.IndexFunc(j.view.Members, func(m place.Member) bool { return !m.Reachable })
+	down := slices.IndexFunc(j.view.Members, func(m placement.Member) bool { return !m.Reachable })
 	switch {
 	case down >= 0 && j.rng.IntN(2) == 0:
 		j.view.Members[down].Reachable, j.view.Members[down].Gone = true, false
@@ -93,19 +92,19 @@ func (j *journey) round(t *testing.T) {
 		m := &j.view.Members[i]
 		m.Gone = !m.Reachable && j.silence > 5
 	}
-	j.view.Placement, _ = placement.Plan(j.view.ForPlacement(3, true), j.view.Placement)
+	j.view.Placement, _ = placement.Plan(j.view.Input(3, true), j.view.Placement)
 	for i := range j.view.Groups {
 		j.look(t, &j.view.Groups[i])
 	}
-	j.carryOut(place.Plan(j.view, place.DefaultLimits()))
-	j.view.Members = slices.DeleteFunc(j.view.Members, func(m place.Member) bool {
+	j.carryOut(placement.Moves(j.view, placement.DefaultLimits()))
+	j.view.Members = slices.DeleteFunc(j.view.Members, func(m placement.Member) bool {
 		return m.State == membership.Leaving && j.view.Nowhere(m.ID)
 	})
 }
 
-func (j *journey) look(t *testing.T, g *place.Group) {
+func (j *journey) look(t *testing.T, g *placement.Group) {
 	alive := func(id string) bool {
-		return slices.ContainsFunc(j.view.Members, func(m place.Member) bool { return m.ID == id && m.Reachable })
+		return slices.ContainsFunc(j.view.Members, func(m placement.Member) bool { return m.ID == id && m.Reachable })
 	}
 	var living []string
 	for _, id := range g.Voters {
@@ -132,8 +131,8 @@ func (j *journey) look(t *testing.T, g *place.Group) {
 
 // complete says that every group is where it is to be, with three nodes or five, and that nothing is left to do.
 func (j *journey) complete() bool {
-	next, _ := placement.Plan(j.view.ForPlacement(3, true), j.view.Placement)
-	if next.Version != j.view.Placement.Version || next.Version == 0 || len(place.Plan(j.view, place.DefaultLimits())) > 0 {
+	next, _ := placement.Plan(j.view.Input(3, true), j.view.Placement)
+	if next.Version != j.view.Placement.Version || next.Version == 0 || len(placement.Moves(j.view, placement.DefaultLimits())) > 0 {
 		return false
 	}
 	for _, m := range j.view.Members {

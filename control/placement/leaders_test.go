@@ -1,4 +1,4 @@
-package place_test
+package placement_test
 
 import (
 	"fmt"
@@ -9,14 +9,13 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
 )
 
 // Where members have different groups, no other choice of leaders among the voters is more even.
 func TestLeadersAreAsEvenAsTheVotersAllow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := drawPlaced(t)
-		c, squares := cluster{v}, fewestSquares(v.Groups, map[string]int{})
+		c, squares := moveCluster{v}, fewestSquares(v.Groups, map[string]int{})
 		c.settle(t, drawLimits(t))
 		leads := map[string]int{}
 		for _, g := range c.view.Groups {
@@ -29,17 +28,17 @@ func TestLeadersAreAsEvenAsTheVotersAllow(t *testing.T) {
 }
 
 // drawPlaced makes a cluster in which every group is where it is to be.
-func drawPlaced(t *rapid.T) (v place.View) {
+func drawPlaced(t *rapid.T) (v placement.View) {
 	var ids []string
 	for i := range rapid.IntRange(1, 5).Draw(t, "members") {
 		ids = append(ids, fmt.Sprint(i+1))
-		v.Members = append(v.Members, place.Member{ID: ids[i], State: membership.Active, Reachable: true})
+		v.Members = append(v.Members, placement.Member{ID: ids[i], State: membership.Active, Reachable: true})
 	}
 	v.Placement = placement.Placement{Version: 1}
 	for i := range rapid.IntRange(1, 7).Draw(t, "groups") {
 		voters := rapid.SliceOfNDistinct(rapid.SampledFrom(ids), 1, 3, rapid.ID).Draw(t, "voters")
 		v.Placement.Groups = append(v.Placement.Groups, voters)
-		g := place.Group{ID: uint32(i), Settled: true, Voters: voters, Open: voters, Lag: map[string]uint64{}}
+		g := placement.Group{ID: uint32(i), Settled: true, Voters: voters, Open: voters, Lag: map[string]uint64{}}
 		g.Leader = rapid.SampledFrom(voters).Draw(t, "leader")
 		for _, id := range voters {
 			g.Lag[id] = 0
@@ -50,7 +49,7 @@ func drawPlaced(t *rapid.T) (v place.View) {
 }
 
 // fewestSquares tries every choice of leaders.
-func fewestSquares(groups []place.Group, leads map[string]int) int {
+func fewestSquares(groups []placement.Group, leads map[string]int) int {
 	if len(groups) == 0 {
 		return sumOfSquares(leads)
 	}

@@ -1,7 +1,6 @@
-package place_test
+package placement_test
 
 import (
-	"flag"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,13 +8,10 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
 	"ursula/integration/scenario"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite the expected text of scenarios; read the diff before you keep it")
-
-// TestScenarios plays testdata/scenarios/*.txt: blocks of lines "verb arguments",
+// TestMoveScenarios plays testdata/moves/*.txt: blocks of lines "verb arguments",
 // a line "----", and what they answer, up to an empty line.
 //
 //	members 1:active 2:leaving,dead 3:active,unfit 4:joining,lacking 5:joining,looking 6:active,lost 7:active,failing
@@ -25,22 +21,22 @@ var rewrite = flag.Bool("rewrite", false, "rewrite the expected text of scenario
 //	plan        the next moves
 //	step        carries them out
 //	settle      steps until there are no more
-func TestScenarios(t *testing.T) {
-	scenario.PlayAll(t, *rewrite, func(t *testing.T) func(string) string {
-		s := &stage{t: t, limits: place.DefaultLimits()}
+func TestMoveScenarios(t *testing.T) {
+	scenario.PlayDir(t, "testdata/moves", *rewrite, func(t *testing.T) func(string) string {
+		s := &moveStage{t: t, limits: placement.DefaultLimits()}
 		return s.play
 	})
 }
 
-// stage is a cluster that verbs act on.
-type stage struct {
+// moveStage is a cluster that verbs act on.
+type moveStage struct {
 	t      *testing.T
-	limits place.Limits
-	cluster
+	limits placement.Limits
+	moveCluster
 	out strings.Builder
 }
 
-func (s *stage) play(input string) string {
+func (s *moveStage) play(input string) string {
 	s.out.Reset()
 	for line := range strings.SplitSeq(input, "\n") {
 		if f := strings.Fields(line); len(f) > 0 && f[0] != "#" {
@@ -50,7 +46,7 @@ func (s *stage) play(input string) string {
 	return s.out.String()
 }
 
-func (s *stage) do(verb string, args []string) {
+func (s *moveStage) do(verb string, args []string) {
 	switch verb {
 	case "members":
 		s.setMembers(args)
@@ -63,11 +59,11 @@ func (s *stage) do(verb string, args []string) {
 			s.limit(arg)
 		}
 	case "plan":
-		for _, m := range place.Plan(s.view, s.limits) {
+		for _, m := range placement.Moves(s.view, s.limits) {
 			fmt.Fprintln(&s.out, m)
 		}
 	case "step":
-		s.carryOut(place.Plan(s.view, s.limits))
+		s.carryOut(placement.Moves(s.view, s.limits))
 		s.show()
 	case "settle":
 		steps := s.settle(s.t, s.limits)
@@ -78,12 +74,12 @@ func (s *stage) do(verb string, args []string) {
 	}
 }
 
-func (s *stage) setMembers(args []string) {
+func (s *moveStage) setMembers(args []string) {
 	s.view.Members = nil
 	for _, arg := range args {
 		id, rest, _ := strings.Cut(arg, ":")
 		words := strings.Split(rest, ",")
-		m := place.Member{ID: id, State: membership.State(words[0]), Reachable: true}
+		m := placement.Member{ID: id, State: membership.State(words[0]), Reachable: true}
 		for _, word := range words[1:] {
 			switch word {
 			case "dead":
@@ -97,7 +93,7 @@ func (s *stage) setMembers(args []string) {
 			case "lost":
 				m.Cold.Missing, m.Cold.Lost = 2, 2
 			case "ok", "verified", "failing", "recovering":
-				m.Cold.Store, m.Health.Store = "s3://bucket", place.StoreState(word)
+				m.Cold.Store, m.Health.Store = "s3://bucket", placement.StoreState(word)
 			}
 		}
 		s.view.Members = append(s.view.Members, m)
@@ -106,10 +102,10 @@ func (s *stage) setMembers(args []string) {
 
 // setGroup makes or replaces groups: "0" or "0-7". Members lag by nothing unless
 // it says otherwise; "?" is an unknown lag.
-func (s *stage) setGroup(args []string) {
+func (s *moveStage) setGroup(args []string) {
 	first, last := s.several(args[0])
 	for id := first; id <= last; id++ {
-		g := place.Group{ID: uint32(id), Settled: true, Lag: map[string]uint64{}}
+		g := placement.Group{ID: uint32(id), Settled: true, Lag: map[string]uint64{}}
 		for _, m := range s.view.Members {
 			if m.Reachable {
 				g.Lag[m.ID] = 0
@@ -123,7 +119,7 @@ func (s *stage) setGroup(args []string) {
 	}
 }
 
-func (s *stage) setField(g *place.Group, arg string) {
+func (s *moveStage) setField(g *placement.Group, arg string) {
 	key, value, _ := strings.Cut(arg, "=")
 	switch key {
 	case "leader":
@@ -146,7 +142,7 @@ func (s *stage) setField(g *place.Group, arg string) {
 	}
 }
 
-func (s *stage) setPlacement(args []string) {
+func (s *moveStage) setPlacement(args []string) {
 	s.view.Placement = placement.Placement{Version: s.view.Placement.Version + 1}
 	for _, arg := range args {
 		groups, nodes, _ := strings.Cut(arg, "=")
@@ -158,7 +154,7 @@ func (s *stage) setPlacement(args []string) {
 }
 
 // several reads "0" or "0-7".
-func (s *stage) several(groups string) (first, last uint64) {
+func (s *moveStage) several(groups string) (first, last uint64) {
 	from, to, several := strings.Cut(groups, "-")
 	if !several {
 		to = from
@@ -166,7 +162,7 @@ func (s *stage) several(groups string) (first, last uint64) {
 	return s.number(from), s.number(to)
 }
 
-func (s *stage) limit(arg string) {
+func (s *moveStage) limit(arg string) {
 	key, value, _ := strings.Cut(arg, "=")
 	switch n := s.number(value); key {
 	case "changes":
@@ -178,12 +174,12 @@ func (s *stage) limit(arg string) {
 	}
 }
 
-func (s *stage) number(text string) uint64 {
+func (s *moveStage) number(text string) uint64 {
 	n, _ := strconv.ParseUint(text, 10, 64) // "?" is 0
 	return n
 }
 
-func (s *stage) show() {
+func (s *moveStage) show() {
 	for _, g := range s.view.Groups {
 		fmt.Fprintf(&s.out, "group %d leader=%s voters=%s", g.ID, g.Leader, strings.Join(g.Voters, ","))
 		if len(g.Learners) > 0 {

@@ -7,9 +7,9 @@ import (
 	"ursula/control/membership"
 )
 
-// mend plans the most urgent change of a group's nodes: to replace one that leaves or is gone, to have the right number
+// repair plans the most urgent change of a group's nodes: to replace one that leaves or is gone, to have the right number
 // of them, or to have them in more zones.
-func (p *planner) mend(g int) {
+func (p *planner) repair(g int) {
 	var kept, lost []int
 	for _, n := range p.groups[g].nodes {
 		if p.nodes[n].counts() {

@@ -1,4 +1,4 @@
-package place_test
+package placement_test
 
 import (
 	"fmt"
@@ -7,7 +7,6 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
 )
 
 // BenchmarkRoundOf50Nodes is what each of 50 nodes with 1000 groups pays every five seconds: it answers the others, reads
@@ -21,31 +20,31 @@ func BenchmarkRoundOf50Nodes(b *testing.B) {
 		list.Members = append(list.Members, membership.Member{ID: ids[i], State: membership.Active, Disk: "d", Traits: membership.Traits{Zone: fmt.Sprint(i % 3)}})
 	}
 	where := placement.First(ids, groups, 3)
-	slots := place.Slots{Of: slices.Repeat([]int{65}, groups)}
-	own := make(map[string][]place.Replica)
+	slots := placement.Slots{Of: slices.Repeat([]int{65}, groups)}
+	own := make(map[string][]placement.Replica)
 	for g, voters := range where.Groups {
 		for i, id := range voters {
-			own[id] = append(own[id], place.Replica{
+			own[id] = append(own[id], placement.Replica{
 				Group: uint32(g), Leader: voters[g%3], Leads: i == g%3, Term: 7, Settled: true, Voters: voters, Last: 1e6, Applied: 1e6,
-				Load: place.Load{Bytes: 1 << 33, Streams: 123_456, Appends: 12.34567},
+				Load: placement.Load{Bytes: 1 << 33, Streams: 123_456, Appends: 12.34567},
 			})
 		}
 	}
 	for b.Loop() {
-		reports := make(map[string]place.Report, nodes)
+		reports := make(map[string]placement.Report, nodes)
 		for _, id := range ids {
-			text, err := place.NewReport(1, "", place.Cold{}, own[id]).Encode()
+			text, err := placement.NewReport(1, "", placement.Cold{}, own[id]).Encode()
 			if err != nil {
 				b.Fatal(err)
 			}
-			if reports[id], err = place.DecodeReport(text); err != nil {
+			if reports[id], err = placement.DecodeReport(text); err != nil {
 				b.Fatal(err)
 			}
 		}
-		view := place.Assemble(list, slots, own["0"], reports)
+		view := placement.Assemble(list, slots, own["0"], reports)
 		view.Placement = where
-		place.Plan(view, place.DefaultLimits())
-		place.Summarize(list, view, place.DefaultLimits())
-		place.Summarize(list, view, place.DefaultLimits())
+		placement.Moves(view, placement.DefaultLimits())
+		placement.Summarize(list, view, placement.DefaultLimits())
+		placement.Summarize(list, view, placement.DefaultLimits())
 	}
 }

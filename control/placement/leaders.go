@@ -1,30 +1,83 @@
-package place
+package placement
 
 import (
 	"cmp"
 	"slices"
 )
 
+// evacuate plans transfers away from those who must not lead, or who are to give the group up.
+func (p *movePlanner) evacuate() {
+	for _, g := range p.led() {
+		from := p.member(g.Leader)
+		if !from.mustNotLead() && (p.wants(g, from) || p.awaited(g)) {
+			continue
+		}
+		to, ok := p.candidate(g, func(m Member) bool { return !m.avoided() })
+		if !ok { // a failing object store must not prevent a drain
+			to, ok = p.candidate(g, func(Member) bool { return true })
+		}
+		if ok {
+			p.transfer(g, to, reason(from))
+		}
+	}
+}
+
+func reason(m Member) string {
+	switch {
+	case m.Unfit != "":
+		return m.ID + " is unfit: " + m.Unfit
+	case m.mustNotLead():
+		return m.ID + " is " + string(m.State)
+	}
+	return m.ID + " gives the group up"
+}
+
+// candidate returns the member that leads least of the suitable ones that can lead the group at once.
+func (p *movePlanner) candidate(g Group, suitable func(Member) bool) (id string, ok bool) {
+	for _, m := range p.Members {
+		if p.canLead(g, m) && suitable(m) && (!ok || p.leads[m.ID] < p.leads[id]) {
+			id, ok = m.ID, true
+		}
+	}
+	return id, ok
+}
+
+// canLead says that the member can take the lead of the group now, and keep it.
+func (p *movePlanner) canLead(g Group, m Member) bool {
+	return m.ID != g.Leader && m.mayLead() && g.votes(m.ID) && p.wants(g, m) && g.caughtUp(m.ID, p.limits.Lag)
+}
+
+// transfer plans a transfer unless the leader has given away enough for now. It
+// counts either way, so that what can be done now and what cannot is divided alike.
+func (p *movePlanner) transfer(g Group, to, why string) {
+	p.leads[g.Leader]--
+	p.leads[to]++
+	if p.transfers[g.Leader] < p.limits.Transfers {
+		p.plan(g, Transfer, to, why)
+	}
+	p.transfers[g.Leader]++
+}
+
 // balance plans transfers from those who lead more than others. Not every member has every
 // group, so this may take a chain: A gives a leadership to B, and B gives another one to C. As long as
 // there is a chain from a member to one that leads two groups less, it makes the numbers more even.
 // When there is none, no transfers could.
-func (p *planner) balance() {
+func (p *movePlanner) balance() {
 	b := newBalancer(p)
 	for b.level() {
 	}
 }
 
-// balancer knows members by their positions in able.
-type balancer struct {
-	*planner
+// leaderBalancer knows members by their positions in able.
+type leaderBalancer struct {
+	*movePlanner
 	able   []string    // members that may lead
 	groups [][][]Group // by leader, and by member that can lead instead
 	moved  map[uint32]bool
 }
 
-func newBalancer(p *planner) *balancer {
-	b := &balancer{planner: p, moved: map[uint32]bool{}}
+func newBalancer(p *movePlanner) *leaderBalancer {
+	b := &leaderBalancer{movePlanner: p, moved: map[uint32]bool{}}
 	position := map[string]int{}
 	for _, m := range p.Members {
 		if m.mayLead() && !m.avoided() {
@@ -48,7 +101,7 @@ func newBalancer(p *planner) *balancer {
 }
 
 // level moves one leadership along a chain from the member that leads most of those that have one.
-func (b *balancer) level() bool {
+func (b *leaderBalancer) level() bool {
 	from := make([]int, len(b.able))
 	for i := range from {
 		from[i] = i
@@ -67,11 +120,11 @@ func (b *balancer) level() bool {
 	return false
 }
 
-func (b *balancer) leading(i int) int { return b.leads[b.able[i]] }
+func (b *leaderBalancer) leading(i int) int { return b.leads[b.able[i]] }
 
 // chain returns the shortest way to a member that leads at least two groups less, and of those
 // equally far to the one that leads least; nil if there is none.
-func (b *balancer) chain(first int) []int {
+func (b *leaderBalancer) chain(first int) []int {
 	before := map[int]int{first: first}
 	for layer := []int{first}; len(layer) > 0; {
 		var next []int
@@ -89,14 +142,14 @@ func (b *balancer) chain(first int) []int {
 			}
 		}
 		if b.leading(best) <= b.leading(first)-2 {
-			return way(before, best)
+			return chain(before, best)
 		}
 		layer = next
 	}
 	return nil
 }
 
-func way(before map[int]int, to int) []int {
+func chain(before map[int]int, to int) []int {
 	way := []int{to}
 	for before[to] != to {
 		to = before[to]
@@ -107,7 +160,7 @@ func way(before map[int]int, to int) []int {
 }
 
 // any says that there is a group left to transfer between two members.
-func (b *balancer) any(from, to int) bool {
+func (b *leaderBalancer) any(from, to int) bool {
 	left := b.groups[from][to]
 	for len(left) > 0 && b.moved[left[0].ID] {
 		left = left[1:]

@@ -1,4 +1,4 @@
-package place_test
+package placement_test
 
 import (
 	"fmt"
@@ -9,17 +9,16 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
 )
 
 // drawView makes any cluster of a few members and groups, with voters that may be
 // anything that members of the past have left behind.
-func drawView(t *rapid.T) place.View {
-	var v place.View
+func drawView(t *rapid.T) placement.View {
+	var v placement.View
 	states := []membership.State{membership.Joining, membership.Active, membership.Active, membership.Draining, membership.Leaving}
 	var ids []string
 	for i := range rapid.IntRange(1, 5).Draw(t, "members") {
-		m := place.Member{ID: fmt.Sprint(i + 1), State: rapid.SampledFrom(states).Draw(t, "state")}
+		m := placement.Member{ID: fmt.Sprint(i + 1), State: rapid.SampledFrom(states).Draw(t, "state")}
 		m.Reachable = rapid.IntRange(0, 4).Draw(t, "dead") > 0
 		if rapid.IntRange(0, 5).Draw(t, "unfit") == 0 {
 			m.Unfit = "disk is full"
@@ -29,7 +28,7 @@ func drawView(t *rapid.T) place.View {
 		v.Members, ids = append(v.Members, m), append(ids, m.ID)
 	}
 	for i := range rapid.IntRange(1, 12).Draw(t, "groups") {
-		g := place.Group{ID: uint32(i), Settled: true, Lag: map[string]uint64{}}
+		g := placement.Group{ID: uint32(i), Settled: true, Lag: map[string]uint64{}}
 		g.Voters = rapid.SliceOfNDistinct(rapid.SampledFrom(ids), 1, len(ids), rapid.ID).Draw(t, "voters")
 		g.Leader = rapid.SampledFrom(g.Voters).Draw(t, "leader")
 		g.Open = ids
@@ -57,29 +56,29 @@ func drawPlacement(t *rapid.T, ids []string, groups int) placement.Placement {
 	return p
 }
 
-func drawLimits(t *rapid.T) place.Limits {
+func drawLimits(t *rapid.T) placement.Limits {
 	some := rapid.IntRange(1, 4)
-	return place.Limits{Lag: 64, Changes: some.Draw(t, "changes"), Learners: some.Draw(t, "learners"), Transfers: some.Draw(t, "transfers")}
+	return placement.Limits{Lag: 64, Changes: some.Draw(t, "changes"), Learners: some.Draw(t, "learners"), Transfers: some.Draw(t, "transfers")}
 }
 
 // From anywhere, with every plan carried out, moving ends; and no move breaks what
 // the package promises.
 func TestMovingEndsAndNoMoveHarms(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c, limits := cluster{drawView(t)}, drawLimits(t)
+		c, limits := moveCluster{drawView(t)}, drawLimits(t)
 		for range 400 {
-			moves := place.Plan(c.view, limits)
+			moves := placement.Moves(c.view, limits)
 			if len(moves) == 0 {
 				return
 			}
 			checkMoves(t, c.view, moves)
 			c.carryOut(moves)
 		}
-		t.Fatalf("still moving: %v", place.Plan(c.view, limits))
+		t.Fatalf("still moving: %v", placement.Moves(c.view, limits))
 	})
 }
 
-func checkMoves(t *rapid.T, v place.View, moves []place.Move) {
+func checkMoves(t *rapid.T, v placement.View, moves []placement.Move) {
 	seen := map[uint32]bool{}
 	for _, m := range moves {
 		g := v.Groups[m.Group]
@@ -88,7 +87,7 @@ func checkMoves(t *rapid.T, v place.View, moves []place.Move) {
 			t.Fatalf("two moves of one group: %v", moves)
 		case m.Leader != g.Leader || !find(v, g.Leader).Reachable:
 			t.Fatalf("%v: not by a leader that answers", m)
-		case m.Kind == place.Transfer:
+		case m.Kind == placement.Transfer:
 			checkTransfer(t, v, g, m)
 		default:
 			checkVoters(t, v, after(g, m), m)
@@ -97,7 +96,7 @@ func checkMoves(t *rapid.T, v place.View, moves []place.Move) {
 	}
 }
 
-func checkTransfer(t *rapid.T, v place.View, g place.Group, m place.Move) {
+func checkTransfer(t *rapid.T, v placement.View, g placement.Group, m placement.Move) {
 	to := find(v, m.Member)
 	lag, known := g.Lag[m.Member]
 	if to.State != membership.Active || !to.Reachable || to.Unfit != "" || !known || lag > 64 || !slices.Contains(g.Voters, m.Member) {
@@ -105,7 +104,7 @@ func checkTransfer(t *rapid.T, v place.View, g place.Group, m place.Move) {
 	}
 }
 
-func checkVoters(t *rapid.T, v place.View, g place.Group, m place.Move) {
+func checkVoters(t *rapid.T, v placement.View, g placement.Group, m placement.Move) {
 	answer := 0
 	for _, id := range g.Voters {
 		if find(v, id).Reachable {
@@ -116,16 +115,16 @@ func checkVoters(t *rapid.T, v place.View, g place.Group, m place.Move) {
 		t.Fatalf("%v: leaves voters %v", m, g.Voters)
 	}
 	about := find(v, m.Member)
-	if (m.Kind == place.Remove) == wanted(v, m.Group, about) {
+	if (m.Kind == placement.Remove) == wanted(v, m.Group, about) {
 		t.Fatalf("%v: nobody wants that", m)
 	}
 	voted := slices.Contains(v.Groups[m.Group].Voters, m.Member)
-	if m.Kind == place.Promote && !about.Cold.Whole() || m.Kind == place.Remove && voted && about.Reachable && !backed(v, g) {
+	if m.Kind == placement.Promote && !about.Cold.Whole() || m.Kind == placement.Remove && voted && about.Reachable && !backed(v, g) {
 		t.Fatalf("%v: %+v, cold objects are on a minority", m, v.Members)
 	}
 }
 
-func wanted(v place.View, group uint32, m place.Member) bool {
+func wanted(v placement.View, group uint32, m placement.Member) bool {
 	if v.Placement.Groups == nil {
 		return m.State != membership.Leaving
 	}
@@ -133,7 +132,7 @@ func wanted(v place.View, group uint32, m place.Member) bool {
 }
 
 // backed says that no majority of the voters lacks cold objects.
-func backed(v place.View, g place.Group) bool {
+func backed(v placement.View, g placement.Group) bool {
 	whole := 0
 	for _, id := range g.Voters {
 		if m := find(v, id); m.Reachable && m.Cold.Whole() {
@@ -143,8 +142,8 @@ func backed(v place.View, g place.Group) bool {
 	return whole > (len(g.Voters)-1)/2
 }
 
-func find(v place.View, id string) place.Member {
-	i := slices.IndexFunc(v.Members, func(m place.Member) bool { return m.ID == id })
+func find(v placement.View, id string) placement.Member {
+	i := slices.IndexFunc(v.Members, func(m placement.Member) bool { return m.ID == id })
 	return v.Members[i]
 }
 
@@ -152,9 +151,9 @@ func find(v place.View, id string) place.Member {
 // other, after as few transfers as possible.
 func TestLeadersAreSharedOutWithTheFewestTransfers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c, limits := cluster{drawLed(t)}, drawLimits(t)
+		c, limits := moveCluster{drawLed(t)}, drawLimits(t)
 		want, transfers := fewest(c.view), 0
-		for moves := place.Plan(c.view, limits); len(moves) > 0; moves = place.Plan(c.view, limits) {
+		for moves := placement.Moves(c.view, limits); len(moves) > 0; moves = placement.Moves(c.view, limits) {
 			transfers += len(moves)
 			c.carryOut(moves)
 		}
@@ -165,8 +164,8 @@ func TestLeadersAreSharedOutWithTheFewestTransfers(t *testing.T) {
 }
 
 // drawLed makes a cluster in which only the leaders are out of place.
-func drawLed(t *rapid.T) place.View {
-	var v place.View
+func drawLed(t *rapid.T) placement.View {
+	var v placement.View
 	var ids []string
 	for i := range rapid.IntRange(1, 5).Draw(t, "members") {
 		state := membership.Active
@@ -174,10 +173,10 @@ func drawLed(t *rapid.T) place.View {
 			state = membership.Draining
 		}
 		ids = append(ids, fmt.Sprint(i+1))
-		v.Members = append(v.Members, place.Member{ID: ids[i], State: state, Reachable: true})
+		v.Members = append(v.Members, placement.Member{ID: ids[i], State: state, Reachable: true})
 	}
 	for i := range rapid.IntRange(0, 24).Draw(t, "groups") {
-		g := place.Group{ID: uint32(i), Voters: ids, Lag: map[string]uint64{}, Leader: rapid.SampledFrom(ids).Draw(t, "leader")}
+		g := placement.Group{ID: uint32(i), Voters: ids, Lag: map[string]uint64{}, Leader: rapid.SampledFrom(ids).Draw(t, "leader")}
 		for _, id := range ids {
 			g.Lag[id] = 0
 		}
@@ -187,7 +186,7 @@ func drawLed(t *rapid.T) place.View {
 }
 
 // fewest tries every way to hand out the larger shares.
-func fewest(v place.View) int {
+func fewest(v placement.View) int {
 	leads, able := map[string]int{}, []string{}
 	for _, g := range v.Groups {
 		leads[g.Leader]++

@@ -1,4 +1,4 @@
-package place_test
+package placement_test
 
 import (
 	"errors"
@@ -11,13 +11,12 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
 )
 
-var load = place.Load{Bytes: 1 << 30, Streams: 5, Appends: 2.5}
+var load = placement.Load{Bytes: 1 << 30, Streams: 5, Appends: 2.5}
 
-func replicas() []place.Replica {
-	return []place.Replica{
+func replicas() []placement.Replica {
+	return []placement.Replica{
 		{Group: 0, Leader: "1", Leads: true, Term: 3, Settled: true, Voters: []string{"1", "2"}, Learners: []string{"3"}, Last: 100, Applied: 90, Load: load},
 		{Group: 1, Leader: "2", Voters: []string{"1", "2"}, Last: 7, Applied: 5},
 		{Group: 2, Leader: "3", Voters: []string{"1"}, Last: 1},
@@ -26,7 +25,7 @@ func replicas() []place.Replica {
 
 // The golden file is what nodes of version 1 have sent.
 func TestTheGoldenReportIsStillRead(t *testing.T) {
-	report := place.NewReport(4, "disk is full", place.Cold{Unseen: 1, Missing: 3, Lost: 2}, replicas())
+	report := placement.NewReport(4, "disk is full", placement.Cold{Unseen: 1, Missing: 3, Lost: 2}, replicas())
 	text, err := report.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -41,11 +40,11 @@ func TestTheGoldenReportIsStillRead(t *testing.T) {
 	if err != nil || strings.TrimSpace(string(want)) != string(text) {
 		t.Errorf("%v\ngot %s", err, text)
 	}
-	if read, err := place.DecodeReport(text); err != nil || !reflect.DeepEqual(read, report) {
+	if read, err := placement.DecodeReport(text); err != nil || !reflect.DeepEqual(read, report) {
 		t.Errorf("read %+v, %v", read, err)
 	}
 	for _, bad := range []string{``, `[]`, `{"format":2}`, `{}`} {
-		if _, err := place.DecodeReport([]byte(bad)); !errors.Is(err, place.ErrReport) {
+		if _, err := placement.DecodeReport([]byte(bad)); !errors.Is(err, placement.ErrReport) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
@@ -64,15 +63,15 @@ func threeMembers(t *testing.T) membership.List {
 // nobody claims, is what the own replica says, and nothing is certain about it.
 func TestAViewIsPutTogetherFromReports(t *testing.T) {
 	own := replicas()
-	reports := map[string]place.Report{
-		"1": place.NewReport(1, "", place.Cold{Missing: 2}, own),
+	reports := map[string]placement.Report{
+		"1": placement.NewReport(1, "", placement.Cold{Missing: 2}, own),
 		"2": {Unfit: "disk is full",
-			Logs: []place.Log{{Group: 0, Last: 98, Applied: 60}, {Group: 1, Last: 9, Applied: 9}},
-			Led: []place.Led{{Group: 1, Term: 2, Settled: true, Voters: []string{"2"}},
+			Logs: []placement.Log{{Group: 0, Last: 98, Applied: 60}, {Group: 1, Last: 9, Applied: 9}},
+			Led: []placement.Led{{Group: 1, Term: 2, Settled: true, Voters: []string{"2"}},
 				{Group: 0, Term: 2, Settled: true, Voters: []string{"2"}}}}, // it has not noticed yet
 	}
-	v := place.Assemble(threeMembers(t), place.Slots{Of: []int{5, 4, 3, 2}, Into: []uint32{0, 3, 0, 0}}, own, reports)
-	want := []place.Group{
+	v := placement.Assemble(threeMembers(t), placement.Slots{Of: []int{5, 4, 3, 2}, Into: []uint32{0, 3, 0, 0}}, own, reports)
+	want := []placement.Group{
 		{ID: 0, Slots: 5, Leader: "1", Answers: true, Settled: true, Voters: []string{"1", "2"}, Learners: []string{"3"}, Open: []string{"1", "2"}, Load: load, Lag: map[string]uint64{"1": 0, "2": 30}},
 		{ID: 1, Slots: 4, Into: 3, Leader: "2", Answers: true, Settled: true, Voters: []string{"2"}, Open: []string{"1", "2"}, Lag: map[string]uint64{"1": 4, "2": 0}},
 		{ID: 2, Slots: 3, Leader: "3", Voters: []string{"1"}},
@@ -87,10 +86,10 @@ func TestAViewIsPutTogetherFromReports(t *testing.T) {
 	if unserved := v.Unserved(own); !slices.Equal(unserved, []uint32{0, 2}) {
 		t.Errorf("unserved %v", unserved)
 	}
-	shown := v.ForPlacement(3, true)
-	wantShown := placement.View{Replicas: 3, Shared: true, Splitting: true,
+	shown := v.Input(3, true)
+	wantShown := placement.Input{Replicas: 3, Shared: true, Splitting: true,
 		Nodes: []placement.Node{{ID: "1", State: membership.Active, Ready: true}, {ID: "2", State: membership.Active, Ready: true, Full: true}, {ID: "3", State: membership.Active}},
-		Groups: []placement.Group{
+		Groups: []placement.GroupLoad{
 			{ID: 0, Slots: 5, Settled: true, Voters: []string{"1", "2"}, Bytes: 1 << 30, Streams: 5, Appends: 2.5},
 			{ID: 1, Slots: 4, Settled: true, Voters: []string{"2"}},
 			{ID: 2, Slots: 3}, // its leader does not answer
@@ -113,13 +112,13 @@ func TestAViewIsPutTogetherFromReports(t *testing.T) {
 func TestAStatusSumsUp(t *testing.T) {
 	own := replicas()
 	r := threeMembers(t)
-	report := place.NewReport(1, "", place.Cold{Missing: 2}, own)
-	report.Bill = place.Bill{Gets: 5, Dollars: 2e-6}
-	v := place.Assemble(r, place.Slots{}, own, map[string]place.Report{"1": report})
-	s := place.Summarize(r, v, place.DefaultLimits())
+	report := placement.NewReport(1, "", placement.Cold{Missing: 2}, own)
+	report.Bill = placement.Bill{Gets: 5, Dollars: 2e-6}
+	v := placement.Assemble(r, placement.Slots{}, own, map[string]placement.Report{"1": report})
+	s := placement.Summarize(r, v, placement.DefaultLimits())
 	one, _ := s.Member("1")
 	one.Since = time.Time{}
-	want := place.MemberStatus{ID: "1", Address: "a:1", Disk: "d1", State: membership.Active, Reachable: true, Cold: place.Cold{Missing: 2}, Bill: report.Bill, Leads: 1, Votes: 3, CaughtUp: 1}
+	want := placement.MemberStatus{ID: "1", Address: "a:1", Disk: "d1", State: membership.Active, Reachable: true, Cold: placement.Cold{Missing: 2}, Bill: report.Bill, Leads: 1, Votes: 3, CaughtUp: 1}
 	if one != want {
 		t.Errorf("got %+v", one)
 	}

@@ -1,0 +1,35 @@
+package placement_test
+
+import (
+	"encoding/json"
+	"testing"
+
+	"ursula/control/placement"
+)
+
+// TestEarlierReleasesSeeAnAvoidedMemberAsUnfit keeps their balancing from undoing a hand-off.
+func TestEarlierReleasesSeeAnAvoidedMemberAsUnfit(t *testing.T) {
+	for _, row := range []struct {
+		store       string
+		state       placement.StoreState
+		unfit, seen string
+	}{
+		{"s3://bucket", placement.StoreFailing, "", placement.StoreUnfit},
+		{"s3://bucket", placement.StoreRecovering, "", placement.StoreUnfit},
+		{"s3://bucket", placement.StoreFailing, "disk is full", "disk is full"},
+		{"s3://bucket", placement.StoreVerified, "", ""},
+		{"", placement.StoreFailing, "", ""},
+	} {
+		data, err := placement.Report{Unfit: row.unfit, Cold: placement.Cold{Store: row.store}, Health: placement.Health{Store: row.state}}.Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		var earlier struct{ Unfit string }
+		if err := json.Unmarshal(data, &earlier); err != nil || earlier.Unfit != row.seen {
+			t.Errorf("%+v: an earlier release reads %q, %v", row, earlier.Unfit, err)
+		}
+		if r, err := placement.DecodeReport(data); err != nil || r.Unfit != row.unfit || r.Health.Store != row.state {
+			t.Errorf("%+v: this release reads %+v, %v", row, r, err)
+		}
+	}
+}
