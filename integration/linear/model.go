@@ -115,6 +115,8 @@ func (s state) append(o *move) (bool, state) {
 		return s.repeat(o.Op)
 	case Shut:
 		return s.closed && !s.knows(o.Op), s
+	case Unmet:
+		return !s.meets(o.Op), s
 	}
 	return !s.closed && o.Producer > 0 && int32(o.Seq) > s.next[o.Producer], s
 }
@@ -131,8 +133,11 @@ func (s state) repeat(o *Op) (bool, state) {
 
 // takes says that the append would succeed and add its bytes.
 func (s state) takes(o *Op) bool {
-	return !s.closed && (o.Producer == 0 || s.next[o.Producer] == int32(o.Seq))
+	return !s.closed && s.meets(o) && (o.Producer == 0 || s.next[o.Producer] == int32(o.Seq))
 }
+
+// meets reports whether the append has no condition, or one that holds.
+func (s state) meets(o *Op) bool { return !o.Conditional || o.IfTail == s.tail }
 
 // knows says that the append is a duplicate.
 func (s state) knows(o *Op) bool { return o.Producer > 0 && int32(o.Seq) < s.next[o.Producer] }

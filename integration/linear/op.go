@@ -29,6 +29,7 @@ const (
 	Absent   Outcome = "absent"   // there is no such stream
 	Shut     Outcome = "closed"   // the stream is closed
 	Gap      Outcome = "gap"      // the producer's number is too high for this stream
+	Unmet    Outcome = "unmet"    // the stream does not end where a conditional append expects
 	Exists   Outcome = "exists"   // the name is taken by a stream of another configuration, or by a bucket
 	Filled   Outcome = "filled"   // the bucket has streams
 	Part     Outcome = "part"     // a read of less than the stream: it proves only that the stream was there
@@ -56,6 +57,10 @@ type Op struct {
 	Seq      int     `json:",omitzero"` // Append: the producer's number, from 0
 	Inherits []Token `json:",omitempty"`
 	Base     int64   `json:",omitzero"` // Create: bytes that a fork inherits
+
+	// A Conditional append takes effect only if the stream has IfTail bytes.
+	Conditional bool  `json:",omitzero"`
+	IfTail      int64 `json:",omitzero"`
 
 	TTL time.Duration `json:",omitzero"` // Create: life without use; 0 is for ever
 

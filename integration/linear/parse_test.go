@@ -49,6 +49,8 @@ func parseOp(t *testing.T, fields []string) linear.Op {
 			scan(t, value, "%d/%d", &o.Producer, &o.Seq)
 		case "tail":
 			o.Tail = number(t, value) * size
+		case "if":
+			o.Conditional, o.IfTail = true, number(t, value)*size
 		case "ttl":
 			o.TTL = time.Duration(number(t, value))
 		case "closed":

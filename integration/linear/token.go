@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strconv"
 )
 
 // Token names one append over all streams: the client that sent it and the number
@@ -81,10 +82,11 @@ func first(content []byte) (Token, int, error) {
 	if len(content) < headLength {
 		return token, 0, ErrTorn
 	}
-	head := string(content[:headLength])
-	if _, err := fmt.Sscanf(head, "%04d.%08d.%05d|", &token.Client, &token.Seq, &size); err != nil {
-		return token, 0, ErrTorn
+	number := func(from, to int) int {
+		n, _ := strconv.Atoi(string(content[from:to])) // the comparison below fails after an error
+		return max(n, 0)
 	}
+	token, size = Token{number(0, 4), number(5, 13)}, number(14, 19)
 	if size > len(content) || !bytes.Equal(content[:size], Payload(token, size)) {
 		return token, 0, ErrTorn
 	}

@@ -57,6 +57,11 @@ func (c Patient) ReadAll(ctx context.Context, stream string) (Reply, error) {
 	return persist(func() (Reply, error) { return c.Client.ReadAll(ctx, stream) })
 }
 
+// Do sends any request that is safe to repeat.
+func (c Patient) Do(ctx context.Context, method, target string, body []byte, fields ...Field) (Reply, error) {
+	return persist(func() (Reply, error) { return c.Client.Do(ctx, method, target, body, fields...) })
+}
+
 // Send sends a request that no method here makes, as a Patient does. Its body must be one that net/http can read again.
 func Send(r *http.Request) (Reply, error) {
 	return persist(func() (Reply, error) {

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 )
 
 // ErrTorn means that a live response ended within an event.
@@ -28,6 +29,7 @@ type Tail struct {
 	body  io.ReadCloser
 	lines *bufio.Reader
 	plain bool // text, not base64
+	heard time.Time
 }
 
 // Follow starts a live read. A reply that is no success comes back as an error.
@@ -51,6 +53,9 @@ type StatusError struct {
 }
 
 func (e *StatusError) Error() string { return fmt.Sprintf("live read: status %d", e.Status) }
+
+// Heard returns when the last line arrived. Heartbeats count.
+func (t *Tail) Heard() time.Time { return t.heard }
 
 // Close ends the read.
 func (t *Tail) Close() { t.body.Close() }
@@ -109,7 +114,7 @@ func (t *Tail) event() (name, text string, err error) {
 		if err != nil {
 			return "", "", err
 		}
-		line = strings.TrimRight(line, "\r\n")
+		line, t.heard = strings.TrimRight(line, "\r\n"), time.Now()
 		switch field, value, _ := strings.Cut(line, ":"); {
 		case line == "" && (name != "" || len(data) > 0):
 			return name, strings.Join(data, "\n"), nil

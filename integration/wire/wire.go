@@ -71,11 +71,19 @@ func TTL(d time.Duration) Field {
 
 // ForkOf makes a creation inherit source up to offset, and then sub bytes more.
 func ForkOf(source, offset string, sub int) []Field {
-	fields := []Field{{"Stream-Forked-From", Root + source}, {"Stream-Fork-Offset", offset}}
+	fields := []Field{{"Stream-Forked-From", Path(source)}, {"Stream-Fork-Offset", offset}}
 	if sub > 0 {
 		fields = append(fields, Field{"Stream-Fork-Sub-Offset", strconv.Itoa(sub)})
 	}
 	return fields
+}
+
+// Path returns the URL path of a stream or bucket, named as for a Client.
+func Path(name string) string {
+	if strings.HasPrefix(name, "/") {
+		return name
+	}
+	return Root + name
 }
 
 // ErrNotSent means that the server has not seen the request.
@@ -91,7 +99,11 @@ type Client struct {
 // New makes a client of the server at base, such as "http://127.0.0.1:4437",
 // with connections of its own.
 func New(base string) *Client {
-	transport := &http.Transport{MaxIdleConnsPerHost: 1024, DisableCompression: true}
+	return Over(base, &http.Transport{MaxIdleConnsPerHost: 1024, DisableCompression: true})
+}
+
+// Over returns a client that uses the given transport, such as one on a simulated network.
+func Over(base string, transport http.RoundTripper) *Client {
 	return &Client{base: base, http: &http.Client{Transport: transport}}
 }
 
@@ -100,40 +112,41 @@ func (c *Client) Forget() { c.http.CloseIdleConnections() }
 
 // Create makes a stream, with body as its first bytes.
 func (c *Client) Create(ctx context.Context, stream string, body []byte, fields ...Field) (Reply, error) {
-	return c.do(ctx, http.MethodPut, stream, body, fields)
+	return c.Do(ctx, http.MethodPut, stream, body, fields...)
 }
 
 // Append adds body to a stream.
 func (c *Client) Append(ctx context.Context, stream string, body []byte, fields ...Field) (Reply, error) {
-	return c.do(ctx, http.MethodPost, stream, body, fields)
+	return c.Do(ctx, http.MethodPost, stream, body, fields...)
 }
 
 // Delete removes a stream.
 func (c *Client) Delete(ctx context.Context, stream string) (Reply, error) {
-	return c.do(ctx, http.MethodDelete, stream, nil, nil)
+	return c.Do(ctx, http.MethodDelete, stream, nil)
 }
 
 // Head asks for a stream's tail and closure.
 func (c *Client) Head(ctx context.Context, stream string) (Reply, error) {
-	return c.do(ctx, http.MethodHead, stream, nil, nil)
+	return c.Do(ctx, http.MethodHead, stream, nil)
 }
 
 // Read asks for one page from offset on.
 func (c *Client) Read(ctx context.Context, stream, offset string) (Reply, error) {
-	return c.do(ctx, http.MethodGet, stream+"?offset="+offset, nil, nil)
+	return c.Do(ctx, http.MethodGet, stream+"?offset="+offset, nil)
 }
 
 // ReadLines is Read with each message of a JSON stream on a line of its own.
 func (c *Client) ReadLines(ctx context.Context, stream, offset string) (Reply, error) {
-	return c.do(ctx, http.MethodGet, stream+"?offset="+offset, nil, []Field{{"Accept", "application/x-ndjson"}})
+	return c.Do(ctx, http.MethodGet, stream+"?offset="+offset, nil, Field{"Accept", "application/x-ndjson"})
 }
 
 // Poll is a long-poll from offset.
 func (c *Client) Poll(ctx context.Context, stream, offset string) (Reply, error) {
-	return c.do(ctx, http.MethodGet, stream+"?live=long-poll&offset="+offset, nil, nil)
+	return c.Do(ctx, http.MethodGet, stream+"?live=long-poll&offset="+offset, nil)
 }
 
-func (c *Client) do(ctx context.Context, method, target string, body []byte, fields []Field) (Reply, error) {
+// Do sends any request. The target is a name with an optional query.
+func (c *Client) Do(ctx context.Context, method, target string, body []byte, fields ...Field) (Reply, error) {
 	response, err := c.send(ctx, method, target, body, fields)
 	if err != nil {
 		return Reply{}, err
@@ -147,10 +160,7 @@ func (c *Client) do(ctx context.Context, method, target string, body []byte, fie
 }
 
 func (c *Client) send(ctx context.Context, method, target string, body []byte, fields []Field) (*http.Response, error) {
-	if !strings.HasPrefix(target, "/") {
-		target = Root + target
-	}
-	request, err := http.NewRequestWithContext(ctx, method, c.base+target, bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, method, c.base+Path(target), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

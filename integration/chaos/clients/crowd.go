@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -18,24 +20,42 @@ type Crowd struct {
 	world   *world
 	workers []worker
 	tailers []*tailer
+	hook    *subscriber
 	last    *plain // who writes before and after everybody else
 }
 
 var errNotMade = errors.New("the streams could not be made")
 
-// New makes the clients of the nodes at the addresses given, such as
-// "http://127.0.0.1:4437", whose clocks will differ by skew at most. Their choices
-// follow from the seed.
+// Options configure a Crowd.
+type Options struct {
+	Seed  uint64
+	Nodes []*wire.Client // of nodes and edges
+	Skew  time.Duration  // the largest difference between the clocks of two nodes
+	// Quiet is the mean pause of a client between two steps, except during a Burst. The seed then
+	// also chooses which clients are less active. With 0, all clients work at full speed.
+	Quiet time.Duration
+	// Webhook is the URL at which the caller serves Receiver. If it is empty, no webhook is created.
+	Webhook string
+}
+
+// New returns clients that work at full speed on the nodes at the given URLs.
 func New(seed uint64, urls []string, skew time.Duration) *Crowd {
-	nodes := make([]*wire.Client, len(urls))
-	for i, url := range urls {
-		nodes[i] = wire.New(url)
+	o := Options{Seed: seed, Skew: skew}
+	for _, url := range urls {
+		o.Nodes = append(o.Nodes, wire.New(url))
 	}
-	c := &Crowd{world: newWorld(nodes, &notebook{begin: time.Now(), skew: skew})}
+	return NewWith(o)
+}
+
+// NewWith returns clients whose choices follow from the seed.
+func NewWith(o Options) *Crowd {
+	c := &Crowd{world: newWorld(o.Nodes, &notebook{begin: time.Now(), skew: o.Skew, done: map[string]int{}})}
+	c.world.pace.quiet, c.world.pace.wake = o.Quiet, make(chan struct{})
 	ids := 0
 	hire := func() person {
 		ids++
-		return person{id: ids, world: c.world, random: rand.New(rand.NewPCG(seed, uint64(ids)))}
+		random := rand.New(rand.NewPCG(o.Seed, uint64(ids)))
+		return person{id: ids, world: c.world, random: random, idle: []int{1, 1, 3, 8}[random.IntN(4)]}
 	}
 	for number := range 3 {
 		c.workers = append(c.workers, &producer{person: hire(), number: number + 1, next: map[string]int{}})
@@ -43,18 +63,51 @@ func New(seed uint64, urls []string, skew time.Duration) *Crowd {
 	for range 2 {
 		c.workers = append(c.workers, &plain{hire()}, &reader{hire()})
 	}
+	ttl := outlasting(o.Skew + 2*o.Quiet)
 	c.workers = append(c.workers, &closer{person: hire()}, &phoenix{person: hire()},
 		&forker{person: hire()}, &testator{person: hire()}, &hauler{person: hire()}, &hauler{person: hire()},
-		&mayfly{person: hire(), ttl: time.Second}, &mayfly{person: hire(), ttl: outlasting(skew)},
-		&mayfly{person: hire(), ttl: outlasting(skew), shared: true}, &tenant{person: hire()}, &tenant{person: hire()},
-		&publisher{hire()}, &publisher{hire()})
+		&mayfly{person: hire(), ttl: time.Second}, &mayfly{person: hire(), ttl: ttl},
+		&mayfly{person: hire(), ttl: ttl, shared: true}, &tenant{person: hire()}, &tenant{person: hire()},
+		&publisher{hire()}, &publisher{hire()}, &watcher{person: hire()},
+		newRecorder(hire()), newAccountant(hire()), newSubscriber(hire(), ""))
 	for number := range 4 {
 		t := newTailer(hire(), number%2 == 0)
 		c.tailers = append(c.tailers, t)
 		c.workers = append(c.workers, t)
 	}
 	c.last = &plain{hire()}
+	if o.Webhook != "" {
+		c.hook = newSubscriber(hire(), o.Webhook)
+		c.workers = append(c.workers, c.hook)
+	}
 	return c
+}
+
+// Receiver returns the endpoint of the webhook.
+func (c *Crowd) Receiver() http.Handler { return c.hook }
+
+// Healthy tells the clients whether the cluster is free of faults from now on. Once it has been for
+// some time, every request must be answered, and live readers must get their data.
+func (c *Crowd) Healthy(healthy bool) {
+	n := c.world.notes
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch {
+	case !healthy:
+		n.healthy = time.Time{}
+	case n.healthy.IsZero():
+		n.healthy = time.Now()
+		for _, node := range c.world.nodes {
+			node.Forget() // a fault may have left dead connections
+		}
+	}
+}
+
+// Done returns how often each of Kinds has succeeded.
+func (c *Crowd) Done() map[string]int {
+	c.world.notes.mu.Lock()
+	defer c.world.notes.mu.Unlock()
+	return maps.Clone(c.world.notes.done)
 }
 
 // Prepare makes the lasting streams, the pairs and the documents.
@@ -79,7 +132,7 @@ func (c *Crowd) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, w := range c.workers {
 		all.Go(func() {
-			for ctx.Err() == nil {
+			for w.rest(ctx); ctx.Err() == nil; w.rest(ctx) {
 				w.step(ctx)
 			}
 		})

@@ -1,21 +1,27 @@
-// Package clients is the crowd that uses a cluster while it suffers, and that writes
-// down what it asked and what it was told.
+// Package clients is the workload of the fault tests, on real processes and in the simulation. It
+// uses every operation of the product, and sends each request to a random node or edge.
 //
-// It owns the workers (producers that repeat an append until it is answered, writers
-// that repeat nothing, closers, those who delete streams and make them again, forkers,
-// those who fork a stream and delete it, those whose streams have a TTL, those who make and
-// delete buckets, one who writes much, publishers of snapshots, readers of the tail, live
-// readers that reconnect where they were), the streams that they share, and the reading of
-// answers into outcomes. Each request goes to a node drawn by chance. An answer that no rule
-// allows is a surprise, and is reported beside the history.
+// Most clients share streams and record their operations in a history, which package linear checks.
+// Transactions, snapshots, attributes and listings are recorded as operations on streams, so that
+// one model covers them. The streams are:
 //
-// Streams are of nine sorts. Lasting ones are made before the run and live through it;
-// closing ones are made and closed; reborn ones are deleted and made again; forks begin
-// with a part of a lasting one, or with all of one that is deleted then; mayflies expire
-// when they are not used; hauled ones are large, and nobody but who made them writes to
-// them; those in buckets come and go, as their buckets do; pairs are two streams each, to
-// which only transactions write; of documents only the snapshots are looked at.
+//	lasting   created first and never deleted; live readers follow them
+//	closing   created, written and closed
+//	reborn    deleted and created again
+//	fork      a fork of a lasting stream, or of a pair in another bucket
+//	heir      a fork whose source is deleted
+//	mayfly    has a TTL
+//	hauled    large, with one writer
+//	watched   has one writer, who waits for its own append as a live reader
+//	pair      two streams that only transactions write
+//	document  only its snapshots or attributes are read
+//	/bucket-  streams of a bucket that is created and deleted
 //
-// What each worker chooses follows from the seed; how the workers interleave does not.
-// The package judges nothing (see integration/linear) and knows no faults.
+// The other clients are the only writers of their resources, and check each answer themselves:
+// recorder (records, epochs, trims, bootstraps), accountant (usage, quotas, purges) and subscriber
+// (pull-wake and webhooks). An answer that breaks a rule is a surprise, and is reported beside the
+// history.
+//
+// The seed determines what each client chooses, but not how the clients interleave. The package
+// injects no faults.
 package clients

@@ -24,6 +24,7 @@ var (
 // answered, live readers get to the end, and every node is asked about every stream.
 // An error says that the healed cluster does not do its work before ctx is done.
 func (c *Crowd) Finish(ctx context.Context) error {
+	c.world.ending.Store(true)
 	for _, w := range c.workers {
 		if d, ok := w.(debtor); ok {
 			for d.owes() && ctx.Err() == nil {
@@ -134,7 +135,12 @@ func disputed(finals []linear.Final) (streams []string) {
 // Successor asks a node that was made from the store of the others about every bucket, and every stream that does
 // not expire: a TTL begins anew there.
 func (c *Crowd) Successor(ctx context.Context, url string) error {
-	c.world.nodes = append(c.world.nodes, wire.New(url))
+	return c.Restored(ctx, wire.New(url))
+}
+
+// Restored is Successor for a given client.
+func (c *Crowd) Restored(ctx context.Context, node *wire.Client) error {
+	c.world.nodes = append(c.world.nodes, node)
 	lasting := slices.DeleteFunc(c.world.streams(), func(stream string) bool { return strings.HasPrefix(stream, "mayfly/") })
 	finals, err := c.askStreams(ctx, len(c.world.nodes), lasting)
 	c.world.notes.succeed(finals)

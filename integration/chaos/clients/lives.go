@@ -86,7 +86,7 @@ func (p *phoenix) step(ctx context.Context) {
 	p.pause(ctx, 4*think)
 }
 
-// forker reads a lasting stream and forks it at the end of what it read.
+// forker reads a lasting stream and forks it at the end of what it read. A fork of a pair crosses buckets.
 type forker struct {
 	person
 	owed *linear.Op
@@ -112,14 +112,18 @@ func (f *forker) step(ctx context.Context) {
 
 func (f *forker) draw(ctx context.Context) bool {
 	source := f.world.lasting[f.random.IntN(len(f.world.lasting))]
-	read := &linear.Op{Stream: source, Kind: linear.Read}
-	reply := f.ask(ctx, read, fromStart(source))
+	sort := "fork"
+	if f.chance(3) {
+		source, sort = f.world.pairs[f.random.IntN(len(f.world.pairs))], "fork/copy"
+	}
+	read, path := &linear.Op{Stream: source, Kind: linear.Read}, paths(source)[0]
+	reply := f.ask(ctx, read, fromStart(path))
 	if read.Outcome != linear.OK || read.Torn != "" || !reply.UpToDate() || !f.world.mayFork(f.id) {
 		return false
 	}
 	f.owed = &linear.Op{
-		Stream: f.world.name("fork"), Kind: linear.Create, Inherits: read.Content, Base: read.Tail,
+		Stream: f.world.name(sort), Kind: linear.Create, Inherits: read.Content, Base: read.Tail,
 	}
-	f.from = wire.ForkOf(source, reply.Next(), 0)
+	f.from = wire.ForkOf(path, reply.Next(), 0)
 	return true
 }

@@ -18,6 +18,24 @@ type notebook struct {
 	ops       []linear.Op
 	finals    []linear.Final
 	surprises []string
+	done      map[string]int // successes by kind of operation
+	healthy   time.Time      // since when there is no fault; zero if there may be one
+}
+
+// count records a success of each kind.
+func (n *notebook) count(kinds ...string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, kind := range kinds {
+		n.done[kind]++
+	}
+}
+
+// settled reports whether the cluster has had time to recover from its last fault.
+func (n *notebook) settled() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return !n.healthy.IsZero() && time.Since(n.healthy) >= recovery
 }
 
 // now is the time since the history began, by the monotonic clock.

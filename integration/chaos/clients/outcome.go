@@ -75,6 +75,8 @@ func refusal(o *linear.Op, reply wire.Reply) (surprise string) {
 		o.Outcome = linear.Filled
 	case reply.Status == http.StatusConflict && reply.Closed():
 		o.Outcome = linear.Shut
+	case reply.Status == http.StatusPreconditionFailed && o.Conditional:
+		o.Outcome = linear.Unmet
 	case reply.Header.Get("Producer-Expected-Seq") != "":
 		o.Outcome = linear.Gap
 	default:

@@ -43,6 +43,7 @@ func TestAnswersBecomeOutcomes(t *testing.T) {
 		{plain, answer(409, "Stream-Closed", "true"), linear.Shut},
 		{plain, answer(429), linear.Refused},
 		{plain, answer(500), linear.Unknown},
+		{linear.Op{Kind: linear.Append, Conditional: true}, answer(412), linear.Unmet},
 		{produced, answer(200), linear.OK},
 		{produced, answer(204), linear.Repeated},
 		{produced, answer(409, "Producer-Expected-Seq", "3"), linear.Gap},
@@ -87,7 +88,7 @@ func TestATransactionHasOneAnswer(t *testing.T) {
 // TestUnheardOfAnswersAreSurprises wants a status that no rule allows, and an offset
 // that is none, to be told.
 func TestUnheardOfAnswersAreSurprises(t *testing.T) {
-	for _, reply := range []wire.Reply{answer(403), answer(307), answer(204, "Stream-Next-Offset", "soon")} {
+	for _, reply := range []wire.Reply{answer(403), answer(412), answer(307), answer(204, "Stream-Next-Offset", "soon")} {
 		o := linear.Op{Kind: linear.Append}
 		if surprise := settle(&o, reply, nil); surprise == "" {
 			t.Errorf("an append answered %v, offset %q: %s, and no surprise", reply, reply.Next(), o.Outcome)

@@ -69,14 +69,23 @@ func transact(o *linear.Op, streams ...string) request {
 	}
 }
 
+// partAnswer is the answer to one append of a batch or transaction.
+type partAnswer struct {
+	Status int
+	Next   string `json:"stream_next_offset"`
+}
+
+func answersOf(reply wire.Reply) (answers []partAnswer) {
+	if json.Unmarshal(reply.Body, &answers) != nil {
+		return nil
+	}
+	return answers
+}
+
 // unite makes the answer to a transaction that to an append. No rule allows the answer if it differs between the streams.
 func unite(reply wire.Reply) wire.Reply {
-	var answers []struct {
-		Status int
-		Next   string `json:"stream_next_offset"`
-	}
-	odd := wire.Reply{Body: reply.Body}
-	if json.Unmarshal(reply.Body, &answers) != nil || len(answers) == 0 {
+	answers, odd := answersOf(reply), wire.Reply{Body: reply.Body}
+	if len(answers) == 0 {
 		return odd
 	}
 	first := answers[0]

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,7 +15,8 @@ import (
 
 // publisher publishes snapshots of documents, which other publishers do, too. Each snapshot has what the last one had and an
 // append more, and is published only if that one is still the last. So the snapshots of a document are one stream to a
-// history: to publish is to append, and each snapshot is a read of everything.
+// history: to publish is to append, and each snapshot is a read of everything. Some documents are kept
+// in the attributes of their stream instead, which are replaced with If-Match.
 type publisher struct{ person }
 
 func isDocument(stream string) bool { return strings.HasPrefix(stream, "document/") }
@@ -23,9 +25,41 @@ func (p *publisher) step(ctx context.Context) {
 	defer p.pause(ctx, 5*think)
 	read := &linear.Op{Stream: p.world.documents[p.random.IntN(len(p.world.documents))], Kind: linear.Read}
 	last := p.ask(ctx, read, newest(read.Stream))
-	if read.Outcome == linear.OK {
-		o := &linear.Op{Stream: read.Stream, Kind: linear.Append, Token: p.token(), Size: linear.MinSize}
+	o := &linear.Op{Stream: read.Stream, Kind: linear.Append, Token: p.token(), Size: linear.MinSize, Conditional: true, IfTail: read.Tail}
+	switch {
+	case read.Outcome != linear.OK:
+	case !inAttributes(o.Stream):
 		p.ask(ctx, o, succeeding(o, last))
+	case read.Tail < maxAttributes:
+		p.ask(ctx, o, extendAttributes(o, last))
+	}
+}
+
+func inAttributes(document string) bool { return strings.HasPrefix(document, "document/attrs-") }
+
+// maxAttributes keeps a document below the server's limit of 16 KiB for attributes.
+const maxAttributes = 14_000
+
+// attributes hold a document as their title.
+type attributes struct {
+	Title string `json:"title"`
+}
+
+func readAttributes(document string) request {
+	return func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+		reply, err := node.Do(ctx, http.MethodGet, "__ds/attrs/"+document, nil)
+		if a := (attributes{}); reply.OK() && json.Unmarshal(reply.Body, &a) == nil {
+			reply.Body = []byte(a.Title)
+		}
+		return ofSnapshot(reply, len(reply.Body)), err
+	}
+}
+
+func extendAttributes(o *linear.Op, last wire.Reply) request {
+	content := slices.Concat(last.Body, linear.Payload(o.Token, o.Size))
+	return func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+		reply, err := node.Create(ctx, "__ds/attrs/"+o.Stream, encode(attributes{string(content)}), asJSON(), ifMatch(last))
+		return ofSnapshot(reply, len(content)), err
 	}
 }
 
@@ -36,6 +70,9 @@ const replacements = 10
 
 // newest reads the newest snapshot. Another one may take its place between the two requests that this needs.
 func newest(document string) request {
+	if inAttributes(document) {
+		return readAttributes(document)
+	}
 	return func(ctx context.Context, node *wire.Client) (reply wire.Reply, err error) {
 		for range replacements {
 			if reply, err = node.Read(ctx, snapshotOf(document), ""); err != nil || !reply.Gone() {

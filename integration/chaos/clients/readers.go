@@ -2,23 +2,30 @@ package clients
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
 
 	"ursula/integration/linear"
 	"ursula/integration/wire"
 )
 
-// reader asks for the tail: by HEAD, by a read of nothing at the tail, or by a read of
-// everything.
+// reader asks for the tail: by HEAD, by a read of nothing at the tail, by a read of
+// everything, or by a listing.
 type reader struct{ person }
 
 func (r *reader) step(ctx context.Context) {
 	stream := r.world.pick(r.random)
 	all := paths(stream)
 	path := all[r.random.IntN(len(all))]
-	switch r.random.IntN(4) {
-	case 0:
+	switch choice := r.random.IntN(5); {
+	case choice == 4 && !strings.HasPrefix(stream, "mayfly/"): // a listing omits a stream before its expiry is committed
+		r.list(ctx, stream, path)
+	case choice == 0:
 		r.ask(ctx, &linear.Op{Stream: stream, Kind: linear.Read}, fromStart(path))
-	case 1:
+	case choice == 1:
 		r.ask(ctx, &linear.Op{Stream: stream, Kind: linear.Head}, atTail(path))
 	default:
 		r.ask(ctx, &linear.Op{Stream: stream, Kind: linear.Head}, head(path))
@@ -36,4 +43,52 @@ func atTail(stream string) request {
 
 func fromStart(stream string) request {
 	return func(ctx context.Context, node *wire.Client) (wire.Reply, error) { return node.Read(ctx, stream, "-1") }
+}
+
+// listing is one page of a list of streams or buckets.
+type listing struct {
+	Streams, Buckets []struct {
+		Stream string `json:"stream_id"`
+		Bucket string `json:"bucket_id"`
+		Next   string `json:"next_offset"`
+		Status string
+	}
+	Cursor string `json:"next_cursor"`
+	More   bool   `json:"has_more"`
+}
+
+// list looks for a stream or bucket in a listing, which the history treats as a HEAD.
+func (p *person) list(ctx context.Context, stream, path string) {
+	list, id := "__ds/streams", path
+	o := &linear.Op{Stream: stream, Kind: linear.Head}
+	if bucket, rest, _ := strings.Cut(path[1:], "/"); o.OnBucket() {
+		list, id = "/v1/buckets", bucket
+	} else if path[0] == '/' {
+		list, id = "/"+bucket+"/streams", rest
+	}
+	query := "?limit=5&prefix=" + url.QueryEscape(id[:len(id)-1])
+	p.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+		found, last := wire.Reply{Status: http.StatusNotFound, Header: http.Header{}}, ""
+		for page, after := (listing{More: true}), ""; page.More; after = "&after=" + url.QueryEscape(page.Cursor) {
+			reply, err := node.Do(ctx, http.MethodGet, list+query+after, nil)
+			if page = (listing{}); err != nil || !reply.OK() || json.Unmarshal(reply.Body, &page) != nil {
+				return reply, err
+			}
+			for _, entry := range append(page.Streams, page.Buckets...) {
+				name := entry.Stream + entry.Bucket
+				if name <= last {
+					p.world.notes.surprise("%s%s lists %q after %q", list, query, name, last)
+				}
+				if last = name; name == id {
+					found.Status = http.StatusOK
+					found.Header.Set("Stream-Next-Offset", entry.Next)
+					found.Header.Set("Stream-Closed", fmt.Sprint(entry.Status == "Closed"))
+				}
+			}
+		}
+		return found, nil
+	})
+	if o.Outcome == linear.OK {
+		p.world.notes.count(kindListing)
+	}
 }

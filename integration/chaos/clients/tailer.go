@@ -28,7 +28,7 @@ func newTailer(p person, sse bool) *tailer {
 }
 
 func (t *tailer) step(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(t.random.Int64N(int64(steady))))
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(t.random.Int64N(int64(steady+8*t.world.pace.quiet))))
 	defer cancel()
 	t.connect(ctx, func() bool { return false })
 	t.pause(ctx, think)
@@ -104,6 +104,11 @@ func (t *tailer) take(data []byte, next string) bool {
 	t.offset = next
 	if len(data) > 0 {
 		t.tail.Sights = append(t.tail.Sights, linear.Sight{At: t.world.notes.now(), Tail: at})
+		if t.sse {
+			t.world.notes.count(kindSSE)
+		} else {
+			t.world.notes.count(kindLongPoll)
+		}
 	}
 	return true
 }

@@ -13,6 +13,11 @@ type tenant struct{ person }
 func (t *tenant) step(ctx context.Context) {
 	defer t.pause(ctx, 5*think)
 	bucket, streams := t.world.bucket()
+	if t.chance(6) {
+		name := append(streams, bucket)[t.random.IntN(len(streams)+1)]
+		t.list(ctx, name, name)
+		return
+	}
 	if t.chance(2) {
 		o := &linear.Op{Stream: bucket, Kind: linear.Create}
 		if t.chance(2) {

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -18,12 +19,16 @@ const (
 	again = 50 * time.Millisecond
 	// politeness is the mean pause after a 503, which asks for one.
 	politeness = 200 * time.Millisecond
+	// recovery is how long a cluster may take to serve everything again after its last fault.
+	recovery = 40 * time.Second
 )
 
 // worker asks one thing after the other.
 type worker interface {
 	// step asks once, or finishes what an earlier step left open.
 	step(ctx context.Context)
+	// rest waits until the next step is due.
+	rest(ctx context.Context)
 }
 
 // debtor is a worker that must not end with a question open.
@@ -38,6 +43,7 @@ type person struct {
 	world  *world
 	random *rand.Rand
 	seq    int // number of the next append
+	idle   int // the client is this many times less active than others
 }
 
 // request is one HTTP request to one node.
@@ -48,6 +54,7 @@ type request func(ctx context.Context, node *wire.Client) (wire.Reply, error)
 func (p *person) ask(ctx context.Context, o *linear.Op, send request) wire.Reply {
 	reply := p.try(ctx, p.anyNode(), o, send)
 	p.world.notes.add(*o)
+	p.world.notes.count(kindsOf(o)...)
 	if reply.Unsure() {
 		p.pause(ctx, politeness)
 	}
@@ -58,11 +65,9 @@ func (p *person) anyNode() int { return p.random.IntN(len(p.world.nodes)) + 1 }
 
 // try sends a request to a node and reads the answer into the operation.
 func (p *person) try(ctx context.Context, node int, o *linear.Op, send request) wire.Reply {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	notes := p.world.notes
 	o.Client, o.Node, o.Invoked = p.id, node, notes.now()
-	reply, err := send(ctx, p.world.nodes[node-1])
+	reply, err := p.call(ctx, node, string(o.Kind)+" "+o.Stream, send)
 	o.Returned = notes.now()
 	surprise := settle(o, reply, err)
 	if o.Kind == linear.Read && o.Outcome == linear.OK {
@@ -78,6 +83,22 @@ func (p *person) try(ctx context.Context, node int, o *linear.Op, send request) 
 		notes.surprise("%s", surprise)
 	}
 	return reply
+}
+
+// call sends a request with a timeout. A cluster that has been healthy for some time must answer it.
+func (p *person) call(ctx context.Context, node int, what string, send request) (wire.Reply, error) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	reply, err := send(limited, p.world.nodes[node-1])
+	if failed := reply.Unsure() || errors.Is(err, context.DeadlineExceeded); failed && ctx.Err() == nil && p.world.notes.settled() {
+		p.world.notes.surprise("unavailable: %s at node %d, without a fault for %v: %v, %v", what, node, recovery, reply, err)
+	}
+	return reply, err
+}
+
+// split returns a copy of the client for another goroutine.
+func (p *person) split() *person {
+	return &person{id: p.id, world: p.world, random: rand.New(rand.NewPCG(p.random.Uint64(), 0))}
 }
 
 // chance is true once in n times.

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"ursula/integration/wire"
 )
@@ -14,7 +15,7 @@ const (
 	lastingStreams = 3
 	rebornStreams  = 2
 	pairs          = 2
-	documents      = 2
+	documents      = 2 // of snapshots, and as many of attributes
 	maxForks       = 8 // of one worker
 	bucketUses     = 40
 )
@@ -24,11 +25,14 @@ const (
 type world struct {
 	nodes   []*wire.Client
 	notes   *notebook
+	pace    pace
 	lasting []string
 	reborn  []string
 	pairs   []string
 
 	documents []string
+
+	ending atomic.Bool // the clients only finish what they began
 
 	mu    sync.Mutex
 	named int         // streams that were named so far
@@ -51,7 +55,7 @@ func newWorld(nodes []*wire.Client, notes *notebook) *world {
 		w.pairs = append(w.pairs, fmt.Sprintf("pair/%d", i))
 	}
 	for i := range documents {
-		w.documents = append(w.documents, fmt.Sprintf("document/%d", i))
+		w.documents = append(w.documents, fmt.Sprintf("document/%d", i), fmt.Sprintf("document/attrs-%d", i))
 	}
 	w.all = slices.Concat(w.lasting, w.reborn, w.pairs, w.documents)
 	return w

@@ -2,6 +2,9 @@ package clients
 
 import (
 	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
 
 	"ursula/integration/linear"
 	"ursula/integration/wire"
@@ -12,12 +15,52 @@ type plain struct{ person }
 
 func (p *plain) step(ctx context.Context) {
 	o := &linear.Op{Stream: p.world.pick(p.random), Kind: linear.Append, Token: p.token(), Size: p.size()}
-	if isPair(o.Stream) && p.chance(3) {
+	switch {
+	case isPair(o.Stream) && p.chance(3):
 		p.spoil(ctx, o)
-	} else {
+	case slices.Contains(p.world.lasting, o.Stream) && p.chance(4):
+		p.sendIfUnchanged(ctx, o)
+	case slices.Contains(p.world.lasting, o.Stream) && p.chance(4):
+		if p.ask(ctx, o, inBatch(o)); o.Outcome == linear.OK {
+			p.world.notes.count(kindBatch)
+		}
+	default:
 		p.send(ctx, o)
 	}
 	p.pause(ctx, think)
+}
+
+// sendIfUnchanged appends on the condition that the stream still has the ETag that a HEAD returned.
+func (p *plain) sendIfUnchanged(ctx context.Context, o *linear.Op) {
+	seen := &linear.Op{Stream: o.Stream, Kind: linear.Head}
+	reply := p.ask(ctx, seen, head(o.Stream))
+	if seen.Outcome != linear.OK {
+		return
+	}
+	o.Conditional, o.IfTail = true, seen.Tail
+	p.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+		return node.Append(ctx, o.Stream, linear.Payload(o.Token, o.Size), ifMatch(reply))
+	})
+}
+
+func ifMatch(seen wire.Reply) wire.Field {
+	return wire.Field{Name: "If-Match", Value: seen.Header.Get("ETag")}
+}
+
+// inBatch sends the two halves of an append as a batch. If the batch is not atomic, readers find a torn append.
+func inBatch(o *linear.Op) request {
+	var body []byte
+	for half := range slices.Chunk(linear.Payload(o.Token, o.Size), (o.Size+1)/2) {
+		body = append(binary.BigEndian.AppendUint32(body, uint32(len(half))), half...)
+	}
+	return func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+		reply, err := node.Append(ctx, "__ds/append-batch/"+o.Stream, body)
+		if answers := answersOf(reply); reply.OK() && len(answers) == 2 {
+			reply.Status = max(answers[0].Status, answers[1].Status)
+			reply.Header.Set("Stream-Next-Offset", answers[1].Next)
+		}
+		return reply, err
+	}
 }
 
 func (p *plain) send(ctx context.Context, o *linear.Op) {
@@ -36,6 +79,9 @@ func (p *plain) spoil(ctx context.Context, o *linear.Op) {
 	}
 }
 
+// rangeProducer is the producer whose appends take three sequence numbers each.
+const rangeProducer = 3
+
 // write appends to a stream, or to both of a pair.
 func write(o *linear.Op) request {
 	if isPair(o.Stream) {
@@ -44,6 +90,9 @@ func write(o *linear.Op) request {
 	var fields []wire.Field
 	if o.Producer > 0 {
 		fields = wire.Producer(producerID(o.Producer), 0, o.Seq)
+	}
+	if o.Producer == rangeProducer {
+		fields[2] = wire.Field{Name: "Producer-Seq-Range", Value: fmt.Sprintf("%d-%d", 3*o.Seq, 3*o.Seq+2)}
 	}
 	return func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
 		return node.Append(ctx, o.Stream, linear.Payload(o.Token, o.Size), fields...)
