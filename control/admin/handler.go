@@ -9,12 +9,16 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/cold/manifest"
+	"ursula/core/httpapi/problem"
+	"ursula/core/objstore/moving"
 )
 
 // Cluster is what the API administers. Methods may be called concurrently, and
@@ -146,4 +150,249 @@ func readJSON(w http.ResponseWriter, r *http.Request, into any) error {
 		return fmt.Errorf("%w: %w", errBody, err)
 	}
 	return nil
+}
+
+func (h *handler) status(w http.ResponseWriter, _ *http.Request) error {
+	return writeJSON(w, http.StatusOK, Status{h.Node, h.Version, h.Boot, h.cluster.Status()})
+}
+
+// change writes a member list and answers with its version.
+func (h *handler) change(w http.ResponseWriter, r *http.Request, change func(membership.List, time.Time) (membership.List, error)) error {
+	var asked accepted
+	err := h.cluster.Update(r.Context(), func(list membership.List) (membership.List, error) {
+		if list.Version == 0 {
+			return list, errNotYet
+		}
+		next, err := change(list, time.Now())
+		asked.MemberList, asked.Roster = next.Version, next.Version
+		return next, err
+	})
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusAccepted, asked)
+}
+
+func (h *handler) add(w http.ResponseWriter, r *http.Request) error {
+	var body memberRequest
+	if err := readJSON(w, r, &body); err != nil {
+		return err
+	}
+	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
+		return list.Add(membership.Peer(body), now)
+	})
+}
+
+func (h *handler) remove(w http.ResponseWriter, r *http.Request) error {
+	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
+		return list.Remove(r.PathValue("id"), now)
+	})
+}
+
+func (h *handler) replace(w http.ResponseWriter, r *http.Request) error {
+	var body memberRequest
+	if err := readJSON(w, r, &body); err != nil {
+		return err
+	}
+	id := r.PathValue("id")
+	if body.ID == "" {
+		body.ID = id
+	}
+	runs := body.ID == id && h.cluster.Runs(r.Context(), id)
+	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
+		if m, _ := list.Find(id); runs && m.State == membership.Joining && m.Address == body.Address {
+			return list, nil // it has come already
+		} else if runs {
+			return list, fmt.Errorf("%w: stop node %s first, and see that nothing starts it with the disk that it has", errRuns, id)
+		}
+		return list.Replace(id, membership.Peer(body), now)
+	})
+}
+
+func (h *handler) drain(w http.ResponseWriter, r *http.Request) error {
+	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
+		return list.Drain(r.PathValue("id"), now)
+	})
+}
+
+func (h *handler) undrain(w http.ResponseWriter, r *http.Request) error {
+	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
+		return list.Undrain(r.PathValue("id"), now)
+	})
+}
+
+func (h *handler) transfer(w http.ResponseWriter, r *http.Request) error {
+	var body transferRequest
+	if err := readJSON(w, r, &body); err != nil {
+		return err
+	}
+	group, err := strconv.ParseUint(r.PathValue("group"), 10, 32)
+	if err != nil {
+		return ErrGroup
+	}
+	if err := transferable(h.cluster.Status(), uint32(group), body.To); err != nil {
+		return err
+	}
+	if err := h.cluster.Transfer(r.Context(), uint32(group), body.To); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// transferable refuses a leader who would be made to give the group away again at once.
+func transferable(s placement.Status, group uint32, to string) error {
+	i := slices.IndexFunc(s.Groups, func(g placement.GroupStatus) bool { return g.ID == group })
+	if i < 0 {
+		return ErrGroup
+	}
+	if !slices.Contains(s.Groups[i].Voters, to) {
+		return fmt.Errorf("%w: %q", errNoVoter, to)
+	}
+	for _, m := range s.Members {
+		switch {
+		case m.ID != to:
+		case !m.Reachable:
+			return fmt.Errorf("%w: node %s does not answer", errNoLead, to)
+		case m.State != membership.Active:
+			return fmt.Errorf("%w: node %s is %s", errNoLead, to, m.State)
+		case m.Unfit != "":
+			return fmt.Errorf("%w: node %s is unfit: %s", errNoLead, to, m.Unfit)
+		case m.Cold.Store != "" && m.Health.Store == placement.StoreFailing:
+			return fmt.Errorf("%w: the object store of node %s fails", errNoLead, to)
+		}
+	}
+	return nil
+}
+
+// stop ends this process. A caller that means a certain process names its boot,
+// so that a repeated request does not end the next one.
+func (h *handler) stop(w http.ResponseWriter, r *http.Request) error {
+	if boot := r.URL.Query().Get("boot"); boot != "" && boot != h.Boot {
+		return errBoot
+	}
+	w.WriteHeader(http.StatusAccepted)
+	h.Stop()
+	return nil
+}
+
+// Status is the cluster as one node sees it, and which node that is.
+type Status struct {
+	Node    string `json:"node"`
+	Version string `json:"version"` // of the program
+	Boot    string `json:"boot"`    // names the process: another one after each start
+	placement.Status
+}
+
+// accepted answers a change of the member list.
+type accepted struct {
+	MemberList uint64 `json:"member_list"` // version that asks for it
+	Roster     uint64 `json:"roster"`      // the deprecated name of MemberList
+}
+
+// memberRequest names a node to be added.
+type memberRequest struct {
+	ID      string `json:"id"`
+	Address string `json:"address"`
+}
+
+type transferRequest struct {
+	To string `json:"to"`
+}
+
+// StandalonePath is where a node that is no member of a cluster describes itself. /v1/cluster
+// answers 404 there, which is how programs tell the two apart.
+const StandalonePath = "/v1/node/status"
+
+// NewStandalone returns the handler of StandalonePath. Of the options it uses Node, Version and Boot.
+func NewStandalone(status func() placement.Status, o Options) http.Handler {
+	o.Log, o.Secret = slog.New(slog.DiscardHandler), func() string { return "" }
+	return (&handler{Options: o}).serve([]route{{"GET", StandalonePath, func(h *handler, w http.ResponseWriter, _ *http.Request) error {
+		return writeJSON(w, http.StatusOK, Status{h.Node, h.Version, h.Boot, status()})
+	}}})
+}
+
+// AnyStatus is Status, but also describes a standalone node, as if it were a cluster.
+func (c *Client) AnyStatus(ctx context.Context) (Status, error) {
+	s, err := c.Status(ctx)
+	if p := new(Problem); errors.As(err, &p) && p.Code == "no-cluster" {
+		err = c.call(ctx, http.MethodGet, nil, &s, "v1", "node", "status")
+	}
+	return s, err
+}
+
+// Refusals that are the handler's own.
+var (
+	errBody    = errors.New("request body is not JSON of the documented form")
+	errTooBig  = errors.New("request body is larger than 64 KiB")
+	errMethod  = errors.New("method is not allowed here")
+	errPath    = errors.New("no such path")
+	errNoVoter = errors.New("not a voter of the group")
+	errNoLead  = errors.New("the node may not lead")
+	errRuns    = errors.New("its process runs")
+	errBoot    = errors.New("another process runs by now")
+	errQuery   = errors.New("query is not of the documented form")
+	errBusy    = errors.New("another digest is being computed")
+	errNotYet  = errors.New("the cluster has not begun yet")
+	errSecret  = errors.New("this needs the cluster's admin secret: give ursula ctl --secret-file DATA/admin-secret, of the data directory of any member")
+)
+
+// ErrGroup says that there is no such group.
+var ErrGroup = errors.New("no such group")
+
+// answers is the one table from errors to what the client sees. The first line
+// whose error is in the chain counts.
+func answers() []struct {
+	err    error
+	status int
+	code   string
+} {
+	return []struct {
+		err    error
+		status int
+		code   string
+	}{
+		{errBody, http.StatusBadRequest, "invalid-request"},
+		{errTooBig, http.StatusRequestEntityTooLarge, "body-too-large"},
+		{errMethod, http.StatusMethodNotAllowed, "method-not-allowed"},
+		{errPath, http.StatusNotFound, "not-found"},
+		{errQuery, http.StatusBadRequest, "invalid-request"},
+		{ErrGroup, http.StatusNotFound, "no-such-group"},
+		{errNoVoter, http.StatusConflict, "not-a-voter"},
+		{errNoLead, http.StatusConflict, "may-not-lead"},
+		{errRuns, http.StatusConflict, "member-runs"},
+		{errBoot, http.StatusConflict, "another-process"},
+		{errSecret, http.StatusUnauthorized, "secret-needed"},
+		{manifest.ErrBackupName, http.StatusBadRequest, "invalid-request"},
+		{manifest.ErrBackupExists, http.StatusConflict, "backup-exists"},
+		{manifest.ErrNoBackup, http.StatusNotFound, "no-such-backup"},
+		{manifest.ErrNone, http.StatusConflict, "no-manifest"},
+		{ErrNoFormerStore, http.StatusNotFound, "no-such-store"},
+		{moving.ErrNeeded, http.StatusConflict, "store-needed"},
+		{membership.ErrInvalid, http.StatusBadRequest, "invalid-member"},
+		{membership.ErrUnknown, http.StatusNotFound, "no-such-member"},
+		{membership.ErrExists, http.StatusConflict, "member-exists"},
+		{membership.ErrFull, http.StatusConflict, "too-many-members"},
+		{membership.ErrStore, http.StatusConflict, "store-not-shared"},
+		{membership.ErrState, http.StatusConflict, "wrong-state"},
+		{membership.ErrTooFew, http.StatusConflict, "too-few-members"},
+	}
+}
+
+// refuse answers with the problem that an error stands for. One that the table
+// does not know is the cluster's, such as no majority: it may pass, and the
+// operator is told what it is.
+func (h *handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
+	for _, a := range answers() {
+		if errors.Is(err, a.err) {
+			if a.status == http.StatusUnauthorized {
+				w.Header().Set("WWW-Authenticate", "Bearer")
+			}
+			problem.Write(w, problem.Problem{Status: a.status, Code: a.code, Detail: err.Error()})
+			return
+		}
+	}
+	h.Log.Warn("admin request failed", "method", r.Method, "path", r.URL.Path, "error", err)
+	w.Header().Set("Retry-After", "1")
+	problem.Write(w, problem.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: err.Error()})
 }

@@ -1,7 +1,12 @@
 package console
 
 import (
+	"cmp"
+	"encoding/json"
+	"fmt"
 	"net/http"
+	"strconv"
+	"time"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -69,4 +74,83 @@ func (c *Console) say(w http.ResponseWriter, r *http.Request, status int, title 
 // command is a line for a shell, with a button that copies it.
 func command(line string) g.Node {
 	return g.El("copy-line", h.Pre(h.TabIndex("0"), h.Code(g.Text(line))))
+}
+
+// size formats a number of bytes with three digits or so.
+func size(n int64) string {
+	const units = "kMGTPE"
+	if n < 1000 {
+		return strconv.FormatInt(n, 10) + " B"
+	}
+	value, unit := float64(n)/1000, 0
+	for ; value >= 999.5 && unit < len(units)-1; unit++ {
+		value /= 1000
+	}
+	digits := 1
+	if value >= 99.95 {
+		digits = 0
+	}
+	return fmt.Sprintf("%.*f %cB", digits, value, units[unit])
+}
+
+// number formats an integer with commas.
+func number(n int64) string {
+	text := strconv.FormatInt(n, 10)
+	for i := len(text) - 3; i > 0 && text[i-1] != '-'; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+// ago shows how long ago something was, and the moment itself when the pointer rests on it.
+func ago(at, now time.Time) g.Node {
+	moment := at.UTC().Format(time.RFC3339)
+	return h.Time(h.DateTime(moment), h.Title(moment), g.Text(since(now.Sub(at))))
+}
+
+func since(d time.Duration) string {
+	switch {
+	case d < time.Minute:
+		return "now"
+	case d < time.Hour:
+		return fmt.Sprintf("%d min", d/time.Minute)
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%d h", d/time.Hour)
+	}
+	return fmt.Sprintf("%d d", d/(24*time.Hour))
+}
+
+// rate formats appends a second.
+func rate(perSecond float64) string {
+	if perSecond < 10 {
+		return fmt.Sprintf("%.1f/s", perSecond)
+	}
+	return number(int64(perSecond)) + "/s"
+}
+
+// dollarsOf formats a cost, of which a few cents count.
+func dollarsOf(amount float64) string {
+	switch {
+	case amount == 0:
+		return "$0"
+	case amount < 1:
+		return fmt.Sprintf("$%.4f", amount)
+	}
+	return fmt.Sprintf("$%.2f", amount)
+}
+
+// explain responds with a page about a refusal of the public protocol. Who is not signed in is
+// asked for a token.
+func (c *Console) explain(w http.ResponseWriter, r *http.Request, refused *answer) {
+	var problem struct{ Title, Detail string }
+	_ = json.Unmarshal(refused.body.Bytes(), &problem) // a proxy's answer may be something else
+	if refused.status == http.StatusUnauthorized {
+		why := ""
+		if signedIn(r) {
+			why = cmp.Or(problem.Detail, "The server does not accept the token.")
+		}
+		c.refuseToken(w, r, http.StatusUnauthorized, why)
+		return
+	}
+	c.say(w, r, refused.status, cmp.Or(problem.Title, http.StatusText(refused.status), "The server refuses"), h.P(g.Text(problem.Detail)))
 }

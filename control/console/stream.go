@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"mime"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -177,4 +178,18 @@ func (d *described) appendBox() g.Node {
 		h.Textarea(h.ID("message"), h.Rows("2"), h.SpellCheck("false"), h.Required(), h.Aria("describedby", "appended"), h.Aria("keyshortcuts", "Control+Enter")),
 		h.Div(h.Class("bar"), h.Span(h.ID("appended"), h.Class("status"), h.Role("status"), g.Text("Ctrl+Enter sends")), h.Button(h.Class("primary"), g.Text("Append"))),
 	))
+}
+
+// legacyPrefix begins the offsets of a stream that was migrated from release cdaa77f, and the first offset of any other.
+const legacyPrefix = "0000000000000000_"
+
+// hasLegacyOffsets tells a migrated stream from an empty one, whose tail looks the same: only the former has or had bytes.
+func (c *Console) hasLegacyOffsets(r *http.Request, d *described) bool {
+	if !strings.HasPrefix(d.tail, legacyPrefix) {
+		return false
+	}
+	first := c.ask(r, http.MethodGet, d.path, url.Values{"offset": {"-1"}, "max_bytes": {"1"}})
+	empty := first.body.Len() == 0 || d.json() && first.body.String() == "[]"
+	return strings.HasPrefix(first.header.Get("Stream-Next-Offset"), legacyPrefix) &&
+		(first.status == http.StatusGone || first.status == http.StatusOK && !empty)
 }

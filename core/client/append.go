@@ -1,9 +1,13 @@
 package client
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 )
 
 // AppendOptions adjusts a plain append.
@@ -35,4 +39,98 @@ func (s *Stream) Append(ctx context.Context, body io.Reader, o AppendOptions) (O
 		op: "append", method: http.MethodPost, header: o.header(), body: body,
 	})
 	return next(h), err
+}
+
+// Producer appends to one stream exactly once each, in order, however often the
+// connection breaks: the server recognises a repetition by epoch and sequence number.
+// It is for one goroutine.
+//
+// Invariant: seq is the number of appends that the server has acknowledged in this epoch.
+type Producer struct {
+	stream      *Stream
+	id          string
+	contentType string
+	epoch, seq  uint64
+	unsettled   error // an append whose outcome will never be known; nothing may follow it
+}
+
+// Producer returns a producer that starts at sequence number 0 of its epoch. No two
+// producers of a stream may share an id at the same epoch; one that starts again under
+// an old id takes the next epoch, which shuts its predecessor out (ErrFenced).
+func (s *Stream) Producer(id string, epoch uint64, contentType string) *Producer {
+	return &Producer{stream: s, id: id, epoch: epoch, contentType: contentType}
+}
+
+// Append stores body once and returns the tail after it. A refusal such as ErrClosed
+// stores nothing and leaves the producer usable. When retries run out or ctx ends while
+// the outcome is open, this and all later calls fail, for the sequence number may be taken.
+func (p *Producer) Append(ctx context.Context, body []byte) (tail Offset, err error) {
+	if p.unsettled != nil {
+		return "", fmt.Errorf("an earlier append is unsettled: %w", p.unsettled)
+	}
+	r, err := p.stream.AppendOnce(ctx, Sequence{Producer: p.id, Epoch: p.epoch, First: p.seq, Last: p.seq}, p.contentType, body)
+	p.settle(err)
+	return r.Next, err
+}
+
+// settle notes what the end of an append means for the next one.
+func (p *Producer) settle(err error) {
+	var refused *Error
+	switch {
+	case err == nil:
+		p.seq++
+	case !errors.As(err, &refused) || refused.temporary():
+		p.unsettled = err
+	}
+}
+
+// Sequence identifies an append of an idempotent producer.
+type Sequence struct {
+	Producer string
+	Epoch    uint64
+	// First and Last are the sequence numbers that the append takes. They are equal in the
+	// protocol. A range is an extension of Ursula, which other servers refuse with status 400.
+	First, Last uint64
+}
+
+// Receipt describes the outcome of AppendOnce.
+type Receipt struct {
+	Next      Offset // after the producer's newest append
+	Duplicate bool   // the server already had these sequence numbers, and stored nothing
+	Highest   uint64 // highest sequence number that the server has accepted
+	Retried   bool   // an earlier attempt failed, and may have been stored. Also set with an error
+}
+
+// AppendOnce appends body unless the server already has its sequence numbers, and retries after
+// temporary failures. Unlike a Producer, the caller keeps the numbers, so it can resume an earlier
+// run. If the first number is not the next one, the error matches ErrGap.
+func (s *Stream) AppendOnce(ctx context.Context, q Sequence, contentType string, body []byte) (r Receipt, err error) {
+	attempts := 0
+	err = s.again(ctx, func() error {
+		h, status, err := s.roundTrip(ctx, request{
+			op: "append", method: http.MethodPost, header: q.header(contentType), body: bytes.NewReader(body),
+		})
+		highest, _ := strconv.ParseUint(h.Get(headerProducerSeq), 10, 64) // 0 if it is absent
+		attempts++
+		r = Receipt{Next: next(h), Duplicate: status == http.StatusNoContent, Retried: attempts > 1}
+		if err == nil {
+			r.Highest = max(highest, q.Last)
+		}
+		return err
+	})
+	return r, err
+}
+
+func (q Sequence) header(contentType string) http.Header {
+	h := http.Header{
+		headerContentType: {contentType},
+		headerProducerID:  {q.Producer},
+		headerEpoch:       {strconv.FormatUint(q.Epoch, 10)},
+	}
+	if q.First == q.Last {
+		h.Set(headerProducerSeq, strconv.FormatUint(q.Last, 10))
+	} else {
+		h.Set(headerSeqRange, fmt.Sprintf("%d-%d", q.First, q.Last))
+	}
+	return h
 }

@@ -2,9 +2,11 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"iter"
+	"mime"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -99,4 +101,23 @@ func forward(from, to Offset) error {
 		return fmt.Errorf("%w: read to %s, and the server goes on at %s", ErrRewound, from, to)
 	}
 	return nil
+}
+
+// IsJSON says whether streams of this content type hold JSON messages.
+func IsJSON(contentType string) bool {
+	kind, _, _ := mime.ParseMediaType(contentType)
+	return kind == "application/json"
+}
+
+// Messages splits the data of a batch of a JSON stream into its messages, byte for byte
+// as they were stored. They share memory with nothing.
+func Messages(data []byte) ([]json.RawMessage, error) {
+	if len(data) == 0 {
+		return nil, nil
+	}
+	var messages []json.RawMessage
+	if err := json.Unmarshal(data, &messages); err != nil {
+		return nil, fmt.Errorf("%w: a batch of a JSON stream is no array: %w", ErrProtocol, err)
+	}
+	return messages, nil
 }

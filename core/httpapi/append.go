@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"ursula/core/stream"
 )
@@ -184,4 +185,64 @@ func isMediaType(text string) bool {
 		}
 	}
 	return slashes == 1
+}
+
+// isLate reports whether an append was a duplicate, and later appends of its producer followed the
+// original. The result then has the offset of the producer's newest append, because a stream stores no other.
+func isLate(c *stream.Command, result *stream.Result) bool {
+	return result.Duplicate && c.Producer.Seq < result.Producer.Seq
+}
+
+// alignDuplicate makes the offset of a late duplicate agree with its record numbers, by looking up where
+// its last record ends. If that fails or takes too long, it removes the numbers.
+func (h *Handler) alignDuplicate(ctx context.Context, c *stream.Command, result *stream.Result) {
+	if !isLate(c, result) || !result.Records.Known() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.opts.BodyWait)
+	defer cancel()
+	if end, ok := h.endOfRecords(ctx, c.Name, result); ok {
+		result.Next = end
+	} else {
+		result.Records = stream.UnknownRecords()
+	}
+}
+
+// endOfRecords returns the offset after the records of a result, unless the stream no longer has them.
+func (h *Handler) endOfRecords(ctx context.Context, name stream.Name, result *stream.Result) (end stream.Offset, ok bool) {
+	if h.opts.Records == nil || ctx.Err() != nil {
+		return end, false
+	}
+	info, err := h.opts.Present.Head(ctx, name)
+	if err != nil || info.Check(result.Next) != nil || result.Records.To < info.FirstRecord || result.Records.To > info.Records {
+		return end, false
+	}
+	position, err := h.opts.Records.Seek(ctx, &info, stream.Seek{Number: result.Records.To})
+	return info.At(position), err == nil
+}
+
+// parseProducerRange parses the producer headers of an append, which may have Producer-Seq-Range
+// in place of Producer-Seq. It returns the last sequence number, and how many precede it.
+//
+// The header replaces Producer-Seq so that a server that does not know it must refuse the append
+// (PROTOCOL.md 5.2.1) instead of counting it as one.
+func parseProducerRange(head http.Header) (p stream.Producer, span uint64, err error) {
+	text, found := header(head, hProducerRange)
+	if !found {
+		p, err = parseProducer(head)
+		return p, 0, err
+	}
+	if _, both := head[hProducerSeq]; both || len(head[hProducerRange]) > 1 {
+		return p, 0, fmt.Errorf("%w: Producer-Seq-Range is given once, and replaces Producer-Seq", errHeader)
+	}
+	from, to, _ := strings.Cut(text, "-")
+	first, firstOK := parseInteger(from, maxInteger)
+	last, lastOK := parseInteger(to, maxInteger)
+	if !firstOK || !lastOK || first > last {
+		return p, 0, fmt.Errorf("%w: Producer-Seq-Range is FIRST-LAST with 0 <= FIRST <= LAST < 2^53, not %.40q", errHeader, text)
+	}
+	single := head.Clone()
+	single[hProducerSeq] = []string{to}
+	p, err = parseProducer(single)
+	return p, last - first, err
 }

@@ -1,13 +1,18 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"ursula/core/httpapi/access"
 	"ursula/core/store/namespace"
@@ -189,4 +194,103 @@ func writeJSON(w http.ResponseWriter, document any) error {
 	w.Header()["Cache-Control"] = noStore
 	_, _ = w.Write(text) // fails only if the client has left
 	return nil
+}
+
+// maxSettings bounds the bytes of a bucket's settings.
+const maxSettings = 4 << 10
+
+// settingsPatch reads the body of a request, a JSON merge patch of settings.
+func (h *Handler) settingsPatch(r *http.Request) ([]byte, error) {
+	b := h.newBody()
+	defer b.release(true)
+	err := b.read(r, maxSettings)
+	return bytes.Clone(b.data), err
+}
+
+// createBucket makes a bucket, with the settings in the body if there is one.
+func (h *Handler) createBucket(w http.ResponseWriter, r *http.Request, t target) error {
+	patch, err := h.settingsPatch(r)
+	if err != nil {
+		return err
+	}
+	var settings namespace.Settings
+	if len(patch) > 0 {
+		settings, err = settings.Merge(patch)
+	}
+	if err == nil {
+		err = h.opts.Buckets.Create(r.Context(), t.bucket, settings)
+	}
+	if err == nil {
+		w.Header()["Location"] = []string{h.publicBase(r) + t.url}
+		w.WriteHeader(http.StatusCreated)
+	}
+	return err
+}
+
+// configureBucket changes the settings that the body names, and answers with all of them.
+func (h *Handler) configureBucket(w http.ResponseWriter, r *http.Request, t target) error {
+	patch, err := h.settingsPatch(r)
+	if err != nil {
+		return err
+	}
+	now, err := h.opts.Buckets.Configure(r.Context(), t.bucket, patch)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, now)
+}
+
+const (
+	purgeTime   = 30 * time.Second // of a request; the client goes on with the next one
+	purgePause  = 100 * time.Millisecond
+	purgeAtOnce = 32 // streams
+)
+
+// purge deletes a bucket with all its streams, also those that clients go on making. What is deleted stays so if it fails. It returns
+// context.DeadlineExceeded if there are more streams than it can delete in time.
+func (h *Handler) purge(ctx context.Context, bucket string) error {
+	ctx, cancel := context.WithTimeout(ctx, purgeTime)
+	defer cancel()
+	for {
+		err := h.deleteStreams(ctx, bucket)
+		if err == nil {
+			err = h.opts.Buckets.Delete(ctx, bucket)
+		}
+		if !errors.Is(err, stream.ErrBucketNotEmpty) && !errors.Is(err, namespace.ErrInUse) {
+			return err
+		}
+		select { // many expired streams, which no list has, may keep a bucket for a moment
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(purgePause):
+		}
+	}
+}
+
+// deleteStreams goes through a bucket until a pass finds no stream. Each page begins after the last one, because
+// deleted sources of forks remain, and a listing has to skip them.
+func (h *Handler) deleteStreams(ctx context.Context, bucket string) error {
+	for after := stream.Name(""); ; {
+		found, _, err := h.opts.Buckets.Streams(ctx, bucket+"/", after, mostListed)
+		if err != nil || len(found) == 0 && after == "" {
+			return err
+		}
+		if after = ""; len(found) == mostListed {
+			after = found[len(found)-1].Name
+		}
+		all, ctx := errgroup.WithContext(ctx)
+		all.SetLimit(purgeAtOnce)
+		for _, s := range found {
+			all.Go(func() error {
+				err := h.opts.Writer.Delete(ctx, s.Name)
+				if errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone) {
+					return nil
+				}
+				return err
+			})
+		}
+		if err := all.Wait(); err != nil {
+			return err
+		}
+	}
 }

@@ -3,6 +3,8 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"io"
 	"net/http"
 	"unicode/utf8"
 
@@ -151,4 +153,110 @@ func (h *Handler) serveEvents(w http.ResponseWriter, r *http.Request, f *liveRea
 	served := serveWire(w)
 	f.start(served, page)
 	served.wait(r.Context())
+}
+
+// resume lets a Last-Event-ID override the offset: an EventSource reconnects with the URL
+// that it began with.
+func (q *query) resume(head http.Header) error {
+	id, _ := header(head, hLastEventID)
+	if id == "" {
+		return nil
+	}
+	from, open, err := sse.ParseID(id)
+	if err != nil {
+		return fmt.Errorf("%w: Last-Event-ID: %w", errHeader, err)
+	}
+	q.from, q.explicit, q.now, q.knowsEnd = from, true, false, !open
+	return nil
+}
+
+// noMoreEvents responds with 204, after which an EventSource does not reconnect.
+func noMoreEvents(w http.ResponseWriter, page *store.Page) {
+	defer page.Release()
+	head := w.Header()
+	head["Cache-Control"] = noStore
+	vary(head, byLastEvent)
+	setPosition(head, page)
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// isReconnect reports whether r is the reconnect of an EventSource, which stops for good at
+// any status but 200.
+func isReconnect(r *http.Request) bool {
+	if r.Method != http.MethodGet || r.Header[hLastEventID] == nil {
+		return false
+	}
+	q, err := parseQuery(r.URL.RawQuery)
+	return err == nil && q.mode == events
+}
+
+// tryLater responds to a reconnect that cannot be served now.
+func tryLater(w http.ResponseWriter) {
+	head := w.Header()
+	head["Content-Type"] = eventStream
+	head["Cache-Control"] = noStore
+	vary(head, byLastEvent)
+	w.WriteHeader(http.StatusOK)
+	_, _ = io.WriteString(w, sse.Later) // fails only if the client has left
+}
+
+// frame is an encoded event: a data event and a control event in one slice. All readers
+// share it, so it never changes.
+type frame struct {
+	wire    []byte
+	control int // index of the control event; 0 without data
+	held    int // bytes of an incomplete character at the end of text, left out
+}
+
+// encoder returns a *frame.
+type encoder func(*stream.Event) any
+
+// newEncoders returns the encoder of each sse.Encoding. Control events carry the current
+// interval as their cursor, and legacy offsets if the stream has them.
+func newEncoders(interval func() uint64, legacy bool) [3]encoder {
+	var encoders [3]encoder
+	for i := range encoders {
+		encoders[i] = func(e *stream.Event) any {
+			if legacy {
+				withLegacy := *e
+				withLegacy.ID, e = stream.LegacyIncarnation, &withLegacy
+			}
+			return encodeFrame(e, sse.Encoding(i), interval())
+		}
+	}
+	return encoders
+}
+
+func encodeFrame(e *stream.Event, encoding sse.Encoding, cursor uint64) *frame {
+	f := &frame{}
+	if encoding == sse.Text && !e.Closed {
+		f.held = store.UnfinishedRune(e.Data)
+	}
+	next := stream.Offset{Position: e.To - uint64(f.held), Incarnation: e.ID}
+	f.wire = appendData(make([]byte, 0, frameSize(e, encoding)), encoding, [][]byte{e.Data[:len(e.Data)-f.held]}, next)
+	f.control = len(f.wire)
+	f.wire = sse.AppendControl(f.wire, sse.Control{Next: next, Cursor: cursor, UpToDate: true, Closed: e.Closed})
+	return f
+}
+
+// frameSize estimates a frame's size; few frames are larger.
+func frameSize(e *stream.Event, encoding sse.Encoding) int {
+	n := len(e.Data) + len(e.Data)/16
+	if encoding == sse.Base64 {
+		n = (len(e.Data)+2)/3*4 + 4
+	}
+	return n + eventOverhead
+}
+
+// eventOverhead is about the size of a data event and its control event without data.
+const eventOverhead = 300
+
+// appendData appends a data event, or nothing without bytes.
+func appendData(dst []byte, encoding sse.Encoding, parts [][]byte, next stream.Offset) []byte {
+	for _, part := range parts {
+		if len(part) > 0 {
+			return sse.AppendData(dst, encoding, parts, next)
+		}
+	}
+	return dst
 }

@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 	"time"
@@ -208,4 +210,112 @@ func pageTag(page *store.Page, q *query) string {
 		tag = append(tag, ":p"...)
 	}
 	return string(append(tag, '"'))
+}
+
+// hRetainedOffset is the earliest offset that a stream retains.
+const hRetainedOffset = "Stream-Retained-Offset"
+
+func setRetainedOffset(head http.Header, info *stream.Info) {
+	head[hRetainedOffset] = []string{info.At(info.First).String()}
+}
+
+// describeStart tells a client that reads from offset -1 where its response begins. Other reads do not get the header,
+// because their responses stay in caches while retention moves.
+func describeStart(head http.Header, info *stream.Info, q *query) {
+	if q.earliest() {
+		setRetainedOffset(head, info)
+	}
+}
+
+// earliest reports whether q reads from offset -1, which is also the default.
+func (q *query) earliest() bool { return !q.explicit && !q.now && q.records.by == byOffset }
+
+// relative reports whether the start of q depends on what the stream retains.
+func (q *query) relative() bool { return q.earliest() || q.records.by == fromTail && !q.explicit }
+
+// followRetention calls serve, which returns an error only before it responds. If retention passed the start of a
+// relative read between planning and reading, it calls serve again with the stream's current state; the first call gets nil.
+// Every further attempt requires another trim.
+func (h *Handler) followRetention(r *http.Request, q *query, serve func(current *stream.Info) error) error {
+	var first stream.Offset
+	for err := serve(nil); ; {
+		if !isTrimmed(err) || !q.relative() {
+			return err
+		}
+		info, failed := h.opts.Present.Head(r.Context(), q.target.name)
+		switch {
+		case failed != nil && q.earliest(): // without nodes, the object store's 410 stands
+			return err
+		case failed != nil:
+			return failed
+		case q.earliest() && info.Snapshot != nil, info.At(info.First) == first:
+			return err
+		}
+		first = info.At(info.First)
+		err = serve(&info)
+	}
+}
+
+// goneOffsetError is stream.ErrForeignOffset with the offset at which the client can resume.
+type goneOffsetError struct{ resume stream.Offset }
+
+func (e goneOffsetError) Error() string {
+	return fmt.Sprintf("offset is of another stream, such as a deleted one of the same name, or of data that a restore lost; "+
+		"discard what you read after offset %s and resume there", e.resume)
+}
+
+// Unwrap returns the sentinel.
+func (goneOffsetError) Unwrap() error { return stream.ErrForeignOffset }
+
+// suggestResume tells a client whose offset is not one of the stream where to resume. It returns the
+// error to respond with.
+func (h *Handler) suggestResume(w http.ResponseWriter, r *http.Request, t target, err error) error {
+	if !errors.Is(err, stream.ErrForeignOffset) {
+		return err
+	}
+	q, failed := parseQuery(r.URL.RawQuery)
+	if failed != nil || q.mode == events && q.resume(r.Header) != nil {
+		return err
+	}
+	info, failed := h.opts.Present.Head(r.Context(), t.name)
+	if failed != nil {
+		return err
+	}
+	resume := info.Resume(q.from)
+	setOffset(w.Header(), resume)
+	return goneOffsetError{resume}
+}
+
+// wantsLines reports whether an Accept header prefers JSON messages as lines (NDJSON) to an array. It has to name
+// them: most clients accept everything.
+func wantsLines(accept []string) bool {
+	if len(accept) == 0 {
+		return false
+	}
+	weights := weightsOf(accept)
+	return weights[typeLines] > weights["application/json"]
+}
+
+// lines writes the messages of a JSON stream as lines, piece by piece.
+type lines struct {
+	out  []byte
+	held bool // the last piece ended with a comma, which may end a message
+}
+
+// add returns the lines in parts. The result is valid until the next call.
+func (l *lines) add(parts [][]byte) [][]byte {
+	l.out = l.out[:0]
+	for _, part := range parts {
+		if len(part) == 0 { // a page begins with one if it begins where a part of memory does
+			continue
+		}
+		if l.held && part[0] != '\n' {
+			l.out = append(l.out, ',')
+		}
+		if l.held = part[len(part)-1] == ','; l.held {
+			part = part[:len(part)-1]
+		}
+		l.out = stream.AppendLines(l.out, part)
+	}
+	return [][]byte{l.out}
 }

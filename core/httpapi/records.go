@@ -1,11 +1,15 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"strconv"
 
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -97,4 +101,249 @@ func recordMatch(head http.Header) (*uint64, error) {
 		return nil, fmt.Errorf("%w: Stream-Record-Match %.40q", errHeader, text)
 	}
 	return &number, nil
+}
+
+// recordQuery is the part of a query that reads by record. The zero value reads by offset.
+type recordQuery struct {
+	by       recordStart
+	number   uint64 // of the first record, or how many from the tail
+	most     uint64 // records of a response, or of one SSE event; 0 without a limit
+	envelope bool   // each record with its number
+	first    uint64 // the record that the read begins with, once it is known
+}
+
+// recordStart says how a read names its first record.
+type recordStart uint8
+
+const (
+	byOffset recordStart = iota
+	byNumber
+	fromTail
+)
+
+func (q *query) setRecord(value string) error {
+	if value == "now" {
+		return q.startAt(fromTail, "0", "record")
+	}
+	return q.startAt(byNumber, value, "record")
+}
+
+func (q *query) startAt(by recordStart, value, name string) (err error) {
+	if q.records.by != byOffset {
+		return fmt.Errorf("%w: record and tail_records are given once, and not together", errParameter)
+	}
+	q.records.by = by
+	q.records.number, err = number(value, name)
+	return err
+}
+
+func (q *query) setMaxRecords(value string) (err error) {
+	if q.records.most, err = number(value, "max_records"); err == nil && q.records.most == 0 {
+		err = fmt.Errorf("%w: max_records is at least 1", errParameter)
+	}
+	return err
+}
+
+func (q *query) setView(value string) error {
+	if value != "envelope" {
+		return fmt.Errorf("%w: record_view=%.20q", errParameter, value)
+	}
+	q.records.envelope = true
+	return nil
+}
+
+func number(value, name string) (uint64, error) {
+	n, ok := parseInteger(value, maxInteger)
+	if !ok {
+		return 0, fmt.Errorf("%w: %s=%.20q is not a number from 0 to %d", errParameter, name, value, uint64(maxInteger))
+	}
+	return n, nil
+}
+
+// checkRecords refuses parameters that do not go together.
+func (q *query) checkRecords() error {
+	r := &q.records
+	switch {
+	case r.by == byOffset && (r.most > 0 || r.envelope):
+		return fmt.Errorf("%w: max_records and record_view need record or tail_records", errParameter)
+	case r.by == byOffset:
+		return nil
+	case q.hasOffset:
+		return fmt.Errorf("%w: record and tail_records exclude offset", errParameter)
+	case q.limit > 0:
+		return fmt.Errorf("%w: a read by record has max_records, and no max_bytes", errParameter)
+	}
+	return nil
+}
+
+// findRecord sets the offset of the first record that q asks for. The Last-Event-ID of an EventSource, which is an
+// offset, comes before the record in the URL. current is the stream's state if an earlier attempt was overtaken by retention.
+func (h *Handler) findRecord(ctx context.Context, name stream.Name, q *query, head http.Header, current *stream.Info) (err error) {
+	if h.opts.Records == nil {
+		return store.ErrElsewhere
+	}
+	var info stream.Info
+	if current != nil {
+		info = *current
+	} else {
+		info, err = h.opts.Reader.Head(ctx, name)
+	}
+	if err == nil && !info.Counted {
+		err = stream.ErrUncounted
+	}
+	if err != nil {
+		return err
+	}
+	if id, _ := header(head, hLastEventID); id != "" && q.mode == events {
+		if err = q.resume(head); err == nil {
+			q.from = info.Resolve(q.from)
+			err = info.Check(q.from)
+		}
+		if err == nil && q.from.Position <= info.Tail {
+			q.records.first, err = h.opts.Records.Seek(ctx, &info, stream.Seek{Number: q.from.Position, ByPosition: true})
+		}
+		return err
+	}
+	first, err := q.records.in(&info)
+	if err != nil {
+		return &recordError{err, info}
+	}
+	if current != nil && q.mode != catchUp { // a live reader skips nothing that was appended since, and is retained
+		first = max(info.FirstRecord, min(first, q.records.first))
+	}
+	q.records.first = first
+	position, err := h.opts.Records.Seek(ctx, &info, stream.Seek{Number: q.records.first})
+	q.from = info.At(position)
+	return err
+}
+
+// in returns the first record that a query asks for in a stream.
+func (r *recordQuery) in(info *stream.Info) (uint64, error) {
+	first := info.FirstRecord
+	switch {
+	case r.by == fromTail:
+		return max(first, info.Records-min(r.number, info.Records)), nil
+	case r.number < first:
+		return 0, errTrimmed
+	case r.number > info.Records:
+		return 0, errBeyondRecord
+	}
+	return r.number, nil
+}
+
+// maxRecordPage bounds the bytes of a response with records. A larger record is sent whole.
+const maxRecordPage = maxPoll
+
+// Content types of records.
+const (
+	typeLines     = "application/x-ndjson"
+	typeEnvelopes = "application/vnd.durable-stream-records+ndjson"
+	typeEnvelope  = "application/vnd.durable-stream-record+json"
+)
+
+// writeRecords responds with the whole records of a page, up to the client's limit. It reads the page first, because the
+// headers say how many there are.
+func (h *Handler) writeRecords(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
+	size := int64(page.Next - page.From)
+	room := share{memory: h.answers, long: size > smallBody}
+	defer room.release()
+	if err := room.raise(r.Context(), size); err != nil {
+		return err
+	}
+	stored, err := recordsOf(r.Context(), page, q.records.most)
+	if err != nil {
+		return err
+	}
+	all := page.Next - page.From
+	if q.records.most > 0 {
+		length, _ := stream.SkipJSON(stored, q.records.most)
+		stored = stored[:length]
+	}
+	if page.Next = page.From + uint64(len(stored)); uint64(len(stored)) < all {
+		page.AtTail = false
+	}
+	head := w.Header()
+	describeRecords(head, page, q, stream.CountRecords(stored))
+	if len(stored) == 0 && q.mode == longPoll {
+		w.WriteHeader(http.StatusNoContent)
+		return nil
+	}
+	if err := room.raise(r.Context(), size+q.records.size(stored)); err != nil {
+		return err
+	}
+	body, client := q.records.render(nil, stored), newTaker(w, &room)
+	defer client.finish(&room)
+	setUint(head, "Content-Length", uint64(len(body)))
+	w.WriteHeader(http.StatusOK)
+	room.advance(client)
+	_, _ = w.Write(body) // a client that has left needs no answer
+	return nil
+}
+
+// envelopeBytes is about what an envelope has beside its record.
+const envelopeBytes = 32
+
+// size returns about how many bytes render appends.
+func (r *recordQuery) size(stored []byte) int64 {
+	if !r.envelope {
+		return int64(len(stored))
+	}
+	return int64(len(stored)) + envelopeBytes*int64(stream.CountRecords(stored))
+}
+
+// describeRecords sets the headers of a response with so many records.
+func describeRecords(head http.Header, page *store.Page, q *query, count uint64) {
+	setPosition(head, page)
+	setUint(head, hRecordFirst, page.Info.FirstRecord)
+	setUint(head, hRecordStart, q.records.first)
+	setUint(head, hRecordNext, q.records.first+count)
+	head["Cache-Control"] = noStore
+	head["Content-Type"] = []string{typeLines}
+	if q.records.envelope {
+		head["Content-Type"] = []string{typeEnvelopes}
+	}
+}
+
+// recordsOf returns a copy of the bytes of a page. Unless most is 0, it stops after the piece that completes so many records.
+func recordsOf(ctx context.Context, page *store.Page, most uint64) (all []byte, _ error) {
+	if most == 0 {
+		all = make([]byte, 0, page.Next-page.From)
+	}
+	var count uint64
+	err := page.Advance(ctx)
+	for ; err == nil; err = page.Advance(ctx) {
+		for _, part := range page.Parts {
+			all = append(all, part...)
+			count += stream.CountRecords(part)
+		}
+		if most > 0 && count >= most {
+			return all, nil
+		}
+	}
+	if err == io.EOF {
+		err = nil
+	}
+	return all, err
+}
+
+// render appends records in the view that a client wants.
+func (r *recordQuery) render(dst, stored []byte) []byte {
+	if !r.envelope {
+		return stream.AppendLines(dst, stored)
+	}
+	next := r.first
+	for len(stored) > 0 {
+		length, _ := stream.SkipJSON(stored, 1)
+		dst = append(appendEnvelope(dst, next, stored[:length]), '\n')
+		stored = stored[length:]
+		next++
+	}
+	return dst
+}
+
+// appendEnvelope appends a record with its number.
+func appendEnvelope(dst []byte, number uint64, stored []byte) []byte {
+	dst = strconv.AppendUint(append(dst, `{"record":`...), number, 10)
+	dst = append(dst, `,"value":`...)
+	return append(append(dst, stored[:len(stored)-len(messageEnd)]...), '}')
 }

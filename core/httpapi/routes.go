@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"io"
 	"net/http"
 	"net/url"
+	"strings"
 )
 
 // routes is a set of routes: the combinations of a method and a kind of resource.
@@ -92,4 +94,63 @@ func resourceOf(u *url.URL, t target) resource {
 func IsStream(u *url.URL) bool {
 	t, err := parseTarget(u)
 	return err == nil && t.name != "" && t.part == ""
+}
+
+// Tokens of Stream-Extensions that say what a URL's form offers.
+const (
+	tokenAffinity    = "path-affinity-v1"
+	tokenTransaction = "group-append-transaction-v1"
+)
+
+// advertise adds an extension to those that a response names, once.
+func advertise(head http.Header, token string) {
+	if known := head[hStreamExtensions]; known != nil {
+		if strings.Contains(known[0], token) {
+			return
+		}
+		token = known[0] + ", " + token
+	}
+	head[hStreamExtensions] = []string{token}
+}
+
+// advertisePath names the extensions of a URL's form. Errors have them, too.
+func advertisePath(head http.Header, t target) {
+	if t.affine {
+		head[hStreamExtensions] = byAffinity
+	}
+	if t.part == partTransaction {
+		advertise(head, tokenTransaction)
+	}
+}
+
+const greeting = `This is Ursula, a server for the Durable Streams Protocol.
+Each stream has a URL that begins with ROOT, for example:
+
+  curl -X PUT ROOThello -H 'Content-Type: text/plain' -d 'Hello, stream!'
+  curl 'ROOThello?offset=-1'
+
+The protocol: https://github.com/durable-streams/durable-streams
+All requests: BASE/v1/openapi.yaml
+`
+
+// descriptionPath is that of docs/openapi.yaml.
+const descriptionPath = "/v1/openapi.yaml"
+
+// greet serves "/", where it explains where streams are.
+func greet(w http.ResponseWriter, r *http.Request) error {
+	text := strings.ReplaceAll(greeting, "ROOT", base(r)+Root)
+	return document(w, r, "text/plain; charset=utf-8", strings.ReplaceAll(text, "BASE", base(r)))
+}
+
+// document serves a text that depends on no stream.
+func document(w http.ResponseWriter, r *http.Request, contentType, text string) error {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return errNoRoute
+	}
+	head := w.Header()
+	head["Content-Type"] = []string{contentType}
+	head["Cache-Control"] = noStore
+	setUint(head, "Content-Length", uint64(len(text)))
+	_, _ = io.WriteString(w, text) // fails only if the client has left
+	return nil
 }

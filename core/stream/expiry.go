@@ -1,5 +1,10 @@
 package stream
 
+import (
+	"container/heap"
+	"fmt"
+)
+
 // Clients can no longer see an expired stream, and its name is free. The state is still kept
 // for a grace period, because the leader's clock may be wrong: once the clock is corrected,
 // the stream is back.
@@ -77,4 +82,120 @@ func (s *state) attention(now, most int64) int64 {
 	default:
 		return at
 	}
+}
+
+// incarnationGap is how many creations in one group a lost history may have had beyond what is
+// known of it.
+const incarnationGap = 1 << 28
+
+// IncarnationFloor returns where the incarnations of a restored cluster begin. used is the greatest
+// one that any earlier history is known to have issued. The random number keeps apart histories
+// that do not know of each other, such as two that began with copies of one directory.
+func IncarnationFloor(used, random uint64) (uint64, error) {
+	floor := (used/MaxGroups + 1 + incarnationGap + random%incarnationGap) * MaxGroups
+	if floor > MaxIncarnation-incarnationGap*MaxGroups {
+		return 0, fmt.Errorf("%w: the cluster was restored too often", ErrIncarnations)
+	}
+	return floor, nil
+}
+
+// Renew starts a new history: the next bytes of every stream, and all new streams, get
+// incarnations above floor. Offsets up to the tail stay valid, and offsets of lost bytes never
+// name other bytes.
+//
+// unsure has the streams whose last bytes may never have been committed, with the position
+// before these. They count as new bytes, because the lost history may have others there.
+func (m *Machine) Renew(floor uint64, unsure map[Name]uint64) {
+	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
+	m.streams.Scan(func(name Name, s *state) bool {
+		position, ok := unsure[name]
+		if !ok || position > s.tail {
+			position = s.tail
+		}
+		m.lastStream += MaxGroups
+		s.renew(position, m.lastStream)
+		return true
+	})
+}
+
+// deadlines is a heap of the times at which streams may expire or reach the end of their
+// grace period. An entry can be too early but never too late, because renewals only postpone
+// a stream's deadline. After a change that breaks this rule, renew builds all entries anew.
+type deadlines struct {
+	lazyQueue[deadline]
+	late   bool  // the clock was corrected, and streams found alive
+	newest int64 // latest time at which a stream was found expired
+	grace  int64 // longest one that entries count with
+}
+
+type deadline struct {
+	at   int64
+	name Name
+	id   uint64
+}
+
+// watch adds a stream that can expire.
+func (d *deadlines) watch(s *state) {
+	if at, ok := s.deadline(); ok {
+		heap.Push(d, deadline{at, s.name, s.id})
+	}
+}
+
+// renew builds the entries anew if some may be too late.
+func (d *deadlines) renew(m *Machine, now, grace int64) {
+	if d.grace = max(d.grace, grace); !d.late && d.grace == grace && d.newest-now <= correction {
+		return
+	}
+	*d = deadlines{grace: grace}
+	m.streams.Scan(func(_ Name, s *state) bool {
+		if _, ok := s.deadline(); ok && !s.deleted {
+			d.push(deadline{s.attention(now, grace), s.name, s.id})
+		}
+		if !s.unjudged(now) {
+			d.newest = max(d.newest, s.lapsed)
+		}
+		return true
+	})
+	heap.Init(d)
+}
+
+// unwatch records that clients can no longer see a stream. Its entry stays until it is
+// popped or dead entries are swept.
+func (d *deadlines) unwatch(m *Machine, s *state) {
+	if _, ok := s.deadline(); !ok {
+		return
+	}
+	if d.died(1, func(e deadline) bool { return m.expires(e) != nil }) {
+		heap.Init(d)
+	}
+}
+
+// expires returns the stream of a deadline, or nil if clients can no longer see it.
+func (m *Machine) expires(e deadline) *state {
+	if s, ok := m.incarnation(e.name, e.id); ok && !s.deleted {
+		return s
+	}
+	return nil
+}
+
+// Len implements heap.Interface.
+func (d *deadlines) Len() int { return len(d.entries) }
+
+// Less implements heap.Interface.
+func (d *deadlines) Less(i, j int) bool { return d.entries[i].at < d.entries[j].at }
+
+// Swap implements heap.Interface.
+func (d *deadlines) Swap(i, j int) {
+	d.entries[i], d.entries[j] = d.entries[j], d.entries[i]
+}
+
+// Push implements heap.Interface.
+func (d *deadlines) Push(x any) { d.push(x.(deadline)) }
+
+// Pop implements heap.Interface.
+func (d *deadlines) Pop() any {
+	n := len(d.entries) - 1
+	last := d.entries[n]
+	d.entries = d.entries[:n]
+	return last
 }

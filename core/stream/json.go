@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strings"
+	"unicode/utf8"
 )
 
 // Why a JSON body is refused.
@@ -76,4 +78,261 @@ func SkipJSON(stored []byte, n uint64) (length int, found uint64) {
 		found++
 	}
 	return length, found
+}
+
+// compactor checks a JSON text (RFC 8259) and copies its messages without the
+// white space between tokens, in one pass. The methods that read a part of the
+// grammar return false at the first byte that does not fit, where at then is.
+type compactor struct {
+	src    []byte
+	at     int // next byte to read
+	copied int // bytes of src that are dealt with: in dst, or left out
+	dst    []byte
+	deep   bool // at is one level too deep
+}
+
+// body reads a message, or an array of messages.
+func (c *compactor) body() bool {
+	c.space()
+	if c.next() != '[' {
+		return c.message() && c.at == len(c.src)
+	}
+	c.skip()
+	if c.next() == ']' {
+		c.skip()
+		return c.at == len(c.src)
+	}
+	for c.message() {
+		switch c.next() {
+		case ',':
+			c.skip()
+		case ']':
+			c.skip()
+			return c.at == len(c.src)
+		default:
+			return false
+		}
+	}
+	return false
+}
+
+// message reads a value inside a page's array, and the space behind it.
+func (c *compactor) message() bool {
+	if !c.value(1) {
+		return false
+	}
+	c.space()
+	c.copy()
+	c.dst = append(c.dst, messageEnd...)
+	return true
+}
+
+// next returns the next byte, and 0, which fits nowhere, at the end.
+func (c *compactor) next() byte {
+	if c.at < len(c.src) {
+		return c.src[c.at]
+	}
+	return 0
+}
+
+// space leaves out white space.
+func (c *compactor) space() {
+	start := c.at
+	for c.at < len(c.src) && isSpace(c.src[c.at]) {
+		c.at++
+	}
+	if c.at > start {
+		c.dst = append(c.dst, c.src[c.copied:start]...)
+		c.copied = c.at
+	}
+}
+
+func isSpace(b byte) bool { return b == ' ' || b == '\n' || b == '\r' || b == '\t' }
+
+// skip leaves out the next byte and the white space behind it.
+func (c *compactor) skip() {
+	c.at++
+	c.copied = c.at
+	c.space()
+}
+
+// copy copies what was read.
+func (c *compactor) copy() {
+	c.dst = append(c.dst, c.src[c.copied:c.at]...)
+	c.copied = c.at
+}
+
+// problem says what is wrong at the byte where reading ended.
+func (c *compactor) problem() error {
+	before := c.src[:c.at]
+	line := bytes.Count(before, []byte{'\n'}) + 1
+	column := c.at - bytes.LastIndexByte(before, '\n')
+	place := fmt.Sprintf("at byte %d (line %d, column %d)", c.at, line, column)
+	switch {
+	case c.deep:
+		return fmt.Errorf("%w %s", ErrDeepJSON, place)
+	case c.at == len(c.src):
+		return fmt.Errorf("%w: it ends too early %s", ErrJSON, place)
+	}
+	_, size := utf8.DecodeRune(c.src[c.at:])
+	return fmt.Errorf("%w: unexpected %q %s", ErrJSON, string(c.src[c.at:c.at+size]), place)
+}
+
+// value reads a value that lies depth levels deep.
+func (c *compactor) value(depth int) bool {
+	switch c.next() {
+	case '{':
+		return c.members(depth+1, '}')
+	case '[':
+		return c.members(depth+1, ']')
+	case '"':
+		return c.text()
+	case 't':
+		return c.word("true")
+	case 'f':
+		return c.word("false")
+	case 'n':
+		return c.word("null")
+	}
+	return c.number()
+}
+
+// members reads an object or an array to its end.
+func (c *compactor) members(depth int, end byte) bool {
+	if c.deep = depth > MaxJSONDepth; c.deep {
+		return false
+	}
+	c.at++
+	if c.space(); c.next() == end {
+		c.at++
+		return true
+	}
+	for {
+		if end == '}' && !c.key() || !c.value(depth) {
+			return false
+		}
+		c.space()
+		switch c.next() {
+		case end:
+			c.at++
+			return true
+		case ',':
+			c.at++
+			c.space()
+		default:
+			return false
+		}
+	}
+}
+
+// key reads a member's name and the colon behind it.
+func (c *compactor) key() bool {
+	if c.next() != '"' || !c.text() {
+		return false
+	}
+	if c.space(); c.next() != ':' {
+		return false
+	}
+	c.at++
+	c.space()
+	return true
+}
+
+// text reads a string.
+func (c *compactor) text() bool {
+	c.at++
+	for {
+		c.at += plain(c.src[c.at:])
+		switch b := c.next(); {
+		case b == '"':
+			c.at++
+			return true
+		case b == '\\':
+			if !c.escape() {
+				return false
+			}
+		case b < ' ' || !c.character():
+			return false
+		}
+	}
+}
+
+// plain returns how many bytes at the beginning of a string's text mean themselves.
+func plain(text []byte) int {
+	for i, b := range text {
+		if b < ' ' || b == '"' || b == '\\' || b >= utf8.RuneSelf {
+			return i
+		}
+	}
+	return len(text)
+}
+
+// character reads one that is not ASCII.
+func (c *compactor) character() bool {
+	r, size := utf8.DecodeRune(c.src[c.at:])
+	if r == utf8.RuneError && size == 1 {
+		return false
+	}
+	c.at += size
+	return true
+}
+
+func (c *compactor) escape() bool {
+	c.at++
+	digits := 0
+	if c.next() == 'u' {
+		digits = 4
+	} else if strings.IndexByte(`"\/bfnrt`, c.next()) < 0 {
+		return false
+	}
+	for c.at++; digits > 0 && isHex(c.next()); digits-- {
+		c.at++
+	}
+	return digits == 0
+}
+
+func isHex(b byte) bool {
+	return '0' <= b && b <= '9' || 'a' <= b && b <= 'f' || 'A' <= b && b <= 'F'
+}
+
+func (c *compactor) word(want string) bool {
+	for i := range len(want) {
+		if c.next() != want[i] {
+			return false
+		}
+		c.at++
+	}
+	return true
+}
+
+func (c *compactor) number() bool {
+	if c.next() == '-' {
+		c.at++
+	}
+	if c.next() == '0' {
+		c.at++
+	} else if !c.digits() {
+		return false
+	}
+	if c.next() == '.' {
+		if c.at++; !c.digits() {
+			return false
+		}
+	}
+	if c.next()|0x20 != 'e' {
+		return true
+	}
+	if c.at++; c.next() == '+' || c.next() == '-' {
+		c.at++
+	}
+	return c.digits()
+}
+
+// digits reads at least one digit.
+func (c *compactor) digits() bool {
+	start := c.at
+	for '0' <= c.next() && c.next() <= '9' {
+		c.at++
+	}
+	return c.at > start
 }

@@ -1,5 +1,11 @@
 package stream
 
+import (
+	"encoding/binary"
+	"fmt"
+	"strings"
+)
+
 // Span is a part of a read plan. Exactly one of its three forms is set: Hot
 // bytes, a Cold place, or an Inherited range of another stream.
 type Span struct {
@@ -29,3 +35,90 @@ type Plan struct {
 
 // AtTail reports whether the plan reaches the tail.
 func (p *Plan) AtTail() bool { return p.To == p.Info.Tail }
+
+// A plan travels to a node that has no replica of the group (docs/formats/forward.md).
+const planVersion = 1
+
+// The forms of a span.
+const (
+	spanHot = iota
+	spanCold
+	spanInherited
+)
+
+// AppendPlan appends the encoding of a plan to dst, with the bytes that are in memory.
+func AppendPlan(dst []byte, p *Plan) []byte {
+	dst = appendInfo(append(dst, planVersion), &p.Info)
+	dst = binary.AppendUvarint(dst, p.From)
+	dst = binary.AppendUvarint(dst, uint64(len(p.Spans)))
+	for i := range p.Spans {
+		dst = appendSpan(dst, &p.Spans[i])
+	}
+	if len(p.Ends) > 0 {
+		dst = appendUints(dst, p.Ends)
+	}
+	return dst
+}
+
+func appendSpan(dst []byte, s *Span) []byte {
+	dst = binary.AppendUvarint(dst, s.To)
+	switch {
+	case s.Cold != nil:
+		return binary.AppendUvarint(binary.AppendUvarint(append(dst, spanCold), s.Cold.Object), s.Cold.Offset)
+	case s.Inherited != nil:
+		return appendFork(append(dst, spanInherited), s.Inherited)
+	}
+	dst = append(dst, spanHot)
+	for _, part := range s.Hot {
+		dst = append(dst, part...)
+	}
+	return dst
+}
+
+// DecodePlan reads one plan that fills buf, which its spans keep: nobody may modify it
+// afterwards. Its Info keeps nothing of buf, because live readers keep the Info.
+func DecodePlan(buf []byte) (p Plan, err error) {
+	d := decoder{buf: buf}
+	if d.byte() != planVersion {
+		return p, fmt.Errorf("plan: %w", ErrCodec)
+	}
+	p.Info = *d.info()
+	p.Info.Name, p.Info.ContentType = Name(strings.Clone(string(p.Info.Name))), strings.Clone(p.Info.ContentType)
+	p.Info.Fork, p.Info.Snapshot = p.Info.Fork.clone(), p.Info.Snapshot.clone()
+	p.From = d.uvarint()
+	p.To = p.From
+	for range d.count(2) {
+		p.add(d.span(p.To))
+	}
+	if len(d.buf) > 0 {
+		p.Ends = d.uints()
+	}
+	if d.err != nil || len(d.buf) > 0 {
+		return Plan{}, fmt.Errorf("plan: %w", ErrCodec)
+	}
+	return p, nil
+}
+
+func (d *decoder) span(from uint64) Span {
+	s := Span{From: from, To: d.uvarint()}
+	form := d.byte()
+	if s.To < from {
+		d.fail()
+	}
+	switch form {
+	case spanHot:
+		if s.To-from > uint64(len(d.buf)) {
+			d.fail()
+			return s
+		}
+		s.Hot = [][]byte{d.buf[:s.To-from]}
+		d.buf = d.buf[s.To-from:]
+	case spanCold:
+		s.Cold = &Cold{Object: d.uvarint(), Offset: d.uvarint()}
+	case spanInherited:
+		s.Inherited = d.fork()
+	default:
+		d.fail()
+	}
+	return s
+}

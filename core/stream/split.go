@@ -2,7 +2,10 @@ package stream
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
+	"fmt"
+	"io"
 	"slices"
 	"sync/atomic"
 
@@ -105,4 +108,180 @@ func (m *Machine) splitDone(c *Command) Result {
 		m.half = nil
 	}
 	return Result{}
+}
+
+// ErrMoved says that the slot of a stream or of a metadata entry belongs to another group. It
+// comes as a *MovedError where this group had it before.
+var ErrMoved = errors.New("another group has the slot")
+
+// MovedError names the group that a slot went to. That one may have given it away since.
+type MovedError struct{ Group uint32 }
+
+func (e *MovedError) Error() string { return fmt.Sprintf("%v: it went to group %d", ErrMoved, e.Group) }
+
+// Unwrap returns ErrMoved.
+func (e *MovedError) Unwrap() error { return ErrMoved }
+
+// Given is a share that went to another group.
+type Given struct {
+	Share slot.Share
+	Group uint32
+}
+
+// Own sets the slots that the cluster began with for this group. It has no effect on a group that was split or came of a
+// split: its state says which ones it has.
+func (m *Machine) Own(share slot.Share) {
+	if !m.divided() {
+		m.share = share
+	}
+}
+
+// divided reports whether the group was split, or came of a split.
+func (m *Machine) divided() bool { return m.lender != m.Group() || len(m.given) > 0 }
+
+// Share returns the slots that the group has. What it does not have is not in its lists.
+func (m *Machine) Share() slot.Share { return m.share }
+
+// Claim returns the slots that the group has, or nil if it has those that the cluster began with for it.
+func (m *Machine) Claim() *slot.Share {
+	if !m.divided() {
+		return nil
+	}
+	return new(m.share)
+}
+
+// Given returns the shares that went to other groups, oldest first. It must not be changed.
+func (m *Machine) Given() []Given { return m.given }
+
+// CheckName returns an error that wraps ErrMoved if another group has the slot of a stream.
+func (m *Machine) CheckName(name Name) error { return m.checkKey(name.Affinity()) }
+
+// CheckHome returns an error that wraps ErrMoved if the metadata entries of a home are in
+// another group.
+func (m *Machine) CheckHome(home string) error {
+	if home == "" {
+		return nil
+	}
+	return m.checkKey(slot.Home(home))
+}
+
+// moved returns an error that wraps ErrMoved for a command that another group must carry out.
+func (m *Machine) moved(c *Command) error {
+	if c.Name != "" {
+		return m.checkKey(c.Name.Affinity())
+	}
+	if c.Metadata != nil && len(c.Metadata.Sets) > 0 { // all entries of a batch have the same home
+		return m.CheckHome(HomeOf(c.Metadata.Sets[0].Key))
+	}
+	return nil
+}
+
+func (m *Machine) checkKey(key string) error {
+	if m.share.HasKey(key) {
+		return nil
+	}
+	for _, g := range m.given {
+		if g.Share.HasKey(key) {
+			return &MovedError{g.Group}
+		}
+	}
+	return ErrMoved
+}
+
+// find returns a stream, visible to clients or not. It returns ErrNotFound, or an error that
+// wraps ErrMoved.
+func (m *Machine) find(name Name) (*state, error) {
+	if s, ok := m.streams.Get(name); ok {
+		return s, nil
+	}
+	if err := m.checkKey(name.Affinity()); err != nil {
+		return nil, err
+	}
+	return nil, ErrNotFound
+}
+
+// What a snapshot says of splits.
+
+func appendShare(dst []byte, s slot.Share) []byte {
+	for _, v := range [...]uint32{s.Groups, s.Root, s.Parts, s.Part} {
+		dst = binary.AppendUvarint(dst, uint64(v))
+	}
+	return dst
+}
+
+func (d *decoder) share() slot.Share {
+	s := slot.Share{Groups: d.uint32(), Root: d.uint32(), Parts: d.uint32(), Part: d.uint32()}
+	if !s.Sound() {
+		d.fail()
+	}
+	return s
+}
+
+func (d *decoder) uint32() uint32 {
+	v := d.uvarint()
+	if v > 1<<32-1 {
+		d.fail()
+	}
+	return uint32(v)
+}
+
+func (s *slots) append(dst []byte) []byte {
+	dst = binary.AppendUvarint(appendShare(dst, s.share), uint64(s.lender))
+	dst = binary.AppendUvarint(dst, uint64(len(s.given)))
+	for _, g := range s.given {
+		dst = binary.AppendUvarint(appendShare(dst, g.Share), uint64(g.Group))
+	}
+	return dst
+}
+
+func (d *decoder) slots() slots {
+	s := slots{share: d.share(), lender: d.uint32()}
+	for range d.count(5) {
+		s.given = append(s.given, Given{d.share(), d.uint32()})
+	}
+	return s
+}
+
+func (l *loan) append(dst []byte) []byte {
+	return appendUints(binary.AppendUvarint(dst, uint64(l.group)), l.objects)
+}
+
+func (h *Half) append(dst []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(h.Group))
+	dst = binary.AppendUvarint(binary.AppendUvarint(dst, h.Index), h.Term)
+	return appendStrings(dst, h.Voters)
+}
+
+func (d *decoder) half() *Half {
+	return &Half{Group: d.uint32(), Index: d.uvarint(), Term: d.uvarint(), Voters: d.strings()}
+}
+
+// read reads the state, which has no half itself.
+func (h *Half) read(r io.Reader) error {
+	m, err := readSnapshot(r)
+	if err != nil {
+		return err
+	}
+	if m.half != nil {
+		return fmt.Errorf("snapshot of a half: %w", ErrCodec)
+	}
+	h.state = m.Freeze()
+	h.live.Store(m)
+	return nil
+}
+
+func appendStrings(dst []byte, vs []string) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(vs)))
+	for _, v := range vs {
+		dst = appendBytes(dst, v)
+	}
+	return dst
+}
+
+func (d *decoder) strings() []string {
+	vs := make([]string, d.count(1))
+	for i := range vs {
+		vs[i] = string(d.bytes())
+	}
+	return vs
 }

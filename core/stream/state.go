@@ -161,3 +161,79 @@ func (s *state) info() Info {
 		First: few.first.Position, FirstRecord: few.first.Records, Snapshot: few.snapshot,
 	}
 }
+
+// rare is what few streams have. It is apart from the state because a million streams at rest do
+// without.
+type rare struct {
+	refs     []string   // forks that read this stream, by reference token
+	before   uint64     // records before the first byte of a fork's own
+	first    Mark       // where clients may begin to read
+	start    Mark       // what is kept: from first on, or more while forks read the stream
+	snapshot *Published // the newest one; nil if there is none
+
+	attributes string
+	dates      []Dated // ascending; of streams in buckets that keep so many days
+}
+
+func (r *rare) clone() *rare {
+	if r == nil {
+		return nil
+	}
+	c := *r
+	c.refs = slices.Clone(r.refs) // dates are replaced as a whole
+	return &c
+}
+
+// change returns what few streams have, for a change. The stream is the caller's to change.
+func (s *state) change() *rare {
+	if s.rare == nil {
+		s.rare = new(rare)
+	}
+	return s.rare
+}
+
+// few returns what few streams have, not to be modified.
+func (s *state) few() rare {
+	if s.rare == nil {
+		return rare{}
+	}
+	return *s.rare
+}
+
+// refs returns the references of forks, not to be modified.
+func (s *state) refs() []string { return s.few().refs }
+
+// Attributes are a small JSON object that applications keep beside a stream: a title, say. The machine does not look
+// into them. A stream has them in one normal form, so that equal objects are equal bytes; none is the empty string.
+
+// MaxAttributes bounds the bytes of a stream's attributes.
+const MaxAttributes = 16 << 10
+
+// setAttributes carries out OpAttributes, also for a closed stream. It is no use of the stream: its expiry stays.
+func (m *Machine) setAttributes(c *Command) Result {
+	s, err := m.writable(c.Name, c.Now)
+	if err != nil {
+		return Result{Err: err}
+	}
+	if err := s.checkCondition(c); err != nil {
+		return s.conditionFailed(c, err)
+	}
+	m.local.overheads.countStream(s, -1)
+	s.keepAttributes(c.Attributes)
+	m.local.overheads.countStream(s, 1)
+	return Result{Next: s.at(s.tail), Closed: s.closed, Info: s.described()}
+}
+
+// attributes returns the stream's attributes.
+func (s *state) attributes() string {
+	if s.rare == nil {
+		return ""
+	}
+	return s.rare.attributes
+}
+
+func (s *state) keepAttributes(attributes []byte) {
+	if len(attributes) > 0 || s.rare != nil {
+		s.change().attributes = string(attributes)
+	}
+}

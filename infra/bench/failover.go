@@ -2,9 +2,15 @@ package bench
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"math"
+	"math/rand/v2"
+	"os/exec"
 	"strconv"
+	"sync/atomic"
 	"time"
 )
 
@@ -78,4 +84,263 @@ func (f Failover) result(t Target, c *crowd) Result {
 		r.note(note)
 	}
 	return r
+}
+
+// killAll kills a node, waits until all writers are served again, brings the node back
+// and lets the cluster settle, as many times as was asked for.
+func (f Failover) killAll(ctx context.Context, t Target, opts Options, c *crowd) error {
+	for n := range f.Kills {
+		node, err := f.victim(ctx, t)
+		if err != nil {
+			return fmt.Errorf("kill %d: %w", n+1, err)
+		}
+		took, err := f.strike(ctx, node, c)
+		if err != nil {
+			return fmt.Errorf("kill %d, node %s: %w", n+1, node, err)
+		}
+		opts.progress("failover %s: kill %d of %d, node %s: writes were back after %v",
+			t.Name, n+1, f.Kills, node, took.Round(time.Millisecond))
+		if err := f.mend(ctx, node, c); err != nil {
+			return fmt.Errorf("after kill %d, node %s: %w", n+1, node, err)
+		}
+	}
+	return nil
+}
+
+// victim returns the node that leads most groups, or any if nobody tells.
+func (f Failover) victim(ctx context.Context, t Target) (node string, err error) {
+	if len(f.Admin.nodes) > 0 {
+		s, err := askStatus(ctx, f.Admin)
+		if err == nil {
+			return s.busiest(), nil
+		}
+		if !errors.Is(err, errUntold) {
+			return "", err
+		}
+	}
+	return strconv.Itoa(1 + rand.IntN(len(t.nodes))), nil
+}
+
+// strike kills a node and returns the time until every writer was served. The command
+// must kill as the last thing it does: time runs from its end.
+func (f Failover) strike(ctx context.Context, node string, c *crowd) (time.Duration, error) {
+	if err := shell(ctx, f.Kill, node); err != nil {
+		return 0, err
+	}
+	k := newKill(time.Now(), f.Streams)
+	c.kill.Store(k)
+	limit := time.NewTimer(askLimit)
+	defer limit.Stop()
+	select {
+	case <-k.over:
+	case <-limit.C:
+		return 0, fmt.Errorf("%d of %d writers are not served after %v", k.behind.Load(), f.Streams, askLimit)
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	took := time.Since(k.at)
+	c.outages.done(0, took)
+	return took, nil
+}
+
+// mend restarts the node and waits until it is ready: a kill while another node is away
+// would measure the loss of the majority. It then waits for the cluster to settle. One
+// that does not in time is struck again all the same, and the report says so.
+func (f Failover) mend(ctx context.Context, node string, c *crowd) error {
+	if err := shell(ctx, f.Restart, node); err != nil {
+		return err
+	}
+	if len(f.Admin.nodes) == 0 {
+		sleep(ctx, f.Settle)
+		return ctx.Err()
+	}
+	if err := f.await(ctx, Ready{Limit: askLimit}); err != nil {
+		return fmt.Errorf("not ready %v after its restart: %w", askLimit, err)
+	}
+	if err := f.await(ctx, Ready{Limit: f.Settle, Balanced: true}); err != nil {
+		c.notes = append(c.notes, fmt.Sprintf("not settled %v after node %s was back: %v", f.Settle, node, err))
+	}
+	return ctx.Err()
+}
+
+func (f Failover) await(ctx context.Context, w Ready) error {
+	ctx, cancel := context.WithTimeout(ctx, w.Limit)
+	defer cancel()
+	_, err := w.await(ctx, f.Admin)
+	if errors.Is(err, errUntold) {
+		return nil
+	}
+	return err
+}
+
+func shell(ctx context.Context, command, node string) error {
+	out, err := exec.CommandContext(ctx, "sh", "-c", command+" "+node).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s %s: %w: %s", command, node, err, out)
+	}
+	return nil
+}
+
+// errUntold says that nodes are ready and do not tell who leads what.
+var errUntold = errors.New("no admin address serves /v1/cluster")
+
+// clusterStatus is the part of GET /v1/cluster that is looked at here.
+type clusterStatus struct {
+	Members []struct {
+		ID        string `json:"id"`
+		Reachable bool   `json:"reachable"`
+		Leads     int    `json:"leads"` // groups
+	} `json:"members"`
+	Groups []struct {
+		Leader string `json:"leader"` // "": none is known
+	} `json:"groups"`
+}
+
+// leaderless counts the groups without a leader.
+func (s clusterStatus) leaderless() (n int) {
+	for _, g := range s.Groups {
+		if g.Leader == "" {
+			n++
+		}
+	}
+	return n
+}
+
+// balanced tells whether all nodes are there and lead equally many groups, as far as
+// groups can be divided.
+func (s clusterStatus) balanced() bool {
+	least, most := math.MaxInt, 0
+	for _, m := range s.Members {
+		if !m.Reachable {
+			return false
+		}
+		least, most = min(least, m.Leads), max(most, m.Leads)
+	}
+	return most-least <= 1
+}
+
+// busiest returns the id of the node that leads most groups.
+func (s clusterStatus) busiest() (id string) {
+	most := -1
+	for _, m := range s.Members {
+		if m.Leads > most {
+			id, most = m.ID, m.Leads
+		}
+	}
+	return id
+}
+
+// statusLimit bounds one question to an admin address.
+const statusLimit = 5 * time.Second
+
+// askStatus asks the admin addresses in turn until one tells. It returns errUntold when
+// they answer and do not know of clusters.
+func askStatus(ctx context.Context, admin Target) (s clusterStatus, err error) {
+	for i := range admin.nodes {
+		if s, err = askNode(ctx, admin, i); err == nil || errors.Is(err, errUntold) {
+			return s, err
+		}
+	}
+	return s, err
+}
+
+func askNode(ctx context.Context, admin Target, i int) (s clusterStatus, err error) {
+	c, err := admin.dial(ctx, i)
+	if err != nil {
+		return s, err
+	}
+	defer c.close()
+	_ = c.net.SetDeadline(time.Now().Add(statusLimit))
+	if _, err := c.net.Write(request("GET", c.host, "/v1/cluster", nil)); err != nil {
+		return s, err
+	}
+	h, err := c.receive()
+	switch {
+	case err != nil:
+		return s, err
+	case h.status == 404:
+		return s, errUntold
+	case h.status != 200:
+		return s, fmt.Errorf("/v1/cluster on %s: status %d", c.host.address, h.status)
+	}
+	err = json.NewDecoder(c.body(h)).Decode(&s)
+	return s, err
+}
+
+// patient is a client that asks another node when one does not answer, for one goroutine.
+type patient struct {
+	target   Target
+	conns    []*conn // nil: not connected
+	repeated *atomic.Int64
+}
+
+// Times of a patient client. A pause is short enough to matter little in an outage, and
+// long enough that asking again is not a load of its own.
+const (
+	attemptLimit = 5 * time.Second
+	askLimit     = 30 * time.Second
+	patientPause = 10 * time.Millisecond
+)
+
+func newPatient(t Target, repeated *atomic.Int64) *patient {
+	return &patient{target: t, conns: make([]*conn, len(t.nodes)), repeated: repeated}
+}
+
+func (p *patient) close() {
+	for node := range p.conns {
+		p.drop(node)
+	}
+}
+
+func (p *patient) drop(node int) {
+	if p.conns[node] != nil {
+		p.conns[node].close()
+		p.conns[node] = nil
+	}
+}
+
+// ask makes attempts on nodes drawn at random until one is answered well. It returns
+// when that attempt began. Its error is final: a refusal that no retry can change, wrong
+// bytes, or the end of ctx or of its timeout.
+func (p *patient) ask(ctx context.Context, attempt func(c *conn, node int) (head, error)) (begun time.Time, err error) {
+	for start := time.Now(); ; p.repeated.Add(1) {
+		node := link(p.conns).draw()
+		begun = time.Now()
+		h, err := p.attempt(ctx, node, attempt)
+		if err == nil && h.status >= 500 {
+			err = fmt.Errorf("status %d", h.status)
+		}
+		switch {
+		case ctx.Err() != nil:
+			return begun, ctx.Err()
+		case errors.Is(err, errForged):
+			return begun, err
+		case err == nil && h.status/100 == 2:
+			return begun, nil
+		case err == nil:
+			return begun, fmt.Errorf("status %d", h.status)
+		case time.Since(start) > askLimit:
+			return begun, fmt.Errorf("not served for %v: %w", askLimit, err)
+		}
+		sleep(ctx, patientPause)
+	}
+}
+
+// attempt connects if need be. A connection that fails is not used again.
+func (p *patient) attempt(ctx context.Context, node int, do func(c *conn, node int) (head, error)) (head, error) {
+	if p.conns[node] == nil {
+		c, err := p.target.dial(ctx, node)
+		if err != nil {
+			return head{}, err
+		}
+		p.conns[node] = c
+	}
+	c := p.conns[node]
+	_ = c.net.SetDeadline(time.Now().Add(attemptLimit))
+	defer context.AfterFunc(ctx, func() { _ = c.net.SetDeadline(time.Now()) })()
+	h, err := do(c, node)
+	if err != nil || h.closes {
+		p.drop(node)
+	}
+	return h, err
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
 // loop is a closed loop of workers: each sends its next request when the last one has
@@ -98,4 +100,133 @@ func share(workers, n int, build func(stream int) *call) [][]*call {
 		work[s%workers] = append(work[s%workers], build(s))
 	}
 	return work
+}
+
+// progressEvery is how often a run says how it is getting on.
+const progressEvery = time.Second
+
+// measure lets a load that is already running warm up, then opens the recorder's window
+// for opts.Duration and returns what both sides spent in it. It returns early when ctx ends.
+func measure(ctx context.Context, target Target, opts Options, what string, rec *recorder) spent {
+	wait(ctx, opts.Warmup, func(time.Duration) { opts.progress("%s: warming up", what) })
+	m := startMeter(target)
+	rec.open.Store(true)
+	var before int64
+	wait(ctx, opts.Duration, func(passed time.Duration) {
+		done, failed := rec.count()
+		opts.progress("%s: %v of %v, %d op/s, %d done, %d errors", what,
+			passed.Round(time.Second), opts.Duration, done-before, done, failed)
+		before = done
+	})
+	rec.open.Store(false)
+	return m.read()
+}
+
+// sleep waits for d or for the end of ctx.
+func sleep(ctx context.Context, d time.Duration) {
+	end := time.NewTimer(d)
+	defer end.Stop()
+	select {
+	case <-ctx.Done():
+	case <-end.C:
+	}
+}
+
+// wait waits for d or for the end of ctx, and calls tick every second with the time passed.
+func wait(ctx context.Context, d time.Duration, tick func(passed time.Duration)) {
+	end := time.NewTimer(d)
+	defer end.Stop()
+	ticker := time.NewTicker(progressEvery)
+	defer ticker.Stop()
+	start := time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-end.C:
+			return
+		case <-ticker.C:
+			tick(time.Since(start))
+		}
+	}
+}
+
+// Latencies are recorded in microseconds, from one to a minute, to three digits.
+const (
+	lowestLatency  = 1
+	highestLatency = int64(time.Minute / time.Microsecond)
+	latencyDigits  = 3
+	recorderShards = 8 // enough that workers rarely meet at a lock
+)
+
+// recorder counts operations, their latencies and their errors while its window is
+// open. All methods may be called concurrently.
+type recorder struct {
+	open   atomic.Bool
+	shards [recorderShards]shard
+}
+
+type shard struct {
+	mu     sync.Mutex
+	hist   *hdrhistogram.Histogram
+	errors map[string]int64
+}
+
+func newRecorder() *recorder {
+	r := &recorder{}
+	for i := range r.shards {
+		r.shards[i].hist = hdrhistogram.New(lowestLatency, highestLatency, latencyDigits)
+		r.shards[i].errors = make(map[string]int64)
+	}
+	return r
+}
+
+// done records an operation of a worker that succeeded.
+func (r *recorder) done(worker int, took time.Duration) {
+	if !r.open.Load() {
+		return
+	}
+	s := &r.shards[worker%recorderShards]
+	s.mu.Lock()
+	_ = s.hist.RecordValue(min(max(took.Microseconds(), lowestLatency), highestLatency))
+	s.mu.Unlock()
+}
+
+// fail records an error. Errors count at any time, also during warm-up: a run that had
+// one is not a good run.
+func (r *recorder) fail(worker int, kind string) {
+	s := &r.shards[worker%recorderShards]
+	s.mu.Lock()
+	s.errors[kind]++
+	s.mu.Unlock()
+}
+
+// count returns the operations recorded so far.
+func (r *recorder) count() (done, failed int64) {
+	for i := range r.shards {
+		s := &r.shards[i]
+		s.mu.Lock()
+		done += s.hist.TotalCount()
+		for _, n := range s.errors {
+			failed += n
+		}
+		s.mu.Unlock()
+	}
+	return done, failed
+}
+
+// totals merges what was recorded. Nothing may be recorded afterwards.
+func (r *recorder) totals() (*hdrhistogram.Histogram, map[string]int64) {
+	all := hdrhistogram.New(lowestLatency, highestLatency, latencyDigits)
+	errors := make(map[string]int64)
+	for i := range r.shards {
+		s := &r.shards[i]
+		s.mu.Lock()
+		all.Merge(s.hist)
+		for kind, n := range s.errors {
+			errors[kind] += n
+		}
+		s.mu.Unlock()
+	}
+	return all, errors
 }

@@ -4,10 +4,13 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
+	"net/http/httputil"
 	"strconv"
+	"strings"
 )
 
 // conn is a kept-alive HTTP/1.1 connection for one goroutine, with one request
@@ -128,3 +131,135 @@ func (h *head) field(line []byte) {
 func is(word []byte, want string) bool { return bytes.EqualFold(word, []byte(want)) }
 
 func trim(value []byte) []byte { return bytes.Trim(value, " \t") }
+
+// host is where requests to a node go, and what they say of the client.
+type host struct {
+	address string // with a port
+	tls     *tls.Config
+	token   string // "" for none
+}
+
+func (h host) dial(ctx context.Context) (net.Conn, error) {
+	if h.tls != nil {
+		d := tls.Dialer{Config: h.tls}
+		return d.DialContext(ctx, "tcp", h.address)
+	}
+	var d net.Dialer
+	return d.DialContext(ctx, "tcp", h.address)
+}
+
+// field is one line of a request's head.
+type field struct{ name, value string }
+
+// request builds a whole HTTP/1.1 request.
+func request(method string, to host, path string, body []byte, fields ...field) []byte {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s %s HTTP/1.1\r\nHost: %s\r\n", method, path, to.address)
+	if to.token != "" {
+		fmt.Fprintf(&b, "Authorization: Bearer %s\r\n", to.token)
+	}
+	for _, f := range fields {
+		fmt.Fprintf(&b, "%s: %s\r\n", f.name, f.value)
+	}
+	if body != nil || method == "POST" || method == "PUT" {
+		fmt.Fprintf(&b, "Content-Length: %d\r\n", len(body))
+	}
+	b.WriteString("\r\n")
+	return append([]byte(b.String()), body...)
+}
+
+func contentType(value string) field { return field{"Content-Type", value} }
+
+// digits is a place in a request that holds a decimal number, right-aligned and padded
+// with spaces on its left, so that the number can grow without moving anything. Before
+// a header's value spaces mean nothing to HTTP.
+type digits []byte
+
+// seqWidth is room for a sequence number of any run.
+const seqWidth = 12
+
+// set writes n in place.
+func (d digits) set(n uint64) {
+	for i := len(d) - 1; i >= 0; i-- {
+		if n == 0 && i < len(d)-1 {
+			d[i] = ' '
+			continue
+		}
+		d[i] = byte('0' + n%10)
+		n /= 10
+	}
+}
+
+// producerFields returns the headers of an idempotent producer, with room for its sequence number.
+func producerFields() []field {
+	return []field{
+		{"Producer-Id", "bench"},
+		{"Producer-Epoch", "0"},
+		{seqHeader, strings.Repeat(" ", seqWidth-1) + "0"},
+	}
+}
+
+const seqHeader = "Producer-Seq"
+
+// seqPlace finds the digits of the sequence number in a request built with producerFields.
+func seqPlace(req []byte) digits {
+	at := strings.Index(string(req), seqHeader+": ") + len(seqHeader+": ")
+	return digits(req[at : at+seqWidth])
+}
+
+// body returns the reader of a response's body. It must be read to its end before the next exchange.
+func (c *conn) body(h head) io.Reader {
+	switch {
+	case h.chunked:
+		return &chunkedBody{in: c.in, chunks: httputil.NewChunkedReader(c.in)}
+	case h.length >= 0:
+		return &exactly{in: c.in, left: h.length}
+	}
+	return c.in
+}
+
+// chunkedBody reads a chunked body together with the empty line after its last chunk,
+// which httputil leaves to its caller.
+type chunkedBody struct {
+	in     *bufio.Reader
+	chunks io.Reader
+}
+
+func (b *chunkedBody) Read(p []byte) (int, error) {
+	n, err := b.chunks.Read(p)
+	if err != io.EOF {
+		return n, err
+	}
+	for { // trailers, if any, end with an empty line
+		line, err := b.in.ReadSlice('\n')
+		if err != nil {
+			return n, noEOF(err)
+		}
+		if len(bytes.TrimRight(line, "\r\n")) == 0 {
+			return n, io.EOF
+		}
+	}
+}
+
+// exactly reads a body of known length, and calls a short one an error.
+type exactly struct {
+	in   io.Reader
+	left int64
+}
+
+func (b *exactly) Read(p []byte) (int, error) {
+	if b.left == 0 {
+		return 0, io.EOF
+	}
+	n, err := b.in.Read(p[:min(int64(len(p)), b.left)])
+	b.left -= int64(n)
+	return n, noEOF(err)
+}
+
+// noEOF names an end that comes in the middle of a response.
+func noEOF(err error) error {
+	if err == io.EOF {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}

@@ -1,6 +1,11 @@
 package otel
 
-import "slices"
+import (
+	"context"
+	"slices"
+
+	"go.opentelemetry.io/otel/metric"
+)
 
 // figure is a value of the snapshot and how it is told. The exporter makes its
 // name from name, unit and kind: ursula.hot in bytes becomes ursula_hot_bytes,
@@ -161,4 +166,38 @@ func copiesFigures() []figure {
 		{"ursula.cold.cache.disk.failures", "{failure}", true, "Failed writes and reads of copies on the disk.",
 			func(s *Snapshot) int64 { return s.Copies.DiskFailures }},
 	}
+}
+
+// observe makes an instrument of each figure. They share one
+// callback, so that a scrape takes one snapshot and its figures fit together.
+func observe(meter metric.Meter, figures []figure, snapshot func() (Snapshot, bool)) error {
+	instruments := make([]metric.Int64Observable, len(figures))
+	observables := make([]metric.Observable, len(figures))
+	for i := range figures {
+		instrument, err := figures[i].instrument(meter)
+		if err != nil {
+			return err
+		}
+		instruments[i], observables[i] = instrument, instrument
+	}
+	_, err := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+		s, ok := snapshot()
+		if !ok {
+			return nil
+		}
+		for i := range figures {
+			if value := figures[i].value(&s); value != Absent {
+				o.ObserveInt64(instruments[i], value)
+			}
+		}
+		return nil
+	}, observables...)
+	return err
+}
+
+func (f *figure) instrument(meter metric.Meter) (metric.Int64Observable, error) {
+	if f.grows {
+		return meter.Int64ObservableCounter(f.name, metric.WithUnit(f.unit), metric.WithDescription(f.help))
+	}
+	return meter.Int64ObservableGauge(f.name, metric.WithUnit(f.unit), metric.WithDescription(f.help))
 }

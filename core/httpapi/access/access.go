@@ -15,7 +15,15 @@
 // the admin API, and the token of a wake for its acks, callback and release.
 package access
 
-import "net/http"
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+)
 
 // Operation is what a client wants to do with a name.
 type Operation string
@@ -59,3 +67,128 @@ type AllowAll struct{}
 
 // Allow implements Policy.
 func (AllowAll) Allow(*http.Request, Operation, string) (Grant, error) { return Grant{}, nil }
+
+// Grant is a Policy's permission for one request. The zero value is the permission for a
+// request that needs no credential.
+type Grant struct {
+	Until   time.Time // the credential expires then, and a live read ends; zero: never
+	Private bool      // the response depends on a credential: shared caches must not keep it
+	Signed  bool      // the credential is the token of a signed URL, which opens one stream only
+	Done    func()    // releases the request's share of a concurrency limit; nil: there is none
+
+	// Subscriptions are the ids that the client may use, and prefixes of ids followed by "*". Nil is every id.
+	// They must not be modified, and are valid for the operation Scope only.
+	Subscriptions []string
+
+	// Watch follows the permission of a read that may take long; nil: it cannot be revoked. From a few
+	// seconds after a revocation, the policy calls revoked about once a second until stop is called.
+	// The calls do not overlap, must not block, and are over when stop returns. The expiry at Until
+	// counts as a revocation for a live read only.
+	Watch func(live bool, revoked func()) (stop func())
+}
+
+// End calls Done. The caller of Allow calls End exactly once: when the response has ended,
+// or at once for the further streams that a request names.
+func (g Grant) End() {
+	if g.Done != nil {
+		g.Done()
+	}
+}
+
+// Credential returns the token of a request, or "" without one: that of an
+// "Authorization: Bearer" header, otherwise the query parameter "token", which is for
+// clients that cannot set headers (EventSource).
+func Credential(r *http.Request) string {
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if strings.EqualFold(scheme, "Bearer") {
+		return strings.TrimSpace(token)
+	}
+	return QueryToken(r.URL.RawQuery)
+}
+
+// QueryToken returns the decoded value of a query's first parameter "token", or "" without one.
+func QueryToken(query string) string {
+	before, after, found := cutToken(query)
+	if !found {
+		return ""
+	}
+	token, _ := url.QueryUnescape(query[len(before) : len(query)-len(after)]) // "" is not valid
+	return token
+}
+
+// cutToken returns what is before and after the value of the query's first token.
+func cutToken(query string) (before, after string, found bool) {
+	const name = "token="
+	start := 0
+	if !strings.HasPrefix(query, name) {
+		if start = strings.Index(query, "&"+name) + 1; start == 0 {
+			return "", "", false
+		}
+	}
+	start += len(name)
+	end := strings.IndexByte(query[start:], '&')
+	if end < 0 {
+		end = len(query) - start
+	}
+	return query[:start], query[start+end:], true
+}
+
+// Refusals of a Policy.
+var (
+	// ErrDenied is status 403: the client may see the stream, but may not do this.
+	ErrDenied = errors.New("not allowed")
+
+	// ErrHidden is status 404. The response is that of a stream that does not exist.
+	ErrHidden = errors.New("hidden")
+
+	// ErrUnauthenticated is status 401. Policies return an *Unauthenticated.
+	ErrUnauthenticated = errors.New("not authenticated")
+
+	// ErrThrottled is status 429. Policies return a *Throttled.
+	ErrThrottled = errors.New("too many requests of this client")
+)
+
+// Unauthenticated is the refusal of a request without a valid credential.
+type Unauthenticated struct {
+	Challenge string // value of WWW-Authenticate, such as `Bearer realm="ursula"`
+	Reason    string // for the client, such as "the token has expired"; without the token
+}
+
+// Error implements error.
+func (u *Unauthenticated) Error() string { return fmt.Sprintf("%v: %s", ErrUnauthenticated, u.Reason) }
+
+// Unwrap returns ErrUnauthenticated.
+func (*Unauthenticated) Unwrap() error { return ErrUnauthenticated }
+
+// Throttled is the refusal of a request beyond a limit of its client.
+type Throttled struct {
+	After time.Duration // when a request can succeed again
+}
+
+// Error implements error.
+func (*Throttled) Error() string { return ErrThrottled.Error() }
+
+// Unwrap returns ErrThrottled.
+func (*Throttled) Unwrap() error { return ErrThrottled }
+
+// Explain sets the response headers that tell a client what to do about err:
+// WWW-Authenticate or Retry-After. Other errors than those of this package set none.
+func Explain(header http.Header, err error) {
+	if u, ok := errors.AsType[*Unauthenticated](err); ok {
+		header.Set("WWW-Authenticate", u.Challenge)
+	}
+	if errors.Is(err, ErrUnverifiable) {
+		header.Set("Retry-After", retryUnverifiable)
+	}
+	if t, ok := errors.AsType[*Throttled](err); ok {
+		seconds := int64((t.After + time.Second - 1) / time.Second)
+		header.Set("Retry-After", strconv.FormatInt(max(seconds, 1), 10))
+	}
+}
+
+// ErrUnverifiable is status 503: the credential may be valid, but the server cannot check it now.
+// The text of an error that wraps it is for the client.
+var ErrUnverifiable = errors.New("the token cannot be verified now")
+
+// retryUnverifiable is the Retry-After of ErrUnverifiable, in seconds.
+const retryUnverifiable = "5"

@@ -1,8 +1,12 @@
 package lean
 
 import (
+	"net"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -129,4 +133,213 @@ func (w *response) finish() bool {
 // allowsBody reports whether a response with this status has a body.
 func allowsBody(status int) bool {
 	return status != http.StatusNoContent && status != http.StatusNotModified
+}
+
+// encode begins the head: the status line and the handler's fields without those that
+// frame the message.
+func (w *response) encode() {
+	w.head = w.conn.server.blocks.Get(blockSize)
+	w.head = appendStatusLine(w.head, w.status)
+	w.dated = w.header["Date"] != nil
+	w.typed = w.header["Content-Type"] != nil || w.header.Get("Content-Encoding") != ""
+	for name, values := range w.header {
+		switch name {
+		case "Content-Length":
+			w.declare(values)
+			continue
+		case "Transfer-Encoding":
+			continue
+		case "Connection":
+			w.last = w.last || slices.ContainsFunc(values, isClose)
+			continue
+		case "Content-Type":
+			if w.status == http.StatusNotModified {
+				continue
+			}
+		}
+		w.head = appendField(w.head, name, values)
+	}
+}
+
+func isClose(value string) bool { return strings.EqualFold(value, "close") }
+
+func (w *response) declare(values []string) {
+	if !allowsBody(w.status) || len(values) == 0 {
+		return
+	}
+	n, err := strconv.ParseInt(values[0], 10, 64)
+	if err != nil || n < 0 {
+		w.conn.server.log.Warn("handler declares an invalid length", "length", values[0])
+		return
+	}
+	w.declared = n
+}
+
+// encodeRest completes the head with the fields that depend on the body and the
+// connection. The body begins with the collected bytes and p.
+func (w *response) encodeRest(p []byte) {
+	switch {
+	case w.declared != unknown:
+		w.head = append(w.head, "Content-Length: "...)
+		w.head = strconv.AppendInt(w.head, w.declared, 10)
+		w.head = append(w.head, "\r\n"...)
+	case w.chunked:
+		w.head = append(w.head, "Transfer-Encoding: chunked\r\n"...)
+	}
+	w.sniff(p)
+	if w.last {
+		w.head = append(w.head, "Connection: close\r\n"...)
+	}
+	if !w.dated {
+		w.head = append(w.head, w.conn.server.date.line()...)
+	}
+	w.head = append(w.head, "\r\n"...)
+}
+
+// sniff adds a content type by the first bytes of the body, unless the handler has set
+// one or encoded the body.
+func (w *response) sniff(p []byte) {
+	const enough = 512
+	if w.typed || w.written == 0 {
+		return
+	}
+	sample := append(slices.Clip(w.body), p[:min(len(p), enough)]...)
+	w.head = appendField(w.head, "Content-Type", []string{http.DetectContentType(sample)})
+}
+
+func appendStatusLine(b []byte, status int) []byte {
+	b = append(b, "HTTP/1.1 "...)
+	b = strconv.AppendInt(b, int64(status), 10)
+	b = append(b, ' ')
+	if text := http.StatusText(status); text != "" {
+		b = append(b, text...)
+	} else {
+		b = strconv.AppendInt(append(b, "status code "...), int64(status), 10)
+	}
+	return append(b, "\r\n"...)
+}
+
+// appendField adds a line for each value. It skips invalid names, and replaces line ends
+// in values by spaces.
+func appendField(b []byte, name string, values []string) []byte {
+	if name == "" || !consistsOf(name, isTokenByte) {
+		return b
+	}
+	for _, value := range values {
+		b = append(append(b, name...), ": "...)
+		b = appendValue(b, value)
+		b = append(b, "\r\n"...)
+	}
+	return b
+}
+
+func appendValue(b []byte, value string) []byte {
+	if strings.ContainsAny(value, "\r\n") {
+		value = strings.NewReplacer("\r", " ", "\n", " ").Replace(value)
+	}
+	return append(b, strings.Trim(value, " \t")...)
+}
+
+// date caches the Date field of the current second for all connections. The zero value
+// is ready.
+type date struct{ current atomic.Pointer[second] }
+
+type second struct {
+	unix int64
+	line string
+}
+
+// line returns the field with its line end.
+func (d *date) line() string {
+	now := time.Now()
+	if s := d.current.Load(); s != nil && s.unix == now.Unix() {
+		return s.line
+	}
+	s := &second{now.Unix(), "Date: " + now.UTC().Format(http.TimeFormat) + "\r\n"}
+	d.current.Store(s)
+	return s.line
+}
+
+const lastChunk = "0\r\n\r\n"
+
+// sendWhole sends a response that was collected as a whole. Copying the body behind the
+// head is cheaper than writing two pieces.
+func (w *response) sendWhole() {
+	if w.declared == unknown && allowsBody(w.status) && !(w.noBody && w.written == 0) {
+		w.declared = w.written
+	}
+	w.settle(nil)
+	if !w.noBody {
+		w.head = append(w.head, w.body...)
+	}
+	w.write(w.head)
+	w.release()
+}
+
+// send writes the collected bytes and p. After the first call the body is written without
+// being collected.
+func (w *response) send(p []byte) {
+	if w.sent {
+		w.sendPart(p)
+		return
+	}
+	w.chunked = w.declared == unknown && allowsBody(w.status) && !w.noBody
+	w.settle(p)
+	w.sent = true
+	if w.noBody {
+		w.write(w.head)
+	} else {
+		w.write(w.head, w.frame(w.body, p)...)
+	}
+	w.release()
+}
+
+func (w *response) sendPart(p []byte) {
+	if !w.noBody {
+		w.write(nil, w.frame(p)...)
+	}
+}
+
+// frame puts parts into one chunk, if the body is chunked.
+func (w *response) frame(parts ...[]byte) [][]byte {
+	size := 0
+	for _, part := range parts {
+		size += len(part)
+	}
+	if !w.chunked || size == 0 {
+		return parts
+	}
+	head := append(strconv.AppendInt(nil, int64(size), 16), "\r\n"...)
+	return append(append([][]byte{head}, parts...), []byte("\r\n"))
+}
+
+// settle completes the head; p is the part of the body behind the collected one.
+func (w *response) settle(p []byte) {
+	w.last = w.last || w.conn.body.isBroken() || w.conn.server.isDraining()
+	w.encodeRest(p)
+}
+
+// write writes head and parts. It does nothing after an error.
+func (w *response) write(head []byte, parts ...[]byte) {
+	if w.err != nil {
+		return
+	}
+	if len(parts) == 0 {
+		_, w.err = w.conn.out.Write(head)
+		return
+	}
+	all := make(net.Buffers, 0, len(parts)+1)
+	for _, part := range append([][]byte{head}, parts...) {
+		if len(part) > 0 {
+			all = append(all, part)
+		}
+	}
+	_, w.err = all.WriteTo(w.conn.out)
+}
+
+// release returns the blocks to the pool.
+func (w *response) release() {
+	w.conn.server.blocks.Put(w.head)
+	w.conn.server.blocks.Put(w.body)
+	w.head, w.body = nil, nil
 }

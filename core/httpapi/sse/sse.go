@@ -6,6 +6,7 @@ package sse
 
 import (
 	"bytes"
+	"encoding/base64"
 	"strconv"
 	"strings"
 
@@ -110,4 +111,112 @@ func AppendControl(dst []byte, c Control) []byte {
 		dst = append(dst, `,"streamClosed":true`...)
 	}
 	return append(dst, "}\n\n"...)
+}
+
+// appendText appends a data line for each line of text. Clients remove one space after the
+// colon, so a line that begins with a space gets another one.
+func appendText(dst []byte, parts [][]byte) []byte {
+	fresh, afterCR := true, false
+	for _, part := range parts {
+		if afterCR && len(part) > 0 && part[0] == '\n' {
+			part = part[1:]
+			afterCR = false
+		}
+		for len(part) > 0 {
+			line, rest, end := cutLine(part)
+			if fresh && len(line) > 0 && line[0] == ' ' {
+				dst = append(dst, ' ')
+			}
+			dst = append(dst, line...)
+			fresh = end != lineOpen
+			if fresh {
+				dst = append(dst, "\n"+field...)
+			}
+			afterCR = end == lineCR
+			part = rest
+		}
+	}
+	return dst
+}
+
+type lineEnd uint8
+
+const (
+	lineOpen lineEnd = iota // the text ends within the line
+	lineDone                // ended by \n, \r\n, or \r before another byte
+	lineCR                  // ended by \r as the last byte; a \n may follow
+)
+
+// cutLine cuts the first line off text, which is not empty.
+func cutLine(text []byte) (line, rest []byte, end lineEnd) {
+	line, rest, found := bytes.Cut(text, []byte{'\n'})
+	cr := bytes.IndexByte(line, '\r')
+	switch {
+	case cr < 0 && !found:
+		return line, nil, lineOpen
+	case cr < 0:
+		return line, rest, lineDone
+	case cr == len(text)-1:
+		return line[:cr], nil, lineCR
+	case cr == len(line)-1:
+		return line[:cr], rest, lineDone
+	}
+	return line[:cr], text[cr+1:], lineDone
+}
+
+// appendBase64 encodes parts as one text. The bytes of a part beyond a multiple of
+// three are encoded with the next part.
+func appendBase64(dst []byte, parts [][]byte) []byte {
+	var carry [3]byte
+	held := 0
+	for _, part := range parts {
+		if held > 0 {
+			n := copy(carry[held:], part)
+			held += n
+			part = part[n:]
+			if held < len(carry) {
+				continue
+			}
+			dst = base64.StdEncoding.AppendEncode(dst, carry[:])
+		}
+		whole := len(part) - len(part)%len(carry)
+		dst = base64.StdEncoding.AppendEncode(dst, part[:whole])
+		held = copy(carry[:], part[whole:])
+	}
+	return base64.StdEncoding.AppendEncode(dst, carry[:held])
+}
+
+// A browser's EventSource reconnects by itself to the URL that it began with. It waits
+// for the milliseconds of the last retry field, and sends the last id as Last-Event-ID.
+const (
+	// First precedes the first event of a connection. The wait applies if the connection
+	// breaks, as when the node dies.
+	First = "retry:1000\n"
+	// Last begins the last block of a connection that the server ends.
+	Last = "retry:100\n"
+	// Later is a complete response that makes an EventSource reconnect.
+	Later = First + "\n"
+)
+
+// stillOpen ends the ids of readers that do not know whether the stream ends there.
+const stillOpen = ":open"
+
+// AppendOpenID appends a block without an event, as a heartbeat. Its id tells the
+// server at a reconnect that the EventSource does not know of a closure yet.
+func AppendOpenID(dst []byte, next stream.Offset) []byte {
+	return appendID(dst, next, stillOpen+"\n\n")
+}
+
+func appendID(dst []byte, next stream.Offset, end string) []byte {
+	dst = append(dst, "id:"...)
+	dst = next.AppendTo(dst)
+	return append(dst, end...)
+}
+
+// ParseID returns the offset in a Last-Event-ID, and whether the reader still has to learn
+// that the stream ends there.
+func ParseID(id string) (next stream.Offset, open bool, err error) {
+	token, open := strings.CutSuffix(id, stillOpen)
+	next, err = stream.ParseOffset(token)
+	return next, open, err
 }

@@ -1,3 +1,14 @@
+// Package page makes the pages of a stream that core/store asks for.
+//
+// A Planner says where a range of a stream lies: in memory, in cold objects, or in the
+// source of a fork. The package reads these places one after the other, and hands
+// the bytes on in pieces of bounded size, so that a page may be larger than memory.
+//
+// Invariants: a piece has the bytes of its range, verified and in order; nothing is
+// held between two pieces.
+//
+// The package does not know nodes, groups or replication. A node plans with its
+// replicas; a reader without a node plans with what it knows of the cold objects.
 package page
 
 import (
@@ -6,8 +17,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
+	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/store"
@@ -168,4 +181,139 @@ func (p *piece) addEnds(ends []uint64, from, to uint64) {
 			p.Ends = append(p.Ends, end)
 		}
 	}
+}
+
+// Range is a part of one incarnation of a stream. Its bytes never change.
+type Range struct {
+	Name stream.Name
+	ID   uint64 // incarnation
+	From uint64
+	To   uint64
+
+	Ends    bool // the plan is to say where records in memory end, and needs no spans of them
+	Records bool // the same, with the spans
+	Ahead   bool // nothing is read yet: the plan may leave out what it has to ask for
+	Again   bool // what the last plan named is not there
+}
+
+// Planner says where ranges lie. Plan may be called concurrently.
+type Planner interface {
+	// Plan returns a plan of the whole range, or an error. The caller releases the
+	// plan's objects after it has read them.
+	Plan(ctx context.Context, r Range) (Plan, error)
+}
+
+// Plan says where a range lies.
+type Plan struct {
+	Spans   []stream.Span
+	Ends    []uint64 // of records in memory, ascending, if the range asked for them
+	Objects Objects  // that the cold spans name; nil if there are none
+}
+
+// Objects reads cold objects that a plan names. *cold.Pin implements it.
+type Objects interface {
+	// ReadSpan returns length verified bytes. An error that wraps objstore.ErrNotFound
+	// says that the plan is outdated.
+	ReadSpan(ctx context.Context, at stream.Cold, length int) (*cold.Bytes, error)
+	// RecordEnds returns the offsets within (from, to] at which records of a stream end.
+	RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, from, to uint64) (iter.Seq[uint64], error)
+	// Ahead says that length bytes from a place on will be read soon. It does not wait.
+	Ahead(ctx context.Context, at stream.Cold, length uint64)
+	// Release ends the use of the objects: nothing keeps them from being deleted then.
+	Release()
+}
+
+func (p *Plan) release() {
+	if p.Objects != nil {
+		p.Objects.Release()
+	}
+}
+
+// First plans the first piece of the page that r asks for, of at most pieceBytes. plan
+// is called once, as stream.Machine's ReadPlan, unless r does not suit the stream.
+func First(
+	info *stream.Info, r store.ReadRequest, pieceBytes uint64, plan func(from uint64, limit int) (stream.Plan, error),
+) (stream.Plan, error) {
+	if !r.Now {
+		if err := info.Check(r.From); err != nil {
+			return stream.Plan{}, err
+		}
+	}
+	if r.Earliest && info.First > 0 && info.Snapshot != nil { // the client needs the snapshot
+		return stream.Plan{}, stream.ErrTrimmed
+	}
+	from := start(info, &r)
+	behind := store.Behind(info, from)
+	return plan(from-behind, int(min(max(r.Max, 1), pieceBytes)+behind))
+}
+
+// start returns where the page begins. The first piece may begin a byte earlier.
+func start(info *stream.Info, r *store.ReadRequest) uint64 {
+	switch {
+	case r.Now:
+		return info.Tail
+	case r.Earliest:
+		return info.First
+	}
+	return info.Resolve(r.From).Position
+}
+
+// InMemory reports whether a plan of First has all bytes up to the tail in memory.
+func InMemory(first *stream.Plan) bool {
+	return first.From == first.Info.Tail || len(first.Spans) > 0 && first.Spans[0].Hot != nil && first.AtTail()
+}
+
+// New returns the page that r asks for, which begins with a plan of First. It calls rest for
+// what reads the bytes that are not in memory, if there are any.
+func New(ctx context.Context, first *stream.Plan, r store.ReadRequest, rest func() store.Source) (*store.Page, error) {
+	var piece store.Piece
+	whole := first.From == first.Info.Tail || InMemory(first) && !r.Records
+	if len(first.Spans) > 0 && !r.Records {
+		piece.Parts = first.Spans[0].Hot
+	}
+	var source store.Source
+	if !whole {
+		source = rest()
+	}
+	page, err := store.NewPage(ctx, first.Info, start(&first.Info, &r), piece, source, max(r.Max, 1))
+	if err != nil && source != nil {
+		source.Close()
+	}
+	return page, err
+}
+
+const (
+	// aheadBytes is how far a reader looks for what it will need next.
+	aheadBytes = 16 << 20
+	// aheadSpans is for how many spans it asks at a time.
+	aheadSpans = 16
+)
+
+// lookAhead tells the object store which objects follow the one that is read now: only the
+// plan knows. It does so again when about half of them have been read.
+func (r *Reader) lookAhead(ctx context.Context, of Range) {
+	if !r.Ahead || of.From < r.look {
+		return
+	}
+	r.look = of.From + aheadBytes/2
+	all := of.To
+	of.Ahead, of.To = true, min(all, of.From+aheadBytes)
+	plan, err := r.Planner.Plan(ctx, of)
+	if err != nil {
+		return // the next read will tell
+	}
+	defer plan.release()
+	if len(plan.Spans) < 2 {
+		return
+	}
+	told := plan.Spans[1:min(len(plan.Spans), 1+aheadSpans)]
+	if last := told[len(told)-1]; len(told) > 1 && last.To == of.To && of.To < all {
+		told = told[:len(told)-1] // the rest of it comes with the next look
+	}
+	for _, s := range told {
+		if s.Cold != nil {
+			plan.Objects.Ahead(ctx, *s.Cold, s.To-s.From)
+		}
+	}
+	r.look = told[len(told)/2].From
 }

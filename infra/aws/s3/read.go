@@ -5,6 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
+	"net"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -133,5 +137,93 @@ func fill(dst []byte, body io.Reader) error {
 		return errOtherPart
 	default:
 		return err
+	}
+}
+
+var errPosition = errors.New("position before the first byte")
+
+// joined reads the concatenation of parts without copying them first.
+type joined struct {
+	parts    [][]byte
+	size, at int64
+	rest     net.Buffers // what follows at
+}
+
+func join(parts [][]byte) *joined {
+	j := &joined{parts: parts, rest: slices.Clone(parts)}
+	for _, p := range parts {
+		j.size += int64(len(p))
+	}
+	return j
+}
+
+// Read implements io.Reader.
+func (j *joined) Read(p []byte) (int, error) {
+	n, err := j.rest.Read(p)
+	j.at += int64(n)
+	return n, err
+}
+
+// Seek implements io.Seeker. The SDK looks for the size and goes back to the beginning.
+func (j *joined) Seek(offset int64, whence int) (int64, error) {
+	switch whence {
+	case io.SeekCurrent:
+		offset += j.at
+	case io.SeekEnd:
+		offset += j.size
+	}
+	if offset < 0 {
+		return 0, errPosition
+	}
+	j.at, j.rest = offset, nil
+	for _, p := range j.parts {
+		skip := min(offset, int64(len(p)))
+		offset -= skip
+		if skip < int64(len(p)) {
+			j.rest = append(j.rest, p[skip:])
+		}
+	}
+	return j.at, nil
+}
+
+// Download writes an object to a writer. Unlike those of other methods, its key may be any that
+// S3 allows: others than Ursula may have named the object.
+func (b *Store) Download(ctx context.Context, key string, to io.Writer) error {
+	full := b.prefix + key
+	out, err := b.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.options.Bucket, Key: &full})
+	if err != nil {
+		return failed(ctx, "download", key, err)
+	}
+	defer out.Body.Close()
+	if _, err := io.Copy(to, out.Body); err != nil {
+		return failed(ctx, "download", key, err)
+	}
+	return nil
+}
+
+// List implements objstore.Store, with one request for 1000 objects. It leaves out what
+// others have put under the prefix and no key can name, such as the directories that
+// S3's console makes.
+func (b *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		if err := ctx.Err(); err != nil {
+			yield(objstore.Object{}, err)
+			return
+		}
+		pages := s3.NewListObjectsV2Paginator(b.client, &s3.ListObjectsV2Input{
+			Bucket: &b.options.Bucket, Prefix: aws.String(b.prefix + prefix)})
+		for pages.HasMorePages() {
+			page, err := pages.NextPage(ctx)
+			if err != nil {
+				yield(objstore.Object{}, failed(ctx, "list", prefix, err))
+				return
+			}
+			for _, found := range page.Contents {
+				object := objstore.Object{Key: strings.TrimPrefix(*found.Key, b.prefix), Size: aws.ToInt64(found.Size)}
+				if objstore.CheckKey(object.Key) == nil && !yield(object, nil) {
+					return
+				}
+			}
+		}
 	}
 }

@@ -2,8 +2,10 @@ package s3
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -77,4 +79,86 @@ func (b *Store) Delete(ctx context.Context, key string) error {
 		return failed(ctx, "delete", key, err)
 	}
 	return nil
+}
+
+// etagForm is how If-Match spells an ETag. HTTP demands quotes, but DigitalOcean Spaces and some
+// versions of Ceph answer 412 unless they are left out. Another store might ignore a header
+// without quotes and overwrite the object, so that form is used only after a probe.
+type etagForm int32
+
+const (
+	untested etagForm = iota // sent with quotes
+	quoted
+	unquoted
+)
+
+// replace writes on If-Match, and learns the form that the store accepts.
+func (b *Store) replace(ctx context.Context, key string, old objstore.Version, parts [][]byte) (objstore.Version, error) {
+	form := etagForm(b.etags.Load())
+	version, err := b.putIfMatch(ctx, key, old, form, parts)
+	if form != untested || !b.custom {
+		return version, err
+	}
+	if err == nil {
+		b.etags.CompareAndSwap(int32(untested), int32(quoted))
+	}
+	if !errors.Is(err, objstore.ErrConflict) {
+		return version, err
+	}
+	if current, failure := b.version(ctx, key); failure != nil {
+		return "", failure
+	} else if current != old {
+		return "", err // a real conflict
+	}
+	if form, err = b.probeForm(ctx); err != nil {
+		return "", fmt.Errorf("replace %s: %w", key, err)
+	}
+	b.etags.Store(int32(form))
+	return b.putIfMatch(ctx, key, old, form, parts)
+}
+
+func (b *Store) putIfMatch(ctx context.Context, key string, old objstore.Version, form etagForm, parts [][]byte) (objstore.Version, error) {
+	etag := string(old)
+	if form == unquoted {
+		etag = strings.Trim(etag, `"`)
+	}
+	if etag == "" { // the SDK would omit the header
+		return "", fmt.Errorf("replace %s: no version is given: %w", key, objstore.ErrConflict)
+	}
+	return b.put(ctx, "replace", key, parts, func(in *s3.PutObjectInput) { in.IfMatch = &etag }, once)
+}
+
+// version returns the current version of an object.
+func (b *Store) version(ctx context.Context, key string) (objstore.Version, error) {
+	out, err := b.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.options.Bucket, Key: aws.String(b.prefix + key)})
+	if err != nil {
+		return "", failed(ctx, "replace", key, err)
+	}
+	return objstore.Version(aws.ToString(out.ETag)), out.Body.Close()
+}
+
+// probeForm finds the form in which the store accepts the current ETag of a scratch object and
+// rejects an outdated one.
+func (b *Store) probeForm(ctx context.Context) (etagForm, error) {
+	key := "check/" + rand.Text() + ".txt"
+	defer func() { _ = b.Delete(context.WithoutCancel(ctx), key) }() // a leftover is harmless
+	first, err := b.put(ctx, "put", key, [][]byte{[]byte("first")}, nil)
+	if err != nil {
+		return untested, err
+	}
+	for _, form := range []etagForm{quoted, unquoted} {
+		if _, err := b.putIfMatch(ctx, key, first, form, [][]byte{[]byte("second")}); errors.Is(err, objstore.ErrConflict) {
+			continue
+		} else if err != nil {
+			return untested, err
+		}
+		switch _, err := b.putIfMatch(ctx, key, first, form, [][]byte{[]byte("third")}); {
+		case errors.Is(err, objstore.ErrConflict):
+			return form, nil
+		case err != nil:
+			return untested, err
+		}
+		break
+	}
+	return untested, fmt.Errorf("%w: %w (If-Match works neither with nor without quotes)", objstore.ErrUnavailable, objstore.ErrUnconditional)
 }

@@ -48,3 +48,33 @@ func head(load, run, beside string) Goal {
 	return Goal{What: "linearizable HEAD, " + load + ", CPU each, beside " + beside, Of: Measure{run, "cluster", "server CPU"},
 		Factor: 1.5, Beside: Measure{run, beside, "server CPU"}}
 }
+
+// Edges returns the goals of edges, on the machine of their cluster.
+func Edges() []Goal {
+	readers := func(target, figure string) Measure { return Measure{"fanout-10000", target, figure} }
+	polls := func(target string) Measure { return Measure{"polls-500", target, "wake p99"} }
+	appends := func(target string) Measure { return Measure{"append-500", target, "server CPU"} }
+	paced := func(target string) Measure { return Measure{"append-paced", target, "latency p50"} }
+	return []Goal{
+		{What: "10,000 live readers at two edges, CPU a delivery", Of: readers("edges", "server CPU"),
+			Factor: 1, Beside: readers("electric", "server CPU")},
+		{What: "10,000 live readers at two edges, memory of each", Of: readers("edges", "server RSS per subscriber"), Bound: 8 << 10},
+		{What: "10,000 live readers at two edges, p99", Of: readers("edges", "latency p99")},
+		{What: "500 equal long-polls, p99", Of: polls("edge"), Bound: 50, Factor: 1, Beside: polls("leader")},
+		{What: "500 streams, CPU an append, all processes", Of: appends("edge"), Factor: 1.5, Beside: appends("leader")},
+		{What: "500 streams, 2000 appends a second, p50", Of: paced("edge"), Bound: 1, Factor: 1, Beside: paced("leader")},
+		{What: "64 MiB from a warm cache, CPU", Of: Measure{"catchup-warm", "edge", "server CPU per pass"}, Bound: 30},
+	}
+}
+
+// Growth returns the goals of a cluster in which each group is on three of nine nodes, beside three nodes that
+// have every group, on one machine.
+func Growth() []Goal {
+	cpu := func(run, target string) Measure { return Measure{run, target, "server CPU"} }
+	return []Goal{
+		{What: "500 streams, CPU of an append, all nodes", Of: cpu("append-500", "many"), Factor: 1.2, Beside: cpu("append-500", "few")},
+		{What: "500 streams for each three nodes, the same", Of: cpu("alike", "many"), Factor: 1.2, Beside: cpu("alike", "few")},
+		{What: "500 streams, 1000 appends a second, p99 while a node joins", Of: Measure{"joining", "many", "latency p99"},
+			Factor: 1.5, Beside: Measure{"calm", "many", "latency p99"}},
+	}
+}

@@ -3,6 +3,7 @@ package jwt
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -226,5 +227,92 @@ func (k *keySet) report(before, now *fetchError) {
 		log.Error("the issuer's keys cannot be read, and none are known: all of its tokens are refused", "error", now)
 	default:
 		log.Warn("the issuer's keys cannot be read: known ones stay valid", "error", now)
+	}
+}
+
+// Directory keeps small files. Load returns nil for a file that is not there.
+type Directory interface {
+	Load(name string) ([]byte, error)
+	Save(name string, content []byte) error
+}
+
+// keysFile holds the keys that the issuer published last, so that a node can start while the
+// issuer is down. It is a JSON Web Key Set with the name of the issuer.
+const keysFile = "issuer-keys.json"
+
+type keptKeys struct {
+	Issuer string            `json:"issuer"`
+	Keys   []json.RawMessage `json:"keys"`
+}
+
+// Keep has Watch save the keys in d, and begins with those that are there. Call it before Watch.
+func (i *Issuer) Keep(d Directory) error {
+	i.directory = d
+	text, err := d.Load(keysFile)
+	if err != nil || text == nil {
+		return err
+	}
+	var kept keptKeys
+	if err := json.Unmarshal(text, &kept); err != nil {
+		return fmt.Errorf("%s: %w", keysFile, err)
+	}
+	if kept.Issuer != i.options.Issuer {
+		return nil // the setting has changed
+	}
+	i.kept = parseKeys(kept.Keys)
+	i.keys.current.CompareAndSwap(nil, i.kept) // newer ones may be there
+	return nil
+}
+
+// save keeps the keys for the next start, unless the directory has them.
+func (i *Issuer) save(p *published) error {
+	if i.directory == nil || p == nil || p.same(i.kept) {
+		return nil
+	}
+	kept := keptKeys{Issuer: i.options.Issuer, Keys: []json.RawMessage{}}
+	for _, k := range p.keys {
+		text, err := json.Marshal(k.members)
+		if err != nil {
+			return fmt.Errorf("%s: %w", keysFile, err)
+		}
+		kept.Keys = append(kept.Keys, text)
+	}
+	text, err := json.MarshalIndent(kept, "", "  ")
+	if err != nil {
+		return fmt.Errorf("%s: %w", keysFile, err)
+	}
+	if err := i.directory.Save(keysFile, text); err != nil {
+		return err
+	}
+	i.kept = p
+	return nil
+}
+
+// Watch keeps the issuer's keys up to date, and saves them, until ctx ends.
+func (i *Issuer) Watch(ctx context.Context) {
+	for ctx.Err() == nil {
+		var due <-chan time.Time
+		if wait := i.keys.due(); wait > 0 {
+			due = time.After(wait)
+		} else {
+			i.keys.refresh(ctx)
+		}
+		select {
+		case <-due:
+		case <-i.keys.fetched:
+			if err := i.save(i.keys.current.Load()); err != nil {
+				i.options.Log.Warn("the issuer's keys are not kept for the next start", "error", err)
+			}
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Look fetches the keys if that is due, and waits until the fetch is 2 seconds old at most. It is
+// for programs that are suspended between requests, in which Watch cannot keep time.
+func (i *Issuer) Look() {
+	if i.keys.current.Load().size() > 0 && i.keys.due() <= 0 { // without keys, none can be outdated
+		f := i.keys.refresh(context.Background())
+		f.wait(longestWait - time.Since(f.began))
 	}
 }

@@ -1,4 +1,20 @@
+// Package policy decides who may do what: from the rules of a policy file and a
+// principal, without a clock, a request or the network.
+//
+// Parse reads the rules. Rules.Grants picks those that concern a principal, once for
+// each credential. Grants.Decide then answers for each request.
+//
+// Names are those that package access passes to a Policy: decoded, and compared byte by
+// byte. Names of streams have no empty segments and no dots as segments, so a prefix of
+// whole segments is a tree that no other spelling of a name leaves or enters.
 package policy
+
+import (
+	"cmp"
+	"strings"
+
+	"ursula/core/httpapi/access"
+)
 
 // Rules are the content of a policy file. They do not change.
 type Rules struct {
@@ -69,4 +85,79 @@ func (r *Rules) Limits(who *Principal) (limits []*Limit) {
 		}
 	}
 	return limits
+}
+
+// Public lets everyone read streams without a credential.
+type Public struct {
+	Bucket  string   `toml:"bucket"`
+	Streams []string `toml:"streams"`
+}
+
+// Allow lets principals do something.
+type Allow struct {
+	Who
+	May           []string `toml:"may"`
+	Bucket        string   `toml:"bucket"`
+	Streams       []string `toml:"streams"`
+	Subscriptions []string `toml:"subscriptions"`
+}
+
+// Limit bounds the requests of principals.
+type Limit struct {
+	Who
+	Public     bool    `toml:"public"`              // requests without a credential, all together
+	Bucket     string  `toml:"bucket"`              // empty: all buckets together; see BucketOf
+	Shared     bool    `toml:"shared"`              // one budget for all that fit, in place of one for each subject
+	Rate       float64 `toml:"requests-per-second"` // 0: any
+	Burst      int     `toml:"burst"`               // requests at once; default: those of a second
+	Concurrent int     `toml:"concurrent"`          // requests at a time, live reads included; 0: any
+}
+
+// Only is what a signed URL permits.
+type Only struct {
+	Bucket string // "" is the default bucket
+	Stream string // path in the bucket, with the affinity key if there is one
+	May    []string
+}
+
+// grants returns the permissions for the stream. The right to append to a stream below an affinity key includes
+// starting a transaction on that key; each operation of the transaction is still checked against the stream.
+func (o *Only) grants() []grant {
+	var may operations
+	for _, word := range o.May {
+		may |= operation(access.Operation(word))
+	}
+	bucket := cmp.Or(o.Bucket, DefaultBucket)
+	grants := []grant{{place{name: bucket + "/" + o.Stream}, may}}
+	if key, _, affine := strings.Cut(o.Stream, "/"); affine && bucket != DefaultBucket && may&appends != 0 {
+		grants = append(grants, grant{place{name: bucket + "/" + key + "/$transaction"}, appends})
+	}
+	return grants
+}
+
+// Signed reports whether these are the grants of a signed URL.
+func (g *Grants) Signed() bool { return g.single }
+
+// EachBucket is the bucket of a limit that has a separate budget for each bucket.
+const EachBucket = anyBucket
+
+// BucketOf returns the bucket in which a limit holds for a principal, who may be nil: a name, EachBucket,
+// or "" for all buckets together. A variable without a value stays as it is, and is no bucket's name.
+func (l *Limit) BucketOf(who *Principal) string {
+	if who == nil {
+		return l.Bucket
+	}
+	if p, ok := (place{name: l.Bucket}).resolve(who); ok {
+		return p.name
+	}
+	return l.Bucket
+}
+
+// AllLimits returns the limits of all principals, in the order of the file.
+func (r *Rules) AllLimits() []*Limit {
+	all := make([]*Limit, len(r.limits))
+	for i := range r.limits {
+		all[i] = &r.limits[i]
+	}
+	return all
 }

@@ -6,7 +6,35 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
+
+	"ursula/core/httpapi/access/claims"
 )
+
+// Kind is a kind of credential.
+type Kind string
+
+// The kinds of credentials, as the key "credential" of a rule names them.
+const (
+	JWT       Kind = "jwt"   // a token of the identity provider
+	FileToken Kind = "token" // a token of the token file
+	SignedURL Kind = "url"
+)
+
+// Identity tells principals apart. Each kind of credential has subjects of its own: the identity
+// provider's user "backend" is not the holder of the file token "backend".
+type Identity struct {
+	Kind    Kind
+	Subject string
+}
+
+// Identity returns who p is. It is the zero value for nil, a client without a credential.
+func (p *Principal) Identity() Identity {
+	if p == nil {
+		return Identity{}
+	}
+	return Identity{p.Kind, p.Subject}
+}
 
 // Who selects principals. All fields that are set must fit.
 type Who struct {
@@ -84,4 +112,17 @@ func flatten(texts map[string]any, prefix string, table map[string]any) error {
 		}
 	}
 	return nil
+}
+
+// Principal is who sent a request, as its credential says.
+type Principal struct {
+	Kind    Kind
+	Subject string
+	Groups  []string
+	Claims  claims.Set // of a token from an issuer
+	Until   time.Time  // the credential expires then; zero: never
+
+	// Only is set for a signed URL, which may do this and nothing else, whatever the
+	// rules say.
+	Only *Only
 }

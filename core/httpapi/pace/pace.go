@@ -1,0 +1,309 @@
+// Package pace bounds how slowly a client may send a request body and read a response.
+//
+// A body must bring each kilobyte within half a minute, and end within ten minutes. So a
+// short body may arrive slowly, over a bad line or from a program that writes as it
+// thinks; a long one needs some speed. Handler applies this to any http.Handler, also to
+// the part of a body that the handler did not read. Servers without net/http apply a
+// Deadline. A Pacer also bounds the number of bodies that the server waits for.
+//
+// Reading a body that is too slow fails with os.ErrDeadlineExceeded.
+//
+// A client must read some of a response in each half minute. Otherwise it loses the
+// connection or, over HTTP/2, the stream.
+package pace
+
+import (
+	"container/list"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"sync"
+	"time"
+)
+
+// Pacer applies limits to the bodies of one or several servers, and bounds how many of them
+// the servers wait for. Above the bound it interrupts the body that has been waited for
+// longest, so that silent clients do not keep others from being served.
+type Pacer struct {
+	limits Limits
+	most   int
+
+	mu      sync.Mutex
+	awaited list.List // of Interrupter, in the order of Await
+}
+
+// Interrupter is a body whose reads another goroutine can end. Interrupt must not block.
+type Interrupter interface{ Interrupt() }
+
+// New returns a pacer for up to most bodies at a time; 0: any number.
+func New(limits Limits, most int) *Pacer { return &Pacer{limits: limits, most: most} }
+
+// Begin returns the deadline of a body that begins now.
+func (p *Pacer) Begin(now time.Time) Deadline { return Begin(p.limits, now) }
+
+// Await records that a goroutine waits for more of b, which may be interrupted until the
+// matching Done.
+func (p *Pacer) Await(b Interrupter) *list.Element {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.most > 0 && p.awaited.Len() >= p.most {
+		p.awaited.Remove(p.awaited.Front()).(Interrupter).Interrupt()
+	}
+	return p.awaited.PushBack(b)
+}
+
+// Done ends a wait.
+func (p *Pacer) Done(e *list.Element) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.awaited.Remove(e)
+}
+
+// Limits bound the time of a body. Each part of Step bytes must arrive within Wait, or
+// three quarters of it, and the whole body within Total.
+type Limits struct {
+	Step  int
+	Wait  time.Duration
+	Total time.Duration
+}
+
+// Default returns the limits of docs/limits.md.
+func Default() Limits { return Limits{Step: 1 << 10, Wait: 30 * time.Second, Total: 10 * time.Minute} }
+
+// Dropped returns the limits of a body that the handler did not read: the time for
+// which its client may still send after the response.
+func Dropped() Limits { return Limits{Step: 1 << 30, Wait: 10 * time.Second, Total: 10 * time.Second} }
+
+// Deadline is the time by which more of a body must arrive. The zero value belongs to a
+// body that has not begun.
+type Deadline struct {
+	limits Limits
+	last   time.Time // for the whole body
+	next   time.Time
+	due    int // bytes that must arrive until next
+}
+
+// Begin returns the deadline of a body that begins now.
+func Begin(limits Limits, now time.Time) Deadline {
+	return Deadline{limits: limits, last: now.Add(limits.Total), next: now.Add(limits.Wait), due: limits.Step}
+}
+
+// Begun reports whether the body has begun.
+func (d *Deadline) Begun() bool { return !d.last.IsZero() }
+
+// Time returns the current deadline.
+func (d *Deadline) Time() time.Time { return d.next }
+
+// Received records the arrival of n bytes. It reports whether that moved the deadline,
+// which it does rarely, because setting one on a connection is expensive.
+func (d *Deadline) Received(n int) (moved bool) {
+	if d.due -= n; d.due > 0 {
+		return false
+	}
+	d.due = d.limits.Step
+	next := time.Now().Add(d.limits.Wait)
+	if next.After(d.last) {
+		next = d.last
+	}
+	if next.Sub(d.next) < d.limits.Wait/4 {
+		return false
+	}
+	d.next = next
+	return true
+}
+
+// Handler wraps the handler of an http.Server. It bounds the time of request bodies
+// and, over HTTP/2, of responses that the client does not read. Over HTTP/1 connections
+// bound the latter by Send.
+//
+// A handler may respond before the body has arrived. Over HTTP/1 the rest is then
+// dropped and the connection closed. Closing it at once would reset it, and a client
+// that sends its whole request first would never see the response.
+func (p *Pacer) Handler(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ProtoMajor > 1 {
+			w = newResponse(w)
+		}
+		if r.ContentLength == 0 {
+			h.ServeHTTP(w, r)
+			return
+		}
+		b := p.newBody(w, r)
+		paced := r.WithContext(r.Context()) // a copy, because net/http needs its own Body
+		paced.Body = b
+		if r.ProtoMajor > 1 {
+			h.ServeHTTP(w, paced)
+			return
+		}
+		_ = b.conn.EnableFullDuplex()
+		w.Header().Set("Connection", "close") // until the body has been read
+		h.ServeHTTP(w, paced)
+		b.drop(w, r)
+	})
+}
+
+// drop reads the rest of the body. A client that waits for 100 Continue, and did not
+// get it, sends none.
+func (b *body) drop(w http.ResponseWriter, r *http.Request) {
+	if b.hasEnded() || !b.begun && r.Header["Expect"] != nil {
+		return
+	}
+	if _, err := w.Write(nil); errors.Is(err, http.ErrHijacked) {
+		return
+	}
+	_ = b.conn.Flush()
+	_ = b.conn.SetReadDeadline(time.Now().Add(Dropped().Wait))
+	defer b.pacer.Done(b.pacer.Await(b))
+	_, _ = io.Copy(io.Discard, b.ReadCloser)
+}
+
+// body is a request body with a read deadline. The deadline is set at the beginning, so
+// that it also bounds reads by net/http itself.
+type body struct {
+	io.ReadCloser
+	pacer    *Pacer
+	conn     *http.ResponseController
+	header   http.Header // of the response
+	deadline Deadline
+	left     int64 // bytes still to arrive; negative if unknown
+	begun    bool  // Read was called
+
+	mu    sync.Mutex
+	ended bool // complete or failed
+}
+
+func (p *Pacer) newBody(w http.ResponseWriter, r *http.Request) *body {
+	b := &body{
+		ReadCloser: r.Body, pacer: p, conn: http.NewResponseController(w), header: w.Header(),
+		deadline: p.Begin(time.Now()), left: r.ContentLength,
+	}
+	_ = b.conn.SetReadDeadline(b.deadline.Time())
+	return b
+}
+
+// Read implements io.Reader.
+func (b *body) Read(p []byte) (int, error) {
+	b.begun = true
+	awaited := b.pacer.Await(b)
+	n, err := b.ReadCloser.Read(p)
+	b.pacer.Done(awaited)
+	b.left -= int64(n)
+	switch {
+	case err == io.EOF || b.left == 0:
+		b.complete()
+	case err != nil:
+		b.fail()
+	case b.deadline.Received(n) && !b.extend():
+		err = os.ErrDeadlineExceeded
+	}
+	return n, err
+}
+
+// fail records that reading has failed.
+func (b *body) fail() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.ended = true
+}
+
+// complete lifts the deadline, because the connection waits for the next request now.
+func (b *body) complete() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.ended {
+		b.ended = true
+		b.header.Del("Connection")
+		_ = b.conn.SetReadDeadline(time.Time{})
+	}
+}
+
+// extend sets the next deadline. It returns false if reading was interrupted.
+func (b *body) extend() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.ended {
+		_ = b.conn.SetReadDeadline(b.deadline.Time())
+	}
+	return !b.ended
+}
+
+func (b *body) hasEnded() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.ended
+}
+
+// Interrupt makes all later reads fail as if the body was too slow. It may be called
+// concurrently, and does nothing if the body is complete.
+func (b *body) Interrupt() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.ended {
+		b.ended = true
+		_ = b.conn.SetReadDeadline(time.Unix(1, 0))
+	}
+}
+
+// A client must read leastTaken bytes of a response in each sendWait.
+const (
+	leastTaken = 1 << 10
+	sendWait   = 30 * time.Second
+)
+
+// Send writes parts to a connection and returns the number of bytes written. It returns
+// os.ErrDeadlineExceeded if the client reads too slowly, or if another goroutine sets a
+// write deadline in the past. It consumes parts and replaces the connection's write
+// deadline.
+func Send(conn net.Conn, parts net.Buffers) (written int64, err error) {
+	defer func() { _ = conn.SetWriteDeadline(time.Time{}) }()
+	for {
+		deadline := time.Now().Add(sendWait)
+		if err := conn.SetWriteDeadline(deadline); err != nil {
+			return written, err
+		}
+		taken, err := parts.WriteTo(conn)
+		written += taken
+		if taken < leastTaken || !errors.Is(err, os.ErrDeadlineExceeded) || time.Now().Before(deadline) {
+			return written, err
+		}
+	}
+}
+
+// response is a response over HTTP/2. Each one has its own flow control, so a client
+// may read from the connection and nothing of this response.
+type response struct {
+	http.ResponseWriter
+	stream *http.ResponseController
+}
+
+func newResponse(w http.ResponseWriter) *response {
+	return &response{ResponseWriter: w, stream: http.NewResponseController(w)}
+}
+
+// sentAtOnce is the number of bytes that have one deadline.
+const sentAtOnce = 16 << 10
+
+// Write implements http.ResponseWriter. The deadline also covers the bytes that it
+// leaves in the server's buffer.
+func (r *response) Write(p []byte) (n int, err error) {
+	for {
+		_ = r.stream.SetWriteDeadline(time.Now().Add(sendWait))
+		some, err := r.ResponseWriter.Write(p[n:min(len(p), n+sentAtOnce)])
+		if n += some; err != nil || n == len(p) {
+			return n, err
+		}
+	}
+}
+
+// FlushError sends all written bytes and lifts the deadline, because the handler may
+// take any time before it writes again.
+func (r *response) FlushError() error {
+	err := r.stream.Flush()
+	_ = r.stream.SetWriteDeadline(time.Time{})
+	return err
+}
+
+// Unwrap is for http.ResponseController.
+func (r *response) Unwrap() http.ResponseWriter { return r.ResponseWriter }
