@@ -4,30 +4,16 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+
+	"ursula/core/cold/backup"
 )
 
-// Backup is a named backup, and how far it is.
-type Backup struct {
-	Name    string `json:"name"`
-	Request string `json:"request"`  // begins with the time
-	Groups  int    `json:"groups"`   // that have their part
-	Of      int    `json:"of"`       // groups
-	Deleted bool   `json:"deleting"` // it is on its way out
-
-	Failed       int    `json:"failed,omitempty"`        // groups whose part lacks objects; they are not among Groups
-	Missing      int    `json:"missing,omitempty"`       // objects that the store lacked when these parts were made
-	FirstMissing string `json:"first_missing,omitempty"` // key of one of them
-}
+// Backup is the status of a named backup.
+type Backup = backup.Status
 
 type backupRequest struct {
 	Request string `json:"request"`
 }
-
-// Complete says that the backup can be restored.
-func (b Backup) Complete() bool { return b.Groups == b.Of && !b.Deleted }
-
-// Damaged reports that all groups have made their parts, and some parts lack objects.
-func (b Backup) Damaged() bool { return b.Failed > 0 && b.Groups+b.Failed == b.Of && !b.Deleted }
 
 // Backups are those of the store that a node uses. Methods may be called concurrently, and
 // return before the work is done.

@@ -33,6 +33,13 @@ func (n BackupNote) Entry() stream.MetadataSet {
 	return stream.MetadataSet{Key: BackupNotes + n.Name, Value: value}
 }
 
+// Command returns the command that sets the note's entry, unless that has changed since it was read.
+func (n BackupNote) Command(entry stream.MetadataSet) *stream.Command {
+	return &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
+		Checks: []stream.MetadataCheck{{Key: entry.Key, Version: n.Version}}, Sets: []stream.MetadataSet{entry},
+	}}
+}
+
 // ReadBackupNote reads the value of an entry.
 func ReadBackupNote(value []byte, version uint64) (n BackupNote, err error) {
 	err = json.Unmarshal(value, &n)

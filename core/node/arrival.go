@@ -14,7 +14,7 @@ func (n *Node) BeginHere(id uint32, c *stream.Command, reply group.Reply) error 
 	if g == nil {
 		return group.ErrNoLeader
 	}
-	if !n.gate().isOpen() || g.upgrades(c) || n.settings.lack(c) || g.applySettings(c) != nil {
+	if !n.cold.Gate.IsOpen() || g.upgrades(c) || n.settings.lack(c) || g.applySettings(c) != nil {
 		return forward.ErrWaits
 	}
 	a := &arrival{Reply: reply, node: n, nodeGroup: g, command: c, op: c.Op, size: int64(len(c.Data))}

@@ -142,15 +142,15 @@ func (g coldGroup) Confirm(ctx context.Context) error {
 // Cut implements cold.Publishable.
 func (g coldGroup) Cut(full bool) *stream.Cut {
 	g.urgent.Store(false)
-	g.ended.begin()
+	g.ended.BeginCut()
 	cut := g.engine.Replica().Cut(full)
-	g.ended.end(cut)
+	g.ended.EndCut(cut)
 	return cut
 }
 
 // Published implements cold.Publishable.
 func (g coldGroup) Published(term, applied uint64) {
-	g.ended.published(term, applied)
+	g.ended.Published(term, applied)
 	g.engine.Replica().Backlog().Checkpointed(applied)
 }
 
@@ -164,6 +164,21 @@ func (g coldGroup) Freeze() *stream.Snapshot { return g.engine.Replica().Freeze(
 func (g coldGroup) Refers(object uint64) (refers bool) {
 	g.engine.Replica().View(func(m *stream.Machine) { refers = m.Refers(object) })
 	return refers
+}
+
+// Backups implements cold.Publishable.
+func (g coldGroup) Backups() (notes []cold.BackupNote) {
+	g.engine.Replica().View(func(m *stream.Machine) { notes = cold.BackupsOf(m) })
+	return notes
+}
+
+// NoteBackup implements cold.Publishable.
+func (g coldGroup) NoteBackup(ctx context.Context, n cold.BackupNote) error {
+	entry := n.Entry()
+	if n.Gone {
+		entry.Value = nil
+	}
+	return g.carryOut(ctx, n.Command(entry))
 }
 
 func (g *nodeGroup) carryOut(ctx context.Context, c *stream.Command) error {

@@ -10,7 +10,7 @@ import (
 	"path"
 	"sync/atomic"
 
-	"ursula/core/cold/manifest"
+	"ursula/core/cold/fence"
 	"ursula/core/storage/vfs"
 )
 
@@ -49,8 +49,8 @@ type Directory struct {
 	files vfs.FS
 	dir   string
 	lock  io.Closer
-	id    atomic.Pointer[Identity]          // of a value that never changes
-	store atomic.Pointer[manifest.Identity] // see Store
+	id    atomic.Pointer[Identity]       // of a value that never changes
+	store atomic.Pointer[fence.Identity] // see Store
 }
 
 // Claim locks a directory, migrates one of release cdaa77f, and reads whose it is, or makes it this node's when it

@@ -22,7 +22,7 @@ func OpenEdge(o Options) (*Node, error) {
 		options: o, id: Identity{NodeID: o.NodeID, Engine: Memory, Groups: o.Groups},
 		loads: make([]load, o.Shards), groups: newGroupSet(),
 	}
-	if err := n.openStores(); err != nil {
+	if err := n.openObjectStore(); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
 	n.expiry, n.forks, n.drives = newExpiry(n), newForkReconciler(n), newDrives()

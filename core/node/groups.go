@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/heartbeat"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup"
@@ -41,11 +42,10 @@ type nodeGroup struct {
 	objects objectNumbers
 	named   atomic.Uint64 // greatest object number that the cluster was told of
 
-	ended  endings
+	ended  heartbeat.Endings
 	urgent atomic.Bool // only another checkpoint lets the manifest's heartbeat tell of this group
 
-	lastTerm    atomic.Uint64 // the last one in which this process was elected; 0: none
-	claimedTerm atomic.Uint64 // the last one for which it claimed the group's root
+	lastTerm atomic.Uint64 // the last one in which this process was elected; 0: none
 }
 
 var _ group.Observer = (*nodeGroup)(nil)
@@ -63,7 +63,7 @@ func (g *nodeGroup) Applied(events []stream.Event, memory int64) {
 		return
 	}
 	if slices.ContainsFunc(events, func(e stream.Event) bool { return e.Gone }) {
-		g.ended.take(events, g.node.endedMost())
+		g.ended.Applied(events, g.node.slots.Load().Groups())
 		g.node.released(g)
 		g.tellDeleted(events)
 	}
@@ -123,7 +123,7 @@ func (g *nodeGroup) Restored(memory int64) {
 func (g *nodeGroup) Led(leads bool) {
 	g.leads.Store(leads)
 	if !leads {
-		g.ended.forget()
+		g.ended.Reset()
 	} else if c := g.node.options.Cluster; c != nil && c.Elected != nil {
 		c.Elected(g.id)
 	}
@@ -165,7 +165,7 @@ type proposer interface {
 // proposeTo stamps a command and proposes it. The leader of another node stamps it
 // anew.
 func (g *nodeGroup) proposeTo(ctx context.Context, e proposer, c *stream.Command) (stream.Result, error) {
-	if err := g.node.gate().admit(ctx, c); err != nil {
+	if err := g.node.cold.Gate.Admit(ctx, c); err != nil {
 		return stream.Result{}, err
 	}
 	size := int64(len(c.Data) + entryOverhead)
@@ -204,7 +204,7 @@ func (g *nodeGroup) proposeTo(ctx context.Context, e proposer, c *stream.Command
 func (g *nodeGroup) noteChange(c *stream.Command, r *stream.Result, err error) {
 	outdated := c.Op == stream.OpTrim && !c.All || c.Op == stream.OpPublish && r.Closed
 	if outdated && err == nil && r.Err == nil {
-		g.ended.change(c.Name, c.ID, g.node.endedMost())
+		g.ended.Changed(c.Name, c.ID, g.node.slots.Load().Groups())
 	}
 }
 

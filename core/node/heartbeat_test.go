@@ -27,7 +27,7 @@ func (c *trio) inOneBucket() (s shared, nodes map[string]*atomic.Pointer[Node]) 
 			}
 			found := map[uint32]manifest.GroupStatus(nil)
 			if n := nodes[member].Load(); n != nil {
-				found = n.Statuses(ctx)
+				found = n.cold.Heartbeat.Statuses(ctx)
 			}
 			return found, c.net.Carry(ctx, member, self)
 		}
@@ -65,7 +65,7 @@ func TestTheLeaderOfGroup0IsCutOff(t *testing.T) {
 		if !leader.replica(0).leads.Load() {
 			t.Fatal("the leader knows already")
 		}
-		if found := leader.Statuses(t.Context()); len(found) > 0 {
+		if found := leader.cold.Heartbeat.Statuses(t.Context()); len(found) > 0 {
 			t.Errorf("a leader without followers confirms %v", found)
 		}
 		var after *manifest.Heartbeat

@@ -80,8 +80,7 @@ func (g coldGroup) Lineage() manifest.Lineage {
 // Claimed implements cold.Publishable. It pins the span that the root now names. A failure is
 // harmless unless 64 more leaderships pass without reaching the store.
 func (g coldGroup) Claimed(ctx context.Context, term uint64, replaced string) {
-	g.claimedTerm.Store(term)
-	g.node.guard.rootClaimed(g.id)
+	g.node.guard.RootClaimed(g.id, term)
 	var pin *stream.Command
 	g.engine.Replica().View(func(m *stream.Machine) {
 		if l, err := LineageOf(m, 0); err == nil {

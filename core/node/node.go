@@ -4,15 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 	"sync"
 	"sync/atomic"
 
 	"ursula/core/base/dirty"
 	"ursula/core/cold"
+	"ursula/core/cold/fence"
 	"ursula/core/objstore"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/journal"
 	"ursula/core/storage/journal/shard"
 	"ursula/core/storage/raftlog"
 	"ursula/core/store/namespace"
@@ -30,7 +33,8 @@ type Node struct {
 	logs    *raftlog.Set // nil unless the engine is RaftWAL
 	objects Objects
 	roots   objstore.Conditional // where the manifest goes; nil without one
-	guard   *storeGuard          // the same
+	guard   *fence.Guard         // the same
+	cold    Cold
 	budget  *cold.Budget
 	reader  *cold.Reader
 	flusher *cold.Flusher
@@ -47,7 +51,6 @@ type Node struct {
 	plans      *forward.Plans     // the same
 	newLeaders *dirty.Set[uint32] // groups that another node leads than before, or whose state was replaced
 	splits     *dirty.Set[uint32] // groups that keep the state of a new one
-	elected    chan struct{}      // has an element when this node has claimed the root of group 0
 
 	settings *bucketSettings
 	totals   atomic.Pointer[map[string]namespace.Used] // what buckets with limits have in all groups; nil until there was a count
@@ -94,13 +97,15 @@ func (n *Node) open(ctx context.Context) error {
 	n.slots.set(known)
 	n.timers = raftgroup.TimersFor(n.id.Groups)
 	n.options.Starting("reading the journal")
-	if err := n.openStores(); err != nil {
+	if err := n.openObjectStore(); err != nil {
+		return err
+	}
+	if err := n.openJournal(); err != nil {
 		return err
 	}
 	n.expiry, n.forks, n.drives = newExpiry(n), newForkReconciler(n), newDrives()
 	n.settings = newBucketSettings(n)
 	n.newLeaders, n.splits = dirty.NewSet[uint32](), dirty.NewSet[uint32]()
-	n.elected = make(chan struct{}, 1)
 	if c := n.options.Cluster; c != nil {
 		n.readIndex = forward.NewReadIndex(n, c.Calls)
 		n.notices = forward.NewNotices(n, c.Calls, n.others)
@@ -121,6 +126,29 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.startWorkers()
 	return nil
+}
+
+func (n *Node) openJournal() (err error) {
+	o := &n.options
+	if o.Engine != RaftWAL {
+		return nil
+	}
+	for range o.Shards {
+		n.compactors = append(n.compactors, shard.NewCompactor(o.JournalBytes, o.Logger))
+	}
+	n.logs, err = raftlog.Open(journal.Options{
+		FS: o.FS, Dir: path.Join(o.Dir, journalDir), Shards: o.Shards,
+		SegmentBytes: o.SegmentBytes, KeepFree: n.largestSnapshot,
+		OnFatal: o.OnFatal, OnSync: o.OnSync, OnSegment: n.compactJournal,
+	})
+	return err
+}
+
+// compactJournal has the compactors check whether the journal needs shortening.
+func (n *Node) compactJournal() {
+	for _, c := range n.compactors {
+		c.Kick()
+	}
 }
 
 // Ready returns once every group that this node serves from its own replica has a leader that answers. A node that comes
@@ -151,7 +179,7 @@ func (n *Node) startWorkers() {
 	n.stop = stop
 	n.workers.Go(func() { n.flusher.Run(ctx) })
 	if n.roots != nil {
-		n.workers.Go(func() { n.guard.run(ctx) })
+		n.workers.Go(func() { n.guard.Run(ctx, n.cold.Heartbeat.Run) })
 	}
 	n.workers.Go(func() { n.expiry.run(ctx) })
 	n.workers.Go(func() { n.forks.run(ctx) })
@@ -204,6 +232,9 @@ func (n *Node) close(checkpoint func()) error {
 	}
 	return errors.Join(errs...)
 }
+
+// Directory is the node's data directory.
+func (n *Node) Directory() *Directory { return n.directory }
 
 // Shards is the number of shards.
 func (n *Node) Shards() int { return n.options.Shards }

@@ -74,7 +74,7 @@ func (g *nodeGroup) trim(ctx context.Context, info *stream.Info, before uint64) 
 	var first uint64
 	g.engine.Replica().View(func(m *stream.Machine) { first = m.First(info.Name).Position })
 	if first > info.First {
-		g.ended.change(info.Name, info.ID, g.node.endedMost())
+		g.ended.Changed(info.Name, info.ID, g.node.slots.Load().Groups())
 	}
 	return nil
 }

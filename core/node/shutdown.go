@@ -24,7 +24,7 @@ func (n *Node) Shutdown(ctx context.Context) (err error) {
 // electChildren lets the children of splits in progress get their first leader. Only a leader
 // writes a group's root, and the parent's checkpoint waits for that.
 func (n *Node) electChildren(ctx context.Context) {
-	if n.guard == nil || n.guard.stopped.Load() {
+	if n.guard == nil || n.guard.Stopped() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, childElection)
@@ -42,7 +42,7 @@ func (n *Node) electChildren(ctx context.Context) {
 }
 
 func (n *Node) finalCheckpoints(ctx context.Context) {
-	if n.guard == nil || n.guard.stopped.Load() {
+	if n.guard == nil || n.guard.Stopped() {
 		return
 	}
 	terms := make(map[uint32]uint64)

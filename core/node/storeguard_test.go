@@ -185,7 +185,7 @@ func TestADiskRollbackIsRefusedBeforeItServes(t *testing.T) {
 		if n.tryAppend(t) == nil {
 			t.Error("an append was acknowledged")
 		}
-		if err := n.AwaitStore(t.Context()); !errors.Is(err, manifest.ErrBehind) || !errors.Is(n.err(), ErrRefused) {
+		if err := n.cold.Gate.Wait(t.Context()); !errors.Is(err, manifest.ErrBehind) || !errors.Is(n.err(), ErrRefused) {
 			t.Errorf("AwaitStore: %v; fatal: %v", err, n.err())
 		}
 		shutDown(t, n.Node)
@@ -266,7 +266,7 @@ func TestACopyOfARunningNodeIsRefused(t *testing.T) {
 
 		n = l.start(t, older)
 		defer closeNode(t, n.Node)
-		if err := n.AwaitStore(t.Context()); !errors.Is(err, manifest.ErrBehind) {
+		if err := n.cold.Gate.Wait(t.Context()); !errors.Is(err, manifest.ErrBehind) {
 			t.Errorf("AwaitStore: %v", err)
 		}
 		settled()
@@ -324,7 +324,7 @@ func TestAStartDoesNotWaitForATimeout(t *testing.T) {
 		l, disk, _ := rolledBack(t)
 		n := l.start(t, disk)
 		defer closeNode(t, n.Node)
-		if settled(); !n.gate().isOpen() {
+		if settled(); !n.cold.Gate.IsOpen() {
 			t.Error("writes still wait")
 		}
 	})

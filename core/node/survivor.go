@@ -1,7 +1,6 @@
 package node
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"syscall"
 
-	"ursula/core/cold/manifest"
 	"ursula/core/replication/raftgroup"
 	"ursula/core/storage/raftlog"
 	"ursula/core/storage/raftsnap"
@@ -113,10 +111,3 @@ func (s *Survivor) Replicas() (replicas map[uint32]*raftgroup.Replayed, damage [
 }
 
 func groupFolder(group uint32) string { return fmt.Sprintf("%05d", group) }
-
-// StoreOf returns the identity of the object store that the state of group 0 belongs to. ok is
-// false if the cluster never had one.
-func StoreOf(group0 *stream.Machine) (id manifest.Identity, ok bool) {
-	value, _ := group0.Metadata(identityKey)
-	return id, json.Unmarshal(value, &id) == nil
-}

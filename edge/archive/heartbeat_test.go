@@ -187,7 +187,7 @@ func TestOffsetsThatTheBucketDoesNotKnow(t *testing.T) {
 		n, b := living(t, time.Hour)
 		defer stop(t, n)
 		info := create(t, n, &stream.Command{Name: "v1/a", Data: []byte("text")})
-		if err := n.CreateBackup(t.Context(), manifest.BackupID{Name: "b", Request: "r"}); err != nil { // makes a checkpoint
+		if err := n.Cold().Backups.CreateBackup(t.Context(), "b", "r"); err != nil { // makes a checkpoint
 			t.Fatal(err)
 		}
 		time.Sleep(11 * time.Second)
@@ -223,7 +223,7 @@ func TestManyDeletions(t *testing.T) {
 		for i := range 600 {
 			create(t, n, &stream.Command{Name: long(i), Data: []byte("text")})
 		}
-		if err := n.CreateBackup(t.Context(), manifest.BackupID{Name: "b", Request: "r"}); err != nil { // makes a checkpoint
+		if err := n.Cold().Backups.CreateBackup(t.Context(), "b", "r"); err != nil { // makes a checkpoint
 			t.Fatal(err)
 		}
 		time.Sleep(11 * time.Second)

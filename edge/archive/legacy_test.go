@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/cold/manifest"
 	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/edge/archive"
@@ -18,7 +17,7 @@ func TestLegacyOffsetsAreReadFromTheStore(t *testing.T) {
 		n, b := living(t, time.Hour)
 		defer stop(t, n)
 		create(t, n, &stream.Command{Name: "v1/a", Data: []byte("migrated text"), Past: stream.LegacyPast()})
-		if err := n.CreateBackup(t.Context(), manifest.BackupID{Name: "b", Request: "r"}); err != nil { // makes a checkpoint
+		if err := n.Cold().Backups.CreateBackup(t.Context(), "b", "r"); err != nil { // makes a checkpoint
 			t.Fatal(err)
 		}
 		time.Sleep(11 * time.Second)

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/cold/backup"
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
 	"ursula/core/node/restore"
@@ -16,17 +17,17 @@ import (
 
 func backUp(t *testing.T, n *node.Node, name string) {
 	t.Helper()
-	if err := n.CreateBackup(t.Context(), manifest.BackupID{Name: name, Request: "r-" + name}); err != nil {
+	if err := n.Cold().Backups.CreateBackup(t.Context(), name, "r-"+name); err != nil {
 		t.Fatal(err)
 	}
 	for range 60 { // a few steps, each of which may wait for a group's log, or for the root of a new group
 		time.Sleep(time.Second)
 		synctest.Wait()
-		all, err := n.Backups(t.Context())
+		all, err := n.Cold().Backups.Backups(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if i := slices.IndexFunc(all, func(b node.Backup) bool { return b.Name == name }); i >= 0 && all[i].Groups == all[i].Of {
+		if i := slices.IndexFunc(all, func(b backup.Status) bool { return b.Name == name }); i >= 0 && all[i].Groups == all[i].Of {
 			return
 		}
 	}

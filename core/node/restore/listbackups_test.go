@@ -25,12 +25,12 @@ func TestBackupsAreListedWithoutNodes(t *testing.T) {
 		if err := s.Delete(t.Context(), key); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.CreateBackup(t.Context(), manifest.BackupID{Name: "late", Request: "r"}); err != nil {
+		if err := n.Cold().Backups.CreateBackup(t.Context(), "late", "r"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		noted, err := n.Backups(t.Context())
-		if err != nil || len(noted) != 4 || noted[2].Groups == noted[2].Of || noted[2].Damaged[key] != 1 {
+		noted, err := n.Cold().Backups.Backups(t.Context())
+		if err != nil || len(noted) != 4 || noted[2].Groups == noted[2].Of || noted[2].FirstMissing != key || noted[2].Missing != 1 {
 			t.Errorf("the node lists %+v, %v", noted, err)
 		}
 		if err := n.Close(); err != nil {

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"ursula/core/cold"
+	"ursula/core/cold/fence"
 	"ursula/core/cold/manifest"
-	"ursula/core/node"
 	"ursula/core/routing"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
@@ -60,7 +60,7 @@ func restoreMetadata(
 
 // ofTheStore returns the entries of group 0 that say what the store is, and who has its slots if groups were split.
 func ofTheStore(slots *routing.Map, id manifest.Identity) ([]stream.MetadataSet, error) {
-	entries := []stream.MetadataSet{node.StoreIdentity(id)}
+	entries := []stream.MetadataSet{fence.IdentityEntry(id)}
 	if slots.Groups() == id.Groups {
 		return entries, nil
 	}

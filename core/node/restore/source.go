@@ -8,8 +8,8 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/fence"
 	"ursula/core/cold/manifest"
-	"ursula/core/node"
 	"ursula/core/objstore"
 	"ursula/core/routing"
 	"ursula/core/stream"
@@ -219,7 +219,7 @@ func (s *source) identifyByState(ctx context.Context) (found bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	id, ok := node.StoreOf(state.Machine(nil))
+	id, ok := fence.IdentityOf(state.Machine(nil))
 	if found = ok && id.Store == root.Store; found {
 		s.id, s.id.Epoch = id, max(id.Epoch, root.Epoch)
 	}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"ursula/core/cold/fence"
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
 	"ursula/core/replication/raftgroup"
@@ -50,7 +51,7 @@ func readDisk(s Survivor) (*disk, error) {
 		d.replicas[g] = r
 	}
 	if r := d.replicas[0]; r != nil {
-		d.store, _ = node.StoreOf(r.Machine)
+		d.store, _ = fence.IdentityOf(r.Machine)
 	}
 	return d, nil
 }

@@ -1,4 +1,4 @@
-package node
+package heartbeat
 
 import (
 	"errors"
@@ -10,58 +10,59 @@ import (
 	"ursula/core/stream"
 )
 
-// endings are the streams of a group that the bucket has, and that ended since the checkpoint there. The
-// group's leader collects them from its first checkpoint on. A deletion is noted before the client is
-// told of it. A stream that the bucket describes wrongly, because clients have cut it or published a snapshot after its
-// end, is among them.
-type endings struct {
+// Endings are the streams of a group that are in its latest checkpoint and have ended since. The
+// leader collects them from its first checkpoint on, and records a deletion before the client gets
+// its answer. They include streams that the checkpoint describes wrongly, because a client has
+// trimmed them or published a stream snapshot after their end. The zero value is ready to use.
+type Endings struct {
 	mu   sync.Mutex
-	root struct{ term, applied, newest uint64 } // of the bucket; term 0: not known
+	root struct{ term, applied, newest uint64 } // in the object store; term 0: unknown
 
 	list  []ended // oldest first
 	bytes int     // that list takes in a heartbeat, at most
 	lost  bool    // list does not have all that ended since the root
 
-	// The rest is about the last cut, which the bucket may not have yet.
+	// The rest is about the last cut, which the object store may not have yet.
 	before int    // how many of list ended before it
 	newest uint64 // incarnation; later ones are in no checkpoint. 0: nothing is collected
 	known  uint64 // the same, but 0 if clients may see streams since that they could not see then
 	after  bool   // list does not have all that ended since
 }
 
-// ended is an incarnation that clients cannot see any more, or not as the bucket has it.
+// ended is an incarnation that clients cannot see any more, or not as the checkpoint has it.
 type ended struct {
 	name    stream.Name
 	id      uint64
 	changed bool
 }
 
-// take notes what an entry of the log has ended. most bounds the bytes of the list.
-func (e *endings) take(events []stream.Event, most int) {
+// Applied records the streams that a log entry has ended. The list may take its share of a
+// heartbeat of so many groups.
+func (e *Endings) Applied(events []stream.Event, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for i := range events {
 		if events[i].Gone {
-			e.add(ended{name: events[i].Name, id: events[i].ID}, most)
+			e.add(ended{name: events[i].Name, id: events[i].ID}, groups)
 		}
 	}
 }
 
-// change notes a stream that the bucket describes wrongly now, before the client is told.
-func (e *endings) change(name stream.Name, id uint64, most int) {
+// Changed records a stream that the checkpoint now describes wrongly. Call it before answering the client.
+func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if s := (ended{name, id, true}); !slices.Contains(e.list[e.before:], s) {
-		e.add(s, most)
+		e.add(s, groups)
 	}
 }
 
 // add adds to the list; e.mu is held.
-func (e *endings) add(s ended, most int) {
+func (e *Endings) add(s ended, groups int) {
 	if s.id > e.newest {
 		return
 	}
-	if e.bytes += endedBytes(s.name); e.bytes > most {
+	if e.bytes += endedBytes(s.name); e.bytes > manifest.MaxHeartbeat/2/groups {
 		e.list, e.before, e.bytes, e.lost, e.after = nil, 0, 0, true, true
 		return
 	}
@@ -71,15 +72,16 @@ func (e *endings) add(s ended, most int) {
 // endedBytes is what a name takes in a heartbeat, at most: JSON may need six bytes for one.
 func endedBytes(name stream.Name) int { return 6*len(name) + 64 }
 
-// begin is called before a cut. Of what ends now nobody knows yet whether the cut has it.
-func (e *endings) begin() {
+// BeginCut is called before the state is cut for a checkpoint. Streams that end from now on may or
+// may not be in the cut.
+func (e *Endings) BeginCut() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.before, e.newest, e.after = len(e.list), math.MaxUint64, false
 }
 
-// end is called after a cut.
-func (e *endings) end(cut *stream.Cut) {
+// EndCut is called after the cut.
+func (e *Endings) EndCut(cut *stream.Cut) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.newest, e.known = cut.Newest(), cut.Newest()
@@ -88,8 +90,8 @@ func (e *endings) end(cut *stream.Cut) {
 	}
 }
 
-// published notes that the bucket has the state of the last cut.
-func (e *endings) published(term, applied uint64) {
+// Published records that the object store has the state of the last cut.
+func (e *Endings) Published(term, applied uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.root.term, e.root.applied, e.root.newest = term, applied, e.known
@@ -100,22 +102,22 @@ func (e *endings) published(term, applied uint64) {
 	}
 }
 
-// forget ends the collection.
-func (e *endings) forget() {
+// Reset stops collecting, when the node no longer leads.
+func (e *Endings) Reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.root.term, e.newest, e.list, e.before, e.bytes = 0, 0, nil, 0, 0
 }
 
-// overflown reports that only another checkpoint helps.
-func (e *endings) overflown() bool {
+// overflowed reports whether the list is incomplete until the next checkpoint.
+func (e *Endings) overflowed() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.root.term != 0 && e.lost
 }
 
-// status describes the group at the moment, as m has it. It is zero unless the root is of a term.
-func (e *endings) status(m *stream.Machine, term uint64, now int64) (s manifest.GroupStatus) {
+// status describes the group at the moment, as m has it. It is zero unless the checkpoint is of this term.
+func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.GroupStatus) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.root.term != term || e.lost {

@@ -1,9 +1,8 @@
-package node
+package fence
 
 import (
 	"context"
 	"errors"
-	"math"
 
 	"golang.org/x/sync/errgroup"
 
@@ -14,25 +13,26 @@ import (
 // rootsAtOnce bounds the roots that a start reads at the same time.
 const rootsAtOnce = 32
 
-// storeHistory compares what an object store says about the groups with their lineages. It only
+// history compares what an object store says about the groups with their lineages. It only
 // reads, so a node that it refuses leaves the store as it was.
 //
 // It reads the store first and the groups' committed state afterwards. A replica that merely lags
 // is therefore never mistaken for a disk rollback.
-type storeHistory struct {
-	node  *Node
-	store manifest.Identity
+type history struct {
+	groups Groups
+	roots  objstore.Conditional
+	store  manifest.Identity
 }
 
 // checkAll returns an error that wraps manifest.ErrBehind if a root or the heartbeat shows
 // commands that a group lacks. Other errors are the store's.
-func (h storeHistory) checkAll(ctx context.Context) error {
-	roots := make([]*manifest.Root, h.node.Groups())
+func (h history) checkAll(ctx context.Context) error {
+	roots := make([]*manifest.Root, h.groups.Count())
 	var beat manifest.Heartbeat
 	var reads errgroup.Group
 	reads.SetLimit(rootsAtOnce)
 	reads.Go(func() error {
-		found, _, err := manifest.ReadHeartbeat(ctx, h.node.roots)
+		found, _, err := manifest.ReadHeartbeat(ctx, h.roots)
 		if err == nil && found.Store == h.store.Store && found.Epoch == h.store.Epoch {
 			beat = *found
 		}
@@ -59,7 +59,7 @@ func (h storeHistory) checkAll(ctx context.Context) error {
 }
 
 // check is checkAll for the root of one group.
-func (h storeHistory) check(ctx context.Context, group uint32) error {
+func (h history) check(ctx context.Context, group uint32) error {
 	root, err := h.root(ctx, group)
 	if err != nil {
 		return err
@@ -68,8 +68,8 @@ func (h storeHistory) check(ctx context.Context, group uint32) error {
 }
 
 // root returns a group's root without its content, or nil if there is none to compare with.
-func (h storeHistory) root(ctx context.Context, group uint32) (*manifest.Root, error) {
-	r, err := manifest.ReadRoot(ctx, h.node.roots, group)
+func (h history) root(ctx context.Context, group uint32) (*manifest.Root, error) {
+	r, err := manifest.ReadRoot(ctx, h.roots, group)
 	if err != nil || r.Store != h.store.Store || r.Epoch != h.store.Epoch {
 		return nil, unanswered(err)
 	}
@@ -87,11 +87,11 @@ func unanswered(err error) error {
 
 // compare checks one group. A group without a quorum passes, so that it does not keep the others
 // from the store: its next leader compares again when it claims the root.
-func (h storeHistory) compare(ctx context.Context, root *manifest.Root, status manifest.GroupStatus) error {
+func (h history) compare(ctx context.Context, root *manifest.Root, status manifest.GroupStatus) error {
 	if root == nil {
 		return nil
 	}
-	l, err := h.committed(ctx, root.Group)
+	l, err := h.groups.Lineage(ctx, root.Group)
 	if err != nil {
 		return ctx.Err()
 	}
@@ -99,22 +99,4 @@ func (h storeHistory) compare(ctx context.Context, root *manifest.Root, status m
 		return err
 	}
 	return l.CheckConfirmed(root.Group, status.Term, status.Confirmed)
-}
-
-// committed returns a group's lineage with everything that was committed before the call.
-func (h storeHistory) committed(ctx context.Context, group uint32) (manifest.Lineage, error) {
-	if h.node.options.Cluster == nil && h.node.replica(group) == nil {
-		return nil, errNotHere // the child of a split, which is opened after the start
-	}
-	if g := h.node.at(group); g.remote == nil {
-		if err := g.confirm(ctx); err != nil {
-			return nil, err
-		}
-		return g.lineage()
-	}
-	entry, err := h.node.metadataEntry(ctx, group, "", lineageKey)
-	if err != nil {
-		return nil, err
-	}
-	return decodeLineage(entry.Value, math.MaxUint64) // the present leader has all of its own span
 }

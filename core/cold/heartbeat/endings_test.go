@@ -1,4 +1,4 @@
-package node
+package heartbeat
 
 import (
 	"testing"
@@ -8,7 +8,7 @@ import (
 
 // TestAForkThatACutMissed is created before a cut, and seen by clients after it.
 func TestAForkThatACutMissed(t *testing.T) {
-	m, e := stream.NewMachine(0), new(endings)
+	m, e := stream.NewMachine(0), new(Endings)
 	apply := func(c stream.Command) stream.Result {
 		t.Helper()
 		c.Now, c.Expiry = 1, stream.Forever()
@@ -16,13 +16,13 @@ func TestAForkThatACutMissed(t *testing.T) {
 		if r.Err != nil {
 			t.Fatal(r.Err)
 		}
-		e.take(events, 1<<10)
+		e.Applied(events, 1)
 		return r
 	}
 	publish := func() {
-		e.begin()
-		e.end(m.Cut(false))
-		e.published(1, 5)
+		e.BeginCut()
+		e.EndCut(m.Cut(false))
+		e.Published(1, 5)
 	}
 	publish()
 	if s := e.status(m, 1, 1); s.Term != 1 || s.Applied != 5 || s.New {

@@ -1,0 +1,200 @@
+// Package backup lists, creates and deletes the named backups of a cluster.
+//
+// A backup is a note in the replicated metadata of every group. This package only reads and
+// writes the notes. The flusher of each group's leader (package cold) sees them, and writes or
+// deletes that group's part in the object store.
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"ursula/core/cold"
+	"ursula/core/cold/manifest"
+	"ursula/core/replication/forward"
+	"ursula/core/stream"
+)
+
+// Status is the progress of a named backup, as the admin API reports it.
+type Status struct {
+	Name    string `json:"name"`
+	Request string `json:"request"`  // begins with the time
+	Groups  int    `json:"groups"`   // groups that have their part
+	Of      int    `json:"of"`       // all groups
+	Deleted bool   `json:"deleting"` // the parts are being deleted
+
+	Failed       int    `json:"failed,omitempty"`        // groups whose part lacks objects; they are not among Groups
+	Missing      int    `json:"missing,omitempty"`       // objects that the store lacked when these parts were written
+	FirstMissing string `json:"first_missing,omitempty"` // key of one of them
+}
+
+// Complete reports whether the backup can be restored.
+func (s Status) Complete() bool { return s.Groups == s.Of && !s.Deleted }
+
+// Damaged reports whether all groups have written their parts, and some parts lack objects.
+func (s Status) Damaged() bool { return s.Failed > 0 && s.Groups+s.Failed == s.Of && !s.Deleted }
+
+// Groups gives access to the metadata of all groups, wherever they are led.
+type Groups interface {
+	// Each calls do concurrently for every group, including the children of splits in progress.
+	Each(ctx context.Context, do func(ctx context.Context, group uint32) error) error
+	// Metadata returns a group's entries whose keys have a prefix. The read is linearizable.
+	Metadata(ctx context.Context, group uint32, prefix string) ([]forward.Entry, error)
+	// Commit proposes a command to a group, and returns the error of its result.
+	Commit(ctx context.Context, group uint32, c *stream.Command) error
+}
+
+// Manager manages the backups of one cluster. Its methods may be called concurrently.
+type Manager struct {
+	Groups Groups
+	// Kick makes this node's flusher act on the notes now. Call it when another node has changed them.
+	Kick func()
+	// Notify asks the other members to call Kick. It is nil on a standalone node.
+	Notify func(context.Context)
+}
+
+// Backups lists the named backups.
+func (m *Manager) Backups(ctx context.Context) (all []Status, err error) {
+	var mu sync.Mutex
+	byGroup := make(map[uint32][]cold.BackupNote)
+	err = m.Groups.Each(ctx, func(ctx context.Context, group uint32) error {
+		notes, err := m.notes(ctx, group, cold.BackupNotes)
+		mu.Lock()
+		defer mu.Unlock()
+		byGroup[group] = notes
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var ids []manifest.BackupID
+	byID := make(map[manifest.BackupID][]cold.BackupNote)
+	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
+		for _, note := range byGroup[group] {
+			if byID[note.BackupID] == nil {
+				ids = append(ids, note.BackupID)
+			}
+			byID[note.BackupID] = append(byID[note.BackupID], note)
+		}
+	}
+	for _, id := range ids {
+		all = append(all, summarize(byID[id], len(byGroup)))
+	}
+	return all, nil
+}
+
+// summarize combines the notes of one backup.
+func summarize(notes []cold.BackupNote, groups int) Status {
+	s := Status{Name: notes[0].Name, Request: notes[0].Request, Of: groups}
+	missing := make(map[string]int) // a split copies the note, so the key tells parts apart
+	for _, note := range notes {
+		s.Deleted = s.Deleted || note.Gone
+		switch {
+		case note.Missing > 0:
+			missing[note.FirstMissing] = note.Missing
+			s.Failed++
+		case note.To != 0:
+			s.Groups++
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(missing)) {
+		s.Missing += missing[key]
+		s.FirstMissing = cmp.Or(s.FirstMissing, key)
+	}
+	return s
+}
+
+// CreateBackup asks the leaders of all groups to write their parts of a backup. It returns once
+// every group has the note. The same request may be repeated.
+func (m *Manager) CreateBackup(ctx context.Context, name, request string) error {
+	id := manifest.BackupID{Name: name, Request: request}
+	if err := id.Check(); err != nil {
+		return err
+	}
+	exists := fmt.Errorf("%w: %s: delete it, or choose another name", manifest.ErrBackupExists, name)
+	all, err := m.Backups(ctx) // before any group has the new note
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(all, func(s Status) bool { return s.Name == name && s.Request != request }) {
+		return exists
+	}
+	return m.update(ctx, name, func(note cold.BackupNote) (cold.BackupNote, error) {
+		if note.Version != 0 && note.BackupID != id {
+			return note, exists
+		}
+		note.BackupID = id
+		return note, nil
+	})
+}
+
+// DeleteBackup asks the leaders of all groups to delete their parts of a backup. It returns once
+// every group has the note.
+func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
+	var found atomic.Bool
+	err := m.update(ctx, name, func(note cold.BackupNote) (cold.BackupNote, error) {
+		if note.Version != 0 {
+			note.Gone = true
+			found.Store(true)
+		}
+		return note, nil
+	})
+	if err == nil && !found.Load() {
+		return fmt.Errorf("%w: %s", manifest.ErrNoBackup, name)
+	}
+	return err
+}
+
+// A change maps a group's note, which is zero if there is none, to its replacement.
+type change func(cold.BackupNote) (cold.BackupNote, error)
+
+// update applies a change to the note of a backup in all groups, concurrently.
+func (m *Manager) update(ctx context.Context, name string, apply change) error {
+	err := m.Groups.Each(ctx, func(ctx context.Context, group uint32) error {
+		for {
+			if err := m.updateGroup(ctx, group, name, apply); !errors.Is(err, stream.ErrMetadataConflict) {
+				return err
+			}
+		}
+	})
+	m.Kick() // also after an error: some groups may have the new note
+	if m.Notify != nil {
+		m.Notify(ctx)
+	}
+	return err
+}
+
+func (m *Manager) updateGroup(ctx context.Context, group uint32, name string, apply change) error {
+	notes, err := m.notes(ctx, group, cold.BackupNotes+name)
+	if err != nil {
+		return err
+	}
+	var before cold.BackupNote
+	if i := slices.IndexFunc(notes, func(n cold.BackupNote) bool { return n.Name == name }); i >= 0 {
+		before = notes[i]
+	}
+	after, err := apply(before)
+	if err != nil || after == before {
+		return err
+	}
+	return m.Groups.Commit(ctx, group, after.Command(after.Entry()))
+}
+
+// notes returns a group's notes whose keys have a prefix.
+func (m *Manager) notes(ctx context.Context, group uint32, prefix string) (notes []cold.BackupNote, err error) {
+	entries, err := m.Groups.Metadata(ctx, group, prefix)
+	for _, e := range entries {
+		note, damaged := cold.ReadBackupNote(e.Value, e.Version)
+		if damaged != nil {
+			return nil, fmt.Errorf("metadata entry %s: %w", e.Key, damaged)
+		}
+		notes = append(notes, note)
+	}
+	return notes, err
+}

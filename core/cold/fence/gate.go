@@ -1,0 +1,98 @@
+package fence
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/replication/group"
+	"ursula/core/stream"
+)
+
+// admitTimeout is how long a command waits for the gate: as long as it would wait for an election.
+const admitTimeout = 10 * time.Second
+
+// Gate holds commands back until a node has compared itself with its object store, and
+// rejects them for good once the node must stop. A nil gate admits everything.
+type Gate struct {
+	decided chan struct{} // closed when the gate opens or shuts
+	decide  sync.Once
+	reason  atomic.Pointer[error] // why it is shut; nil if it is not
+}
+
+func newGate() *Gate { return &Gate{decided: make(chan struct{})} }
+
+// open admits commands, unless the gate is shut.
+func (g *Gate) open() { g.decide.Do(func() { close(g.decided) }) }
+
+// shut rejects all further commands.
+func (g *Gate) shut(reason error) {
+	g.reason.Store(&reason)
+	g.open()
+}
+
+// abandon shuts the gate if it is still undecided.
+func (g *Gate) abandon() {
+	g.decide.Do(func() {
+		g.reason.Store(new(group.ErrShutdown))
+		close(g.decided)
+	})
+}
+
+// IsOpen reports whether Admit would return nil at once.
+func (g *Gate) IsOpen() bool {
+	if g == nil {
+		return true
+	}
+	select {
+	case <-g.decided:
+		return g.reason.Load() == nil
+	default:
+		return false
+	}
+}
+
+// Wait returns nil once the node has compared itself with its object store, or has found the store
+// unreachable. Otherwise it returns the reason why the node must not serve.
+func (g *Gate) Wait(ctx context.Context) error {
+	if g == nil {
+		return nil
+	}
+	select {
+	case <-g.decided:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if reason := g.reason.Load(); reason != nil {
+		return *reason
+	}
+	return nil
+}
+
+// Admit returns nil if a command may be proposed.
+func (g *Gate) Admit(ctx context.Context, c *stream.Command) error {
+	if g.IsOpen() || g.reason.Load() == nil && isBookkeeping(c) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
+	defer cancel()
+	if err := g.Wait(ctx); err != nil {
+		return fmt.Errorf("%w: %w", group.ErrNoLeader, err)
+	}
+	return nil
+}
+
+// isBookkeeping reports whether a command only changes the cluster's own records. The comparison
+// with the store may need these, and the gate waits for the flusher's claim.
+func isBookkeeping(c *stream.Command) bool {
+	if c.Op == stream.OpFlush {
+		return true
+	}
+	return c.Op == stream.OpMetadata && c.Metadata != nil && !slices.ContainsFunc(c.Metadata.Sets, func(s stream.MetadataSet) bool {
+		return s.Key != IdentityKey && !strings.HasPrefix(s.Key, "cluster/")
+	})
+}

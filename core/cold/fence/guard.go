@@ -1,0 +1,279 @@
+// Package fence keeps a node from serving or writing against an object store that has moved on
+// without it: after a disk rollback, beside a copy of its data directory, or after a restore.
+//
+// At the start, a Guard claims the store with the cluster's Identity and compares the checkpoints
+// there with the groups' lineages, while its Gate holds writes back. Afterwards it keeps checking
+// that no restore has taken the store over. An unreachable store does not keep a node from serving.
+package fence
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/base/backoff"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/replication/group"
+)
+
+const (
+	// answerTimeout is how long a start waits for the store's first answer before it serves
+	// without the store.
+	answerTimeout = 5 * time.Second
+	// compareTimeout is how long a start waits for the whole comparison with a store that answers.
+	compareTimeout = 30 * time.Second
+	// identityEvery is the time between two reads of the store's identity. With identityTimeout it
+	// bounds how long a node goes on after a restore.
+	identityEvery   = 10 * time.Second
+	identityTimeout = 5 * time.Second
+	// identityRetry is the pause after a read that failed.
+	identityRetry = 2 * time.Second
+	// leaderRetry is the pause after an attempt that found group 0 without a leader.
+	leaderRetry = 250 * time.Millisecond
+)
+
+// Groups is what a Guard needs to know about the groups.
+type Groups interface {
+	Count() int
+	// Leads reports whether this node leads a group.
+	Leads(group uint32) bool
+	// Led lists the groups that it leads.
+	Led() []uint32
+	// Lineage returns a group's lineage with everything that was committed before the call.
+	Lineage(ctx context.Context, group uint32) (manifest.Lineage, error)
+}
+
+// Options configure a Guard. All fields are required.
+type Options struct {
+	Store    objstore.Conditional
+	Identity *Identity
+	Groups   Groups
+	Log      *slog.Logger
+
+	// Claimed is called with false when the first attempt to verify the store fails, and with true
+	// when the store is known to be the cluster's. An error for true fails the attempt.
+	Claimed func(ctx context.Context, own bool) error
+	// Verified is called once, when checkpoints may be written.
+	Verified func(manifest.Identity)
+	// Refuse records that the data directory must not serve again, and returns the error for the operator.
+	Refuse func(reason error) error
+	// Stop stops the node. It is called at most once.
+	Stop func(reason error)
+}
+
+// Guard fences one node. Its methods may be called concurrently.
+type Guard struct {
+	options Options
+	gate    *Gate
+
+	claimedTerm atomic.Uint64 // the last term in which this node claimed the root of group 0
+	claims      chan struct{} // has an element after each such claim
+	claimed     chan struct{} // closed after the first
+	firstClaim  sync.Once
+
+	stopping sync.Once
+	stopped  atomic.Bool
+}
+
+// NewGuard returns a Guard whose gate is undecided until Run.
+func NewGuard(o Options) *Guard {
+	return &Guard{options: o, gate: newGate(), claims: make(chan struct{}, 1), claimed: make(chan struct{})}
+}
+
+// Gate returns the gate that all commands must pass.
+func (g *Guard) Gate() *Gate { return g.gate }
+
+// Stopped reports whether the store must not be written any more.
+func (g *Guard) Stopped() bool { return g.stopped.Load() }
+
+// Run verifies the store as soon as it answers. Then it runs heartbeat, and watches the store's
+// identity until ctx is done.
+func (g *Guard) Run(ctx context.Context, heartbeat func(context.Context, manifest.Identity)) {
+	defer g.gate.abandon()
+	var all sync.WaitGroup
+	defer all.Wait()
+	all.Go(func() { g.openUnlessAnswered(ctx) })
+	id, ok := g.verify(ctx)
+	if !ok {
+		return
+	}
+	all.Go(func() { heartbeat(ctx, id) })
+	all.Go(func() { g.openOnceClaimed(ctx) })
+	g.watch(ctx, id)
+}
+
+// open lets the node serve, unless a wait has ended only because the node closes.
+func (g *Guard) open(ctx context.Context) {
+	if ctx.Err() == nil {
+		g.gate.open()
+	}
+}
+
+// openUnlessAnswered lets the node serve during an outage of the store.
+func (g *Guard) openUnlessAnswered(ctx context.Context) {
+	reading, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	if _, err := manifest.ReadIdentity(reading, g.options.Store); err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		g.open(ctx)
+	}
+}
+
+// openOnceClaimed lets the node serve. The leader of group 0 first waits for its claim of that
+// root, which decides between two copies of a directory that start at the same moment.
+func (g *Guard) openOnceClaimed(ctx context.Context) {
+	if g.options.Groups.Leads(0) {
+		select {
+		case <-g.claimed:
+		case <-time.After(answerTimeout):
+		case <-ctx.Done():
+		}
+	}
+	g.open(ctx)
+}
+
+// verify repeats tryVerify until it succeeds, the node must stop, or ctx is done.
+func (g *Guard) verify(ctx context.Context) (id manifest.Identity, ok bool) {
+	o := &g.options
+	failures := backoff.Backoff{Schedule: backoff.Schedule{Longest: answerTimeout}}
+	for {
+		id, err := g.tryVerify(ctx)
+		switch {
+		case err == nil:
+			return id, true
+		case ctx.Err() != nil:
+			return id, false
+		case mustStop(err):
+			g.Stop(err)
+			return id, false
+		case failures.Failures == 0:
+			_ = o.Claimed(ctx, false)
+			o.Log.Error("object store for cold objects cannot be used yet; appends go on, reads of cold objects get 503", "err", err)
+		}
+		pause := failures.Next()
+		if errors.Is(err, group.ErrNoLeader) { // writes wait for the next attempt
+			pause = leaderRetry
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
+		}
+	}
+}
+
+// tryVerify checks that the store is this cluster's and has no other history. Only then may
+// anything be read from the store or written to it.
+func (g *Guard) tryVerify(ctx context.Context) (manifest.Identity, error) {
+	o := &g.options
+	id, err := o.Identity.Ensure(ctx)
+	if err != nil {
+		// Group 0 has no quorum. A member that waits for its peers keeps the gate closed, but one
+		// that leads other groups has to serve them.
+		if len(o.Groups.Led()) > 0 {
+			g.open(ctx)
+		}
+		return id, err
+	}
+	defer time.AfterFunc(compareTimeout, g.gate.open).Stop()
+	if err = manifest.Claim(ctx, o.Store, id); err == nil {
+		err = history{o.Groups, o.Store, id}.checkAll(ctx)
+	}
+	if err == nil {
+		err = o.Claimed(ctx, true)
+	}
+	if err == nil {
+		o.Verified(id)
+	} else if !mustStop(err) {
+		g.open(ctx)
+	}
+	return id, err
+}
+
+// watch stops the node when the store has been taken over. Every node does this itself, because a
+// follower or an idle leader makes no other request that would tell it.
+func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
+	next := time.NewTimer(identityEvery)
+	defer next.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-next.C:
+		}
+		next.Reset(identityEvery)
+		reading, cancel := context.WithTimeout(ctx, identityTimeout)
+		err := manifest.CheckOwner(reading, g.options.Store, id)
+		cancel()
+		if mustStop(err) {
+			g.Stop(err)
+			return
+		}
+		if errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+			next.Reset(identityRetry)
+		}
+	}
+}
+
+// GuardHeartbeat calls write unless the heartbeat may be another history's. The root of group 0 tells:
+// it is compared when this node has not claimed it yet, and when the heartbeat has a later writer.
+func (g *Guard) GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) (err error) {
+	h := history{g.options.Groups, g.options.Store, id}
+	if g.claimedTerm.Load() != term {
+		err = h.check(ctx, 0)
+	}
+	if err == nil {
+		err = write()
+	}
+	if errors.Is(err, manifest.ErrFenced) {
+		err = cmp.Or(h.check(ctx, 0), err)
+	}
+	if errors.Is(err, manifest.ErrBehind) {
+		g.Stop(err)
+	}
+	return err
+}
+
+// mustStop reports whether an error rules out that the node goes on with its store.
+func mustStop(err error) bool {
+	return isSuperseded(err) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, objstore.ErrIncompatible)
+}
+
+// isSuperseded reports whether an error is about the data directory rather than the choice of store.
+func isSuperseded(err error) bool {
+	return errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrBehind)
+}
+
+// Stop stops the node. A superseded directory records why, so that it does not serve again during
+// an outage of the store.
+func (g *Guard) Stop(reason error) {
+	g.stopping.Do(func() {
+		g.stopped.Store(true)
+		reason = fmt.Errorf("cold objects: %w", reason)
+		if isSuperseded(reason) {
+			reason = g.options.Refuse(reason)
+		}
+		g.gate.shut(reason)
+		g.options.Stop(reason)
+	})
+}
+
+// RootClaimed tells the guard that this node has claimed the root of a group in a term.
+func (g *Guard) RootClaimed(group uint32, term uint64) {
+	if group != 0 {
+		return
+	}
+	g.claimedTerm.Store(term)
+	g.firstClaim.Do(func() { close(g.claimed) })
+	select {
+	case g.claims <- struct{}{}:
+	default:
+	}
+}
+
+// RootClaims receives when this node has claimed the root of group 0.
+func (g *Guard) RootClaims() <-chan struct{} { return g.claims }

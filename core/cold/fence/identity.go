@@ -1,0 +1,95 @@
+package fence
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/stream"
+	"ursula/core/stream/slot"
+)
+
+// IdentityKey is the metadata entry of group 0 that holds the identity of the cluster's object store.
+const IdentityKey = "cold/identity"
+
+// Record is a replicated value.
+type Record interface {
+	// Update reads the value linearizably and replaces it with the result of change, unless that is nil.
+	Update(ctx context.Context, change func(value []byte) ([]byte, error)) error
+}
+
+// Identity is the identity with which a cluster claims object stores. A cluster without a
+// manifest has one too: edges use it to recognize a cluster that was recovered from this one.
+type Identity struct {
+	Record Record // the entry IdentityKey
+	Groups int    // the number of groups that the cluster began with
+
+	known atomic.Pointer[manifest.Identity]
+}
+
+// Ensure returns the identity. The first node to ask creates it.
+func (i *Identity) Ensure(ctx context.Context) (id manifest.Identity, err error) {
+	first := manifest.Identity{Store: rand.Text(), Epoch: 1, Groups: i.Groups, Slots: int(slot.Count(uint32(i.Groups)))}
+	err = i.Record.Update(ctx, func(value []byte) ([]byte, error) {
+		if value != nil {
+			return nil, json.Unmarshal(value, &id)
+		}
+		id = first
+		return IdentityEntry(first).Value, nil
+	})
+	if err == nil {
+		i.known.Store(&id)
+	}
+	return id, err
+}
+
+// Learn repeats Ensure until it succeeds or ctx is done.
+func (i *Identity) Learn(ctx context.Context) {
+	for {
+		if _, err := i.Ensure(ctx); err == nil {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// Read returns the identity, or zero if the cluster has none yet.
+func (i *Identity) Read(ctx context.Context) (id manifest.Identity, err error) {
+	err = i.Record.Update(ctx, func(value []byte) ([]byte, error) {
+		if value == nil {
+			return nil, nil
+		}
+		return nil, json.Unmarshal(value, &id)
+	})
+	return id, err
+}
+
+// Known returns the result of Ensure, or zero before that has succeeded. It does not block.
+func (i *Identity) Known() manifest.Identity {
+	if id := i.known.Load(); id != nil {
+		return *id
+	}
+	return manifest.Identity{}
+}
+
+// IdentityEntry returns the metadata entry that gives a cluster an identity.
+func IdentityEntry(id manifest.Identity) stream.MetadataSet {
+	value, err := json.Marshal(id)
+	if err != nil {
+		panic("fence: identity cannot be encoded: " + err.Error()) // it has strings and numbers only
+	}
+	return stream.MetadataSet{Key: IdentityKey, Value: value}
+}
+
+// IdentityOf returns the identity in the state of group 0. ok is false if there is none.
+func IdentityOf(group0 *stream.Machine) (id manifest.Identity, ok bool) {
+	value, _ := group0.Metadata(IdentityKey)
+	return id, json.Unmarshal(value, &id) == nil
+}

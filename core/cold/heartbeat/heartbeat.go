@@ -1,0 +1,164 @@
+// Package heartbeat keeps the object store's heartbeat current.
+//
+// The heartbeat (manifest.Heartbeat) tells readers without Raft how far they can trust the latest
+// checkpoints: for each group it has the term that the leader has just confirmed, and the streams
+// that have ended since the checkpoint. The leader of group 0 collects this from all leaders and
+// writes it.
+package heartbeat
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"ursula/core/base/ask"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/stream"
+)
+
+const (
+	// confirmTimeout is how long a heartbeat waits for the leaders of all groups.
+	confirmTimeout = 2 * time.Second
+	// writeTimeout bounds one write to the object store.
+	writeTimeout = 5 * time.Second
+)
+
+// Statuses are the confirmed states of some groups, by group number.
+type Statuses = map[uint32]manifest.GroupStatus
+
+// Group is a replica that this node leads, or led a moment ago.
+type Group interface {
+	ID() uint32
+	// Term returns the term in which this node leads, or 0.
+	Term() uint64
+	// Confirm returns nil if this node leads and has applied all writes acknowledged before the call.
+	Confirm(ctx context.Context) error
+	// View calls read with the replica's state and the group's time.
+	View(read func(m *stream.Machine, now int64))
+	Lineage() manifest.Lineage
+	Endings() *Endings
+	// RequestCheckpoint asks for a checkpoint ahead of schedule.
+	RequestCheckpoint()
+}
+
+// Fence keeps a node from overwriting the heartbeat of another history.
+type Fence interface {
+	// RootClaims receives when this node has claimed the root of group 0.
+	RootClaims() <-chan struct{}
+	// GuardHeartbeat calls write if that is safe.
+	GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) error
+}
+
+// Reporter reports the state of this node's groups, and writes the heartbeat when that is this
+// node's duty. Statuses needs only Led.
+type Reporter struct {
+	Led  func() []Group // the groups that this node leads
+	Term func() uint64  // the term in which this node leads group 0, or 0
+
+	// Peers names the other members, and Ask calls Statuses on one. Both are nil on a standalone node.
+	Peers func() []string
+	Ask   func(ctx context.Context, member string) (Statuses, error)
+
+	Store objstore.Conditional
+	Fence Fence
+	Every time.Duration
+	Log   *slog.Logger
+}
+
+// Run writes the heartbeat whenever this node leads group 0, until ctx is done. The first write
+// follows the claim of the root at once, because the leadership may not last a whole interval.
+func (r *Reporter) Run(ctx context.Context, id manifest.Identity) {
+	w := manifest.NewHeartbeatWriter(r.Store, id)
+	next := time.NewTicker(r.Every)
+	defer next.Stop()
+	for failed := false; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.Fence.RootClaims():
+		case <-next.C:
+		}
+		if term := r.Term(); term != 0 {
+			err := r.Fence.GuardHeartbeat(ctx, id, term, func() error { return r.write(ctx, w, term) })
+			if err != nil && !failed && ctx.Err() == nil {
+				r.Log.Warn("heartbeat of the manifest was not written; readers without nodes may refuse", "err", err)
+			}
+			failed = err != nil
+		}
+	}
+}
+
+func (r *Reporter) write(ctx context.Context, w *manifest.HeartbeatWriter, term uint64) error {
+	asked := time.Now()
+	groups := r.collect(ctx)
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	return w.Write(ctx, term, groups, asked)
+}
+
+// collect asks all leaders for the status of their groups. A group without an answer is zero or
+// missing. Leaders may report groups that this node has not heard of.
+func (r *Reporter) collect(ctx context.Context) (all []manifest.GroupStatus) {
+	var mu sync.Mutex
+	take := func(answer Statuses) {
+		mu.Lock()
+		defer mu.Unlock()
+		for id, status := range answer {
+			if id >= stream.MaxGroups {
+				continue
+			}
+			all = append(all, make([]manifest.GroupStatus, max(0, int(id)+1-len(all)))...)
+			all[id] = status
+		}
+	}
+	var asked sync.WaitGroup
+	if r.Peers != nil {
+		asked.Go(func() {
+			for _, answer := range ask.All(ctx, confirmTimeout, r.Peers(), r.Ask) {
+				take(answer)
+			}
+		})
+	}
+	take(r.Statuses(ctx))
+	asked.Wait()
+	return all
+}
+
+// Statuses confirms this node's leadership of its groups, and returns their status.
+func (r *Reporter) Statuses(ctx context.Context) Statuses {
+	led := r.Led()
+	found := make([]manifest.GroupStatus, len(led))
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	var asked sync.WaitGroup
+	for i, g := range led { // together, so that they share messages
+		asked.Go(func() { found[i] = confirm(ctx, g) })
+	}
+	asked.Wait()
+	statuses := make(Statuses, len(led))
+	for i, g := range led {
+		if found[i].Term != 0 {
+			statuses[g.ID()] = found[i]
+		}
+	}
+	return statuses
+}
+
+// confirm returns the status of one group, or zero if this node cannot vouch for it.
+func confirm(ctx context.Context, g Group) (s manifest.GroupStatus) {
+	term := g.Term()
+	if err := g.Confirm(ctx); err != nil {
+		return s
+	}
+	g.View(func(m *stream.Machine, now int64) { s = g.Endings().status(m, term, now) })
+	if s.Term != 0 {
+		if head := g.Lineage().Head(); head.Term == term { // otherwise the index is a later leader's
+			s.Confirmed = head.Last
+		}
+	} else if g.Endings().overflowed() {
+		g.RequestCheckpoint()
+	}
+	return s
+}
