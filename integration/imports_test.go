@@ -118,6 +118,7 @@ func owners() map[string][]string {
 		"go.opentelemetry.io/...":       {"ursula/infra/otel/..."},
 		"google.golang.org/...":         {"ursula/infra/otel/..."},
 		"github.com/spf13/...":          {"ursula/cmd/..."},
+		"github.com/coreos/...":         {"ursula/cmd/ursula"},
 		"maragu.dev/...":                {"ursula/control/console"},
 		"github.com/klauspost/...":      {"ursula/core/httpapi/..."},
 		"github.com/tidwall/...":        {"ursula/core/stream/..."},

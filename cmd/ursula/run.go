@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/activation"
+
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/server"
 	"ursula/infra/aws/remotefile"
@@ -19,8 +21,9 @@ import (
 // serve runs a server until ctx ends. It greets on standard output; everything
 // after that is a log record.
 func serve(ctx context.Context, cfg config.Config, log *slog.Logger) error {
+	sockets := activation.Files(true) // from systemd, or whoever else follows its protocol
 	return withFiles(ctx, cfg, log, func(ctx context.Context, cfg config.Config, log *slog.Logger) error {
-		return server.Run(ctx, cfg, log, os.Stdout)
+		return server.RunWithSockets(ctx, sockets, cfg, log, os.Stdout)
 	})
 }
 
