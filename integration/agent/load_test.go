@@ -14,7 +14,7 @@ import (
 )
 
 // beat is how often a writer appends.
-const beat = 10 * time.Millisecond
+const beat = 40 * time.Millisecond
 
 // load is clients that write and read all the time, each with ordinary retries: an answer 503
 // with Retry-After, or none, makes them try the next node.

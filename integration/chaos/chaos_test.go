@@ -60,36 +60,50 @@ var flags = options{
 	nodes:  flag.Int("nodes", 3, "how many nodes a cluster has"),
 	edges:  flag.Int("edges", 2, "how many edges a cluster with a store has, which clients ask as they ask nodes"),
 	seed:   flag.Uint64("seed", 0, "seed of the first history; 0 draws one"),
-	seeds:  flag.Int("seeds", 6, "how many histories"),
+	seeds:  flag.Int("seeds", harness.Scale(1, 6), "how many histories"),
 	length: flag.Duration("duration", 8*time.Second, "how long the faults of one history go on"),
 	last:   flag.Duration("for", 0, "go on with histories until so long has passed; 0 runs as many as -seeds says"),
 	keep:   flag.Bool("keep", false, "keep what the good histories leave, too"),
 }
 
-// TestHistories runs random histories on a cluster.
+// TestHistories runs random histories on a cluster of the size that -nodes gives.
 func TestHistories(t *testing.T) {
+	t.Parallel()
+	if *flags.nodes > everywhere {
+		histories(t, manyNodes(t), *flags.seeds)
+		return
+	}
 	histories(t, cluster.Config{Nodes: *flags.nodes, Args: serveFlags()}, *flags.seeds)
 }
 
-// TestHistoriesOfOneNode runs fewer on a node without peers.
-func TestHistoriesOfOneNode(t *testing.T) {
-	histories(t, cluster.Config{Alone: true, Args: serveFlags()}, (*flags.seeds+2)/3)
+// TestOtherDeployments runs fewer histories on a cluster with edges and an object store that fails.
+// A long run adds a standalone node, and a cluster whose groups move and split.
+func TestOtherDeployments(t *testing.T) {
+	t.Parallel()
+	deployments := []struct {
+		name   string
+		config func(*testing.T) cluster.Config
+		share  int // of the seeds: one in so many
+	}{
+		{"store", withStore, 3},
+		{"one node", func(*testing.T) cluster.Config { return cluster.Config{Alone: true, Args: serveFlags()} }, 3},
+		{"many nodes", manyNodes, 6},
+	}
+	for _, d := range harness.Scale(deployments[:1], deployments) {
+		t.Run(d.name, func(t *testing.T) { histories(t, d.config(t), (*flags.seeds+d.share-1)/d.share) })
+	}
 }
 
-// TestHistoriesWithAStore runs fewer on a cluster with edges, which suffer as nodes do, and whose S3 store
-// fails, too.
-func TestHistoriesWithAStore(t *testing.T) {
-	config := cluster.Config{Nodes: *flags.nodes, Args: coldFlags(), S3: s3server.Start(t)}
-	config.Edges, config.EdgeArgs = *flags.edges, edgeFlags()
-	histories(t, config, (*flags.seeds+2)/3)
+// withStore is a cluster with S3, and with edges that suffer faults as nodes do.
+func withStore(t *testing.T) cluster.Config {
+	return cluster.Config{Nodes: *flags.nodes, Args: coldFlags(), S3: s3server.Start(t), Edges: *flags.edges, EdgeArgs: edgeFlags()}
 }
 
-// TestHistoriesOfManyNodes runs still fewer on a cluster in which each group is on three of seven nodes, or
-// more. Two of them leave and join meanwhile, and groups are too few for so many nodes. So they move and split.
-func TestHistoriesOfManyNodes(t *testing.T) {
+// manyNodes is a cluster in which each group is on three of seven or more nodes. Two of them leave and
+// join during a history, and there are too few groups for so many nodes, so groups move and split.
+func manyNodes(t *testing.T) cluster.Config {
 	args := append(coldFlags(), "--groups", "13") // twice as many are enough
-	config := cluster.Config{Nodes: max(*flags.nodes, 7), Args: args, S3: s3server.Start(t), Edges: 1, EdgeArgs: edgeFlags()}
-	histories(t, config, (*flags.seeds+5)/6)
+	return cluster.Config{Nodes: max(*flags.nodes, 7), Args: args, S3: s3server.Start(t), Edges: 1, EdgeArgs: edgeFlags()}
 }
 
 // serveFlags make little data go through everything that much data would.

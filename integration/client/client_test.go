@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"slices"
 	"testing"
 
 	"ursula/integration/credentials"
@@ -29,6 +30,8 @@ const (
 	loseEvery = 3
 	// chromiumVar names the environment variable that holds the path of Chromium.
 	chromiumVar = "URSULA_TEST_CHROMIUM"
+	// inBrowser is the argument that makes vitest run suites in Chromium.
+	inBrowser = "--config=browser.config.js"
 )
 
 // testCounts are the numbers of tests in the JavaScript files.
@@ -49,26 +52,37 @@ var testCounts = map[string]int{
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-func TestStandalone(t *testing.T) { runInNode(t, deployment.Standalone) }
+// TestStandalone runs the basic suites on one node, and the one that simulates many page loads.
+func TestStandalone(t *testing.T) {
+	t.Parallel()
+	runInNode(t, deployment.Standalone, harness.Scale([]string{"basics", "live", "loads"}, append(nodeSuites(), "loads")))
+}
 
-func TestCluster(t *testing.T) { runInNode(t, deployment.Cluster) }
+// TestCluster runs the suites that kill nodes under producers and live readers.
+func TestCluster(t *testing.T) {
+	t.Parallel()
+	runInNode(t, deployment.Cluster, harness.Scale([]string{"live", "producer"}, append(nodeSuites(), "loads")))
+}
 
-// TestEdges runs everything against edges: a single one, and two behind HAProxy, by HTTPS and with a token.
+// TestEdges runs everything against two edges behind HAProxy, by HTTPS and with a token. A long run adds a single edge.
 func TestEdges(t *testing.T) {
-	t.Run("one", func(t *testing.T) {
-		t.Parallel()
-		server := deployment.Edges(t, 1, flags()...)
-		run(t, server, nil, server.URL(), nodeSuites())
-		runPython(t, server.URL())
-	})
-	t.Run("two behind HAProxy", func(t *testing.T) {
-		t.Parallel()
-		c := credentials.New(t)
-		server := deployment.Edges(t, 2, append(flags(), c.Flags()...)...)
-		url := balance(t, server, c)
-		run(t, server, c, url, nodeSuites())
-		runPython(t, url)
-	})
+	t.Parallel()
+	for _, edges := range harness.Scale([]int{2}, []int{1, 2}) {
+		t.Run(fmt.Sprint(edges), func(t *testing.T) {
+			t.Parallel()
+			var c *credentials.Credentials
+			if edges > 1 {
+				c = credentials.New(t)
+			}
+			server := deployment.Edges(t, edges, append(flags(), c.Flags()...)...)
+			url := server.URL()
+			if edges > 1 {
+				url = balance(t, server, c)
+			}
+			run(t, server, c, url, nodeSuites())
+			runPython(t, url)
+		})
+	}
 }
 
 // balance puts HAProxy before all nodes or edges of a server.
@@ -85,8 +99,8 @@ func nodeSuites() []string {
 type starter func(testing.TB, ...string) *deployment.Deployment
 
 // runInNode gives each suite a deployment of its own, because suites kill nodes.
-func runInNode(t *testing.T, start starter) {
-	for _, suite := range append(nodeSuites(), "loads") {
+func runInNode(t *testing.T, start starter, suites []string) {
+	for _, suite := range suites {
 		t.Run(suite, func(t *testing.T) {
 			t.Parallel()
 			server := start(t, flags()...)
@@ -97,18 +111,22 @@ func runInNode(t *testing.T, start starter) {
 
 // TestBrowser runs what pages do in Chromium, from another origin than the server.
 func TestBrowser(t *testing.T) {
+	t.Parallel()
 	server := deployment.Cluster(t, flags()...)
-	inChromium(t, server, nil, server.URL(), "chat", "events", "live", "origins")
+	inChromium(t, server, nil, server.URL(), harness.Scale([]string{"events", "origins"}, []string{"chat", "events", "live", "origins"})...)
 }
 
 // TestBrowserBehindProxies speaks HTTP/2, as browsers do with servers in production. Behind HAProxy there
 // are two edges that want credentials: pages get signed URLs.
 func TestBrowserBehindProxies(t *testing.T) {
+	t.Parallel()
 	t.Run("nginx", func(t *testing.T) {
+		t.Parallel()
 		server := deployment.Cluster(t, flags()...)
-		inChromium(t, server, nil, front.Nginx(t, server.URL()), "chat", "events")
+		inChromium(t, server, nil, front.Nginx(t, server.URL()), harness.Scale([]string{"events"}, []string{"chat", "events"})...)
 	})
 	t.Run("haproxy", func(t *testing.T) {
+		t.Parallel()
 		c := credentials.New(t)
 		server := deployment.Edges(t, 2, append(flags(), c.Flags()...)...)
 		inChromium(t, server, c, balance(t, server, c), "chat", "events", "live", "signed")
@@ -117,8 +135,7 @@ func TestBrowserBehindProxies(t *testing.T) {
 
 // inChromium runs suites against the URL that leads to a server.
 func inChromium(t *testing.T, server *deployment.Deployment, c *credentials.Credentials, url string, suites ...string) {
-	t.Setenv(chromiumVar, chromium(t))
-	run(t, server, c, url, suites, "--config=browser.config.js")
+	run(t, server, c, url, suites, inBrowser)
 }
 
 // chromium is the path of the browser.
@@ -143,8 +160,11 @@ func run(t *testing.T, server *deployment.Deployment, c *credentials.Credentials
 	for _, suite := range suites {
 		args, want = append(args, suite+".test.js"), want+testCounts[suite]
 	}
-	proxy := flaky.New(target, loseEvery)
-	report := vitest.RunWith(t, ".", args, harness.URLVar+"="+address, "NODE_TLS_REJECT_UNAUTHORIZED=0",
+	proxy, browser := flaky.New(target, loseEvery), ""
+	if slices.Contains(args, inBrowser) {
+		browser = chromium(t)
+	}
+	report := vitest.Run(t, ".", args, harness.URLVar+"="+address, "NODE_TLS_REJECT_UNAUTHORIZED=0", chromiumVar+"="+browser,
 		"URSULA_TEST_PROXY_URL="+serve(t, proxy), "URSULA_TEST_CONTROL_URL="+serve(t, controlOf(server, proxy, c)))
 	if err := report.Verdict(want); err != nil {
 		t.Fatal(err)
@@ -181,7 +201,8 @@ func controlOf(server *deployment.Deployment, proxy *flaky.Proxy, c *credentials
 
 // TestExamples runs those of docs/examples.
 func TestExamples(t *testing.T) {
-	report := vitest.RunWith(t, ".", []string{"examples.test.js", "--config=examples.config.js"}, chromiumVar+"="+chromium(t),
+	t.Parallel()
+	report := vitest.Run(t, ".", []string{"examples.test.js", "--config=examples.config.js"}, chromiumVar+"="+chromium(t),
 		"URSULA="+os.Getenv(harness.BinaryVar), "URSULA_LISTEN="+harness.Address(t, "127.0.0.1"), "URSULA_ADMIN_LISTEN=127.0.0.1:0", "URSULA_SSE_ROTATE=2s")
 	if err := report.Verdict(testCounts["examples"]); err != nil {
 		t.Fatal(err)

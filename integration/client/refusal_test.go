@@ -14,6 +14,7 @@ import (
 // TestEarlyRefusalsBehindNginx sends bodies that the server refuses before it has read
 // them. As nginx comes, it speaks HTTP/1.0 with the server and sends all of a body.
 func TestEarlyRefusalsBehindNginx(t *testing.T) {
+	t.Parallel()
 	server := harness.Start(t, harness.Config{Args: []string{"--max-body", "1MiB"}})
 	direct := wire.New(server.URL())
 	if reply, err := direct.Create(t.Context(), "text", nil, wire.Type("text/plain")); err != nil || !reply.OK() {
@@ -31,7 +32,7 @@ func TestEarlyRefusalsBehindNginx(t *testing.T) {
 		{"a body that is too large", "text", "text/plain", 32 << 20, http.StatusRequestEntityTooLarge},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			for range 20 {
+			for range harness.Scale(8, 20) {
 				response, err := client.Post(root+row.stream, row.contentType, bytes.NewReader(make([]byte, row.size)))
 				if err != nil {
 					t.Fatal(err)

@@ -25,6 +25,7 @@ const (
 // everything older than inStore, and authors that repeat what they sent last find each line
 // there once. The cluster grows again from its first node.
 func TestEveryDiskIsErased(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{S3: s3server.Start(t), Args: append(smallFlags(), "--cold-interval", coldInterval.String())})
 	all := authors(t, c, 12, 4)
 	end := eraseUnderLoad(t, c, all)

@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
+	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
 
@@ -14,6 +16,7 @@ import (
 // again. Nothing that was acknowledged is lost, stored twice, or counted twice. Then the bucket keeps only the end of each
 // stream, which makes room.
 func TestABucketIsFullWhileLeadersDie(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Args: smallFlags()})
 	makeBucket(t, c, "/docs", `{"max_bytes":200000}`)
 	writers := make([]*scribe, 8)
@@ -42,14 +45,14 @@ func TestABucketIsFullWhileLeadersDie(t *testing.T) {
 		return f.Bytes >= len(writers)*5000 && f.Bytes <= len(writers)*6000 && f.Written == written
 	})
 	for _, w := range writers {
-		await(t, w.append)
+		harness.Await(t, w.append)
 	}
 }
 
 // makeBucket asks until there is one, which an attempt without an answer may have made.
 func makeBucket(t *testing.T, c *Cluster, path, settings string) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Await(t, func(ctx context.Context) error {
 		reply, err := wire.New(c.Node(1).URL()).Create(ctx, path, []byte(settings))
 		if err == nil && !reply.OK() && reply.Status != http.StatusConflict {
 			err = fmt.Errorf("create %s: %v", path, reply)
@@ -82,9 +85,12 @@ type figures struct {
 func requireFigures(t *testing.T, c *Cluster, right func(figures) bool) {
 	t.Helper()
 	for _, node := range c.Nodes() {
-		await(t, func(ctx context.Context) error {
+		harness.Await(t, func(ctx context.Context) error {
 			var f figures
-			err := node.ask(ctx, node.URL()+"/docs", &f, errNotYet)
+			body, err := harness.Get(ctx, nil, node.URL()+"/docs")
+			if err == nil {
+				err = json.Unmarshal(body, &f)
+			}
 			if err == nil && !right(f) {
 				err = fmt.Errorf("node %d says of the bucket: %+v", node.ID, f)
 			}

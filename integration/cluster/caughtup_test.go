@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
-	"time"
 
+	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
 
@@ -14,7 +14,7 @@ import (
 // behind in none.
 func awaitCaughtUp(t *testing.T, c *Cluster, node *Node) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Await(t, func(ctx context.Context) error {
 		status, err := node.Status(ctx)
 		if err != nil {
 			return err
@@ -32,32 +32,11 @@ func awaitCaughtUp(t *testing.T, c *Cluster, node *Node) {
 func awaitLeader(t *testing.T, c *Cluster) *Node {
 	t.Helper()
 	var leader *Node
-	await(t, func(ctx context.Context) (err error) {
+	harness.Await(t, func(ctx context.Context) (err error) {
 		leader, err = c.Leader(ctx)
 		return err
 	})
 	return leader
-}
-
-// await asks until there is no error any more. There is nothing to be told by: what is
-// waited for happens in another process.
-func await(t *testing.T, ask func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), untilAnswered)
-	defer cancel()
-	tick := time.NewTicker(again)
-	defer tick.Stop()
-	for {
-		err := ask(ctx)
-		if err == nil {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("after %v: %v", untilAnswered, err)
-		case <-tick.C:
-		}
-	}
 }
 
 // requireNoOldTail asks a node that is cut off for the tail. It may fail, and it may

@@ -7,20 +7,19 @@ import (
 	"path/filepath"
 	"testing"
 
+	"ursula/integration/harness"
 	"ursula/integration/s3server"
 )
-
-// storeChanges is how often a node dies and comes back with another store for cold objects.
-const storeChanges = 12
 
 // TestMembersChangeStoresUnderLoad kills one node after the other and starts it with S3 for its
 // cold objects, or with its own disk, whatever the others use and wherever the objects are at
 // that moment. Clients write and read all the time. In the end everything is on the disks.
 func TestMembersChangeStoresUnderLoad(t *testing.T) {
+	t.Parallel()
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02", "--cold", "")
 	c := Start(t, Config{S3: s3server.Start(t), Args: args})
 	load, stores := drive(t, c, 4), []string{"", c.Store.Bucket.URL}
-	for range storeChanges {
+	for range harness.Scale(5, 12) {
 		change(c.Nodes()[rand.IntN(3)], stores[rand.IntN(2)])
 	}
 	for _, node := range c.Nodes() {
@@ -28,8 +27,8 @@ func TestMembersChangeStoresUnderLoad(t *testing.T) {
 	}
 	load.end(t)
 	purgeFormerStores(t, c)
-	await(t, func(context.Context) error { return leftS3(c) })
-	await(t, func(context.Context) error { return hasObjects(t, c) })
+	harness.Await(t, func(context.Context) error { return leftS3(c) })
+	harness.Await(t, func(context.Context) error { return hasObjects(t, c) })
 	requireEqualReplicas(t, c)
 	for _, w := range load.streams {
 		load.require(t, w)
@@ -45,7 +44,7 @@ func change(node *Node, store string) {
 func purgeFormerStores(t *testing.T, c *Cluster) {
 	t.Helper()
 	for _, node := range c.Nodes() {
-		await(t, node.PurgeFormerStores)
+		harness.Await(t, node.PurgeFormerStores)
 	}
 }
 

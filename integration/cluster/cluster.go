@@ -1,11 +1,34 @@
+// Package cluster starts several real ursula processes that act as one server, and
+// does to them what happens to machines and networks.
+//
+// It owns the processes (by integration/harness), the addresses under which they
+// reach each other, and the network between them: everything that one node sends to
+// another passes a proxy of this package, which knows from the source address who
+// speaks, and holds each direction of each pair back, slows it, loses pieces of it
+// or breaks its connections. What the proxy holds back it delivers after the healing,
+// as TCP does with what it has not got acknowledged.
+//
+// Edges are processes like nodes, numbered after them. What they send to nodes passes the proxies,
+// too, in which all edges are one.
+//
+// Invariants: nodes and clients keep their addresses over restarts; every process,
+// mount and connection ends with its test; a fault is never undone by itself.
+//
+// It does not know what clients do (integration/chaos) nor what is right
+// (integration/linear), and it imports nothing of the product.
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
+	"ursula/integration/harness"
+	"ursula/integration/s3proxy"
 	"ursula/integration/s3server"
 )
 
@@ -135,4 +158,137 @@ func (c *Cluster) Recover() {
 		node.recover()
 	}
 	c.AwaitReady()
+}
+
+func (c *Cluster) launch(t testing.TB, config Config) {
+	t.Helper()
+	count := cmp.Or(config.Nodes, 3)
+	for i := range count { // each has a host of its own, by which the network knows it
+		c.addresses = append(c.addresses, harness.Address(t, fmt.Sprintf("127.0.0.%d", 11+i)))
+	}
+	c.Network = NewNetwork(t, config.Seed, c.addresses...)
+	founders := make([]int, cmp.Or(config.Founders, count))
+	for i := range founders {
+		founders[i] = i + 1
+	}
+	for _, id := range founders {
+		c.nodes = append(c.nodes, c.start(t, id, c.flags(id, founders)))
+	}
+}
+
+// Join launches the next node that is no founder, without waiting for it. It has
+// somebody to ask, who must be told to let it in.
+func (c *Cluster) Join(t testing.TB) *Node {
+	t.Helper()
+	id := len(c.nodes) + 1
+	node := c.start(t, id, c.flags(id, []int{1, id}))
+	c.nodes = append(c.nodes, node)
+	c.watch(t)
+	return node
+}
+
+// flags makes a process a member. Peers are told the addresses of the network's
+// proxies.
+func (c *Cluster) flags(id int, peers []int) []string {
+	list := make([]string, len(peers))
+	for i, peer := range peers {
+		list[i] = fmt.Sprintf("%d=%s", peer, c.Network.Address(peer))
+	}
+	return []string{
+		"--node-id", fmt.Sprint(id), "--cluster-listen", c.addresses[id-1], "--peers", strings.Join(list, ","),
+	}
+}
+
+func (c *Cluster) start(t testing.TB, id int, flags []string) *Node {
+	t.Helper()
+	config, disk := &c.config, t.TempDir()
+	if config.DiskBytes > 0 {
+		mountDisk(t, disk, config.DiskBytes)
+	}
+	if config.Own != nil {
+		flags = append(flags, config.Own(id)...)
+	}
+	first, env := c.Store.use(config.Args)
+	args := append(flags, first...)
+	if config.Founders != 1 || id != 1 {
+		first = args
+	}
+	server := harness.Launch(t, harness.Config{Dir: filepath.Join(disk, "data"), Args: first, Env: env, Binary: config.Binary})
+	return &Node{Server: server, ID: id, t: t, network: c.Network, disk: disk, args: args}
+}
+
+// LaunchEdge launches an edge with further flags of "ursula edge", without waiting for it. It is told
+// where all nodes are, and reads cold objects from the cluster's store if there is one. Its number
+// comes after those of all nodes and edges so far.
+func (c *Cluster) LaunchEdge(t testing.TB, args ...string) *Node {
+	t.Helper()
+	edge := c.launchEdge(t, args)
+	c.watch(t)
+	return edge
+}
+
+func (c *Cluster) launchEdge(t testing.TB, args []string) *Node {
+	t.Helper()
+	args, env := c.Store.use(args)
+	server := harness.Launch(t, harness.Config{Nodes: c.edgeNodes(), Args: args, Env: env})
+	edge := &Node{Server: server, ID: len(c.nodes) + len(c.edges) + 1, t: t, args: args}
+	c.edges = append(c.edges, edge)
+	return edge
+}
+
+// StartEdge is LaunchEdge that returns when the edge is ready.
+func (c *Cluster) StartEdge(t testing.TB, args ...string) *Node {
+	t.Helper()
+	edge := c.LaunchEdge(t, args...)
+	edge.AwaitReady()
+	return edge
+}
+
+// edgeNodes is what an edge is told of the nodes.
+func (c *Cluster) edgeNodes() string {
+	addresses := make([]string, len(c.nodes))
+	for i, node := range c.nodes {
+		addresses[i] = c.Network.Address(node.ID)
+	}
+	return strings.Join(addresses, ",")
+}
+
+// Store keeps the cold objects of all nodes in S3, behind a proxy that can make it fail.
+type Store struct {
+	Bucket s3server.Store
+	Proxy  *s3proxy.Proxy
+}
+
+func newStore(t testing.TB, server *s3server.Server) *Store {
+	t.Helper()
+	proxy := s3proxy.Start(t, server)
+	return &Store{Bucket: server.NewStore(t, proxy.URL), Proxy: proxy}
+}
+
+// use adds what lets a node use the store, if there is one, to its flags.
+func (s *Store) use(flags []string) (args, env []string) {
+	if s == nil {
+		return flags, nil
+	}
+	return slices.Concat(s.Bucket.Serve(), flags), s.Bucket.Env
+}
+
+// Configure sets the flags of a node's next start: it is a member that knows the given peers, or
+// standalone without any. It uses the cluster's current Store.
+func (c *Cluster) Configure(id int, peers []int, extra ...string) {
+	var args []string
+	if len(peers) > 0 {
+		args = c.flags(id, peers)
+	}
+	common, _ := c.Store.use(c.config.Args)
+	node := c.Node(id)
+	node.args = append(append(args, common...), extra...)
+	node.WithArgs(node.args...)
+}
+
+// ConfigureWithoutStore drops the flags that name the Store from a node's next start. Configure adds them again.
+func (c *Cluster) ConfigureWithoutStore(id int) {
+	node, store := c.Node(id), c.Store.Bucket.Serve()
+	at := slices.Index(node.args, store[0])
+	node.WithArgs(slices.Concat(node.args[:at], node.args[at+len(store):])...)
 }

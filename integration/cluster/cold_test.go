@@ -11,15 +11,18 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"ursula/integration/harness"
 )
 
 // TestANewMemberCountsWhenItHasTheColdObjects puts an empty disk in the place of one,
 // while an object cannot be had from the others for some time. The newcomer must not
 // count before it has that: the only other copy could be the next to go.
 func TestANewMemberCountsWhenItHasTheColdObjects(t *testing.T) {
+	t.Parallel()
 	c, writers := startWritten(t, 20_000, 150) // 12 MB, with hot bytes of 4 MiB
 	node, others := c.Node(3), []*Node{c.Node(1), c.Node(2)}
-	await(t, func(context.Context) error { return sameObjects(t, c.Nodes()...) })
+	harness.Await(t, func(context.Context) error { return sameObjects(t, c.Nodes()...) })
 	node.Kill()
 	hidden := objects(t, others[0])[0]
 	for _, other := range others {
@@ -28,7 +31,7 @@ func TestANewMemberCountsWhenItHasTheColdObjects(t *testing.T) {
 	empty(t, node)
 	ctl(t, others[0], "cluster", "replace", fmt.Sprintf("3=%s", c.Network.Address(3)), "--no-wait")
 	node.Relaunch()
-	await(t, func(ctx context.Context) error { return lacksOne(ctx, others[0], node) })
+	harness.Await(t, func(ctx context.Context) error { return lacksOne(ctx, others[0], node) })
 	tick := time.NewTicker(again)
 	defer tick.Stop()
 	for range 150 {
@@ -39,7 +42,7 @@ func TestANewMemberCountsWhenItHasTheColdObjects(t *testing.T) {
 		show(t, filepath.Join(other.Dir(), hidden))
 	}
 	awaitCaughtUp(t, c, node)
-	await(t, func(context.Context) error { return sameObjects(t, c.Nodes()...) }) // one may be on its way to all of them
+	harness.Await(t, func(context.Context) error { return sameObjects(t, c.Nodes()...) }) // one may be on its way to all of them
 	requireWithout(t, c, writers, others[1])
 }
 

@@ -1,24 +1,53 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
+	"ursula/integration/certificate"
 	"ursula/integration/conformance"
+	"ursula/integration/credentials"
+	"ursula/integration/front"
+	"ursula/integration/harness"
 	"ursula/integration/s3server"
 )
 
-// TestConformanceThroughOneNode runs the official suite against one of three nodes that are one server.
-func TestConformanceThroughOneNode(t *testing.T) {
-	t.Parallel() // the suite waits for most of its time
-	conformance.Run(t, Start(t, Config{Args: conformance.ServeFlags()}).Node(2).URL())
+// TestConformanceThroughEdges runs the whole official suite through the most complete deployment: by HTTPS
+// and with a token, through a load balancer, to two edges with certificates in front of three nodes.
+func TestConformanceThroughEdges(t *testing.T) {
+	t.Parallel()
+	access, balancer := credentials.New(t), harness.Address(t, "127.0.0.1")
+	common := append(access.Flags(), "--public-url", "https://"+balancer, "--trusted-proxies", "127.0.0.1", "--sse-heartbeat", "2s")
+	path, _ := certificate.Write(t, t.TempDir())
+	c := Start(t, Config{Args: append(conformance.ServeFlags(), common...), Edges: 2,
+		EdgeArgs: slices.Concat(conformance.EdgeFlags(), common, []string{"--tls-cert", path, "--tls-key", path})})
+	var urls []string
+	for _, url := range URLs(c.Edges()) {
+		urls = append(urls, strings.Replace(url, "http:", "https:", 1))
+	}
+	conformance.Run(t, front.LoadBalancer(t, balancer, access.Token, urls...), "NODE_TLS_REJECT_UNAUTHORIZED=0")
+}
+
+// TestConformanceThroughOneServer runs the suite against one edge, and in a long run against one node, of a cluster of three.
+func TestConformanceThroughOneServer(t *testing.T) {
+	t.Parallel()
+	const node, edge = 2, 4
+	for name, id := range harness.Scale(map[string]int{"edge": edge}, map[string]int{"edge": edge, "node": node}) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := Start(t, Config{Args: conformance.ServeFlags(), Edges: 1, EdgeArgs: conformance.EdgeFlags()})
+			conformance.RunQuick(t, c.Node(id).URL())
+		})
+	}
 }
 
 // TestConformanceThroughARandomNode sends each request of the suite to a node drawn by
@@ -32,12 +61,13 @@ func TestConformanceThroughARandomNode(t *testing.T) {
 	c := Start(t, Config{Args: append(conformance.ServeFlags(), "--public-url", url)})
 	balancer.Config.Handler = balance(t, c.URLs())
 	balancer.Start()
-	conformance.Run(t, url)
+	conformance.RunQuick(t, url)
 }
 
 // TestConformanceWhileGroupsMoveAndSplit runs the suite through one of seven nodes that gets no groups, because its disk counts
 // as full. The others leave and join, one after the other, and their groups split.
 func TestConformanceWhileGroupsMoveAndSplit(t *testing.T) {
+	t.Parallel()
 	const without = 7 // the member list is on five of the others, also while one is away
 	c := Start(t, Config{
 		Nodes: without, Founders: without - 1, S3: s3server.Start(t), Args: append(conformance.ServeFlags(), "--groups", "11"),
@@ -51,13 +81,10 @@ func TestConformanceWhileGroupsMoveAndSplit(t *testing.T) {
 	grow(t, c)
 	node := c.Node(without)
 	stop := leaveInTurn(t, c, node)
-	conformance.Run(t, node.URL(), "URSULA_TEST_RETRY=2")
-	times, splits := stop(), 0
-	for _, other := range c.Nodes() {
-		splits += strings.Count(other.Output(), "msg=\"split is complete\"")
-	}
-	if t.Logf("%d times a node with groups left and joined, and %d groups split", times, splits); times == 0 || splits == 0 {
-		t.Error("no group has moved, or none has split")
+	conformance.RunQuick(t, node.URL(), "URSULA_TEST_RETRY=2")
+	harness.Await(t, func(ctx context.Context) error { return c.AwaitLogged(ctx, `msg="split is complete"`) })
+	if stop() == 0 {
+		t.Error("no node with groups has left and joined")
 	}
 	if status, err := node.Status(t.Context()); err != nil || status.votes(node) > 0 {
 		t.Errorf("the node has %d groups, %v", status.votes(node), err)
@@ -87,7 +114,7 @@ func leaveInTurn(t *testing.T, c *Cluster, stays *Node) (stop func() int) {
 	lend(true)
 	go func() {
 		n := 0
-		for i := 0; !closed(enough); i++ {
+		for i := 0; !closed(enough) && harness.Sleep(t.Context(), again); i++ {
 			node := c.Nodes()[i%len(c.Nodes())]
 			if status, err := stays.Status(t.Context()); err != nil || node == stays || status.votes(node) == 0 {
 				continue

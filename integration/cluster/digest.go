@@ -5,11 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"sync"
 	"time"
+
+	"ursula/integration/harness"
 )
 
 // Digest is what one node says of its replica of one group.
@@ -22,39 +23,27 @@ type Digest struct {
 var (
 	// ErrDiverged means that two nodes have applied as much and have another state.
 	ErrDiverged = errors.New("replicas differ")
-	errDigest   = errors.New("no digest")
 	errBehind   = errors.New("replicas have not applied as much as each other")
 )
 
-const (
-	// catchUp is how long a node is to wait for what another one has applied.
-	catchUp = 250 * time.Millisecond
-	// again is the pause before a question is repeated.
-	again = 20 * time.Millisecond
-)
+// catchUp is how long a node waits for what another one has applied.
+const catchUp = 250 * time.Millisecond
 
 // Digest asks the node for its digest of a group, as of index from if that comes
 // soon.
 func (n *Node) Digest(ctx context.Context, group uint32, from uint64) (Digest, error) {
 	var d Digest
-	url := fmt.Sprintf("%s/v1/node/groups/%d/digest?from=%d&wait=%v", n.AdminURL(), group, from, catchUp)
-	return d, n.ask(ctx, url, &d, errDigest)
+	err := n.get(ctx, fmt.Sprintf("/v1/node/groups/%d/digest?from=%d&wait=%v", group, from, catchUp), &d)
+	return d, err
 }
 
-func (n *Node) ask(ctx context.Context, url string, into any, failed error) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+// get decodes a document from the node's admin port.
+func (n *Node) get(ctx context.Context, path string, into any) error {
+	body, err := harness.Get(ctx, nil, n.AdminURL()+path)
 	if err != nil {
-		return err
+		return fmt.Errorf("node %d: %w", n.ID, err)
 	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%w: node %d answers %s", failed, n.ID, response.Status)
-	}
-	return json.NewDecoder(response.Body).Decode(into)
+	return json.Unmarshal(body, into)
 }
 
 // CompareReplicas returns nil when all living nodes that vote in a group have the same state of it, to the
@@ -64,7 +53,7 @@ func (c *Cluster) CompareReplicas(ctx context.Context) error {
 	groups := 1
 	for group := 0; group < groups; group++ {
 		from, diverged := uint64(0), error(nil)
-		err := persist(ctx, func() error {
+		err := harness.Poll(ctx, func(ctx context.Context) error {
 			status, err := c.status(ctx)
 			if err != nil {
 				return err

@@ -16,6 +16,7 @@ import (
 // if another disk had been mounted. A voter that forgot what it voted for must not vote again.
 // An empty disk may take its place when an operator says so.
 func TestAForgetfulDiskIsRefused(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		lost  string // below the node's directory
 		words []string
@@ -37,6 +38,7 @@ func TestAForgetfulDiskIsRefused(t *testing.T) {
 
 // TestTheDiskOfAnotherNodeIsRefused gives a node the directory of its neighbour.
 func TestTheDiskOfAnotherNodeIsRefused(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Args: smallFlags()})
 	measure(t, scribes(t, c, 2, 1000), 5)
 	thief, owner := c.Node(2), c.Node(3)

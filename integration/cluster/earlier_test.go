@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"ursula/integration/archive"
+	"ursula/integration/harness"
 	"ursula/integration/s3server"
 )
 
@@ -37,7 +38,7 @@ func TestMakeEarlier(t *testing.T) {
 	c := Start(t, Config{Args: append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02")})
 	writers := scribes(t, c, earlierStreams, earlierBytes)
 	measure(t, writers, earlierLines)
-	await(t, func(context.Context) error { return hasObjects(t, c) })
+	harness.Await(t, func(context.Context) error { return hasObjects(t, c) })
 	all := t.TempDir()
 	for _, node := range c.Nodes() {
 		stop(t, node)
@@ -55,6 +56,7 @@ func TestMakeEarlier(t *testing.T) {
 // TestAClusterOfAnEarlierBuildGrows starts three nodes on what another build has left, with S3 for their cold
 // objects, and lets more join under load until each group is on some of the nodes only.
 func TestAClusterOfAnEarlierBuildGrows(t *testing.T) {
+	t.Parallel()
 	c := Launch(t, Config{Nodes: 7, Founders: 3, S3: s3server.Start(t), Args: smallFlags()})
 	inherit(t, c)
 	var writers []*scribe
@@ -68,7 +70,7 @@ func TestAClusterOfAnEarlierBuildGrows(t *testing.T) {
 	for len(c.Nodes()) < 7 {
 		grow(t, c)
 	}
-	await(t, c.AwaitSpread)
+	harness.Await(t, c.AwaitSpread)
 	load.finish(t)
 	measure(t, writers, 5)
 	for _, w := range writers {
@@ -83,7 +85,7 @@ func grow(t *testing.T, c *Cluster) {
 	id := len(c.Nodes()) + 1
 	ctl(t, c.Node(1), "cluster", "add", fmt.Sprintf("%d=%s", id, c.Network.Address(id)), "--no-wait")
 	node := c.Join(t)
-	await(t, func(ctx context.Context) error {
+	harness.Await(t, func(ctx context.Context) error {
 		status, err := node.Status(ctx)
 		if state := status.state(node); state != "active" {
 			err = errors.Join(fmt.Errorf("%w: node %d is %s", errNotActive, id, state), err)

@@ -3,14 +3,9 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
-	"ursula/integration/certificate"
-	"ursula/integration/conformance"
-	"ursula/integration/credentials"
-	"ursula/integration/front"
 	"ursula/integration/harness"
 )
 
@@ -21,6 +16,7 @@ const edgeUnit = "ursula-edge"
 // which all clients write and read. They miss nothing and see nothing twice, and nodes and edge have
 // what was acknowledged. The edge has a certificate of its own role.
 func TestNodesAndAnEdgeDieUnderLoad(t *testing.T) {
+	t.Parallel()
 	ca := newAuthority(t, "cluster")
 	s := startSecured(t, ca)
 	f := newFiles(t)
@@ -34,6 +30,7 @@ func TestNodesAndAnEdgeDieUnderLoad(t *testing.T) {
 	load.awaitMore(t)
 	leader.Restart()
 	edge.Kill()
+	load.awaitNotice(t) // a quick restart could fall between two requests
 	edge.Restart()
 	load.awaitMore(t)
 	load.urls = append(load.urls, s.URLs()...)
@@ -43,13 +40,14 @@ func TestNodesAndAnEdgeDieUnderLoad(t *testing.T) {
 // TestRolesNeedTheirCertificates starts an edge with the certificate of a node, and a node with that
 // of an edge. Nobody lets them in, and they are told why.
 func TestRolesNeedTheirCertificates(t *testing.T) {
+	t.Parallel()
 	ca := newAuthority(t, "cluster")
 	s := startSecured(t, ca)
 	f, node := newFiles(t), s.Node(3)
 	f.trust(ca)
 	f.present(ca.issue("node-4", lifetime))
 	edge := s.LaunchEdge(t, f.flags()...)
-	await(t, func(context.Context) error {
+	harness.Await(t, func(context.Context) error {
 		if !strings.Contains(edge.Output(), "its subject needs the organizational unit "+edgeUnit) {
 			return fmt.Errorf("the edge was not told what is wrong: %w", errNotYet)
 		}
@@ -65,29 +63,4 @@ func TestRolesNeedTheirCertificates(t *testing.T) {
 	s.awaitTold(s.Node(1), "refused a connection", "node=3", "the certificate of node 3 is an edge's")
 	s.files[3].present(ca.issue(nodeName(3), lifetime))
 	node.AwaitReady()
-}
-
-// TestConformanceThroughEdges runs the official suite against one edge of three nodes, and against two
-// behind a load balancer, by HTTPS and with a token. The edges have certificates, too.
-func TestConformanceThroughEdges(t *testing.T) {
-	t.Parallel()
-	wait := []string{"--long-poll-timeout", "3s"}
-	t.Run("one", func(t *testing.T) {
-		t.Parallel()
-		c := Start(t, Config{Args: conformance.ServeFlags(), Edges: 1, EdgeArgs: wait})
-		conformance.Run(t, c.Edges()[0].URL())
-	})
-	t.Run("two behind a load balancer", func(t *testing.T) {
-		t.Parallel()
-		access, balancer := credentials.New(t), harness.Address(t, "127.0.0.1")
-		common := append(access.Flags(), "--public-url", "https://"+balancer, "--trusted-proxies", "127.0.0.1", "--sse-heartbeat", "2s")
-		path, _ := certificate.Write(t, t.TempDir())
-		c := Start(t, Config{Args: append(conformance.ServeFlags(), common...), Edges: 2,
-			EdgeArgs: slices.Concat(wait, common, []string{"--tls-cert", path, "--tls-key", path})})
-		var urls []string
-		for _, url := range URLs(c.Edges()) {
-			urls = append(urls, strings.Replace(url, "http:", "https:", 1))
-		}
-		conformance.Run(t, front.LoadBalancer(t, balancer, access.Token, urls...), "NODE_TLS_REJECT_UNAUTHORIZED=0")
-	})
 }

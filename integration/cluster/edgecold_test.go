@@ -14,6 +14,7 @@ import (
 // TestAnEdgeReadsColdObjects reads a stream that has left the nodes' memory: through an edge that
 // knows the store, and through one that has to ask the nodes.
 func TestAnEdgeReadsColdObjects(t *testing.T) {
+	t.Parallel()
 	flags := []string{"--groups", "4", "--flush-at", "0.00000001", "--evict-at", "0.00000002"}
 	c := Start(t, Config{S3: s3server.Start(t), Args: flags})
 	node := wire.NewPatient(c.Node(1).URL())
@@ -27,7 +28,7 @@ func TestAnEdgeReadsColdObjects(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			config.Nodes = c.edgeNodes()
 			edge := harness.Start(t, config)
-			await(t, func(ctx context.Context) error { // the flush may not be over
+			harness.Await(t, func(ctx context.Context) error { // the flush may not be over
 				reply, err := wire.NewPatient(edge.URL()).ReadAll(ctx, "cold")
 				if err != nil || !bytes.Equal(reply.Body, content) {
 					t.Fatalf("%d bytes of %d: %v, %v", len(reply.Body), len(content), reply.Status, err)

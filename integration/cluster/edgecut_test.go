@@ -34,6 +34,7 @@ type question struct {
 // TestAnEdgeWithoutNodesTellsNothingUntrue cuts an edge off from all nodes, but not from S3, and then changes
 // streams. The edge may tell of a stream as it was, and of nothing that contradicts the client's own offset.
 func TestAnEdgeWithoutNodesTellsNothingUntrue(t *testing.T) {
+	t.Parallel()
 	flags := []string{"--groups", "1", "--cold-interval", "500ms", "--flush-at", "0.00000001", "--evict-at", "0.00000002"}
 	c := Start(t, Config{S3: s3server.Start(t), Args: flags, Edges: 1})
 	node, edge := wire.NewPatient(c.Node(1).URL()), wire.NewPatient(c.Edges()[0].URL())

@@ -7,17 +7,19 @@ import (
 	"testing"
 	"time"
 
+	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
 
 // TestKillDuringTheFirstStart kills the nodes of new clusters while they find each other
 // and make their groups, each at a moment of its own. Started again they are one cluster.
 func TestKillDuringTheFirstStart(t *testing.T) {
-	const clusters, latestKill = 10, 1500 * time.Millisecond
+	t.Parallel()
+	const latestKill = 1500 * time.Millisecond
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	for try := range clusters {
+	for try := range harness.Scale(3, 10) {
 		t.Run(fmt.Sprint(try), func(t *testing.T) {
 			c := Launch(t, Config{})
 			within := latestKill / time.Duration(1+random.IntN(4)) // some die all at once

@@ -12,6 +12,7 @@ import (
 // TestFiveNodesDoWithoutTwo kills two of five, and then a third. Without a majority
 // nothing is acknowledged, and clients are told to come again.
 func TestFiveNodesDoWithoutTwo(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Nodes: 5, Args: smallFlags()})
 	writers := scribes(t, c, 4, 1000)
 	measure(t, writers, 20)

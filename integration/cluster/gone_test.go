@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"ursula/integration/harness"
 	"ursula/integration/s3server"
 )
 
@@ -15,6 +16,7 @@ var errPlaced = errors.New("the groups are not where they are to be")
 // TestOthersGetTheGroupsOfANodeThatIsGone kills one of five nodes, each of which has some of the groups. When
 // it is back, it gives up what others have now, and gets another share.
 func TestOthersGetTheGroupsOfANodeThatIsGone(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Nodes: 5, S3: s3server.Start(t), Args: append(smallFlags(), "--replace-after", "3s")})
 	writers := scribes(t, c, 4, 1000)
 	measure(t, writers, 20)
@@ -34,7 +36,7 @@ func TestOthersGetTheGroupsOfANodeThatIsGone(t *testing.T) {
 // awaitVotes returns when every group but the first has three voters, with the node among those of some, or of none.
 func awaitVotes(t *testing.T, c *Cluster, node string, some bool) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Await(t, func(ctx context.Context) error {
 		status, err := c.status(ctx)
 		votes := false
 		for _, group := range status.Groups {

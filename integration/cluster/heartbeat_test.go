@@ -8,14 +8,16 @@ import (
 	"path/filepath"
 	"testing"
 
+	"ursula/integration/harness"
 	"ursula/integration/s3server"
 )
 
 // TestTheHeartbeatTellsOfAllGroups has one node ask the leaders of groups that others lead.
 func TestTheHeartbeatTellsOfAllGroups(t *testing.T) {
+	t.Parallel()
 	const groups = 6
 	c := Start(t, Config{S3: s3server.Start(t), Args: []string{"--groups", fmt.Sprint(groups)}})
-	await(t, func(context.Context) error {
+	harness.Await(t, func(context.Context) error {
 		var heartbeat struct {
 			Content struct{ Groups []struct{ Term, Age uint64 } }
 		}

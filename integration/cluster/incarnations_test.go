@@ -12,26 +12,30 @@ import (
 	"testing"
 	"time"
 
+	"ursula/integration/harness"
 	"ursula/integration/s3server"
 	"ursula/integration/wire"
 )
 
 const (
-	incarnations  = 1000 // of all names together
-	reusedNames   = 4    // each has its writer and its readers
+	reusedNames   = 4 // each has its writer and its readers
 	recordBytes   = 8
 	recordsOfEach = 2000
 )
+
+// incarnations is how many streams each name has, one after the other.
+func incarnations() int { return harness.Scale(50, 250) }
 
 // incarnation is the text of the nth stream of a name: its number, again and again.
 func incarnation(n int) string { return strings.Repeat(fmt.Sprintf("%07d;", n), recordsOfEach) }
 
 var errMixed = errors.New("bytes of two streams")
 
-// TestAThousandIncarnationsAtEdges deletes streams and makes them again while clients read them through
+// TestRecreatedStreamsAtEdges deletes streams and makes them again while clients read them through
 // edges, which have cold bytes from S3. All that one read gets, over all its pages and events, must be of one
 // stream.
-func TestAThousandIncarnationsAtEdges(t *testing.T) {
+func TestRecreatedStreamsAtEdges(t *testing.T) {
+	t.Parallel()
 	flags := []string{"--groups", "4", "--flush-at", "0.00000001", "--evict-at", "0.00000002", "--cold-grace", "1ms"}
 	c := Start(t, Config{S3: s3server.Start(t), Args: flags, Edges: 2, EdgeArgs: []string{"--long-poll-timeout", "1s"}})
 	var writers, readers sync.WaitGroup
@@ -49,14 +53,14 @@ func TestAThousandIncarnationsAtEdges(t *testing.T) {
 	readers.Wait()
 	for i := range reusedNames {
 		for _, edge := range c.Edges() {
-			awaitBody(t, wire.New(edge.URL()), fmt.Sprintf("again/%d", i), []byte(incarnation(incarnations/reusedNames-1)))
+			awaitBody(t, wire.New(edge.URL()), fmt.Sprintf("again/%d", i), []byte(incarnation(incarnations()-1)))
 		}
 	}
 }
 
 // makeAgain leaves the last incarnation.
 func makeAgain(t *testing.T, node wire.Patient, stream string) {
-	for n := range incarnations / reusedNames {
+	for n := range incarnations() {
 		text := []byte(incarnation(n))
 		do := func(r wire.Reply, err error) {
 			if err != nil || !r.OK() {
@@ -150,7 +154,7 @@ func oneStream(text string) error {
 // awaitBody returns when a server has a stream with a content.
 func awaitBody(t *testing.T, server *wire.Client, stream string, want []byte) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Await(t, func(ctx context.Context) error {
 		if r, err := server.ReadAll(ctx, stream); err != nil || !bytes.Equal(r.Body, want) {
 			return fmt.Errorf("%s: %d and %.20q, %v: %w", stream, r.Status, r.Body, err, errNotYet)
 		}

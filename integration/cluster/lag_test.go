@@ -8,6 +8,7 @@ import (
 // away the log that it would need, and brings it back while they are written to. That
 // it has everything then, and votes, is proved by taking another node away.
 func TestANodeComesBackAfterTheLogIsGone(t *testing.T) {
+	t.Parallel()
 	c, writers := startWritten(t, 20_000, 5)
 	late, other := c.Node(3), c.Node(1)
 	late.Kill()
@@ -26,6 +27,7 @@ func TestANodeComesBackAfterTheLogIsGone(t *testing.T) {
 // TestAnIsolatedNodeCatchesUp is the same with a node that lives on by itself, and
 // whose clients must not be given an old tail meanwhile.
 func TestAnIsolatedNodeCatchesUp(t *testing.T) {
+	t.Parallel()
 	c, writers := startWritten(t, 20_000, 5)
 	alone, other := c.Node(2), c.Node(3)
 	c.Network.Isolate(alone.ID)

@@ -10,6 +10,7 @@ import (
 // is written to, and prints how long writers had to wait. Nothing that was
 // acknowledged is lost.
 func TestTheLeaderDiesUnderLoad(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Args: smallFlags()})
 	writers := scribes(t, c, 8, 100)
 	measure(t, writers, 30)

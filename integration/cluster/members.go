@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,103 @@ import (
 	"ursula/integration/harness"
 )
 
+// Status is the part of a node's account of its cluster that tests look at.
+type Status struct {
+	Members []struct {
+		ID        string
+		State     string
+		Reachable bool
+		Leads     int
+		Votes     int
+		CaughtUp  int
+		Cold      struct{ Missing int }
+	}
+	Groups []struct {
+		ID     uint32
+		Leader string
+		Voters []string
+	}
+}
+
+var (
+	errStatus     = errors.New("no account of the cluster")
+	errLeaderless = errors.New("some group has no leader")
+	errNoLeader   = errors.New("no node leads")
+)
+
+// Status asks the node for its account of the cluster.
+func (n *Node) Status(ctx context.Context) (Status, error) {
+	var s Status
+	err := n.get(ctx, "/v1/cluster", &s)
+	return s, err
+}
+
+// state is that of a member.
+func (s Status) state(node *Node) string {
+	for _, m := range s.Members {
+		if m.ID == strconv.Itoa(node.ID) {
+			return m.State
+		}
+	}
+	return "no member"
+}
+
+func (s Status) spread() error {
+	for _, group := range s.Groups {
+		want := min(3, len(s.Members))
+		if group.ID == 0 {
+			want = min(5, len(s.Members))
+		}
+		if len(group.Voters) != want {
+			return fmt.Errorf("%w: group %d is on the nodes %v of %d", errNotSpread, group.ID, group.Voters, len(s.Members))
+		}
+	}
+	return nil
+}
+
+// Leader is the living node that leads most groups, as some living node sees it, who
+// may not know yet who has died.
+func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
+	status, err := c.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	leads := map[string]int{}
+	for _, group := range status.Groups {
+		if group.Leader == "" {
+			return nil, fmt.Errorf("%w: %d", errLeaderless, group.ID)
+		}
+		leads[group.Leader]++
+	}
+	var best *Node
+	for _, node := range c.nodes {
+		if count := leads[strconv.Itoa(node.ID)]; count > 0 && node.Alive() && (best == nil || count > leads[strconv.Itoa(best.ID)]) {
+			best = node
+		}
+	}
+	if best == nil {
+		return nil, errNoLeader
+	}
+	return best, nil
+}
+
+// status is the account of the first living node that gives one.
+func (c *Cluster) status(ctx context.Context) (status Status, err error) {
+	err = errStatus
+	for _, node := range c.nodes {
+		if !node.Alive() {
+			continue
+		}
+		if status, err = node.Status(ctx); err == nil {
+			break
+		}
+	}
+	return status, err
+}
+
+// commandPause follows each command, because polling with processes is expensive.
+const commandPause = 200 * time.Millisecond
+
 var (
 	errMember    = errors.New("still a member")
 	errNotActive = errors.New("not active yet")
@@ -23,25 +121,20 @@ var (
 // It may be called from any goroutine, as Add may, if nothing else is done to the node meanwhile.
 func (c *Cluster) Remove(ctx context.Context, node *Node) error {
 	id := strconv.Itoa(node.ID)
-	return persist(ctx, func() error {
-		switch said, err := c.operate(ctx, node, "remove", id); {
-		case strings.Contains(said, "node "+id+" is not a member"):
+	return harness.Poll(ctx, func(ctx context.Context) error {
+		said, err := c.operate(ctx, node, "remove", id)
+		if strings.Contains(said, "node "+id+" is not a member") {
 			return nil
-		case err != nil:
-			return fmt.Errorf("%w: %s", err, said)
 		}
-		return errMember
+		return cmp.Or(err, errMember)
 	})
 }
 
 // Add starts a node that is no member with an empty disk, has the others let it join, and returns when
 // it is active: a voter of every group that it is to have.
 func (c *Cluster) Add(ctx context.Context, node *Node) error {
-	if err := persist(ctx, func() error {
-		said, err := c.operate(ctx, node, "add", fmt.Sprintf("%d=%s", node.ID, c.Network.Address(node.ID)))
-		if err != nil {
-			err = fmt.Errorf("%w: %s", err, said)
-		}
+	if err := harness.Poll(ctx, func(ctx context.Context) error {
+		_, err := c.operate(ctx, node, "add", fmt.Sprintf("%d=%s", node.ID, c.Network.Address(node.ID)))
 		return err
 	}); err != nil {
 		return err
@@ -49,7 +142,7 @@ func (c *Cluster) Add(ctx context.Context, node *Node) error {
 	if err := node.Revive(ctx); err != nil {
 		return fmt.Errorf("node %d joins: %w", node.ID, err)
 	}
-	return persist(ctx, func() error {
+	return harness.Poll(ctx, func(ctx context.Context) error {
 		status, err := node.Status(ctx) // those of others may be older than the node
 		if state := status.state(node); err == nil && state != "active" {
 			err = fmt.Errorf("%w: node %d is %s", errNotActive, node.ID, state)
@@ -61,7 +154,7 @@ func (c *Cluster) Add(ctx context.Context, node *Node) error {
 // AwaitSpread returns when each group is on as many members as it is to be, of a cluster in which members share a
 // store: three, or as many as there are, and five for group 0.
 func (c *Cluster) AwaitSpread(ctx context.Context) error {
-	return persist(ctx, func() error {
+	return harness.Poll(ctx, func(ctx context.Context) error {
 		status, err := c.status(ctx)
 		if err != nil {
 			return err
@@ -72,7 +165,7 @@ func (c *Cluster) AwaitSpread(ctx context.Context) error {
 
 // AwaitLogged returns when one of the nodes has logged a text.
 func (c *Cluster) AwaitLogged(ctx context.Context, text string) error {
-	return persist(ctx, func() error {
+	return harness.Poll(ctx, func(ctx context.Context) error {
 		for _, node := range c.nodes {
 			if strings.Contains(node.Output(), text) {
 				return nil
@@ -101,23 +194,6 @@ func (c *Cluster) operate(ctx context.Context, changed *Node, args ...string) (s
 	}
 	args = slices.Concat([]string{"ctl", "cluster"}, args, []string{
 		"--no-wait", "--admin", strings.Join(urls, ","), "--secret-file", secrets[0]})
+	defer harness.Sleep(ctx, commandPause)
 	return harness.TryCommand(ctx, nil, args...)
-}
-
-// persist repeats a question until there is no error, or ctx ends. There is nothing to be told by: what is
-// waited for happens in another process.
-func persist(ctx context.Context, ask func() error) error {
-	tick := time.NewTicker(again)
-	defer tick.Stop()
-	for {
-		err := ask()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return errors.Join(err, context.Cause(ctx))
-		case <-tick.C:
-		}
-	}
 }

@@ -15,13 +15,14 @@ import (
 // TestAClusterOfTheFirstReleaseIsMigrated kills a cluster of cdaa77f whose members have snapshots at different
 // indexes, and of which one lags. Each migrates by itself. Then the cluster gets an edge.
 func TestAClusterOfTheFirstReleaseIsMigrated(t *testing.T) {
+	t.Parallel()
 	args := append(smallFlags(), "--flush-at", "0.01", "--shed-at", "0.02")
 	c := Start(t, Config{Args: args, Binary: harness.Release(t, harness.FirstRelease)})
 	writers := scribes(t, c, 4, 20_000)
 	for !slices.ContainsFunc(c.Nodes(), hasSnapshot) {
 		measure(t, writers, 20)
 	}
-	await(t, func(context.Context) error { return hasOldObjects(c) })
+	harness.Await(t, func(context.Context) error { return hasOldObjects(c) })
 	c.Node(3).Kill()
 	measure(t, writers, 10)
 	for _, node := range c.Nodes() {

@@ -2,9 +2,12 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"net"
+	"strings"
 	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
 
 	"ursula/integration/harness"
 )
@@ -26,18 +29,18 @@ type Network struct {
 	flows map[*flow]bool
 }
 
-// NewNetwork makes a network to the nodes that will listen at the addresses given.
-// Each must have a host of its own, from which the node also dials. Lags and losses
-// follow from the seed. Close it.
-func NewNetwork(seed uint64, addresses ...string) (*Network, error) {
+// NewNetwork returns a network to the nodes that will listen at the given addresses. Each must
+// have a host of its own, from which the node also dials. The seed determines delays and losses.
+func NewNetwork(t testing.TB, seed uint64, addresses ...string) *Network {
+	t.Helper()
 	n := &Network{links: map[[2]int]*link{}, hosts: map[string]int{"127.0.0.1": outside}, flows: map[*flow]bool{}}
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	for i, address := range addresses {
-		if err := n.add(i+1, address); err != nil {
-			n.Close()
-			return nil, err
-		}
+		host, _, _ := strings.Cut(address, ":")
+		n.hosts[host] = i + 1
+		n.proxies = append(n.proxies, &proxy{network: n, node: i + 1, address: harness.Address(t, "127.0.0.1"), target: address})
 	}
+	t.Cleanup(n.Close)
 	for from := range addresses {
 		for to := range addresses {
 			n.links[[2]int{from + 1, to + 1}] = newLink(seed, uint64(from*len(addresses)+to))
@@ -47,25 +50,11 @@ func NewNetwork(seed uint64, addresses ...string) (*Network, error) {
 		n.links[[2]int{outside, i + 1}], n.links[[2]int{i + 1, outside}] = newLink(seed, 0), newLink(seed, 0)
 	}
 	for _, p := range n.proxies {
-		go p.serve(p.listener)
+		if err := p.open(); err != nil {
+			t.Fatalf("proxy of node %d: %v", p.node, err)
+		}
 	}
-	return n, nil
-}
-
-func (n *Network) add(node int, address string) error {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return fmt.Errorf("node %d: %w", node, err)
-	}
-	own, release, err := harness.Reserve("127.0.0.1")
-	if err != nil {
-		return fmt.Errorf("proxy of node %d: %w", node, err)
-	}
-	p := &proxy{network: n, node: node, address: own, release: release, target: address}
-	n.hosts[host] = node
-	n.proxies = append(n.proxies, p)
-	p.listener, err = net.Listen("tcp", own)
-	return err
+	return n
 }
 
 // Address is where others find the node.
@@ -150,7 +139,6 @@ func (n *Network) Close() {
 	n.stop()
 	for _, p := range n.proxies {
 		p.refuse()
-		p.release()
 	}
 }
 
@@ -172,4 +160,115 @@ func (n *Network) drop(f *flow) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.flows, f)
+}
+
+const dialWithin = 5 * time.Second
+
+// proxy stands before one node's cluster address.
+type proxy struct {
+	network *Network
+	node    int
+	address string // where others find the node
+	target  string
+
+	mu       sync.Mutex
+	listener *net.TCPListener // nil while the node's process is gone
+}
+
+// open listens, unless it does already.
+func (p *proxy) open() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.listener != nil {
+		return nil
+	}
+	listener, err := harness.Listen(p.address)
+	if err != nil {
+		return err
+	}
+	p.listener = listener
+	go p.serve(listener)
+	return nil
+}
+
+// refuse has the system refuse connections, as it does where nobody listens.
+func (p *proxy) refuse() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.listener != nil {
+		harness.Unlisten(p.listener)
+		p.listener = nil
+	}
+}
+
+// serve accepts until the listener is closed.
+func (p *proxy) serve(listener net.Listener) {
+	for {
+		conn, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		go p.carry(conn)
+	}
+}
+
+// carry connects a dialer with the node. Who the dialer is follows from its address;
+// a stranger is turned away, because no fault could be aimed at it.
+func (p *proxy) carry(conn net.Conn) {
+	defer conn.Close()
+	from, ok := p.network.nodeOf(conn.RemoteAddr())
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithCancel(p.network.ctx)
+	defer cancel()
+	dialer := net.Dialer{Timeout: dialWithin}
+	node, err := dialer.DialContext(ctx, "tcp", p.target)
+	if err != nil {
+		return
+	}
+	defer node.Close()
+	flow := &flow{a: from, b: p.node, ends: []net.Conn{conn, node}, cancel: cancel}
+	p.network.enlist(flow)
+	defer p.network.drop(flow)
+	flow.run(ctx, p.network.link(from, p.node), p.network.link(p.node, from))
+}
+
+// flow is one connection between two nodes.
+type flow struct {
+	a, b   int // a has dialed b
+	ends   []net.Conn
+	cancel context.CancelFunc
+}
+
+// run returns when either direction has ended, which ends the other: nodes do not
+// half-close.
+func (f *flow) run(ctx context.Context, there, back *link) {
+	var done sync.WaitGroup
+	var bulk atomic.Bool
+	stop := context.AfterFunc(ctx, f.close)
+	defer stop()
+	carry := func(p *pipe) {
+		defer f.cancel()
+		p.run(ctx)
+	}
+	done.Go(func() { carry(newPipe(f.ends[0], f.ends[1], there, &bulk)) })
+	done.Go(func() { carry(newPipe(f.ends[1], f.ends[0], back, &bulk)) })
+	done.Wait()
+}
+
+// reset breaks the connection so that both ends get an error and not an end.
+func (f *flow) reset() {
+	for _, end := range f.ends {
+		if tcp, ok := end.(*net.TCPConn); ok {
+			_ = tcp.SetLinger(0) // a connection that is closed already needs none
+		}
+	}
+	f.cancel()
+}
+
+func (f *flow) close() {
+	for _, end := range f.ends {
+		end.Close()
+	}
 }

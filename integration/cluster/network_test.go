@@ -22,12 +22,7 @@ func echoes(t *testing.T, count int) *Network {
 		go echo(listener)
 		addresses[i] = listener.Addr().String()
 	}
-	n, err := NewNetwork(1, addresses...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(n.Close)
-	return n
+	return NewNetwork(t, 1, addresses...)
 }
 
 func echo(listener net.Listener) {

@@ -9,12 +9,15 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"ursula/integration/harness"
 )
 
 // TestANewDiskIsFilledUnderWrites damages a snapshot of a node, and puts an empty disk
 // in the place of the one that is refused then. The log that the new one would need is
 // long gone, it is killed over and over while it gets snapshots, and writes go on.
 func TestANewDiskIsFilledUnderWrites(t *testing.T) {
+	t.Parallel()
 	c, writers := startWritten(t, 20_000, 300)
 	requireSnapshots(t, c.Node(1))
 	node := c.Node(2)
@@ -42,6 +45,7 @@ func TestANewDiskIsFilledUnderWrites(t *testing.T) {
 // the first loses its disk it must not begin another cluster beside theirs: it was
 // started with nobody to ask.
 func TestOneNodeGrowsToThreeUnderWrites(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Nodes: 3, Founders: 1, Args: smallFlags()})
 	first := c.Node(1)
 	writers := scribes(t, c, 4, 20_000)
@@ -78,7 +82,7 @@ func write(t *testing.T, writers []*scribe) (stop func()) {
 	var all sync.WaitGroup
 	for _, w := range writers {
 		all.Go(func() {
-			for ctx.Err() == nil {
+			for harness.Sleep(ctx, 2*beat) {
 				w.write(t, 1)
 			}
 		})

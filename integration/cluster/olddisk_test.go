@@ -8,12 +8,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ursula/integration/harness"
 )
 
 // TestTheOldDiskDoesNotComeInPlaceOfTheNewOne replaces the disk of a node that runs,
 // which is refused, and of one that somebody starts again with the old one. Were that
 // let in, groups would count on what it has promised, and on an empty disk after it.
 func TestTheOldDiskDoesNotComeInPlaceOfTheNewOne(t *testing.T) {
+	t.Parallel()
 	c, writers := startWritten(t, 1000, 20)
 	node, other := c.Node(2), c.Node(1)
 	replacement := fmt.Sprintf("2=%s", c.Network.Address(2))
@@ -29,7 +32,7 @@ func TestTheOldDiskDoesNotComeInPlaceOfTheNewOne(t *testing.T) {
 	node.Kill()
 	ctl(t, other, "cluster", "replace", replacement, "--no-wait")
 	node.Relaunch() // as a supervisor would, with everything that it had
-	await(t, func(context.Context) error {
+	harness.Await(t, func(context.Context) error {
 		if !strings.Contains(node.Output(), "has no place in cluster") {
 			return errors.New("the old disk was not told that it is not wanted")
 		}

@@ -86,7 +86,7 @@ func (o *operator) interrupt(verb string, time func(context.Context) error) {
 	if err := cmd.Start(); err != nil {
 		o.t.Fatal(err)
 	}
-	await(o.t, time)
+	harness.Await(o.t, time)
 	if err := cmd.Process.Kill(); err != nil {
 		o.t.Errorf("ursula ctl rollout %s has ended before it was to be killed: %v", verb, err)
 	}

@@ -15,7 +15,7 @@ const (
 	// lineBytes is the size of a producer's line.
 	lineBytes = 250
 	// beat is how often a producer writes.
-	beat = 5 * time.Millisecond
+	beat = 40 * time.Millisecond
 )
 
 // producer appends numbered lines to a stream that others write to as well, each with

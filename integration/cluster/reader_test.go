@@ -9,6 +9,9 @@ import (
 	"ursula/integration/wire"
 )
 
+// readPause is the time between two reads. Readers start at different nodes, so every node is asked that often.
+const readPause = 80 * time.Millisecond
+
 // reader reads whole streams, one after the other, each from the next node.
 type reader struct {
 	caller
@@ -19,9 +22,9 @@ type reader struct {
 // run reads until ctx ends.
 func (r *reader) run(ctx context.Context) {
 	r.last = map[string][]byte{}
-	tick := time.NewTicker(again)
+	tick := time.NewTicker(readPause)
 	defer tick.Stop()
-	for turn := 0; ctx.Err() == nil; turn++ {
+	for turn := r.at; ctx.Err() == nil; turn++ {
 		r.at = turn % len(r.nodes)
 		if err := r.read(r.streams[turn%len(r.streams)]); err != nil {
 			r.tally.failed(err)

@@ -9,11 +9,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ursula/integration/harness"
 )
 
 // TestAnIsolatedNodeIsNotReady cuts a node off. A load balancer must hear of it, and
 // of nothing while the others elect, nor when the node is back.
 func TestAnIsolatedNodeIsNotReady(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Args: smallFlags()})
 	alone := awaitLeader(t, c)
 	var others []*Node
@@ -25,7 +28,7 @@ func TestAnIsolatedNodeIsNotReady(t *testing.T) {
 	requireHealth(t, "/readyz", 200, "ready", c.Nodes()...)
 	begin := time.Now()
 	c.Network.Isolate(alone.ID)
-	await(t, func(ctx context.Context) error {
+	harness.Await(t, func(ctx context.Context) error {
 		requireHealth(t, "/readyz", 200, "ready", others...)
 		return health(ctx, alone, "/readyz", 503, "not ready: 4 of 4 groups have no leader that this node can ask")
 	})
@@ -33,7 +36,7 @@ func TestAnIsolatedNodeIsNotReady(t *testing.T) {
 	requireHealth(t, "/healthz", 200, "ok", c.Nodes()...)
 	begin = time.Now()
 	c.Network.Heal()
-	await(t, func(ctx context.Context) error {
+	harness.Await(t, func(ctx context.Context) error {
 		requireHealth(t, "/readyz", 200, "ready", others...)
 		return health(ctx, alone, "/readyz", 200, "ready")
 	})
@@ -49,6 +52,7 @@ func TestAnIsolatedNodeIsNotReady(t *testing.T) {
 // TestAStartSaysWhatItWaitsFor starts one node of three again, which gets nowhere alone.
 // Both who probes it and who reads its log are told.
 func TestAStartSaysWhatItWaitsFor(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Args: smallFlags()})
 	for _, node := range c.Nodes() {
 		node.Kill()
@@ -56,7 +60,7 @@ func TestAStartSaysWhatItWaitsFor(t *testing.T) {
 	alone := c.Node(2)
 	alone.Relaunch()
 	const step = "waiting for a majority of the voters of group 0: 1, 2, 3"
-	await(t, func(ctx context.Context) error {
+	harness.Await(t, func(ctx context.Context) error {
 		if err := health(ctx, alone, "/readyz", 503, "not ready: it is starting: "+step); err != nil {
 			return err
 		}

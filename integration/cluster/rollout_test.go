@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -19,6 +18,7 @@ var errNotYet = errors.New("it is not time yet")
 // while clients write and read through all of them. A supervisor starts what has ended. The
 // first binary is that of the last release.
 func TestARollingUpgradeUnderLoad(t *testing.T) {
+	t.Parallel()
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02", "--cold", "")
 	c := Start(t, Config{S3: s3server.Start(t), Args: args, Binary: harness.Earlier(t)})
 	upgrade, before := copyBinary(t), pids(c)
@@ -26,7 +26,7 @@ func TestARollingUpgradeUnderLoad(t *testing.T) {
 		node.WithBinary(upgrade).WithArgs(append(node.args, "--cold", c.Store.Bucket.URL)...)
 	}
 	s, load, o := supervise(t, c, nil), drive(t, c, 4), newOperator(t, c)
-	await(t, func(context.Context) error { return hasObjects(t, c) })
+	harness.Await(t, func(context.Context) error { return hasObjects(t, c) })
 	o.plan(3)
 	o.rollout(carry("run")...)
 	o.requireDone(3)
@@ -39,7 +39,7 @@ func TestARollingUpgradeUnderLoad(t *testing.T) {
 		}
 	}
 	purgeFormerStores(t, c)
-	await(t, func(context.Context) error { return movedToS3(t, c) })
+	harness.Await(t, func(context.Context) error { return movedToS3(t, c) })
 	requireEqualReplicas(t, c)
 	for _, w := range load.streams {
 		load.require(t, w)
@@ -76,6 +76,7 @@ func movedToS3(t *testing.T, c *Cluster) error {
 // when the next process of a node runs by itself that it has stopped, and while its own
 // command starts a node.
 func TestARolloutIsKilledAndResumedUnderLoad(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Args: smallFlags()})
 	before := pids(c)
 	s, command := commanded(t, c, 1, 3)
@@ -127,21 +128,11 @@ func pids(c *Cluster) map[int]int {
 // copyBinary puts the program under test under another path.
 func copyBinary(t *testing.T) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "ursula-next")
-	from, err := os.Open(os.Getenv(harness.BinaryVar))
+	program, err := os.ReadFile(os.Getenv(harness.BinaryVar))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer from.Close()
-	to, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o700)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = io.Copy(to, from)
-	if err := errors.Join(err, to.Close()); err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return harness.WriteProgram(t, "ursula-next", program)
 }
 
 // drains is nil once the cluster drains the node.

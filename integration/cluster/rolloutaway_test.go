@@ -6,12 +6,15 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"ursula/integration/harness"
 )
 
 // TestARolloutTouchesNobodyWhileANodeIsAway begins a rollout, and goes on with one that
 // has drained a node, while another node is dead. The command gives up both times and
 // says why, and no process is ended.
 func TestARolloutTouchesNobodyWhileANodeIsAway(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Args: smallFlags()})
 	o, before, dead := newOperator(t, c), c.Node(1).Pid(), c.Node(3)
 	o.plan(3)
@@ -20,7 +23,7 @@ func TestARolloutTouchesNobodyWhileANodeIsAway(t *testing.T) {
 	dead.Restart()
 	o.interrupt("resume", func(ctx context.Context) error { return drains(ctx, c.Node(1)) })
 	kill(t, c, dead)
-	await(t, func(ctx context.Context) error { return leadsNothing(ctx, c.Node(1)) })
+	harness.Await(t, func(ctx context.Context) error { return leadsNothing(ctx, c.Node(1)) })
 	o.requireStuck("resume", "step 3 of 18, stop node 1: node 3 does not answer")
 	if node := c.Node(1); !node.Alive() || node.Pid() != before {
 		t.Error("node 1 was stopped")
@@ -33,7 +36,7 @@ func kill(t *testing.T, c *Cluster, dead *Node) {
 	dead.Kill()
 	for _, node := range c.Nodes() {
 		if node != dead {
-			await(t, func(ctx context.Context) error { return misses(ctx, node, dead) })
+			harness.Await(t, func(ctx context.Context) error { return misses(ctx, node, dead) })
 		}
 	}
 }

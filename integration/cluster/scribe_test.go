@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
 
@@ -19,7 +20,9 @@ const (
 	// attempt is how long a scribe waits for an answer before it asks another node.
 	attempt = 3 * time.Second
 	// untilAnswered bounds how long a cluster with a majority may take to do anything.
-	untilAnswered = 3 * time.Minute
+	untilAnswered = harness.Timeout
+	// again is the pause before a request is repeated.
+	again = 20 * time.Millisecond
 )
 
 // scribe writes numbered lines to one stream, each until any node acknowledges it. It is

@@ -54,7 +54,7 @@ func (s scrubbed) holding() (found []string) {
 
 // awaitMarkerIn waits until a file whose name ends in a certain way contains the marker.
 func (s scrubbed) awaitMarkerIn(suffix string, before func(context.Context)) {
-	await(s.t, func(ctx context.Context) error {
+	harness.Await(s.t, func(ctx context.Context) error {
 		before(ctx)
 		if strings.Contains(strings.Join(s.holding(), "\n")+"\n", suffix+"\n") {
 			return nil
@@ -132,6 +132,7 @@ func scrubFlags(more ...string) []string {
 }
 
 func TestAScrubCleansANodeWithoutAStore(t *testing.T) {
+	t.Parallel()
 	s := scrubbed{Cluster: Start(t, Config{Alone: true, Args: scrubFlags()}), t: t}
 	s.write()
 	s.erase()
@@ -142,6 +143,7 @@ func TestAScrubCleansANodeWithoutAStore(t *testing.T) {
 }
 
 func TestAScrubNamesForksAndBackups(t *testing.T) {
+	t.Parallel()
 	store := t.TempDir()
 	s := scrubbed{Start(t, Config{Alone: true, Args: scrubFlags("--cold", "dir:"+store)}), t, []string{store}}
 	s.write()
@@ -164,6 +166,7 @@ func TestAScrubNamesForksAndBackups(t *testing.T) {
 
 // A member that was offline during the deletion has the bytes in its journal and in its copies of objects.
 func TestAScrubCleansTheDisksOfThreeMembers(t *testing.T) {
+	t.Parallel()
 	s := scrubbed{Cluster: Start(t, Config{Args: scrubFlags()}), t: t}
 	s.write()
 	s.Node(3).Terminate()
@@ -174,6 +177,7 @@ func TestAScrubCleansTheDisksOfThreeMembers(t *testing.T) {
 }
 
 func TestAScrubCleansS3AndTheBlockCaches(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{S3: s3server.Start(t), Args: scrubFlags(), Edges: 1})
 	s := scrubbed{c, t, []string{c.Store.Bucket.Dir}}
 	s.write()
@@ -186,7 +190,7 @@ func TestAScrubCleansS3AndTheBlockCaches(t *testing.T) {
 	})
 	s.erase()
 	s.wantClean()
-	await(t, func(context.Context) error { // the edge's file has no name to search for
+	harness.Await(t, func(context.Context) error { // the edge's file has no name to search for
 		if !strings.Contains(c.Edges()[0].Output(), "emptied the block cache") {
 			return errNotYet
 		}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ursula/integration/harness"
 )
 
 // secured is a cluster whose nodes have certificates.
@@ -46,7 +48,7 @@ func (s *secured) exchange(load *traffic, replace func(id int, f *files)) {
 		before := reread(node)
 		replace(node.ID, s.files[node.ID])
 		s.Network.Reset(node.ID)
-		await(s.t, func(context.Context) error {
+		harness.Await(s.t, func(context.Context) error {
 			if reread(node) == before {
 				return fmt.Errorf("node %d has not read its files: %w", node.ID, errNotYet)
 			}
@@ -62,7 +64,7 @@ func (s *secured) exchange(load *traffic, replace func(id int, f *files)) {
 func (s *secured) awaitMet() {
 	s.t.Helper()
 	for _, node := range s.Nodes() {
-		await(s.t, func(ctx context.Context) error {
+		harness.Await(s.t, func(ctx context.Context) error {
 			status, err := node.Status(ctx)
 			for _, m := range status.Members {
 				if !m.Reachable {
@@ -80,7 +82,7 @@ func (f *traffic) awaitMore(t *testing.T) {
 	for _, w := range f.streams {
 		for _, p := range w.producers {
 			before := p.acked.Load()
-			await(t, func(context.Context) error {
+			harness.Await(t, func(context.Context) error {
 				if p.acked.Load() < before+3 {
 					return fmt.Errorf("%s has written %d lines, and %d before: %w", p.name, p.acked.Load(), before, errNotYet)
 				}
@@ -146,7 +148,7 @@ func (s *secured) requirePlainRefused(node *Node) {
 // words.
 func (s *secured) awaitTold(node *Node, words ...string) {
 	s.t.Helper()
-	await(s.t, func(context.Context) error {
+	harness.Await(s.t, func(context.Context) error {
 		for line := range strings.Lines(node.LastOutput()) {
 			if hasAll(line, words) {
 				return nil

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"reflect"
 	"testing"
+
+	"ursula/integration/harness"
 )
 
 // TestADiskThatWasSetBackIsRefused puts an earlier copy in the place of a node's directory,
@@ -17,6 +19,7 @@ import (
 // lacks, so it must not vote with it: not under the nodes that counted on it, and not after
 // these were restarted.
 func TestADiskThatWasSetBackIsRefused(t *testing.T) {
+	t.Parallel()
 	c, writers := startWritten(t, 1000, 20)
 	node := c.Node(3)
 	node.Kill()
@@ -47,6 +50,7 @@ func TestADiskThatWasSetBackIsRefused(t *testing.T) {
 
 // TestAllDisksAreSetBackTogether restores one backup of all nodes.
 func TestAllDisksAreSetBackTogether(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Args: smallFlags()})
 	measure(t, scribes(t, c, 4, 1000), 20)
 	var copies []string
@@ -89,7 +93,7 @@ func awaitSameMemory(t *testing.T, c *Cluster, node *Node) {
 	t.Helper()
 	identity := map[string]any{}
 	readJSON(t, filepath.Join(node.Dir(), "node.json"), &identity)
-	await(t, func(context.Context) error {
+	harness.Await(t, func(context.Context) error {
 		var known [2]map[string]any
 		for i := range known {
 			readJSON(t, filepath.Join(c.Node(i+1).Dir(), "acknowledged.json"), &known[i])

@@ -5,15 +5,17 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/integration/harness"
 	"ursula/integration/s3server"
 )
 
 // TestNodesDieWhileTheirGroupsSplit kills nodes as soon as they say that a step of a split is done. Nothing that was
 // acknowledged is lost, and groups go on splitting.
 func TestNodesDieWhileTheirGroupsSplit(t *testing.T) {
+	t.Parallel()
 	c := Start(t, Config{Nodes: 4, S3: s3server.Start(t), Args: append(smallFlags(), "--groups", "1")})
 	writers := scribes(t, c, 8, 1000)
-	for range 2 {
+	for range harness.Scale(1, 2) {
 		for _, step := range []string{"group splits", "new group opened", "split is complete"} {
 			node := awaitStep(t, c, step)
 			node.Kill()
@@ -35,7 +37,7 @@ func awaitStep(t *testing.T, c *Cluster, step string) (node *Node) {
 	for _, n := range c.Nodes() {
 		before[n] = times(n)
 	}
-	await(t, func(context.Context) error {
+	harness.Await(t, func(context.Context) error {
 		for _, node = range c.Nodes() {
 			if times(node) > before[node] {
 				return nil

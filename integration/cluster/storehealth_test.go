@@ -18,8 +18,6 @@ import (
 	"ursula/integration/wire"
 )
 
-// The tests of this file mostly wait for the server's timers, so they run in parallel.
-
 func quickCheckpoints() []string {
 	return []string{"--groups", "3", "--cold-interval", "1s", "--hot-bytes", "2MiB", "--max-body", "512KiB", "--segment-bytes", "2MiB"}
 }
@@ -41,7 +39,7 @@ func isolateStore(t *testing.T, node *Node, s3 *s3server.Server) *s3proxy.Proxy 
 // awaitVerdict returns when `ursula ctl cluster status` prints a text.
 func awaitVerdict(t *testing.T, node *Node, want string, flags ...string) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Await(t, func(ctx context.Context) error {
 		args := append([]string{"ctl", "cluster", "status", "--admin", node.AdminURL()}, flags...)
 		out, err := exec.CommandContext(ctx, os.Getenv(harness.BinaryVar), args...).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), want) {
@@ -54,7 +52,7 @@ func awaitVerdict(t *testing.T, node *Node, want string, flags ...string) {
 
 func awaitMetric(t *testing.T, node *Node, name string, ok func(float64) bool) {
 	t.Helper()
-	await(t, func(context.Context) error {
+	harness.Await(t, func(context.Context) error {
 		if value := node.Metric(name); !ok(value) {
 			time.Sleep(250 * time.Millisecond) // scrapes are not cheap
 			return fmt.Errorf("node %d: %s is %v", node.ID, name, value)
@@ -80,7 +78,7 @@ func fillStreams(t *testing.T, node *Node, prefix string) map[string][]byte {
 	for i := range 24 {
 		name := fmt.Sprintf("%s-%d", prefix, i)
 		all[name] = bytes.Repeat([]byte(name), 300_000/len(name))
-		await(t, func(ctx context.Context) error {
+		harness.Await(t, func(ctx context.Context) error {
 			if reply, err := wire.NewPatient(node.URL()).Create(ctx, name, all[name]); err != nil || !reply.OK() {
 				return fmt.Errorf("create %s: %d, %v", name, reply.Status, err)
 			}
@@ -161,7 +159,7 @@ func storeLag(c *Cluster) (seconds float64) {
 
 func awaitStoreLag(t *testing.T, c *Cluster, ok func(float64) bool) {
 	t.Helper()
-	await(t, func(context.Context) error {
+	harness.Await(t, func(context.Context) error {
 		if lag := storeLag(c); !ok(lag) {
 			time.Sleep(250 * time.Millisecond) // scrapes are not cheap
 			return fmt.Errorf("the store lags by %v s", lag)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/integration/harness"
 	"ursula/integration/s3server"
 	"ursula/integration/wire"
 )
@@ -21,6 +22,7 @@ var errPending = errors.New("not all was acknowledged")
 // has one generation and no two have the same, no two are worked on at once, and in
 // the end all that was written is acknowledged.
 func TestSubscriptionsSurviveTheirLeader(t *testing.T) {
+	t.Parallel()
 	const count = 8 // over 4 groups
 	c := Start(t, Config{Args: append(smallFlags(), "--allow-loopback-webhooks")})
 	writers, endpoint := scribes(t, c, 4, 100), newHook(t)
@@ -62,6 +64,7 @@ func TestSubscriptionsSurviveTheirLeader(t *testing.T) {
 // TestSubscriptionsFollowGroupsElsewhere is the same where each group is on three of five nodes, and these end one
 // after the other: the node that drives a subscription hears of streams that it does not have.
 func TestSubscriptionsFollowGroupsElsewhere(t *testing.T) {
+	t.Parallel()
 	const count = 6
 	c := Start(t, Config{Nodes: 5, S3: s3server.Start(t), Args: append(smallFlags(), "--allow-loopback-webhooks")})
 	writers, endpoint := scribes(t, c, 6, 100), newHook(t)
@@ -86,7 +89,7 @@ func TestSubscriptionsFollowGroupsElsewhere(t *testing.T) {
 // awaitShared returns when each node leads some group, as it does when all are well.
 func awaitShared(t *testing.T, c *Cluster) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Await(t, func(ctx context.Context) error {
 		status, err := c.Node(1).Status(ctx)
 		if err != nil {
 			return err
@@ -141,7 +144,7 @@ func requireAcknowledged(t *testing.T, subscriptions int, writers []*scribe, nod
 	defer func() { t.Logf("acknowledged after %v", time.Since(begin).Round(time.Millisecond)) }()
 	for i := range subscriptions {
 		for _, node := range nodes {
-			await(t, func(ctx context.Context) error {
+			harness.Await(t, func(ctx context.Context) error {
 				return acknowledged(ctx, node, fmt.Sprintf("hook-%d", i), writers)
 			})
 		}

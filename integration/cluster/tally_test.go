@@ -60,12 +60,9 @@ func (t *tally) require(test *testing.T, who string) {
 	}
 }
 
-// requireNotice wants some to have noticed that something was done to the cluster.
-func (t *tally) requireNotice(test *testing.T, who string) {
-	test.Helper()
+// noticed reports whether a client has noticed that something was done to the cluster.
+func (t *tally) noticed() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.refused+t.broken+t.ends == 0 {
-		test.Errorf("%s were never in the way of what was done", who)
-	}
+	return t.refused+t.broken+t.ends > 0
 }

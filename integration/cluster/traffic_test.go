@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
 
@@ -113,7 +114,17 @@ func (f *traffic) end(t *testing.T) {
 	t.Helper()
 	f.finish(t)
 	for who, tally := range f.tallies() {
-		tally.requireNotice(t, who)
+		if !tally.noticed() {
+			t.Errorf("%s were never in the way of what was done", who)
+		}
+	}
+}
+
+// awaitNotice waits until clients of every kind have run into a fault.
+func (f *traffic) awaitNotice(t *testing.T) {
+	t.Helper()
+	for who, tally := range f.tallies() {
+		harness.Until(t, who+" notice the fault", tally.noticed)
 	}
 }
 

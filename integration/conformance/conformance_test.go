@@ -12,24 +12,28 @@ import (
 	"ursula/integration/front"
 	"ursula/integration/harness"
 	"ursula/integration/s3server"
-	"ursula/integration/vitest"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// TestSuite runs against the server at URSULA_TEST_URL if there is one, else
-// against one process per engine, one of them without the fast HTTP front.
+// TestSuite runs the whole suite against the server at URSULA_TEST_URL if there is one. Otherwise it
+// runs the quick part against the engines that TestSuiteFromS3 does not use, one of them without
+// the fast HTTP front.
 func TestSuite(t *testing.T) {
+	t.Parallel()
 	if url := os.Getenv(harness.URLVar); url != "" {
 		Run(t, url)
 		return
 	}
-	t.Parallel() // the suite waits for most of its time
-	for engine, front := range map[string]string{"raft-wal": "fast", "raft-memory": "fast", "memory": "standard"} {
+	fronts := map[string]string{"raft-memory": "fast", "memory": "standard"}
+	if harness.Long() {
+		fronts["raft-wal"] = "fast"
+	}
+	for engine, front := range fronts {
 		t.Run(engine, func(t *testing.T) {
 			t.Parallel()
 			flags := append(ServeFlags(), "--http-front", front)
-			Run(t, harness.Start(t, harness.Config{Engine: engine, Args: flags}).URL())
+			RunQuick(t, harness.Start(t, harness.Config{Engine: engine, Args: flags}).URL())
 		})
 	}
 }
@@ -45,7 +49,7 @@ func TestSuiteBehindALoadBalancer(t *testing.T) {
 		"--public-url", "https://" + balancer, "--trusted-proxies", "127.0.0.1", "--sse-heartbeat", "2s"})
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: flags})
 	secure := strings.Replace(server.URL(), "http:", "https:", 1)
-	Run(t, front.LoadBalancer(t, balancer, c.Token, secure), "NODE_TLS_REJECT_UNAUTHORIZED=0")
+	RunQuick(t, front.LoadBalancer(t, balancer, c.Token, secure), "NODE_TLS_REJECT_UNAUTHORIZED=0")
 }
 
 // TestSuiteBehindACache runs the suite through Varnish, as docs/cdn.md configures it.
@@ -53,11 +57,8 @@ func TestSuiteBehindACache(t *testing.T) {
 	t.Parallel()
 	cache := harness.Address(t, "127.0.0.1")
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: append(ServeFlags(), "--public-url", "http://"+cache)})
-	Run(t, front.Varnish(t, cache, strings.TrimPrefix(server.URL(), "http://")))
+	RunQuick(t, front.Varnish(t, cache, strings.TrimPrefix(server.URL(), "http://")))
 }
-
-// subscriptionTests is how many tests the suite skips if it is told that there are no subscriptions.
-const subscriptionTests = 6
 
 // TestSuiteInABucket runs the suite on the streams of a bucket that a client has made. Subscriptions are for streams of the
 // built-in one.
@@ -73,17 +74,14 @@ func TestSuiteInABucket(t *testing.T) {
 		t.Fatalf("create the bucket: %v, %v", response, err)
 	}
 	response.Body.Close()
-	report := vitest.Run(t, project(t), harness.URLVar+"="+rewritten(t, server.URL()), "URSULA_TEST_SUBSCRIPTIONS=off")
-	if report.Passed != suiteSize-subscriptionTests { // those are skipped
-		t.Fatal(report.Verdict(suiteSize))
-	}
+	RunQuick(t, rewritten(t, server.URL()), WithoutSubscriptions)
 }
 
 // fromS3 has every byte leave memory as soon as it is in the store, while large bodies still
 // have room.
 var fromS3 = []string{"--hot-bytes", "256MiB", "--flush-at", "0.00000001", "--evict-at", "0.00000002"}
 
-// TestSuiteFromS3 runs the suite against a server whose reads cross all tiers. A read that follows its append at once finds the
+// TestSuiteFromS3 runs the whole suite against a server whose reads cross all tiers. A read that follows its append at once finds the
 // bytes in memory, so how many reads come from S3 depends on the machine: 300 to 550 have been seen.
 func TestSuiteFromS3(t *testing.T) {
 	t.Parallel()
@@ -96,13 +94,5 @@ func TestSuiteFromS3(t *testing.T) {
 	}
 	if server.Metric("ursula_store_s3") != 1 {
 		t.Error("the metrics hide that S3 charges for requests")
-	}
-}
-
-// TestSuiteIsThere is the quick check that the suite can be loaded and registers
-// its tests. It needs no server.
-func TestSuiteIsThere(t *testing.T) {
-	if got := vitest.Count(t, project(t), harness.URLVar+"=http://127.0.0.1"); got != suiteSize {
-		t.Fatalf("the suite registers %d tests, want %d", got, suiteSize)
 	}
 }

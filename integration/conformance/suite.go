@@ -1,13 +1,12 @@
-// Package conformance runs the official Durable Streams server suite, whole and
-// unchanged, against a server at some address; its tests are those runs against a
-// real server process on each engine.
+// Package conformance runs the official Durable Streams server suite, unchanged, against a server
+// at some address. Its own tests do so for single nodes.
 //
-// It owns the number of tests that the pinned suite has, so that a suite that
-// finds fewer is as red as one that fails. It does not know the tests.
+// It knows how many tests the pinned suite has, so a run that finds fewer fails.
 package conformance
 
 import (
-	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,28 +21,47 @@ const suiteSize = 338
 // in others has to have two appends answered before a poll that it began is over.
 const longPoll = 3 * time.Second
 
-// ServeFlags are the flags of "ursula serve" that the suite counts on.
-func ServeFlags() []string {
-	return []string{"--long-poll-timeout", longPoll.String(), "--allow-loopback-webhooks"}
-}
+// slowGroups matches the groups of tests that wait for timers or generate many inputs. They take
+// nine tenths of the suite's time, and have slowTests tests.
+const (
+	slowGroups = "TTL Expiration Behavior|Fork - TTL and Expiry|Chunking and Large Payloads|Property-Based Tests"
+	slowTests  = 42
+)
 
-// Run runs the suite against the server at url, such as "http://127.0.0.1:4437",
-// and wants every one of its tests to be there and to pass. The suite gets env, NAME=value.
+// subscriptionTests is how many tests the suite skips when WithoutSubscriptions is set.
+const subscriptionTests = 6
+
+// WithoutSubscriptions is the environment variable for a server that has no subscriptions.
+const WithoutSubscriptions = "URSULA_TEST_SUBSCRIPTIONS=off"
+
+// EdgeFlags are the flags of "ursula edge" that the suite counts on.
+func EdgeFlags() []string { return []string{"--long-poll-timeout", longPoll.String()} }
+
+// ServeFlags are the flags of "ursula serve" that the suite counts on.
+func ServeFlags() []string { return append(EdgeFlags(), "--allow-loopback-webhooks") }
+
+// Run runs the whole suite against the server at url, such as "http://127.0.0.1:4437". Every test
+// must be there and pass. The suite gets env, NAME=value.
 func Run(t testing.TB, url string, env ...string) {
 	t.Helper()
-	report := vitest.Run(t, project(t), append(env, harness.URLVar+"="+url)...)
-	if err := report.Verdict(suiteSize); err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("%d of %d tests passed", report.Passed, report.Total)
+	run(t, url, nil, 0, env)
 }
 
-// project is the directory of the suite, whatever package the caller is in.
-func project(t testing.TB) string {
+// RunQuick is Run without the slow groups of tests, except in a long run.
+func RunQuick(t testing.TB, url string, env ...string) {
 	t.Helper()
-	root, err := harness.Root()
-	if err != nil {
-		t.Fatal(err)
+	run(t, url, harness.Scale([]string{"--testNamePattern", "^(?!" + slowGroups + ")"}, nil), harness.Scale(slowTests, 0), env)
+}
+
+func run(t testing.TB, url string, args []string, skipped int, env []string) {
+	t.Helper()
+	if slices.Contains(env, WithoutSubscriptions) {
+		skipped += subscriptionTests
 	}
-	return filepath.Join(root, "integration", "conformance")
+	report := vitest.Run(t, harness.Path(t, "integration", "conformance"), args, append(env, harness.URLVar+"="+url)...)
+	if report.Total != suiteSize || report.Passed != suiteSize-skipped || len(report.Failing) != skipped {
+		failing := slices.DeleteFunc(report.Failing, func(line string) bool { return strings.HasPrefix(line, "skipped: ") })
+		t.Fatalf("%d of %d tests passed, want %d of %d\n%s", report.Passed, report.Total, suiteSize-skipped, suiteSize, strings.Join(failing, "\n"))
+	}
+	t.Logf("%d of %d tests passed, and %d were left out", report.Passed, report.Total, skipped)
 }

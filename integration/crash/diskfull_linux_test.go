@@ -29,7 +29,10 @@ const (
 // TestDiskFull fills the disk under a server. Appends are refused with 503 while
 // reads and deletes go on; when space returns, so do appends, without a restart;
 // and a kill after all that loses nothing.
-func TestDiskFull(t *testing.T) { onVolume(t, diskSize, diskFull) }
+func TestDiskFull(t *testing.T) {
+	t.Parallel()
+	onVolume(t, diskSize, diskFull)
+}
 
 // onVolume runs a test with the directory of a file system of its own.
 func onVolume(t *testing.T, size int64, test func(t *testing.T, dir string)) {

@@ -10,8 +10,6 @@ import (
 	"ursula/integration/wire"
 )
 
-const firstStarts = 120
-
 // firstStart is how long a server that begins with no directory takes until it serves, when
 // nothing else delays it.
 func firstStart(t *testing.T) time.Duration {
@@ -28,9 +26,14 @@ func firstStart(t *testing.T) time.Duration {
 // TestKillDuringTheFirstStart kills servers that begin with no directory, some of them
 // again while they start for the second time. The last start gets ready and serves.
 func TestKillDuringTheFirstStart(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(seed(t), 1))
 	latest, early := 2*firstStart(t), 0 // while it makes its directory, its journal and its groups
-	for try := range firstStarts {
+	starts, try := harness.Scale(24, 120), 0
+	for ; try < starts || early < starts/4 && try < 4*starts; try++ {
+		if try >= starts { // the machine was busier when the start was timed
+			latest = latest * 9 / 10
+		}
 		t.Run(fmt.Sprint(try), func(t *testing.T) {
 			after := time.Duration(random.Int64N(int64(latest)))
 			server := harness.Launch(t, harness.Config{Engine: "raft-wal"})
@@ -47,7 +50,7 @@ func TestKillDuringTheFirstStart(t *testing.T) {
 			}
 		})
 	}
-	if t.Logf("%d of %d starts were killed before they had served, all within %v", early, firstStarts, latest); early < firstStarts/4 {
+	if t.Logf("%d of %d starts were killed before they had served, all within %v", early, try, latest); early < starts/4 {
 		t.Error("too few to prove anything")
 	}
 }

@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	kills        = 50
 	longestLife  = 700 * time.Millisecond // of a server under load
 	longestStart = 40 * time.Millisecond  // until a kill that hits the recovery
 	recoveryKill = 4                      // one life in so many dies while it recovers
 	livingAtMost = 60
 )
 
-// TestKillUnderLoad kills the server 50 times at random moments, some of them
+// TestKillUnderLoad kills the server at random moments, some of them
 // during its recovery, and reads everything back after each.
 func TestKillUnderLoad(t *testing.T) {
+	t.Parallel()
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: smallFlags()})
-	killUnderLoad(t, server, kills)
+	killUnderLoad(t, server, harness.Scale(15, 50))
 	requireCold(t, filepath.Join(server.Dir(), "cold"))
 }
 
@@ -50,7 +50,7 @@ func killAndChange(t *testing.T, server *harness.Server, kills int, change func(
 	}, seed)
 
 	round := 0
-	for ; round < kills && !t.Failed(); round++ {
+	for ; (round < kills || !worked(world.Tally()) && round < 10*kills) && !t.Failed(); round++ { // a busy machine needs more
 		workUntilKilled(t.Context(), server, crew, random)
 		change(random)
 		restart(server, random)
@@ -69,9 +69,14 @@ func requireWork(t *testing.T, world *load.World, rounds int) {
 	t.Helper()
 	tally := world.Tally()
 	t.Logf("%d kills, %d streams, %+v", rounds, len(world.Streams()), tally)
-	if tally.Appends == 0 || tally.Forks == 0 || tally.Closures == 0 || tally.Deletions == 0 {
+	if !worked(tally) {
 		t.Error("one of these never happened, so nothing is proved about it")
 	}
+}
+
+// worked reports whether every kind of change has happened.
+func worked(tally load.Tally) bool {
+	return tally.Appends > 0 && tally.Forks > 0 && tally.Closures > 0 && tally.Deletions > 0
 }
 
 // requireCold refuses a run in which no bytes ever left memory.

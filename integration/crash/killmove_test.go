@@ -1,13 +1,14 @@
 package crash
 
 import (
+	"context"
+	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"ursula/integration/crash/audit"
 	"ursula/integration/harness"
@@ -15,33 +16,24 @@ import (
 	"ursula/integration/wire"
 )
 
-// movesWithin is far more than the moves of this test take once nobody interrupts them.
-const movesWithin = time.Minute
-
 // TestKillWhileObjectsMove starts each life of a server with another store for cold objects,
 // of its disks or in S3, so that kills hit moves in all directions and moves from several
 // stores at a time. In the end everything comes together on the disk.
 func TestKillWhileObjectsMove(t *testing.T) {
+	t.Parallel()
 	s3 := s3server.Start(t)
 	first, second := s3.NewStore(t, s3.URL), s3.NewStore(t, s3.URL)
 	args := append(append(smallFlags(), "--cold-interval", "200ms"), first.Flags...)
 	other := t.TempDir()
 	stores := []string{"", "dir:" + other, first.URL, second.URL}
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: args, Env: first.Env})
-	streams := killAndChange(t, server, s3Kills, func(random *rand.Rand) {
+	streams := killAndChange(t, server, s3Kills(), func(random *rand.Rand) {
 		server.WithArgs(append(args[:len(args):len(args)], "--cold", stores[random.IntN(len(stores))])...)
 	})
 	server.Kill()
 	server.WithArgs(append(args, "--cold", "local")...).Restart()
 	awaitMoves(t, server)
-	late := time.Now().Add(movesWithin)
-	for poll := time.Tick(100 * time.Millisecond); ; <-poll { // until the server has saved its admin secret
-		if err := server.PurgeFormerStores(t.Context()); err == nil {
-			break
-		} else if time.Now().After(late) {
-			t.Fatal(err)
-		}
-	}
+	harness.Await(t, server.PurgeFormerStores) // until the server has saved its admin secret
 	audit.Streams(t, wire.New(server.URL()), streams)
 	requireCold(t, filepath.Join(server.Dir(), "cold"))
 	for _, dir := range []string{other, first.Dir, second.Dir} {
@@ -52,21 +44,16 @@ func TestKillWhileObjectsMove(t *testing.T) {
 // awaitMoves returns when the server has copied the objects of all former stores.
 func awaitMoves(t *testing.T, server *harness.Server) {
 	t.Helper()
-	late := time.After(movesWithin)
-	for look := time.Tick(20 * time.Millisecond); ; <-look {
+	harness.Await(t, func(context.Context) error {
 		text, err := os.ReadFile(filepath.Join(server.Dir(), "cold.json"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(string(text), `"former":[]`) {
-			return
+		if !strings.Contains(string(text), `"former":[]`) {
+			return fmt.Errorf("objects still move: %s", text)
 		}
-		select {
-		case <-late:
-			t.Fatalf("objects still move: %s", text)
-		default:
-		}
-	}
+		return nil
+	})
 }
 
 func requireNoCold(t *testing.T, dir string) {

@@ -13,24 +13,26 @@ import (
 )
 
 const (
-	// s3Kills is lower than kills: the server has less to do with S3 than with its disk.
-	s3Kills = 20
-	// restoreStep is by how much each restore lives longer than the one before.
+	// restoreStep is how long the first restore runs before it is killed.
 	restoreStep = 80 * time.Millisecond
 	// underWay is how many objects four groups may be about to put or to delete at any moment.
 	underWay = 8
 )
 
+// s3Kills is how often a server with S3 is killed.
+func s3Kills() int { return harness.Scale(8, 20) }
+
 // TestKillUnderLoadWithS3 has kills hit uploads, roots and deletions in a bucket, too, while
 // answers get lost. In the end the server loses its disk. The bucket is whole, and gives everything back.
 func TestKillUnderLoadWithS3(t *testing.T) {
+	t.Parallel()
 	s3 := s3server.Start(t)
 	proxy := s3proxy.Start(t, s3)
 	proxy.Set(s3proxy.Rule{Op: s3proxy.Put, Key: "/g0", Fault: s3proxy.Every(4, s3proxy.LoseAnswer())})
 	store := s3.NewStore(t, proxy.URL)
 	args := append(smallFlags(), "--cold-interval", "200ms", "--cold-grace", "1ms")
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: store.Serve(args...), Env: store.Env})
-	streams := killUnderLoad(t, server, s3Kills)
+	streams := killUnderLoad(t, server, s3Kills())
 	requireCold(t, store.Dir)
 	rebuild.AwaitCheckpoints(t, wire.New(server.URL()), store)
 	server.Kill()
@@ -48,7 +50,7 @@ func interruptRestores(t *testing.T, store s3server.Store) {
 	t.Helper()
 	life := restoreStep
 	for rebuild.Interrupt(t, store, life) && !t.Failed() {
-		life += restoreStep
+		life += harness.Scale(life/2, restoreStep)
 	}
 	t.Logf("restores were killed within %v", life)
 }

@@ -17,7 +17,8 @@ import (
 // times, and deletes everything that it has written each time. Appends go on by themselves,
 // and as many as before, also after a restart.
 func TestAVolumeThatWasFull(t *testing.T) {
-	for _, mebibytes := range []int64{32, 60, 100, 200, 300} {
+	t.Parallel()
+	for _, mebibytes := range harness.Scale([]int64{32, 100}, []int64{32, 60, 100, 200, 300}) {
 		t.Run(fmt.Sprint(mebibytes), func(t *testing.T) {
 			t.Parallel() // mostly the server waits for room
 			onVolume(t, mebibytes<<20, func(t *testing.T, dir string) { fillAgain(t, dir, mebibytes<<20) })
@@ -27,7 +28,7 @@ func TestAVolumeThatWasFull(t *testing.T) {
 
 func fillAgain(t *testing.T, dir string, size int64) {
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Dir: filepath.Join(dir, "data")})
-	for round := range 4 {
+	for round := range harness.Scale(3, 4) {
 		w := &fullDisk{t: t, client: wire.New(server.URL()), size: int(size / 1000)}
 		w.kept = w.create(fmt.Sprintf("full/kept-%d", round))
 		w.appendUntilAccepted()
@@ -65,6 +66,7 @@ func (w *fullDisk) appendUntilFull(least int64) (bytes int64) {
 
 // TestATooSmallVolumeIsRefused starts a server where no journal can work.
 func TestATooSmallVolumeIsRefused(t *testing.T) {
+	t.Parallel()
 	onVolume(t, 20<<20, func(t *testing.T, dir string) {
 		server := harness.Launch(t, harness.Config{Engine: "raft-wal", Dir: filepath.Join(dir, "data")})
 		if code := server.Wait(t.Context()); code != 1 || !strings.Contains(server.Output(), "has 20 MiB and needs at least 32") {

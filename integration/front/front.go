@@ -7,24 +7,14 @@ package front
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
-	"time"
 
 	"ursula/integration/certificate"
 	"ursula/integration/harness"
-)
-
-const (
-	startWithin = 30 * time.Second
-	lookAgain   = 10 * time.Millisecond
-	// systemPath is where Debian has programs that are not on every user's PATH.
-	systemPath = "/usr/sbin"
 )
 
 // Nginx starts nginx before the server at the URL target and returns its own URL.
@@ -73,77 +63,42 @@ func start(t testing.TB, program string, render configure, target string, flags 
 func startAt(t testing.TB, listen, program string, render configure, target string, flags func(config, dir string) []string) string {
 	t.Helper()
 	dir := t.TempDir()
-	config := filepath.Join(dir, "config")
 	certificate.Write(t, dir)
-	if err := os.WriteFile(config, []byte(render(listen, target, dir)), 0o600); err != nil {
-		t.Fatalf("front: %v", err)
-	}
-	run(t, command(t, program, flags(config, dir)...), listen)
+	run(t, listen, append([]string{find(t, program)}, flags(write(t, dir, "config", render(listen, target, dir)), dir)...)...)
 	return "https://" + listen
 }
 
-// command is a program of the system with its arguments.
-func command(t testing.TB, program string, args ...string) *exec.Cmd {
+// write creates a file and returns its path.
+func write(t testing.TB, dir, name, text string) string {
+	t.Helper()
+	path := filepath.Join(dir, name)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// find returns the path of a program. Debian's /usr/sbin is not on every user's PATH.
+func find(t testing.TB, program string) string {
 	t.Helper()
 	path, err := exec.LookPath(program)
 	if err != nil {
-		path, err = exec.LookPath(filepath.Join(systemPath, program))
+		path, err = exec.LookPath(filepath.Join("/usr/sbin", program))
 	}
 	if err != nil {
-		t.Fatalf("front: %v: run `make system-packages`", err)
+		t.Fatalf("%v: run `make system-packages`", err)
 	}
-	return exec.Command(path, args...)
+	return path
 }
 
-// run starts a program, returns when it accepts connections, and ends it with the test.
-func run(t testing.TB, cmd *exec.Cmd, listen string) {
+// run runs a program until the test ends, and waits until it accepts connections.
+func run(t testing.TB, listen string, command ...string) {
 	t.Helper()
-	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
-	if err != nil {
-		t.Fatalf("front: %v", err)
-	}
-	cmd.Stdout, cmd.Stderr = output, output
-	if err := cmd.Start(); err != nil {
-		t.Fatalf("front: %v", err)
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
-	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // so that it ends its own children; one that has ended is no error
-		<-ended
-		showOutput(t, output)
-	})
-	if err := accepts(t.Context(), listen, ended); err != nil {
-		said, _ := os.ReadFile(output.Name())
-		t.Fatalf("front: %v: %v\n%s", cmd, err, said)
-	}
-}
-
-// accepts returns when somebody listens at an address.
-func accepts(ctx context.Context, address string, ended chan error) error {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
-	defer cancel()
-	tick := time.NewTicker(lookAgain)
-	defer tick.Stop()
-	for {
-		if conn, err := net.Dial("tcp", address); err == nil {
-			return conn.Close()
+	harness.Daemon(t, func(context.Context) error {
+		conn, err := net.Dial("tcp", listen)
+		if err != nil {
+			return err
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case err := <-ended:
-			ended <- err
-			return fmt.Errorf("it has ended: %w", err)
-		case <-tick.C:
-		}
-	}
-}
-
-// showOutput closes the file with a program's output, and prints it if the test has failed.
-func showOutput(t testing.TB, output *os.File) {
-	output.Close()
-	if said, err := os.ReadFile(output.Name()); t.Failed() && err == nil && len(said) > 0 {
-		t.Logf("front: the proxy said:\n%.4000s", said)
-	}
+		return conn.Close()
+	}, command...)
 }

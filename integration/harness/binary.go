@@ -1,11 +1,13 @@
 package harness
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -22,6 +24,8 @@ const (
 	// URLVar points the suites that need no control over the process at a
 	// server that runs already.
 	URLVar = "URSULA_TEST_URL"
+	// LongVar, if it is 1, runs tests with all their repetitions and deployments.
+	LongVar = "URSULA_TEST_LONG"
 )
 
 // Main runs a package's tests with a binary to start: the one that BinaryVar
@@ -33,36 +37,38 @@ func runWithBinary(m *testing.M) int {
 		return m.Run()
 	}
 	dir, err := os.MkdirTemp("", "ursula-binary-")
-	if err != nil {
-		return refuse(err)
-	}
 	defer os.RemoveAll(dir)
-	path, err := build(dir)
+	path := filepath.Join(dir, "ursula")
+	if err == nil {
+		err = runIn(".", "go", slices.Concat([]string{"build", "-o", path}, strings.Fields(os.Getenv(BuildFlagsVar)), []string{"ursula/cmd/ursula"})...)
+	}
 	if err != nil {
-		return refuse(err)
+		fmt.Fprintln(os.Stderr, "harness:", err)
+		return 1
 	}
 	os.Setenv(BinaryVar, path)
 	return m.Run()
 }
 
-func refuse(err error) int {
-	fmt.Fprintln(os.Stderr, "harness:", err)
-	return 1
+// Long reports whether LongVar asks for all repetitions and deployments.
+func Long() bool { return os.Getenv(LongVar) == "1" }
+
+// Scale returns the first value in a usual run, and the second in a long one.
+func Scale[T any](usual, long T) T {
+	if Long() {
+		return long
+	}
+	return usual
 }
 
-func build(dir string) (string, error) {
+// Path returns the absolute path of a file, given relative to the root of the module.
+func Path(t testing.TB, elements ...string) string {
+	t.Helper()
 	root, err := Root()
 	if err != nil {
-		return "", err
+		t.Fatal(err)
 	}
-	path := filepath.Join(dir, "ursula")
-	args := append([]string{"build", "-o", path}, strings.Fields(os.Getenv(BuildFlagsVar))...)
-	cmd := exec.Command("go", append(args, "./cmd/ursula")...)
-	cmd.Dir = root
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build ursula: %w\n%s", err, out)
-	}
-	return path, nil
+	return filepath.Join(root, filepath.Join(elements...))
 }
 
 // Root returns the directory that holds the module's go.mod, looking upwards
@@ -80,4 +86,103 @@ func Root() (string, error) {
 			return "", errors.New("no go.mod above the working directory")
 		}
 	}
+}
+
+// Commits of the releases that tests build from git history.
+const (
+	// FirstRelease is the oldest release. Its data directories are migrated at the first start.
+	FirstRelease = "cdaa77f4fd717879438210dcc0a305fa0c879b5d"
+	// LastRelease is the release from which clusters upgrade node by node.
+	LastRelease = "070537e4e6ed9aa6c678cdae905c64e562827e19"
+)
+
+// Earlier returns the program from which mixed-version tests start: the one that EarlierVar
+// names, or else LastRelease.
+func Earlier(t testing.TB) string {
+	t.Helper()
+	if path := os.Getenv(EarlierVar); path != "" {
+		return path
+	}
+	return Release(t, LastRelease)
+}
+
+// Release returns the program of a commit. The first call builds it from git history and
+// caches it in bin/releases. The test fails if the commit cannot be built.
+func Release(t testing.TB, commit string) string {
+	t.Helper()
+	path := Path(t, "bin", "releases", "ursula-"+commit[:7])
+	if _, err := os.Stat(path); err == nil {
+		return path
+	}
+	if err := buildCommit(Path(t), commit, path); err != nil {
+		t.Fatalf("build release %.7s: %v", commit, err)
+	}
+	return path
+}
+
+// buildCommit renames the finished program to path, so concurrent tests never see a partial one.
+func buildCommit(root, commit, path string) error {
+	if runIn(root, "git", "cat-file", "-e", commit+"^{commit}") != nil {
+		if err := runIn(root, "git", "fetch", "--no-tags", "origin", commit); err != nil {
+			return fmt.Errorf("this clone lacks the commit; run git fetch --unshallow: %w", err)
+		}
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	// The source stays outside the tree, where tests that walk the module would find it.
+	source, err := os.MkdirTemp("", "ursula-release-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(source)
+	built := path + "." + filepath.Base(source)
+	defer os.Remove(built)
+	archive := filepath.Join(source, "source.tar")
+	if err := runIn(root, "git", "archive", "--output", archive, commit); err != nil {
+		return err
+	}
+	if err := runIn(source, "tar", "-xf", archive); err != nil {
+		return err
+	}
+	if err := runIn(source, "go", "build", "-trimpath", "-buildvcs=false", "-o", built, "./cmd/ursula"); err != nil {
+		return err
+	}
+	return os.Rename(built, path)
+}
+
+func runIn(dir, program string, args ...string) error {
+	cmd := exec.Command(program, args...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+	}
+	return nil
+}
+
+// Command runs a command of ursula with further environment variables, and returns its output.
+// It fails the test if the command fails.
+func Command(t testing.TB, env []string, args ...string) string {
+	t.Helper()
+	output, err := TryCommand(t.Context(), env, args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return output
+}
+
+// TryCommand is Command with an error, which includes the output. It kills the command when ctx is done.
+func TryCommand(ctx context.Context, env []string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, os.Getenv(BinaryVar), args...)
+	cmd.Env = environment(env)
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("ursula %s: %w\n%s", strings.Join(args, " "), err, output)
+	}
+	return string(output), err
+}
+
+// environment adds variables to those of this process, without the ones that configure ursula.
+func environment(added []string) []string {
+	return append(slices.DeleteFunc(os.Environ(), func(entry string) bool { return strings.HasPrefix(entry, "URSULA_") }), added...)
 }

@@ -3,59 +3,78 @@ package harness
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"runtime"
+	"syscall"
 	"testing"
 )
 
-// Ports come from below the range from which Linux and macOS draw the local
-// ends of outgoing connections. A port from within that range could be taken by
-// one of the test's own retrying clients while its server is being restarted.
-const (
-	firstPort = 20000
-	lastPort  = 30000
-	portTries = 200
-)
-
-var errNoPort = errors.New("no free port found")
-
-// Reserve returns an address of a host at which nobody listens, and which is given to
-// nobody else, in this process or another, until it is released. The caller may listen
-// there later, and again. What is held meanwhile is the same port of UDP, of
-// which no server here knows.
-func Reserve(host string) (address string, release func(), err error) {
-	for range portTries {
-		address := fmt.Sprintf("%s:%d", host, firstPort+rand.IntN(lastPort-firstPort))
-		var held net.PacketConn
-		if held, err = net.ListenPacket("udp", address); err != nil {
-			continue
-		}
-		if !answers(address) {
-			return address, func() { held.Close() }, nil
-		}
-		held.Close()
-	}
-	return "", nil, errors.Join(errNoPort, err)
-}
-
-// answers reports whether somebody listens at an address. To listen there instead would take the port for longer than the listener
-// is open: each process that is being started has a copy until it runs its program.
-func answers(address string) bool {
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		return false
-	}
-	conn.Close()
-	return true
-}
-
-// Address is an address of a host that is the test's until its end.
+// Address returns a TCP address on an IPv4 loopback host that belongs to the test until it ends.
+// Connections are refused while nobody listens there, and servers may listen there repeatedly.
+//
+// A socket that is bound but does not listen holds the port. Linux gives such a port neither to
+// an outgoing connection nor to a listener on port 0, but lets a listener with SO_REUSEADDR ask
+// for it by number. Other systems do not allow that, so there the port is only known to have
+// been free.
 func Address(t testing.TB, host string) string {
 	t.Helper()
-	a, release, err := Reserve(host)
+	syscall.ForkLock.RLock()
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	syscall.CloseOnExec(fd)
+	syscall.ForkLock.RUnlock()
 	if err != nil {
-		t.Fatalf("harness: %v", err)
+		t.Fatalf("reserve a port: %v", err)
 	}
-	t.Cleanup(release)
-	return a
+	if runtime.GOOS == "linux" {
+		t.Cleanup(func() { syscall.Close(fd) })
+	} else {
+		defer syscall.Close(fd)
+	}
+	// The option is set after binding, so that the kernel chooses a port that nobody shares.
+	err = syscall.Bind(fd, &syscall.SockaddrInet4{Addr: netip.MustParseAddr(host).As4()})
+	bound, nameErr := syscall.Getsockname(fd)
+	if err := errors.Join(err, nameErr, syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)); err != nil {
+		t.Fatalf("reserve a port of %s: %v", host, err)
+	}
+	return fmt.Sprintf("%s:%d", host, bound.(*syscall.SockaddrInet4).Port)
+}
+
+// Listen listens at an address from Address. Close the listener with Unlisten.
+func Listen(address string) (*net.TCPListener, error) {
+	return net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address)))
+}
+
+// Unlisten closes listeners so that their addresses are free at once. Close alone is not enough:
+// a process that another goroutine is starting has a copy of each socket until it runs its program.
+func Unlisten(listeners ...*net.TCPListener) {
+	for _, l := range listeners {
+		if raw, err := l.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RDWR) })
+		}
+		l.Close()
+	}
+}
+
+// activate listens at the addresses, and has cmd inherit the sockets as it would from systemd.
+func activate(cmd *exec.Cmd, addresses []string) (sockets []*net.TCPListener, err error) {
+	for _, address := range addresses {
+		var file *os.File
+		l, err := Listen(address)
+		if err == nil {
+			sockets = append(sockets, l)
+			file, err = l.File()
+		}
+		if err != nil {
+			Unlisten(sockets...)
+			return nil, err
+		}
+		cmd.ExtraFiles = append(cmd.ExtraFiles, file)
+	}
+	// Only the new process knows its id, so a shell sets LISTEN_PID and becomes the server.
+	cmd.Path, cmd.Args = "/bin/sh", append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$@"`, "activate"}, cmd.Args...)
+	cmd.Env = append(cmd.Env, fmt.Sprint("LISTEN_FDS=", len(sockets)))
+	return sockets, nil
 }

@@ -1,8 +1,11 @@
 package harness
 
 import (
+	"errors"
 	"net"
 	"os/exec"
+	"runtime"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sync/errgroup"
@@ -21,32 +24,28 @@ func TestAnAddressIsGivenOnce(t *testing.T) {
 	}
 }
 
-// TestAnAddressIsGivenBack holds it over the lives of a server, and no longer.
-func TestAnAddressIsGivenBack(t *testing.T) {
-	address, release, err := Reserve("127.0.0.1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for range 2 { // a server is started again
-		listener, err := net.Listen("tcp", address)
+// TestAnAddressIsHeldBetweenListeners checks that the port stays taken, and refuses connections,
+// while its server is down.
+func TestAnAddressIsHeldBetweenListeners(t *testing.T) {
+	address := Address(t, "127.0.0.1")
+	for range 2 {
+		listener, err := Listen(address)
 		if err != nil {
 			t.Fatal(err)
 		}
-		listener.Close()
+		Unlisten(listener)
+		if _, err := net.Dial("tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("dial without a listener: %v", err)
+		}
+		// A dialer binds without SO_REUSEADDR.
+		stranger := net.Dialer{LocalAddr: listener.Addr()}
+		if _, err := stranger.Dial("tcp", Address(t, "127.0.0.1")); runtime.GOOS == "linux" && !errors.Is(err, syscall.EADDRINUSE) {
+			t.Errorf("bind to the port: %v", err)
+		}
 	}
-	if held, err := net.ListenPacket("udp", address); err == nil {
-		held.Close()
-		t.Error("it could be given to another")
-	}
-	release()
-	held, err := net.ListenPacket("udp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	held.Close()
 }
 
-// TestAnAddressIsFreeWhileProcessesStart listens at many while other goroutines start processes.
+// TestAnAddressIsFreeWhileProcessesStart listens at one address repeatedly while other goroutines start processes.
 func TestAnAddressIsFreeWhileProcessesStart(t *testing.T) {
 	var others errgroup.Group
 	defer others.Wait()
@@ -64,11 +63,12 @@ func TestAnAddressIsFreeWhileProcessesStart(t *testing.T) {
 			}
 		})
 	}
+	address := Address(t, "127.0.0.1")
 	for range 1000 {
-		listener, err := net.Listen("tcp", Address(t, "127.0.0.1"))
+		listener, err := Listen(address)
 		if err != nil {
 			t.Fatal(err)
 		}
-		listener.Close()
+		Unlisten(listener)
 	}
 }

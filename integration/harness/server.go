@@ -1,39 +1,78 @@
+// Package harness runs real ursula processes, and the programs around them, for tests.
+//
+// It provides the binary under test, addresses and a data directory for each server, and prints
+// a server's output when its test fails. Every process is killed when its test ends.
+//
+// A Server keeps its addresses and its directory across restarts, so clients can keep retrying
+// the same URL. While it is down, connections to it are refused. Kill and Wait return only after
+// the process has been reaped.
+//
+// The package imports nothing from the product. Package wire speaks the protocol.
 package harness
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
 	"testing"
+	"time"
 )
 
-// Config says how to start a server. The zero value is the product's default
-// engine on a directory that the test throws away.
+const (
+	readyTimeout        = 2 * time.Minute
+	readyRequestTimeout = 5 * time.Second
+	// outputShown limits how much of a process's output a failed test prints.
+	outputShown = 32 << 10
+)
+
+// ErrExited means that a process exited instead of becoming ready.
+var ErrExited = errors.New("the server exited before it was ready")
+
+// Config says how to start a server. The zero value is the default engine on a temporary directory.
 type Config struct {
 	Engine string   // raft-wal, raft-memory or memory; "" leaves the default
 	Dir    string   // data directory; "" takes a temporary one
 	Args   []string // further flags of "ursula serve"
 	Env    []string // further environment, NAME=value
 	Binary string   // program to start; "" takes the one under test
-	Nodes  string   // has an edge be started, "ursula edge", that asks these nodes
+	Nodes  string   // if set, "ursula edge" is started in front of these nodes
+
+	Sockets Sockets // which ports the server inherits as open listeners
 }
 
-const loopback = "127.0.0.1"
+// Sockets says which listeners a server inherits. It opens the others itself, as it does all of
+// them if it is not the binary under test.
+type Sockets int
 
-// Server is a server process over one or several lives. Its methods are for one
-// goroutine, except URL, AdminURL, Kill, Pause and Resume.
+const (
+	// InheritInternal passes the admin and cluster ports. Clients are refused until the server is ready.
+	InheritInternal Sockets = iota
+	// InheritAll passes the client port, too, so that clients wait during a start.
+	InheritAll
+	// InheritNone passes no listener.
+	InheritNone
+)
+
+// Server is a server across restarts. Its methods are for one goroutine, except URL, AdminURL,
+// Kill, Pause and Resume.
 type Server struct {
-	t      testing.TB
-	config Config
-	listen string
-	admin  string
-	output *os.File
-	said   int64 // size of the output when the present life began
-	life   *process
+	t             testing.TB
+	config        Config
+	listen, admin string
+	output        *os.File // of all runs; a file, so that a kill loses nothing
+	lastOutput    int64    // where the output of the latest run begins
+	process       *process // of the latest run
 }
 
-// Start launches a server and returns when it is ready. It ends the test when
-// the server does not get there.
+// Start launches a server and waits until it is ready.
 func Start(t testing.TB, config Config) *Server {
 	t.Helper()
 	s := Launch(t, config)
@@ -47,21 +86,17 @@ func Launch(t testing.TB, config Config) *Server {
 	if config.Dir == "" {
 		config.Dir = t.TempDir()
 	}
-	s := &Server{t: t, config: config, listen: Address(t, loopback), admin: Address(t, loopback), output: newOutput(t)}
-	t.Cleanup(s.end)
+	s := &Server{t: t, config: config, listen: Address(t, "127.0.0.1"), admin: Address(t, "127.0.0.1"), output: newOutput(t, "the server")}
+	t.Cleanup(func() {
+		if s.process != nil {
+			s.Kill()
+		}
+	})
 	s.Relaunch()
 	return s
 }
 
-// end is the last thing that happens to a server. No test leaves one behind.
-func (s *Server) end() {
-	if s.life != nil {
-		s.life.kill()
-	}
-	showOutput(s.t, s.output)
-}
-
-// URL is the server's public address without a path. It outlives restarts.
+// URL is the server's public address without a path.
 func (s *Server) URL() string { return "http://" + s.listen }
 
 // AdminURL is the address of health, metrics and admin without a path.
@@ -73,13 +108,13 @@ func (s *Server) Dir() string { return s.config.Dir }
 // AdminSecret names the file that lets an operator change the cluster.
 func (s *Server) AdminSecret() string { return filepath.Join(s.config.Dir, "admin-secret") }
 
-// WithArgs replaces the further flags, for the lives to come.
+// WithArgs replaces the further flags from the next start on.
 func (s *Server) WithArgs(args ...string) *Server {
 	s.config.Args = args
 	return s
 }
 
-// WithBinary has the lives to come be of another program, as an upgrade does.
+// WithBinary replaces the program from the next start on, as an upgrade does.
 func (s *Server) WithBinary(path string) *Server {
 	s.config.Binary = path
 	return s
@@ -97,3 +132,174 @@ func (s *Server) args() []string {
 }
 
 func (s *Server) String() string { return fmt.Sprintf("ursula %v", s.args()) }
+
+// Relaunch starts the server again without waiting for it. The previous process must have exited.
+func (s *Server) Relaunch() {
+	s.t.Helper()
+	if err := s.relaunch(); err != nil {
+		s.t.Fatalf("harness: %v", err)
+	}
+}
+
+func (s *Server) relaunch() error {
+	if s.process != nil && s.Alive() {
+		return errors.New("relaunch of a running server")
+	}
+	info, err := s.output.Stat()
+	if err != nil {
+		return err
+	}
+	s.lastOutput = info.Size()
+	cmd := exec.Command(cmp.Or(s.config.Binary, os.Getenv(BinaryVar)), s.args()...)
+	cmd.Env = environment(s.config.Env)
+	var sockets []*net.TCPListener
+	if cmd.Args[0] == os.Getenv(BinaryVar) && s.config.Sockets != InheritNone {
+		if sockets, err = activate(cmd, s.inherited()); err != nil {
+			return err
+		}
+	}
+	p, err := spawn(cmd, s.output, sockets)
+	if err == nil {
+		s.process = p
+	}
+	return err
+}
+
+// inherited returns the addresses that the server gets as open listeners.
+func (s *Server) inherited() []string {
+	addresses := []string{s.admin}
+	if i := slices.Index(s.config.Args, "--cluster-listen"); i >= 0 {
+		addresses = append(addresses, s.config.Args[i+1])
+	}
+	if s.config.Sockets == InheritAll {
+		addresses = append(addresses, s.listen)
+	}
+	return addresses
+}
+
+// Restart is Relaunch, then AwaitReady.
+func (s *Server) Restart() {
+	s.t.Helper()
+	s.Relaunch()
+	s.AwaitReady()
+}
+
+// Revive kills the server, starts it again and waits until it is ready. It may be called from
+// any goroutine, as long as no other method is called meanwhile.
+func (s *Server) Revive(ctx context.Context) error {
+	s.Kill()
+	if err := s.relaunch(); err != nil {
+		return err
+	}
+	return s.UntilReady(ctx)
+}
+
+// AwaitReady waits until /readyz answers 200. It fails the test if the server exits instead.
+func (s *Server) AwaitReady() {
+	s.t.Helper()
+	if err := s.UntilReady(s.t.Context()); err != nil {
+		s.t.Fatalf("%v: %v", s, err)
+	}
+}
+
+// UntilReady is AwaitReady with an error, which is ErrExited if the server exits.
+func (s *Server) UntilReady(ctx context.Context) error { return s.process.await(ctx, s.ready) }
+
+// Ready asks once whether the server is ready.
+func (s *Server) Ready(ctx context.Context) bool { return s.ready(ctx) == nil }
+
+func (s *Server) ready(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readyRequestTimeout)
+	defer cancel()
+	_, err := Get(ctx, nil, s.AdminURL()+"/readyz")
+	return err
+}
+
+// Alive reports whether the process has not exited.
+func (s *Server) Alive() bool { return s.process.running.Err() == nil }
+
+// Exited is closed when the current process has exited.
+func (s *Server) Exited() <-chan struct{} { return s.process.running.Done() }
+
+// Pid is the id of the current process.
+func (s *Server) Pid() int { return s.process.cmd.Process.Pid }
+
+// Kill sends SIGKILL and waits until the process is gone. It may have exited already.
+func (s *Server) Kill() {
+	p := s.process
+	_ = p.cmd.Process.Kill()
+	<-p.running.Done()
+}
+
+// Terminate sends SIGTERM and returns at once; see Wait.
+func (s *Server) Terminate() { s.send(syscall.SIGTERM) }
+
+// Pause stops the process (SIGSTOP): its sockets stay open and silent.
+func (s *Server) Pause() { s.send(syscall.SIGSTOP) }
+
+// Resume continues a paused process.
+func (s *Server) Resume() { s.send(syscall.SIGCONT) }
+
+// send is safe against a recycled process id: os.Process does not signal a reaped process.
+func (s *Server) send(sig syscall.Signal) {
+	if err := s.process.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		s.t.Errorf("harness: %v: %v", sig, err)
+	}
+}
+
+// Wait returns the exit code of the current process, or -1 if a signal killed it. It fails the
+// test if ctx is done first.
+func (s *Server) Wait(ctx context.Context) int {
+	s.t.Helper()
+	select {
+	case <-s.Exited():
+	case <-ctx.Done():
+		s.t.Fatalf("%v still runs: %v", s, context.Cause(ctx))
+	}
+	return s.process.cmd.ProcessState.ExitCode()
+}
+
+// Output is everything that the server has printed, across restarts.
+func (s *Server) Output() string {
+	s.t.Helper()
+	data, err := os.ReadFile(s.output.Name())
+	if err != nil {
+		s.t.Fatalf("server output: %v", err)
+	}
+	return string(data)
+}
+
+// LastOutput is what the server has printed since its latest start.
+func (s *Server) LastOutput() string { return s.Output()[s.lastOutput:] }
+
+// Metric returns the value of a metric without labels. It fails the test if there is none.
+func (s *Server) Metric(name string) (value float64) {
+	s.t.Helper()
+	text, err := Get(context.Background(), nil, s.AdminURL()+"/metrics")
+	if err == nil {
+		_, after, _ := strings.Cut(string(text), "\n"+name+" ")
+		_, err = fmt.Sscan(after, &value)
+	}
+	if err != nil {
+		s.t.Fatalf("%s: %v in\n%.1000s", name, err, text)
+	}
+	return value
+}
+
+// PurgeFormerStores deletes the data in every object store that the server has left. It fails
+// while one of them is still needed.
+func (s *Server) PurgeFormerStores(ctx context.Context) error {
+	ctl := func(args ...string) (string, error) {
+		return TryCommand(ctx, nil, append([]string{"ctl", "cold", "--admin", s.AdminURL(), "--secret-file", s.AdminSecret()}, args...)...)
+	}
+	table, err := ctl("former")
+	if err != nil {
+		return err
+	}
+	for _, row := range strings.Split(strings.TrimSpace(table), "\n")[1:] {
+		if _, err := ctl("purge", strings.Fields(row)[1]); err != nil {
+			return err
+		}
+	}
+	return nil
+}

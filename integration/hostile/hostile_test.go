@@ -13,7 +13,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -31,12 +30,8 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // descriptors.
 func within(t testing.TB, descriptors int) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "limited")
-	script := fmt.Sprintf("#!/bin/sh\nulimit -n %d\nexec '%s' \"$@\"\n", descriptors, os.Getenv(harness.BinaryVar))
-	if err := os.WriteFile(path, []byte(script), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	return path
+	script := fmt.Appendf(nil, "#!/bin/sh\nulimit -n %d\nexec '%s' \"$@\"\n", descriptors, os.Getenv(harness.BinaryVar))
+	return harness.WriteProgram(t, "limited", script)
 }
 
 // say opens a connection and sends text, to which no answer is awaited. The

@@ -4,10 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"io"
 	"net/http"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -19,6 +16,7 @@ import (
 // disk, and takes none of it. The server holds a part of each answer, not all of it, and
 // others read as if nothing was.
 func TestReadersThatDoNotRead(t *testing.T) {
+	t.Parallel()
 	const readers, allowed = 100, 400 * mib
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
@@ -39,7 +37,7 @@ func TestReadersThatDoNotRead(t *testing.T) {
 		"long-poll, HTTP/2": askOverHTTP2(t, "?offset=-1&live=long-poll"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			before := memory(t, server)
+			before := memory(server)
 			for range readers {
 				ask(t, server, "/v1/stream/large")
 			}
@@ -49,7 +47,7 @@ func TestReadersThatDoNotRead(t *testing.T) {
 				}
 			}
 			appends(ctx, t, client, "beside", 20, 200)
-			if after := memory(t, server); after > before+allowed {
+			if after := memory(server); after > before+allowed {
 				t.Errorf("the process grew from %d to %d MiB", before/mib, after/mib)
 			}
 		})
@@ -81,27 +79,5 @@ func askOverHTTP2(t *testing.T, query string) func(*testing.T, *harness.Server, 
 	}
 }
 
-var residentMemory = regexp.MustCompile(`(?m)^process_resident_memory_bytes (\S+)$`)
-
-// memory returns what the server's process takes.
-func memory(t *testing.T, server *harness.Server) int {
-	t.Helper()
-	answer, err := http.Get(server.AdminURL() + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	found := residentMemory.FindSubmatch(text)
-	if found == nil {
-		t.Fatalf("no memory in %.200q", text)
-	}
-	size, err := strconv.ParseFloat(string(found[1]), 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return int(size)
-}
+// memory returns the resident memory of the server's process.
+func memory(server *harness.Server) int { return int(server.Metric("process_resident_memory_bytes")) }

@@ -13,7 +13,7 @@ import (
 	"ursula/integration/wire"
 )
 
-var soakFor = flag.Duration("soak", 30*time.Second, "how long the soak lasts")
+var soakFor = flag.Duration("soak", harness.Scale(15*time.Second, 30*time.Second), "how long the soak lasts")
 
 // memoryBound is what the budgets of launch add up to, twice, because the garbage
 // collector lets the heap double, and some for the rest.
@@ -25,6 +25,7 @@ const goodPairs = 8
 // TestGoodClientsBesideHostileOnes lets everything happen at once, to a server with few
 // file descriptors and little memory.
 func TestGoodClientsBesideHostileOnes(t *testing.T) {
+	t.Parallel()
 	server := launch(t)
 	deeds := misdeeds()
 	pairs := work(t, server, *soakFor, deeds)

@@ -2,12 +2,10 @@ package lambda_test
 
 import (
 	"bytes"
-	"context"
 	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"ursula/integration/credentials"
 	"ursula/integration/harness"
@@ -19,20 +17,6 @@ import (
 var binary = []string{"Content-Type", "application/octet-stream"}
 
 func TestMain(m *testing.M) { harness.Main(m) }
-
-// until waits for a condition.
-func until(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	for !condition() {
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("%s: %v", what, ctx.Err())
-		}
-	}
-}
 
 // TestLambda is one test, because all of it needs the same streams in a bucket.
 func TestLambda(t *testing.T) {
@@ -59,7 +43,7 @@ func TestLambda(t *testing.T) {
 	last := request{method: "GET", target: "/v1/stream/a%2Fb%20c/%C3%BC?max_bytes=100"}
 	c.expect(alone.balancer, last, http.StatusNotFound)
 	files.replace("policy.toml", policy)
-	until(t, "the last stream is in the bucket, and may be read", func() bool { return c.send(alone.balancer, last).status == http.StatusOK })
+	harness.Until(t, "the last stream is in the bucket, and may be read", func() bool { return c.send(alone.balancer, last).status == http.StatusOK })
 
 	t.Run("answers like a node", func(t *testing.T) {
 		awake := start(t, program, append(settings, "URSULA_S3_ENDPOINT="+s3.URL, "URSULA_FORWARD=http://127.0.0.1:1,"+node.URL())...)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ursula/integration/credentials"
+	"ursula/integration/harness"
 )
 
 // trimmed is a closed stream in a bucket, whose first message was replaced by a snapshot.
@@ -33,7 +34,7 @@ func signedGet(target string) request {
 func readsWithASignedURL(c client, f *function, query string) {
 	for _, base := range []string{f.balancer, f.single, f.url} {
 		var gone answer
-		until(c.T, "the trimmed stream is in the object store", func() bool {
+		harness.Until(c.T, "the trimmed stream is in the object store", func() bool {
 			gone = c.send(base, signedGet(trimmed+query+"&max_bytes=100"))
 			return gone.status == http.StatusGone
 		})

@@ -14,6 +14,7 @@ import (
 // told what they would be told then, and lose nothing by it: the next start, with the right
 // clock, has the streams back, and a client goes on where it was.
 func TestAStartWithTheClockAhead(t *testing.T) {
+	t.Parallel()
 	server := harness.Start(t, harness.Config{})
 	client := wire.New(server.URL())
 	const streams = 50
@@ -32,7 +33,7 @@ func TestAStartWithTheClockAhead(t *testing.T) {
 		reply, err := client.Head(t.Context(), name(i))
 		want(t, reply, err, 404)
 	}
-	until(t, func() bool { return strings.Contains(server.LastOutput(), "if the clock is wrong, correct it") })
+	harness.Until(t, "the server warns of its clock", func() bool { return strings.Contains(server.LastOutput(), "if the clock is wrong, correct it") })
 	reply, err := client.Create(t.Context(), name(0), []byte("anew"), wire.TTL(time.Hour))
 	want(t, reply, err, 201)
 

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"bytes"
 	"context"
 	"net"
 	"os"
@@ -8,15 +9,21 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"ursula/integration/harness"
+	"ursula/integration/wire"
 )
 
 // TestTheAdminPortIsTheLastToGo ends a server and looks at its directory the moment
 // nobody listens at its admin port any more. A supervisor takes that for
 // the end of the process, and starts the next one, which must find the directory free.
 func TestTheAdminPortIsTheLastToGo(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	server, _ := startWith(ctx, t, map[string]int{"left": 1 << 20})
+	server := harness.Start(t, harness.Config{Sockets: harness.InheritNone}) // an inherited port stays open until the exit
+	reply, err := wire.New(server.URL()).Create(ctx, "left", bytes.Repeat([]byte("text\n"), 1<<20/5))
+	want(t, reply, err, 201)
 	server.Terminate()
 	awaitSilence(ctx, t, strings.TrimPrefix(server.AdminURL(), "http://"))
 	lock, err := os.Open(filepath.Join(server.Dir(), "LOCK"))

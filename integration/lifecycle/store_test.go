@@ -2,10 +2,8 @@ package lifecycle
 
 import (
 	"bytes"
-	"context"
 	"net/http"
 	"testing"
-	"time"
 
 	"ursula/integration/harness"
 	"ursula/integration/s3proxy"
@@ -19,6 +17,7 @@ var flushing = []string{"--hot-bytes", "4MiB", "--flush-at", "0.01", "--evict-at
 // TestAStartWithoutItsStore restarts a server while its S3 store refuses everything. What is in
 // memory is served, and grows; older bytes are refused, and come back with the store.
 func TestAStartWithoutItsStore(t *testing.T) {
+	t.Parallel()
 	s3 := s3server.Start(t)
 	proxy := s3proxy.Start(t, s3)
 	store := s3.NewStore(t, proxy.URL)
@@ -27,7 +26,7 @@ func TestAStartWithoutItsStore(t *testing.T) {
 	if reply, err := client.Create(t.Context(), "old", old); err != nil || !reply.OK() {
 		t.Fatal(reply, err)
 	}
-	until(t, func() bool { return server.Metric("ursula_evicted_bytes_total") >= float64(len(old)) })
+	harness.Until(t, "the bytes are evicted", func() bool { return server.Metric("ursula_evicted_bytes_total") >= float64(len(old)) })
 	server.Kill()
 	proxy.Set(s3proxy.Rule{Fault: s3proxy.Refuse(http.StatusForbidden, "AccessDenied")})
 	server.Restart()
@@ -36,12 +35,12 @@ func TestAStartWithoutItsStore(t *testing.T) {
 	if reply, err := client.ReadAll(t.Context(), "new"); err != nil || len(reply.Body) != keptBytes*keptCount {
 		t.Errorf("%d new bytes, %v", len(reply.Body), err)
 	}
-	until(t, func() bool { // a start reads them from the journal, and then they leave memory again
+	harness.Until(t, "the bytes are evicted again", func() bool { // a start reads them from the journal, and then they leave memory again
 		reply, err := client.Read(t.Context(), "old", "-1")
 		return err == nil && reply.Status == http.StatusServiceUnavailable && reply.Header.Get("Retry-After") != ""
 	})
 	proxy.Set()
-	until(t, func() bool {
+	harness.Until(t, "the store is in use again", func() bool {
 		reply, err := client.ReadAll(t.Context(), "old")
 		return err == nil && bytes.Equal(reply.Body, old)
 	})
@@ -49,13 +48,14 @@ func TestAStartWithoutItsStore(t *testing.T) {
 
 // TestAStoreOfOthersIsRefused gives a server the store of another one, which goes on.
 func TestAStoreOfOthersIsRefused(t *testing.T) {
+	t.Parallel()
 	s3 := s3server.Start(t)
 	store := s3.NewStore(t, s3.URL)
 	config := harness.Config{Args: store.Serve("--cold-interval", "50ms"), Env: store.Env}
 	first := harness.Start(t, config)
 	client := wire.New(first.URL())
 	appendSome(t, client, "owned")
-	until(t, func() bool { return first.Metric("ursula_unflushed_bytes") == 0 })
+	harness.Until(t, "everything is flushed", func() bool { return first.Metric("ursula_unflushed_bytes") == 0 })
 	awaitRefusal(t, harness.Launch(t, config), "belongs to another store", "choose another bucket or prefix for --cold")
 	if reply, err := client.ReadAll(t.Context(), "owned"); err != nil || len(reply.Body) != keptBytes*keptCount {
 		t.Errorf("%d bytes, %v", len(reply.Body), err)
@@ -63,17 +63,3 @@ func TestAStoreOfOthersIsRefused(t *testing.T) {
 }
 
 // until returns when something is so.
-func until(t *testing.T, is func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !is() {
-		select {
-		case <-ctx.Done():
-			t.Fatal("it does not come to that")
-		case <-tick.C:
-		}
-	}
-}

@@ -23,15 +23,14 @@ import (
 const (
 	// markers is how many streams are changed at a time. In the end each group has some.
 	markers = 64
-	within  = 3 * time.Minute // far more than seven nodes need on a busy machine
-	glance  = 50 * time.Millisecond
+	glance  = 250 * time.Millisecond
 )
 
 // AwaitCheckpoints returns when the store has the state of each group as it is now, or later.
 // It goes on to change each group, because a group without changes gets no new checkpoint.
 func AwaitCheckpoints(t testing.TB, client *wire.Client, store s3server.Store) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), within)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	for range 2 { // the first one may be of a state that is older than this call
 		before := applied(store)
@@ -56,12 +55,8 @@ func change(ctx context.Context, client *wire.Client, first int) error {
 			return fmt.Errorf("%s: %v", name, reply)
 		}
 	}
-	select {
-	case <-time.After(glance):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	harness.Sleep(ctx, glance)
+	return ctx.Err()
 }
 
 // whole is the index of a group that has given all of its slots away. Nothing changes there any more.
@@ -132,9 +127,9 @@ func Interrupt(t testing.TB, store s3server.Store, after time.Duration) (killed 
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), after)
 	defer cancel()
-	said, err := harness.TryCommand(ctx, store.Env, command(store, filepath.Join(t.TempDir(), "data"))...)
+	_, err := harness.TryCommand(ctx, store.Env, command(store, filepath.Join(t.TempDir(), "data"))...)
 	if err != nil && ctx.Err() == nil {
-		t.Errorf("a restore after others that were killed: %v\n%s", err, said)
+		t.Errorf("a restore after others that were killed: %v", err)
 	}
 	return err != nil
 }

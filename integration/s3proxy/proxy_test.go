@@ -15,7 +15,7 @@ import (
 // proxy, and sees what comes of each fault.
 func TestFaults(t *testing.T) {
 	server := s3server.Start(t)
-	proxy, client := s3proxy.Start(t, server), server.Certificate.Client()
+	proxy, client := s3proxy.Start(t, server), server.Client
 	client.Transport.(*http.Transport).DisableKeepAlives = true // or it repeats what was cut
 	released := make(chan struct{})
 	close(released)

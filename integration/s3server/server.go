@@ -1,3 +1,10 @@
+// Package s3server runs a real S3 server for tests: versitygw, over HTTPS on loopback, with its
+// buckets in a temporary directory. Programs get its credentials from the environment.
+//
+// The folder versitygw pins the server's version in a module of its own, so that its
+// dependencies are not Ursula's. The first use builds it, which takes minutes.
+//
+// Package infra/aws/s3/s3test opens object stores on it for the product's unit tests.
 package s3server
 
 import (
@@ -5,49 +12,71 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
+	"golang.org/x/sys/unix"
+
+	"ursula/integration/certificate"
 	"ursula/integration/harness"
 )
 
 const (
-	accessKey   = "ursula-test"
-	secretKey   = "not-a-secret"
-	healthPath  = "/health"
-	readyWithin = 60 * time.Second
-	readyPause  = 5 * time.Millisecond
+	accessKey = "ursula-test"
+	secretKey = "not-a-secret"
 )
+
+// program returns the path of versitygw. The first call builds it, unless the build cache has it.
+var program = sync.OnceValues(func() (string, error) {
+	root, err := harness.Root()
+	if err != nil {
+		return "", err
+	}
+	cmd, stderr := exec.Command("go", "tool", "-n", "versitygw"), new(strings.Builder)
+	cmd.Dir, cmd.Stderr = filepath.Join(root, "integration", "s3server", "versitygw"), stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("build versitygw: %w\n%s", err, stderr)
+	}
+	return strings.TrimSpace(string(out)), nil
+})
 
 // Server is a running S3 server. Its methods may be called concurrently.
 type Server struct {
-	URL         string // https://127.0.0.1:PORT
-	Certificate Certificate
-	Buckets     string // a directory with one for each bucket, and the objects as files
+	URL         string       // https://127.0.0.1:PORT
+	Certificate string       // a PEM file with the key and the self-signed certificate, which proxies use, too
+	Client      *http.Client // trusts only that certificate
+	Buckets     string       // a directory with one for each bucket, and the objects as files
 	made        atomic.Int64
 }
 
-// Start returns a server that answers. It ends with the test.
+// Start returns a server that answers. It stops when the test ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	dir, address := t.TempDir(), harness.Address(t, "127.0.0.1")
-	certificate, err := newCertificate(dir)
+	path, err := program()
 	if err != nil {
-		t.Fatalf("s3server: %v", err)
+		t.Fatal(err)
 	}
-	s := &Server{URL: "https://" + address, Certificate: certificate, Buckets: filepath.Join(dir, "buckets")}
-	args, err := s.arguments(dir, address)
-	if err != nil {
-		t.Fatalf("s3server: %v", err)
+	address := harness.Address(t, "127.0.0.1")
+	pem, trust := certificate.Write(t, t.TempDir())
+	s := &Server{URL: "https://" + address, Certificate: pem, Buckets: t.TempDir()}
+	s.Client = &http.Client{Transport: &http.Transport{TLSClientConfig: trust, MaxIdleConnsPerHost: 64}}
+	t.Cleanup(s.Client.CloseIdleConnections)
+	command := []string{path, "--port", address, "--access", accessKey, "--secret", secretKey,
+		"--cert", pem, "--key", pem, "--keep-alive", "--quiet", "--health", "/health", "posix"}
+	// With extended attributes, an object and its metadata change in one step. Separate files are the fallback.
+	if unix.Setxattr(s.Buckets, "user.ursula", []byte("test"), 0) != nil {
+		command = append(command, "--sidecar", t.TempDir())
 	}
-	output := spawn(t, dir, args)
-	if err := s.untilReady(t.Context()); err != nil {
-		said, _ := os.ReadFile(output)
-		t.Fatalf("s3server: %v; it said:\n%s", err, said)
-	}
+	harness.Daemon(t, func(ctx context.Context) error {
+		_, err := harness.Get(ctx, s.Client, s.URL+"/health")
+		return err
+	}, append(command, s.Buckets)...)
 	return s
 }
 
@@ -59,7 +88,7 @@ func (s *Server) Environment() map[string]string {
 		"AWS_SECRET_ACCESS_KEY":       secretKey,
 		"AWS_SESSION_TOKEN":           "",
 		"AWS_REGION":                  "us-east-1",
-		"AWS_CA_BUNDLE":               s.Certificate.File,
+		"AWS_CA_BUNDLE":               s.Certificate,
 		"AWS_PROFILE":                 "",
 		"AWS_CONFIG_FILE":             os.DevNull,
 		"AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
@@ -76,38 +105,31 @@ func (s *Server) NewBucket(t testing.TB) string {
 	return name
 }
 
-func (s *Server) untilReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readyWithin)
-	defer cancel()
-	client := s.Certificate.Client()
-	defer client.CloseIdleConnections()
-	tick := time.NewTicker(readyPause)
-	defer tick.Stop()
-	for {
-		failure := ask(ctx, client, s.URL+healthPath)
-		if failure == nil {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("not ready: %w", failure)
-		}
-	}
+// Store is a place in a new bucket for the cold objects of ursula processes.
+type Store struct {
+	URL   string   // for --cold
+	Flags []string // for commands that use the store
+	Env   []string // for their processes, as NAME=value
+	Dir   string   // has the objects as files, once there are some
 }
 
-func ask(ctx context.Context, client *http.Client, url string) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
+// NewStore makes an empty store. Processes find it at endpoint: URL, or a proxy in front of it.
+func (s *Server) NewStore(t testing.TB, endpoint string) Store {
+	t.Helper()
+	const prefix = "cluster"
+	bucket := s.NewBucket(t)
+	store := Store{
+		URL:   "s3://" + bucket + "/" + prefix,
+		Flags: []string{"--s3-endpoint", endpoint, "--s3-path-style"},
+		Dir:   filepath.Join(s.Buckets, bucket, prefix),
 	}
-	response, err := client.Do(request)
-	if err != nil {
-		return err
+	for name, value := range s.Environment() {
+		store.Env = append(store.Env, name+"="+value)
 	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers %s", url, response.Status)
-	}
-	return nil
+	return store
+}
+
+// Serve returns the flags with which "ursula serve" keeps its cold objects here, and others.
+func (s Store) Serve(others ...string) []string {
+	return append(append([]string{"--cold", s.URL}, s.Flags...), others...)
 }

@@ -9,7 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"ursula/integration/harness"
 )
 
 // orphan makes the test's program start a server and say where, as a test that never ends.
@@ -38,25 +39,11 @@ func TestEndsWithTheProcess(t *testing.T) {
 	}
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
-	awaitRefusal(t, address)
-}
-
-// awaitRefusal returns when nobody listens at an address any more.
-func awaitRefusal(t *testing.T, address string) {
-	tick, limit := time.NewTicker(readyPause), time.After(readyWithin)
-	defer tick.Stop()
-	for {
-		c, err := net.Dial("tcp", address)
-		if errors.Is(err, syscall.ECONNREFUSED) {
-			return
-		}
+	harness.Until(t, "nobody listens at "+address, func() bool {
+		conn, err := net.Dial("tcp", address)
 		if err == nil {
-			c.Close()
+			conn.Close()
 		}
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("the server still listens at %s", address)
-		}
-	}
+		return errors.Is(err, syscall.ECONNREFUSED)
+	})
 }

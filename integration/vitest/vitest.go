@@ -7,23 +7,19 @@ package vitest
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 )
 
-// Run runs the project in dir with the environment (NAME=value) added. It ends
-// the test when there is nothing to run it with; failing tests are for the
-// caller to judge. The project's processes end with the test's context.
-func Run(t testing.TB, dir string, env ...string) Report {
-	t.Helper()
-	return RunWith(t, dir, nil, env...)
-}
-
-// RunWith is Run with further arguments of vitest, such as the names of test files.
-func RunWith(t testing.TB, dir string, args []string, env ...string) Report {
+// Run runs the project in dir with further arguments of vitest, such as the names of test files,
+// and further environment variables (NAME=value). It fails the test if vitest cannot run; the
+// caller judges failed tests. The project's processes are killed when the test ends.
+func Run(t testing.TB, dir string, args []string, env ...string) Report {
 	t.Helper()
 	target := filepath.Join(t.TempDir(), "report.json")
 	output, runErr := run(t, dir, env, append([]string{"run", "--reporter=json", "--outputFile=" + target}, args...)...)
@@ -35,25 +31,6 @@ func RunWith(t testing.TB, dir string, args []string, env ...string) Report {
 		t.Logf("vitest in %s:\n%s", dir, output)
 	}
 	return report
-}
-
-// Count loads the project without running it and returns how many tests it
-// registers.
-func Count(t testing.TB, dir string, env ...string) int {
-	t.Helper()
-	target := filepath.Join(t.TempDir(), "list.json")
-	if output, err := run(t, dir, env, "list", "--json="+target); err != nil {
-		t.Fatalf("vitest in %s: %v\n%s", dir, err, output)
-	}
-	data, err := os.ReadFile(target)
-	if err != nil {
-		t.Fatalf("no list of tests: %v", err)
-	}
-	var tests []json.RawMessage
-	if err := json.Unmarshal(data, &tests); err != nil {
-		t.Fatalf("list of tests: %v", err)
-	}
-	return len(tests)
 }
 
 func run(t testing.TB, dir string, env []string, args ...string) ([]byte, error) {
@@ -77,4 +54,67 @@ func read(path string) (Report, error) {
 	}
 	defer file.Close()
 	return Parse(file)
+}
+
+// Report is the result of a run.
+type Report struct {
+	Total   int      // tests that were found
+	Passed  int      // tests that ran and passed
+	Failing []string // one line for each other test or broken file
+}
+
+// Verdict is nil when exactly want tests were found and all of them passed.
+func (r Report) Verdict(want int) error {
+	var errs []error
+	for _, line := range r.Failing {
+		errs = append(errs, errors.New(line))
+	}
+	if r.Total != want || r.Passed != want {
+		errs = append(errs, fmt.Errorf("%d of %d tests passed, want %d of %d", r.Passed, r.Total, want, want))
+	}
+	return errors.Join(errs...)
+}
+
+// document is the part of the JSON reporter's output that counts.
+type document struct {
+	NumTotalTests  int
+	NumPassedTests int
+	TestResults    []struct {
+		Name             string
+		Status           string
+		Message          string
+		AssertionResults []struct {
+			FullName        string
+			Status          string
+			FailureMessages []string
+		}
+	}
+}
+
+// Parse reads the output of vitest's JSON reporter.
+func Parse(r io.Reader) (Report, error) {
+	var doc document
+	if err := json.NewDecoder(r).Decode(&doc); err != nil {
+		return Report{}, fmt.Errorf("read the report: %w", err)
+	}
+	report := Report{Total: doc.NumTotalTests, Passed: doc.NumPassedTests}
+	for _, file := range doc.TestResults {
+		if file.Message != "" {
+			report.Failing = append(report.Failing, fmt.Sprintf("%s: %s", filepath.Base(file.Name), file.Message))
+		}
+		for _, test := range file.AssertionResults {
+			if test.Status != "passed" {
+				report.Failing = append(report.Failing, line(test.FullName, test.Status, test.FailureMessages))
+			}
+		}
+	}
+	return report, nil
+}
+
+func line(name, status string, messages []string) string {
+	text := fmt.Sprintf("%s: %s", status, name)
+	if len(messages) > 0 {
+		text += fmt.Sprintf(": %.400s", messages[0])
+	}
+	return text
 }

@@ -1,3 +1,15 @@
+// Package load drives a server with workers that note what they do, for as long
+// as the server lives.
+//
+// It owns the cast of workers (writers with and without producer headers,
+// creators, closers, deleters, forkers, live readers), their seeded choices, and
+// the world of streams that they share. A run ends when every worker has seen
+// the server die, so that afterwards nothing is under way; the next run takes up
+// the retries that were cut off.
+//
+// It does not judge: what was noted is for package record to compare with what
+// is read. Which worker does what follows from the seed; how the workers
+// interleave does not, so a seed repeats the kind of a run and not its course.
 package load
 
 import (
@@ -83,3 +95,28 @@ func (w *World) room(reserve int) bool {
 
 // writer gives out a number under which appends are sent.
 func (w *World) writer() int { return int(w.writers.Add(1)) }
+
+// Tally counts what the server has confirmed. A run in which one of them is
+// zero has proved nothing about it.
+type Tally struct {
+	Appends    int64 // acknowledged appends
+	Recognised int64 // of which repeated, with the first try found to have succeeded
+	Forks      int64
+	Closures   int64
+	Deletions  int64
+}
+
+type tally struct {
+	appends, recognised, forks, closures, deletions atomic.Int64
+}
+
+// Tally returns the present counts.
+func (w *World) Tally() Tally {
+	return Tally{
+		Appends:    w.tally.appends.Load(),
+		Recognised: w.tally.recognised.Load(),
+		Forks:      w.tally.forks.Load(),
+		Closures:   w.tally.closures.Load(),
+		Deletions:  w.tally.deletions.Load(),
+	}
+}

@@ -1,6 +1,9 @@
 package record
 
-import "bytes"
+import (
+	"bytes"
+	"fmt"
+)
 
 // Observation is a complete read of a stream while nothing else happens to it.
 type Observation struct {
@@ -106,5 +109,86 @@ func (s *Stream) checkOrder(f *faults, ids []ID, tail string) {
 	}
 	if tail < offset {
 		f.add(Receded, "an append was acknowledged at %s, the tail is %s", offset, tail)
+	}
+}
+
+// Kind is a broken promise; the package comment explains each.
+type Kind string
+
+// The kinds of faults.
+const (
+	Lost         Kind = "lost"
+	Doubled      Kind = "doubled"
+	Reordered    Kind = "reordered"
+	Invented     Kind = "invented"
+	Torn         Kind = "torn"
+	Rewritten    Kind = "rewritten"
+	Receded      Kind = "receded"
+	Reopened     Kind = "reopened"
+	Revived      Kind = "revived"
+	Vanished     Kind = "vanished"
+	Disinherited Kind = "disinherited"
+	Forgotten    Kind = "forgotten"
+)
+
+// Fault is one broken promise of one stream.
+type Fault struct {
+	Stream string
+	Kind   Kind
+	Detail string
+}
+
+func (f Fault) String() string { return fmt.Sprintf("%s: %s: %s", f.Stream, f.Kind, f.Detail) }
+
+// faults collects; a nil list is a kept promise.
+type faults struct {
+	stream string
+	list   []Fault
+}
+
+func (f *faults) add(kind Kind, format string, args ...any) {
+	f.list = append(f.list, Fault{f.stream, kind, fmt.Sprintf(format, args...)})
+}
+
+// Settle turns perhaps into certainty after a crash: requests died with the
+// process that they were sent to, so what an observation shows has happened and
+// must stay, and what it does not show must not happen any more, unless the
+// client sends it again. Call it after Check, on the same observation.
+func (s *Stream) Settle(o Observation) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.Creation.settle(o.Present || s.Removal.outcome != None)
+	s.Removal.settle(!o.Present)
+	if !o.Present {
+		return
+	}
+	s.Closure.settle(o.Closed)
+	s.seen, s.tail = o.Content, o.Tail
+	s.settleSends(o.Content)
+}
+
+func (f *Fate) settle(happened bool) {
+	switch {
+	case f.outcome == Unknown && happened:
+		f.outcome = Done
+	case f.outcome == Unknown:
+		f.outcome = None
+	}
+}
+
+func (s *Stream) settleSends(content []byte) {
+	own, _ := bytes.CutPrefix(content, s.inherited)
+	ids, _ := parse(own) // Check has told what does not parse
+	present := make(map[ID]bool, len(ids))
+	for _, id := range ids {
+		present[id] = true
+	}
+	for id, send := range s.sends {
+		if send.outcome == Unknown {
+			send.outcome = None
+			if present[id] {
+				send.outcome = Done
+			}
+		}
 	}
 }
