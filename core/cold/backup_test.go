@@ -54,7 +54,7 @@ func (w *world) checkBackups(t tester, all bool) (contents []map[stream.Name]str
 			if n.To == 0 && !all {
 				continue
 			}
-			part, err := manifest.ReadBackup(t.Context(), w.bucket, n.BackupID, g.id)
+			part, err := manifest.ReadBackup(t.Context(), w.store, n.BackupID, g.id)
 			if errors.Is(err, objstore.ErrNotFound) && g.inherited(n) {
 				continue
 			}

@@ -41,7 +41,7 @@ func TestInventoryFindsObjectsDuringAMove(t *testing.T) {
 		w.backUp("earlier") // hides the former store from ordinary listings
 		pass(time.Minute)
 		w.stop()
-		root, err := manifest.ReadRoot(t.Context(), w.bucket, 0)
+		root, err := manifest.ReadRoot(t.Context(), w.store, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,21 +50,21 @@ func TestInventoryFindsObjectsDuringAMove(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer present.Close()
-		both := &countedStats{Store: moving.New(moving.Options{Present: present, Former: w.bucket, Backups: manifest.BackupsPrefix})}
+		both := &countedStats{Store: moving.New(moving.Options{Present: present, Former: w.store, Backups: manifest.BackupsPrefix})}
 		check := func(b objstore.Store, want ...string) {
 			t.Helper()
 			if missing, err := cold.NewInventory(b).Missing(t.Context(), root); err != nil || !slices.Equal(missing, want) {
 				t.Errorf("%T: missing %v, %v; want %v", b, missing, err, want)
 			}
 		}
-		settled := &countedStats{Store: w.bucket}
+		settled := &countedStats{Store: w.store}
 		check(settled)
 		if check(both); both.calls != settled.calls {
 			t.Errorf("%d calls of Stat during a move, and %d without one", both.calls, settled.calls)
 		}
 		check(emptyListing{both})
 		data := w.holding(t, marker)[0]
-		if err := w.bucket.Delete(t.Context(), data); err != nil {
+		if err := w.store.Delete(t.Context(), data); err != nil {
 			t.Fatal(err)
 		}
 		check(both, data)

@@ -22,11 +22,11 @@ const marker = "ERASE-ME"
 // holding returns the keys of the objects that contain a text.
 func (w *world) holding(t tester, text string) (keys []string) {
 	t.Helper()
-	for object, err := range w.bucket.List(t.Context(), "") {
+	for object, err := range w.store.List(t.Context(), "") {
 		if err != nil {
 			t.Fatal(err)
 		}
-		content, _, err := w.bucket.Read(t.Context(), object.Key, 1<<30)
+		content, _, err := w.store.Read(t.Context(), object.Key, 1<<30)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,15 +101,15 @@ func TestABackupThatCannotBeReadKeepsItsObjects(t *testing.T) {
 		w.backUp("b")
 		pass(time.Second)
 		want, id := w.checkBackups(t, true), w.group.Backups()[0].BackupID
-		part, err := manifest.ReadBackup(t.Context(), w.bucket, id, 0)
-		if err := errors.Join(err, manifest.DeleteBackup(t.Context(), w.bucket, id, 0)); err != nil {
+		part, err := manifest.ReadBackup(t.Context(), w.store, id, 0)
+		if err := errors.Join(err, manifest.DeleteBackup(t.Context(), w.store, id, 0)); err != nil {
 			t.Fatal(err)
 		}
 		w.delete("v1/a")
 		w.succeed()
 		w.restart(t)
 		pass(time.Hour)
-		if err := manifest.WriteBackup(t.Context(), w.bucket, id, part); err != nil {
+		if err := manifest.WriteBackup(t.Context(), w.store, id, part); err != nil {
 			t.Fatal(err)
 		}
 		pass(time.Hour)
@@ -128,11 +128,11 @@ func TestAFormerLeaderCannotReplaceAPart(t *testing.T) {
 			to   uint64
 			want error
 		}{{5, nil}, {9, nil}, {7, objstore.ErrConflict}} {
-			if err := manifest.AdvanceBackup(t.Context(), w.bucket, id, &manifest.BackupPart{To: step.to}); !errors.Is(err, step.want) {
+			if err := manifest.AdvanceBackup(t.Context(), w.store, id, &manifest.BackupPart{To: step.to}); !errors.Is(err, step.want) {
 				t.Errorf("part up to %d: %v, want %v", step.to, err, step.want)
 			}
 		}
-		if part, err := manifest.ReadBackup(t.Context(), w.bucket, id, 0); err != nil || part.To != 9 {
+		if part, err := manifest.ReadBackup(t.Context(), w.store, id, 0); err != nil || part.To != 9 {
 			t.Errorf("the store has %+v, %v", part, err)
 		}
 	})
@@ -148,13 +148,13 @@ func TestABackupNotesMissingObjects(t *testing.T) {
 		pass(time.Minute)
 		w.delete("v1/gone")
 		pass(time.Minute)
-		root, err := manifest.ReadRoot(t.Context(), w.bucket, 0)
+		root, err := manifest.ReadRoot(t.Context(), w.store, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		table := root.Tables[len(root.Tables)-1].Blocks[0].Object
 		note := func(name, key string) cold.BackupNote {
-			if err := w.bucket.Delete(t.Context(), key); err != nil {
+			if err := w.store.Delete(t.Context(), key); err != nil {
 				t.Fatal(err)
 			}
 			w.backUp(name)

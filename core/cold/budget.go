@@ -12,7 +12,7 @@ var ErrOverBudget = errors.New("hot byte budget is exhausted")
 
 // Watermarks are the levels of hot bytes at which something happens.
 type Watermarks struct {
-	Flush  int64 // unflushed bytes beyond it are moved to the bucket
+	Flush  int64 // unflushed bytes beyond it are moved to the object store
 	Evict  int64 // flushed bytes beyond it leave memory
 	Reject int64 // appends beyond it are refused
 }

@@ -1,10 +1,14 @@
 package cold
 
 import (
+	"bytes"
 	"context"
+	"slices"
 	"time"
 
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -35,7 +39,7 @@ func (f *Flusher) publish(ctx context.Context) {
 	}
 }
 
-// mayNotPut says that the bucket fails, or is not known to be the store's own.
+// mayNotPut says that the object store fails, or is not known to be the cluster's own.
 func (f *Flusher) mayNotPut(now time.Time) bool {
 	return f.manifest != nil && f.claim.Load() == nil || f.puts.Closed(now)
 }
@@ -164,7 +168,73 @@ func (l *layout) store(ctx context.Context) error {
 	if len(l.chunks) == 0 {
 		return nil
 	}
-	err := l.flusher.store(ctx, l.replica, l.object, l.chunks)
+	err := l.flusher.storeObject(ctx, l.replica, l.object, l.chunks)
 	l.chunks, l.size = nil, 0
 	return err
+}
+
+// storeMetadata writes the metadata entries of a cut, and returns the number of their object.
+func (f *Flusher) storeMetadata(ctx context.Context, r *replica, cut *stream.Cut) (uint64, error) {
+	data := cut.Metadata()
+	if len(data) == 0 {
+		return 0, nil
+	}
+	id := coldobject.ID{Group: r.ID(), Object: r.NextObject()}
+	o, err := coldobject.Build(id, []coldobject.Range{{Name: "metadata", To: uint64(len(data)), Parts: [][]byte{data}}})
+	if err != nil {
+		f.commitFailed(r, err)
+		return 0, err
+	}
+	r.published.unproposed = append(r.published.unproposed, id.PrivateKey())
+	return id.Object, f.put(ctx, id.PrivateKey(), o)
+}
+
+// ReadMetadata returns the metadata entries that a root names, as stream.NewRebuild takes them.
+func ReadMetadata(ctx context.Context, b objstore.Store, root *manifest.Root) ([]byte, error) {
+	if root.Metadata == 0 {
+		return nil, nil
+	}
+	id := coldobject.ID{Group: root.Group, Object: root.Metadata}
+	src := objstore.Source{Store: b, Key: id.PrivateKey()}
+	object, err := b.Stat(ctx, src.Key)
+	if err != nil {
+		return nil, err
+	}
+	index, err := coldobject.ReadIndex(ctx, src, id, object.Size)
+	if err != nil {
+		return nil, err
+	}
+	var data []byte
+	for _, e := range index.Entries() {
+		for at := e.From; at < e.To; at = uint64(len(data)) {
+			n := min(e.To-at, coldobject.MaxRead)
+			parts, err := coldobject.Read(ctx, src, id, at, n, make([]byte, coldobject.Space(at, n)))
+			if err != nil {
+				return nil, err
+			}
+			data = append(data, bytes.Join(parts, nil)...)
+		}
+	}
+	return data, nil
+}
+
+// heirPause is the time between two looks for the roots of groups that came of a split.
+const heirPause = time.Second
+
+// mayPublish reports whether the object store can do without the slots that a group has given away since its last root: its streams
+// there are the only ones in the object store until the new group has a root, and until readers hear of that.
+func (f *Flusher) mayPublish(ctx context.Context, r *replica, cut *stream.Cut) bool {
+	c, root := f.claim.Load(), &r.published.root
+	if len(cut.Given()) == 0 || c.store.ShareOf(r.ID(), cut.Claim()) == c.store.ShareOf(r.ID(), root.Share) {
+		return true
+	}
+	if r.isFinal() { // no heartbeat may follow, and a restore only needs the roots
+		return !slices.ContainsFunc(cut.Given(), func(g stream.Given) bool {
+			child, err := manifest.ReadRoot(ctx, c.roots, g.Group)
+			return err != nil || child.Epoch != c.store.Epoch || child.Applied == 0
+		})
+	}
+	h, _, err := manifest.ReadHeartbeat(ctx, c.roots)
+	return err == nil && h.Store == c.store.Store && h.Epoch == c.store.Epoch &&
+		!slices.ContainsFunc(cut.Given(), func(g stream.Given) bool { return !h.Lists(g.Group) })
 }

@@ -29,10 +29,10 @@ const (
 
 var testStore = manifest.Identity{Store: "test", Epoch: 1, Groups: 1, Slots: 1}
 
-// world is a group whose manifest goes to a bucket on a disk that fails on demand.
+// world is a group whose manifest goes to an object store on a disk that fails on demand.
 type world struct {
 	disk     *faultfs.FS
-	bucket   *dirstore.Store
+	store    *dirstore.Store
 	budget   *cold.Budget
 	flusher  *cold.Flusher
 	group    *machineGroup
@@ -58,7 +58,7 @@ func (s *written) add(data []byte) {
 	s.ends = append(s.ends, uint64(len(s.data)))
 }
 
-// slow is the world's bucket as the flusher sees it.
+// slow is the world's object store as the flusher sees it.
 type slow struct {
 	*dirstore.Store
 	pause *atomic.Int64
@@ -77,7 +77,7 @@ func (s slow) Put(ctx context.Context, key string, parts ...[]byte) error {
 func newWorld(t tester) *world {
 	w := &world{disk: faultfs.New(), written: map[stream.Name]*written{}}
 	var err error
-	if w.bucket, err = dirstore.Open(dirstore.Options{FS: w.disk, Dir: "cold"}); err != nil {
+	if w.store, err = dirstore.Open(dirstore.Options{FS: w.disk, Dir: "cold"}); err != nil {
 		t.Fatal(err)
 	}
 	if w.budget, err = cold.NewBudget(testWatermarks); err != nil {
@@ -94,10 +94,10 @@ func (w *world) restart(t tester) {
 		w.stop()
 	}
 	w.flusher = cold.NewFlusher(cold.Options{
-		Bucket: slow{w.bucket, &w.pause}, Reader: cold.NewReader(w.bucket, 0), Budget: w.budget, ObjectBytes: 10_000,
+		Store: slow{w.store, &w.pause}, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000,
 		Manifest: &cold.Manifest{Interval: testInterval, Grace: testGrace, Outdated: func(err error) { w.outdated = err }},
 	})
-	w.flusher.Claimed(w.bucket, testStore)
+	w.flusher.Claimed(w.store, testStore)
 	for _, g := range w.groups() {
 		w.flusher.Add(g)
 	}
@@ -136,10 +136,10 @@ func (w *world) cut(name stream.Name) {
 	g.do(stream.Command{Op: stream.OpTrim, Name: name, ID: info.ID, At: (s.ends[len(s.ends)-2] + tail) / 2})
 }
 
-// rebuilt returns the state that the bucket describes.
+// rebuilt returns the state that the object store describes.
 func (w *world) rebuilt(t tester, g *machineGroup) *stream.Machine {
 	t.Helper()
-	root, err := manifest.ReadRoot(t.Context(), w.bucket, g.id)
+	root, err := manifest.ReadRoot(t.Context(), w.store, g.id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func (w *world) rebuilt(t tester, g *machineGroup) *stream.Machine {
 // rebuild returns the state that a root describes.
 func (w *world) rebuild(t tester, root *manifest.Root) *stream.Machine {
 	t.Helper()
-	metadata, err := cold.ReadMetadata(t.Context(), w.bucket, root)
+	metadata, err := cold.ReadMetadata(t.Context(), w.store, root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,13 +157,13 @@ func (w *world) rebuild(t tester, root *manifest.Root) *stream.Machine {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = manifest.Each(t.Context(), w.bucket, root, func(_ string, entry []byte) error { return r.Add(entry) })
+	err = manifest.Each(t.Context(), w.store, root, func(_ string, entry []byte) error { return r.Add(entry) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	return r.Machine(func(object uint64) int64 {
 		t.Helper()
-		o, err := w.bucket.Stat(t.Context(), coldobject.Of(root.Group, object).Key())
+		o, err := w.store.Stat(t.Context(), coldobject.Of(root.Group, object).Key())
 		if err != nil {
 			t.Fatalf("the state of group %d needs an object: %v", root.Group, err)
 		}
@@ -183,7 +183,7 @@ type span struct {
 func (w *world) read(t tester, m *stream.Machine, visit func(span)) map[stream.Name]uint64 {
 	t.Helper()
 	tails := map[stream.Name]uint64{}
-	pin := cold.NewReader(w.bucket, 0).Pin(m.Group())
+	pin := cold.NewReader(w.store, 0).Pin(m.Group())
 	defer pin.Release()
 	m.Each("", 1, func(info stream.Info) bool {
 		tails[info.Name] = info.Tail
@@ -245,7 +245,7 @@ func (w *world) checkGroup(t tester, m *stream.Machine) map[stream.Name]uint64 {
 	})
 }
 
-// checkPublished wants group and bucket to have what was written.
+// checkPublished wants group and object store to have what was written.
 func (w *world) checkPublished(t tester) {
 	t.Helper()
 	var here, there []*stream.Machine
@@ -257,7 +257,7 @@ func (w *world) checkPublished(t tester) {
 	w.check(t, there...)
 }
 
-func TestAQuietGroupIsInTheBucket(t *testing.T) {
+func TestAQuietGroupIsInTheStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
@@ -295,7 +295,7 @@ func TestTablesAndObjectsStayFew(t *testing.T) {
 		}
 		synctest.Wait()
 		w.checkPublished(t)
-		root, _ := manifest.ReadRoot(t.Context(), w.bucket, w.group.id)
+		root, _ := manifest.ReadRoot(t.Context(), w.store, w.group.id)
 		if len(root.Tables) > 9 {
 			t.Errorf("%d tables", len(root.Tables))
 		}
@@ -306,7 +306,7 @@ func TestTablesAndObjectsStayFew(t *testing.T) {
 	})
 }
 
-// checkNothingIsLeft wants every object in the bucket to be needed.
+// checkNothingIsLeft wants every object in the object store to be needed.
 func (w *world) checkNothingIsLeft(t tester) {
 	t.Helper()
 	needed := map[string]bool{}
@@ -316,7 +316,7 @@ func (w *world) checkNothingIsLeft(t tester) {
 				needed[coldobject.Of(g.id, object).Key()] = true
 			}
 		})
-		root, err := manifest.ReadRoot(t.Context(), w.bucket, g.id)
+		root, err := manifest.ReadRoot(t.Context(), w.store, g.id)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -331,14 +331,14 @@ func (w *world) checkNothingIsLeft(t tester) {
 			}
 		}
 	}
-	for object := range w.bucket.List(t.Context(), "") {
+	for object := range w.store.List(t.Context(), "") {
 		if (strings.HasSuffix(object.Key, ".cold") || strings.HasPrefix(object.Key, "backups/")) && !needed[object.Key] {
 			t.Errorf("nothing needs %s", object.Key)
 		}
 	}
 }
 
-// A copy of an old data directory leads, and the bucket knows better.
+// A copy of an old data directory leads, and the object store knows better.
 func TestAnOldStateIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -359,8 +359,8 @@ func TestAnOldStateIsRefused(t *testing.T) {
 	})
 }
 
-// TestCheckpointsBehaveLikeTheirGroup makes random changes, with faults of the bucket and of
-// proposals, successions and restarts. Whenever all is well again, the bucket has what the
+// TestCheckpointsBehaveLikeTheirGroup makes random changes, with faults of the object store and of
+// proposals, successions and restarts. Whenever all is well again, the object store has what the
 // group has, and nothing else.
 func TestCheckpointsBehaveLikeTheirGroup(t *testing.T) {
 	for seed := range seeds(300) {

@@ -38,7 +38,7 @@ func compactionOf(o *Options) Compaction {
 	return Compaction{}
 }
 
-// task is a step of a compaction: requests to the bucket, which run beside the flusher, and what
+// task is a step of a compaction: requests to the object store, which run beside the flusher, and what
 // the flusher does then.
 type task struct {
 	ended chan error
@@ -146,7 +146,7 @@ func (f *Flusher) copyRanges(ctx context.Context, r *replica, l look) {
 	f.beside(func() (err error) {
 		defer l.pin.Release()
 		plan := compaction.Plan(l.state, l.at.UnixMilli(), marks)
-		from := copier{source: source{f.bucket, r.ID()}, sizes: sizesIn(l.state, plan)}
+		from := copier{source: source{f.store, r.ID()}, sizes: sizesIn(l.state, plan)}
 		sources = slices.Collect(maps.Keys(from.sizes))
 		l.state, marks.Size = nil, nil // reading takes long
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
@@ -186,7 +186,7 @@ func (f *Flusher) putRanges(ctx context.Context, r *replica, ranges []coldobject
 	}
 	r.numbered = true
 	key := object.ID.Key()
-	f.beside(func() error { return f.bucket.Put(ctx, key, object.Parts...) }, func(err error) {
+	f.beside(func() error { return f.store.Put(ctx, key, object.Parts...) }, func(err error) {
 		r.numbered = false
 		if err != nil {
 			f.putFailed(ctx, key, err)

@@ -84,7 +84,7 @@ func TestFlushesWaitForTheirTurn(t *testing.T) {
 func (w *world) holds(t tester, object objstore.Object) (names []stream.Name) {
 	t.Helper()
 	id, _ := coldobject.ParseKey(object.Key)
-	index, err := coldobject.ReadIndex(t.Context(), objstore.Source{Bucket: w.bucket, Key: object.Key}, id, object.Size)
+	index, err := coldobject.ReadIndex(t.Context(), objstore.Source{Store: w.store, Key: object.Key}, id, object.Size)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func (w *world) holds(t tester, object objstore.Object) (names []stream.Name) {
 	return names
 }
 
-// The bytes of deleted streams leave the bucket within a week, also those that lie beside the
+// The bytes of deleted streams leave the object store within a week, also those that lie beside the
 // manifest's tables in a group that does not change any more.
 func TestBytesOfDeletedStreamsLeave(t *testing.T) {
 	for _, pause := range []time.Duration{0, testInterval / 3, testInterval} {
@@ -118,7 +118,7 @@ func testDeletedStreams(t *testing.T, pause time.Duration) {
 		}
 		time.Sleep(7 * 24 * time.Hour)
 		synctest.Wait()
-		for object, err := range w.bucket.List(t.Context(), coldobject.Prefix(w.group.id)) {
+		for object, err := range w.store.List(t.Context(), coldobject.Prefix(w.group.id)) {
 			if err != nil || !strings.HasSuffix(object.Key, ".cold") {
 				continue
 			}
@@ -146,7 +146,7 @@ func TestCompactionGoesOnWithoutLostObjects(t *testing.T) {
 		synctest.Wait()
 		var lost uint64
 		w.group.view(func(m *stream.Machine) { lost = m.Objects()[1] })
-		if err := w.bucket.Delete(t.Context(), coldobject.ID{Group: w.group.id, Object: lost}.Key()); err != nil {
+		if err := w.store.Delete(t.Context(), coldobject.ID{Group: w.group.id, Object: lost}.Key()); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 100 {

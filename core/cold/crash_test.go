@@ -21,7 +21,7 @@ type snapshot struct {
 // TestCrashAtEveryStep cuts the power at each operation on the disk, and around
 // each commit, while streams are flushed and deleted. After a restart every
 // byte is in the log or in an object, and once the new leader has swept, the
-// bucket holds exactly the objects that the state knows.
+// object store holds exactly the objects that the state knows.
 func TestCrashAtEveryStep(t *testing.T) {
 	var all []snapshot
 	bubble(t, func(t *testing.T, n *node, g *fakeGroup) { all = crashWorkload(t, n, g) })
@@ -72,7 +72,7 @@ func checkRestart(t *testing.T, s snapshot) {
 	}
 	slices.Sort(known)
 	if found := n.objects(t); !slices.Equal(found, known) {
-		t.Fatalf("bucket holds %x, state knows %x", found, known)
+		t.Fatalf("object store holds %x, state knows %x", found, known)
 	}
 }
 

@@ -86,9 +86,9 @@ func (m mortal) ReadAged(ctx context.Context, key string, limit int64) ([]byte, 
 
 // live lets a flusher work that ends after some steps.
 func (w *world) live(t tester, s *steps) {
-	b := mortal{w.bucket, s}
+	b := mortal{w.store, s}
 	w.flusher = cold.NewFlusher(cold.Options{
-		Bucket: b, Reader: cold.NewReader(b, 0), Budget: w.budget, ObjectBytes: 10_000, ScanEvery: 3 * testGrace,
+		Store: b, Reader: cold.NewReader(b, 0), Budget: w.budget, ObjectBytes: 10_000, ScanEvery: 3 * testGrace,
 		Manifest: &cold.Manifest{Interval: testInterval, Grace: testGrace, Outdated: func(err error) { w.outdated = err }},
 	})
 	w.flusher.Claimed(b, testStore)

@@ -66,7 +66,7 @@ func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 // this node. It uses a flusher of its own, because a flusher belongs to one goroutine.
 func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	own := NewFlusher(Options{
-		Bucket: f.bucket, Reader: f.reader, Budget: f.budget, Logger: f.log, Manifest: f.manifest, ObjectBytes: f.objectBytes,
+		Store: f.store, Reader: f.reader, Budget: f.budget, Logger: f.log, Manifest: f.manifest, ObjectBytes: f.objectBytes,
 	})
 	own.claim.Store(f.claim.Load())
 	group := &stoppedGroup{Group: r.Group, term: term}

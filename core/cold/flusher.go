@@ -1,3 +1,24 @@
+// Package cold moves a node's older bytes to an object store and reads them
+// back.
+//
+// Three parts share the work. The Budget counts the bytes of streams that the
+// node holds in memory against three watermarks and wakes the Flusher when one is
+// near. The Flusher packs bytes that lie only in memory and in the log into
+// cold objects, puts them into an object store, has the group's state record where they
+// are, evicts what memory no longer needs, copies what lies in many small pieces
+// to large objects, and deletes what no state reaches.
+// The Reader fetches ranges of cold objects by the places that a read plan names,
+// while a Pin keeps their objects from being deleted.
+//
+// Invariants: bytes leave memory only after the group's state says where they
+// lie; an object that a state refers to, or that a proposal on its way may make
+// it refer to, is never deleted; no object is deleted while a Pin that may need
+// it is held; a failing object store stops flushing, never appends below the reject
+// mark.
+//
+// The package does not know Raft, HTTP, or how a group is implemented: it sees
+// groups through Group and the store through objstore.Store. DESIGN.md beside
+// this file says why it is built this way.
 package cold
 
 import (
@@ -20,14 +41,14 @@ const (
 	DefaultScanEvery   = time.Hour
 )
 
-// Options configure a Flusher. Bucket, Reader and Budget are required.
+// Options configure a Flusher. Store, Reader and Budget are required.
 type Options struct {
-	Bucket objstore.Store
-	Reader *Reader // of the same bucket: its pins hold deletions back
+	Store  objstore.Store
+	Reader *Reader // of the same object store: its pins hold deletions back
 	Budget *Budget
 	Logger *slog.Logger // nil discards
 
-	Manifest    *Manifest     // nil: the bucket gets cold objects only
+	Manifest    *Manifest     // nil: the object store gets cold objects only
 	Compact     *Compaction   // without a manifest; nil: objects are never rewritten then
 	ObjectBytes int64         // payload to aim at in an object; 0 means DefaultObjectBytes
 	ScanEvery   time.Duration // between looks for orphans; 0 means DefaultScanEvery
@@ -39,7 +60,7 @@ type Options struct {
 // Flusher keeps a node's hot bytes within their budget. Run does the work on
 // one goroutine; the other methods may be called concurrently with it.
 type Flusher struct {
-	bucket      objstore.Store
+	store       objstore.Store
 	reader      *Reader
 	budget      *Budget
 	log         *slog.Logger
@@ -49,7 +70,7 @@ type Flusher struct {
 	compaction  Compaction // zero: none
 	scrubs      scrubs
 	trace       func(ctx context.Context, group uint32) (context.Context, func())
-	claim       atomic.Pointer[claim] // nil until the bucket is the store's own
+	claim       atomic.Pointer[claim] // nil until the object store is the cluster's own
 	kick        chan struct{}
 	retry       chan struct{}
 	count       flushCounters
@@ -101,7 +122,7 @@ func NewFlusher(o Options) *Flusher {
 		o.Trace = func(ctx context.Context, _ uint32) (context.Context, func()) { return ctx, func() {} }
 	}
 	return &Flusher{
-		bucket: o.Bucket, reader: o.Reader, budget: o.Budget, log: o.Logger,
+		store: o.Store, reader: o.Reader, budget: o.Budget, log: o.Logger,
 		objectBytes: cmp.Or(o.ObjectBytes, DefaultObjectBytes),
 		scanEvery:   cmp.Or(o.ScanEvery, DefaultScanEvery),
 		manifest:    o.Manifest.orDefault(),
@@ -136,7 +157,7 @@ func (f *Flusher) Remove(group uint32) {
 func (f *Flusher) Kick() { notify(f.kick) }
 
 // Retry ends the pauses that failures started. Call it when there is reason to
-// believe that the bucket, or a quorum, works again. It never waits.
+// believe that the object store, or a quorum, works again. It never waits.
 func (f *Flusher) Retry() { notify(f.retry) }
 
 // Run works until ctx is done, and returns after the step under way ended.
@@ -220,4 +241,40 @@ func (f *Flusher) refresh() {
 		g := f.groups[id]
 		f.replicas = append(f.replicas, cmp.Or(old[g], &replica{Group: g, moved: make(map[uint64]time.Time)}))
 	}
+}
+
+// FlushStats counts what a Flusher did since it was made.
+type FlushStats struct {
+	Objects        int64 // objects put and committed
+	ObjectBytes    int64 // their sizes
+	StreamBytes    int64 // stream bytes in them
+	EvictedBytes   int64 // memory freed
+	CommitFailures int64 // flushes and sweeps with an unknown or bad outcome
+	Checkpoints    int64 // written to the manifest
+	Compactions    int64 // objects that took the place of others
+	CompactedBytes int64 // stream bytes in them
+	Deleted        int64 // objects deleted as garbage
+	Orphans        int64 // objects deleted that no state knew
+}
+
+// Stats returns the counts so far.
+func (f *Flusher) Stats() FlushStats {
+	return FlushStats{
+		Objects:        f.count.objects.Load(),
+		ObjectBytes:    f.count.objectBytes.Load(),
+		StreamBytes:    f.count.streamBytes.Load(),
+		EvictedBytes:   f.count.evict.Load(),
+		CommitFailures: f.count.commitFailures.Load(),
+		Checkpoints:    f.count.checkpoints.Load(),
+		Compactions:    f.count.compactions.Load(),
+		CompactedBytes: f.count.compacted.Load(),
+		Deleted:        f.count.deleted.Load(),
+		Orphans:        f.count.orphans.Load(),
+	}
+}
+
+type flushCounters struct {
+	objects, objectBytes, streamBytes, evict atomic.Int64
+	commitFailures, deleted, orphans         atomic.Int64
+	checkpoints, compactions, compacted      atomic.Int64
 }

@@ -128,7 +128,7 @@ func TestFailuresAreSpacedOut(t *testing.T) {
 		fill(g, 1, 250_000)
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		if got := n.bucket.Stats()[observed.Put].Failures; got < 100 || got > 130 {
+		if got := n.store.Stats()[observed.Put].Failures; got < 100 || got > 130 {
 			t.Fatalf("%d attempts in an hour", got)
 		}
 		if left := n.objects(t); len(left) != 0 {

@@ -40,7 +40,7 @@ type Publishable interface {
 	Confirm(ctx context.Context) error
 	// Cut returns the state and what changed since the last cut.
 	Cut(full bool) *stream.Cut
-	// Published is told that the bucket has the state of the last cut, and the term and the log index
+	// Published is told that the object store has the state of the last cut, and the term and the log index
 	// that the group's root has there.
 	Published(term, applied uint64)
 	// Urgent reports that the next checkpoint should not wait until it is due.

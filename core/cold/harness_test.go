@@ -41,7 +41,7 @@ type tester interface {
 // node is a cold tier over a disk that fails on demand.
 type node struct {
 	disk    *faultfs.FS
-	bucket  *observed.Store
+	store   *observed.Store
 	budget  *cold.Budget
 	reader  *cold.Reader
 	flusher *cold.Flusher
@@ -60,8 +60,8 @@ func newNode(t tester, disk *faultfs.FS) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{disk: disk, bucket: b, budget: budget, reader: cold.NewReader(b, 0)}
-	n.flusher = cold.NewFlusher(cold.Options{Bucket: b, Reader: n.reader, Budget: budget, ObjectBytes: 100_000})
+	n := &node{disk: disk, store: b, budget: budget, reader: cold.NewReader(b, 0)}
+	n.flusher = cold.NewFlusher(cold.Options{Store: b, Reader: n.reader, Budget: budget, ObjectBytes: 100_000})
 	return n
 }
 
@@ -87,11 +87,11 @@ func (n *node) settled(t tester) {
 	stop()
 }
 
-// objects lists what is in the bucket.
+// objects lists what is in the object store.
 func (n *node) objects(t tester) []uint64 {
 	t.Helper()
 	var found []uint64
-	for object, err := range n.bucket.List(t.Context(), "") {
+	for object, err := range n.store.List(t.Context(), "") {
 		id, ok := coldobject.ParseKey(object.Key)
 		if err != nil || !ok {
 			t.Fatalf("List: %s, %v", object.Key, err)

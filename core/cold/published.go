@@ -19,7 +19,7 @@ const (
 	DefaultGrace    = time.Hour
 )
 
-// Manifest says how a Flusher describes its groups in the bucket, so that they can be read
+// Manifest says how a Flusher describes its groups in the object store, so that they can be read
 // and rebuilt without their nodes.
 type Manifest struct {
 	Interval time.Duration // between checkpoints of a group that changes; 0: DefaultInterval
@@ -47,14 +47,14 @@ type claim struct {
 	store manifest.Identity
 }
 
-// Claimed tells the flusher that the bucket is the store's own. Until then, if there is a
+// Claimed tells the flusher that the object store is the cluster's own. Until then, if there is a
 // manifest, the flusher puts nothing there.
 func (f *Flusher) Claimed(roots objstore.Conditional, store manifest.Identity) {
 	f.claim.Store(&claim{roots, store})
 	f.Kick()
 }
 
-// published is what the bucket says of a group while this node leads it.
+// published is what the object store says of a group while this node leads it.
 type published struct {
 	writer   *manifest.Writer
 	term     uint64
@@ -132,7 +132,7 @@ func (f *Flusher) publishFailed(ctx context.Context, r *replica, term uint64, er
 	f.commitFailed(r, err)
 }
 
-// succeed notes that the bucket has a new root, made from a cut, and which objects neither it
+// succeed notes that the object store has a new root, made from a cut, and which objects neither it
 // nor the state at the cut needs.
 func (p *published) succeed(root manifest.Root, cut *stream.Cut, from time.Time) {
 	old := p.root.Keys()

@@ -1,10 +1,13 @@
 package cold
 
 import (
+	"container/list"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"sync"
+	"sync/atomic"
 
 	"ursula/core/base/buffer"
 	"ursula/core/cold/coldobject"
@@ -19,9 +22,9 @@ const DefaultIndexMemory = 16 << 20
 // ErrNoRange says that a cold object does not hold the range that was asked for.
 var ErrNoRange = errors.New("range is not in the object")
 
-// Reader reads objects from a bucket. All methods may be called concurrently.
+// Reader reads objects from an object store. All methods may be called concurrently.
 type Reader struct {
-	bucket  objstore.Store
+	store   objstore.Store
 	indexes *indexes
 	buffers buffer.Pool
 	pins    *pins
@@ -36,7 +39,7 @@ func NewReader(b objstore.Store, indexMemory int) *Reader {
 		indexMemory = DefaultIndexMemory
 	}
 	return &Reader{
-		bucket: b, indexes: newIndexes(indexMemory), pins: newPins(),
+		store: b, indexes: newIndexes(indexMemory), pins: newPins(),
 		buffers: buffer.Pool{Smallest: coldobject.Space(0, coldobject.BlockSize)},
 	}
 }
@@ -61,7 +64,7 @@ func (p *Pin) Release() { p.reader.pins.leave(p.group, p.era) }
 
 // ReadSpan reads length bytes, at most coldobject.MaxRead, from a place that a
 // read plan named, and verifies them. Errors are
-// *coldobject.CorruptionError, coldobject.ErrLimit, and those of the bucket: with
+// *coldobject.CorruptionError, coldobject.ErrLimit, and those of the object store: with
 // objstore.ErrNotFound the plan is outdated and should be made again.
 func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes, error) {
 	r, size := p.reader, uint64(max(length, 0))
@@ -83,7 +86,7 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 // Ahead says that length bytes from a place on will be read soon. It does not wait.
 func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	from, size := coldobject.Place(at.Offset, length)
-	objstore.Source{Bucket: p.reader.bucket, Key: p.id(at.Object).Key()}.Ahead(ctx, from, size)
+	objstore.Source{Store: p.reader.store, Key: p.id(at.Object).Key()}.Ahead(ctx, from, size)
 }
 
 // RecordEnds returns the offsets within (from, to] at which records of a stream
@@ -110,7 +113,7 @@ func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index
 	if index, ok := r.indexes.get(id); ok {
 		return index, nil
 	}
-	object, err := r.bucket.Stat(ctx, id.Key())
+	object, err := r.store.Stat(ctx, id.Key())
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +128,7 @@ func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index
 }
 
 func (r *Reader) source(id coldobject.ID) coldobject.Source {
-	return objstore.Source{Bucket: r.bucket, Key: id.Key()}
+	return objstore.Source{Store: r.store, Key: id.Key()}
 }
 
 // Bytes are the bytes of a span.
@@ -143,4 +146,224 @@ func (b *Bytes) Release() {
 		b.pool.Put(b.buf)
 		b.buf, b.Parts = nil, nil
 	}
+}
+
+// indexes keeps the most recently used object indexes, bounded by the memory
+// that they take.
+type indexes struct {
+	max int
+
+	mu     sync.Mutex
+	memory int
+	byID   map[coldobject.ID]*list.Element // of cached
+	order  *list.List                      // most recent first
+}
+
+type cached struct {
+	id    coldobject.ID
+	index *coldobject.Index
+}
+
+func newIndexes(max int) *indexes {
+	return &indexes{max: max, byID: make(map[coldobject.ID]*list.Element), order: list.New()}
+}
+
+func (x *indexes) get(id coldobject.ID) (*coldobject.Index, bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	e, ok := x.byID[id]
+	if !ok {
+		return nil, false
+	}
+	x.order.MoveToFront(e)
+	return e.Value.(cached).index, true
+}
+
+// add keeps an index, at the cost of others. One that alone is beyond the
+// bound is not kept.
+func (x *indexes) add(id coldobject.ID, index *coldobject.Index) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if _, ok := x.byID[id]; ok || index.Memory() > x.max {
+		return
+	}
+	x.byID[id] = x.order.PushFront(cached{id, index})
+	x.memory += index.Memory()
+	for x.memory > x.max {
+		x.remove(x.order.Back())
+	}
+}
+
+// forget drops the index of an object that is deleted.
+func (x *indexes) forget(id coldobject.ID) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if e, ok := x.byID[id]; ok {
+		x.remove(e)
+	}
+}
+
+func (x *indexes) remove(e *list.Element) {
+	old := x.order.Remove(e).(cached)
+	delete(x.byID, old.id)
+	x.memory -= old.index.Memory()
+}
+
+// pins lets the sweeper learn, per group, when all reads that began before a
+// moment have ended. Reads are counted by eras: retiring closes the era that
+// is open, and its readers, with those of every era before it, are the ones to
+// wait for.
+type pins struct {
+	mu     sync.Mutex
+	groups map[uint32][]*era // oldest first; the last one is open
+}
+
+// era is a stretch of time in which reads began.
+type era struct {
+	readers int
+	drained chan struct{} // closed when no reader of it or an earlier era is left
+	notify  func()
+}
+
+func newPins() *pins { return &pins{groups: make(map[uint32][]*era)} }
+
+// enter counts a read that begins now.
+func (p *pins) enter(group uint32) *era {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	open := p.open(group)
+	open.readers++
+	return open
+}
+
+// leave counts the end of a read.
+func (p *pins) leave(group uint32, e *era) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	e.readers--
+	p.settle(group)
+}
+
+// retire returns a channel that is closed once all reads that began before now
+// have ended; notify is called then too. It must not wait, nor use p.
+func (p *pins) retire(group uint32, notify func()) <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	closing := p.open(group)
+	closing.notify = notify
+	p.groups[group] = append(p.groups[group], newEra())
+	p.settle(group)
+	return closing.drained
+}
+
+func (p *pins) open(group uint32) *era {
+	eras := p.groups[group]
+	if len(eras) == 0 {
+		eras = []*era{newEra()}
+		p.groups[group] = eras
+	}
+	return eras[len(eras)-1]
+}
+
+// settle lets go of closed eras from the oldest on, as far as they are empty.
+func (p *pins) settle(group uint32) {
+	eras := p.groups[group]
+	for len(eras) > 1 && eras[0].readers == 0 {
+		close(eras[0].drained)
+		eras[0].notify()
+		eras = eras[1:]
+	}
+	p.groups[group] = eras
+}
+
+func newEra() *era { return &era{drained: make(chan struct{})} }
+
+// ReadStats counts what a Reader did since it was created.
+type ReadStats struct {
+	Reads    int64 // ranges
+	Bytes    int64 // stream bytes in them
+	Indexes  int64 // loaded from the object store
+	Failures int64 // of both
+}
+
+// Stats returns the counts so far.
+func (r *Reader) Stats() ReadStats {
+	c := &r.count
+	return ReadStats{Reads: c.reads.Load(), Bytes: c.bytes.Load(), Indexes: c.indexes.Load(), Failures: c.failures.Load()}
+}
+
+type readCounters struct{ reads, bytes, indexes, failures atomic.Int64 }
+
+func (c *readCounters) read(length int, err error) {
+	if err != nil {
+		c.failures.Add(1)
+		return
+	}
+	c.reads.Add(1)
+	c.bytes.Add(int64(length))
+}
+
+func (c *readCounters) index(err error) {
+	if err != nil {
+		c.failures.Add(1)
+		return
+	}
+	c.indexes.Add(1)
+}
+
+// Damage names a cold object that a read failed on, and the read if the object was there.
+type Damage struct {
+	Key    string `json:"key"`
+	Index  bool   `json:"index,omitempty"`  // the read was of the object's index
+	Offset uint64 `json:"offset,omitempty"` // otherwise of this span
+	Length uint64 `json:"length,omitempty"`
+}
+
+// maxDamage bounds the damage that a Reader remembers until it is taken.
+const maxDamage = 64
+
+// damageLog counts reads of damaged objects, and remembers the latest.
+type damageLog struct {
+	mu     sync.Mutex
+	reads  int64
+	places []Damage
+}
+
+// note records a read of an object if its error says that the object is damaged.
+func (l *damageLog) note(id coldobject.ID, read Damage, err error) {
+	if err == nil {
+		return
+	}
+	if damage := (*coldobject.CorruptionError)(nil); !errors.As(err, &damage) {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.reads++
+	if read.Key = id.Key(); len(l.places) < maxDamage {
+		l.places = append(l.places, read)
+	}
+}
+
+// Damaged is how often a read has found an object damaged or missing.
+func (r *Reader) Damaged() int64 {
+	r.damage.mu.Lock()
+	defer r.damage.mu.Unlock()
+	return r.damage.reads
+}
+
+// CountMissing counts a read whose object is missing although its plan is current. The Reader
+// cannot tell that from an outdated plan.
+func (r *Reader) CountMissing() {
+	r.damage.mu.Lock()
+	defer r.damage.mu.Unlock()
+	r.damage.reads++
+}
+
+// TakeDamage returns the places where reads have found damage since the last call.
+func (r *Reader) TakeDamage() (places []Damage) {
+	r.damage.mu.Lock()
+	defer r.damage.mu.Unlock()
+	places, r.damage.places = r.damage.places, nil
+	return places
 }

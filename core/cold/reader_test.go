@@ -57,7 +57,7 @@ func flushOnce(t tester, n *node, g *fakeGroup, limit int64) {
 	for i := range command.Ranges {
 		command.Ranges[i].Offset = s.Offsets[i]
 	}
-	if err := n.bucket.Put(t.Context(), s.ID.Key(), s.Parts...); err != nil {
+	if err := n.store.Put(t.Context(), s.ID.Key(), s.Parts...); err != nil {
 		t.Fatal(err)
 	}
 	g.apply(command)
@@ -77,7 +77,7 @@ func flushed(t *testing.T) (*node, *fakeGroup, fakeSpan) {
 func TestDamageIsReportedWithItsPlace(t *testing.T) {
 	n, g, span := flushed(t)
 	key := coldobject.ID{Group: 1, Object: span.object}.Key()
-	object, err := n.bucket.Stat(t.Context(), key)
+	object, err := n.store.Stat(t.Context(), key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,9 +99,9 @@ func TestDamageIsReportedWithItsPlace(t *testing.T) {
 		t.Errorf("%d objects were found damaged", got)
 	}
 	at := stream.Cold{Object: span.object, Offset: span.offset}
-	pin, reads := n.reader.Pin(1), n.bucket.Stats()
+	pin, reads := n.reader.Pin(1), n.store.Stats()
 	defer pin.Release()
-	if _, err := pin.RecordEnds(t.Context(), at, "v1/s", 0, 1); err != nil || n.bucket.Stats() != reads {
+	if _, err := pin.RecordEnds(t.Context(), at, "v1/s", 0, 1); err != nil || n.store.Stats() != reads {
 		t.Errorf("an index that was read is read again, %v", err)
 	}
 }

@@ -36,7 +36,7 @@ func (f *Flusher) relieve(ctx context.Context) {
 	}
 }
 
-// standBy starts a pause while the flusher can do nothing: the bucket fails, or other
+// standBy starts a pause while the flusher can do nothing: the object store fails, or other
 // nodes lead the groups. Kick ends the pause early. The pause guards against a missing
 // Kick: beyond the reject watermark no growth would wake the flusher again.
 func (f *Flusher) standBy() {
@@ -100,12 +100,12 @@ func (f *Flusher) flush(ctx context.Context, r *replica) {
 	ctx, end := f.trace(ctx, r.ID())
 	defer end()
 	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // as compaction reads them
-	_ = f.store(ctx, r, r.NextObject(), chunks)                                                              // the next look tells
+	_ = f.storeObject(ctx, r, r.NextObject(), chunks)                                                        // the next look tells
 }
 
-// store puts ranges into a cold object and commits their places. After an error, of which it
+// storeObject puts ranges into a cold object and commits their places. After an error, of which it
 // takes care, the places may still be committed later.
-func (f *Flusher) store(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
+func (f *Flusher) storeObject(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
 	s, command, err := pack(coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
 	if err != nil {
 		f.commitFailed(r, err)
@@ -122,7 +122,7 @@ func (f *Flusher) store(ctx context.Context, r *replica, object uint64, chunks [
 }
 
 func (f *Flusher) put(ctx context.Context, key string, o *coldobject.Object) error {
-	if err := f.bucket.Put(ctx, key, o.Parts...); err != nil {
+	if err := f.store.Put(ctx, key, o.Parts...); err != nil {
 		f.putFailed(ctx, key, err)
 		return err
 	}
@@ -147,7 +147,7 @@ func (f *Flusher) commit(ctx context.Context, r *replica, command stream.Flush) 
 // putFailed deletes what may be left of an object that was never proposed, and
 // that therefore nothing can ever refer to.
 func (f *Flusher) putFailed(ctx context.Context, key string, err error) {
-	if deleted := f.bucket.Delete(ctx, key); deleted != nil {
+	if deleted := f.store.Delete(ctx, key); deleted != nil {
 		err = errors.Join(err, deleted)
 	}
 	f.fails(ctx, &f.puts, "put", err)
@@ -171,4 +171,73 @@ func (f *Flusher) commitFailed(r *replica, err error) {
 	if r.rest.Fail(time.Now()) {
 		f.log.Warn("group does not take part in flushing for now", "group", r.ID(), "err", err)
 	}
+}
+
+// rangesOf returns chunks as ranges of a cold object.
+func rangesOf(chunks []Chunk) []coldobject.Range {
+	ranges := make([]coldobject.Range, len(chunks))
+	for i, c := range chunks {
+		ranges[i] = coldobject.Range{Name: c.Name, ID: c.ID, From: c.From, To: c.To, Parts: c.Parts, Ends: c.recordEnds()}
+	}
+	return ranges
+}
+
+// pack makes a cold object of ranges, and the command that records it.
+func pack(id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, stream.Flush, error) {
+	s, err := coldobject.Build(id, ranges)
+	if err != nil {
+		return nil, stream.Flush{}, err
+	}
+	f := stream.Flush{Object: id.Object, Size: s.Size, Ranges: make([]stream.FlushedRange, 0, len(ranges))}
+	for i, r := range ranges {
+		if r.Name != tableName {
+			f.Ranges = append(f.Ranges, stream.FlushedRange{Name: r.Name, ID: r.ID, From: r.From, To: r.To, Offset: s.Offsets[i]})
+		}
+	}
+	return s, f, nil
+}
+
+func payload(f stream.Flush) int64 {
+	var n uint64
+	for _, r := range f.Ranges {
+		n += r.To - r.From
+	}
+	return int64(n)
+}
+
+// smallestEviction is the least that a group is asked to evict, so that a small
+// excess is not taken from every group in crumbs.
+const smallestEviction = 64 << 10
+
+// evict frees memory when the evict watermark is passed: down to half way between it
+// and the flush watermark, so that it is not back at once.
+func (f *Flusher) evict() {
+	watermarks := f.budget.watermarks
+	if f.budget.Hot() <= watermarks.Evict {
+		return
+	}
+	target := watermarks.Flush + (watermarks.Evict-watermarks.Flush)/2
+	for excess := f.budget.Hot() - target; excess > 0; {
+		freed := f.evictRound(excess)
+		f.count.evict.Add(freed)
+		if freed == 0 {
+			return
+		}
+		excess -= freed
+	}
+}
+
+// evictRound asks each group once for its share of the excess, beginning with
+// the group after the one that it stopped at last, and returns what was freed.
+func (f *Flusher) evictRound(excess int64) int64 {
+	share := max(excess/int64(max(len(f.replicas), 1)), smallestEviction)
+	freed := int64(0)
+	for range f.replicas {
+		if freed >= excess {
+			break
+		}
+		freed += f.replicas[f.evictNext%len(f.replicas)].Evict(min(share, excess-freed))
+		f.evictNext++
+	}
+	return freed
 }

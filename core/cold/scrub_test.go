@@ -37,7 +37,7 @@ func (w *world) scrub(t *testing.T) (reports []cold.ScrubReport) {
 func (w *world) withoutManifest(t *testing.T, objectBytes int64) {
 	w.stop()
 	w.flusher = cold.NewFlusher(cold.Options{
-		Bucket: w.bucket, Reader: cold.NewReader(w.bucket, 0), Budget: w.budget, ObjectBytes: objectBytes,
+		Store: w.store, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: objectBytes,
 		Compact: &cold.Compaction{Interval: testInterval, Shared: true},
 	})
 	w.flusher.Add(w.group)
@@ -128,7 +128,7 @@ func TestAScrubReportsWhatHoldsDeletedBytes(t *testing.T) {
 		w.group.do(stream.Command{Op: stream.OpRetain, Name: "v1/source", ID: info.ID, Ref: "fork"})
 		w.delete("v1/source")
 		damaged := w.holding(t, "DAMAGED")[0]
-		if err := w.bucket.Put(t.Context(), damaged, []byte("junk")); err != nil {
+		if err := w.store.Put(t.Context(), damaged, []byte("junk")); err != nil {
 			t.Fatal(err)
 		}
 		r := w.scrub(t)[0]
@@ -187,7 +187,7 @@ func TestScrubsInRandomHistories(t *testing.T) {
 			w.dropBackups()
 			w.scrub(t)
 			w.checkPublished(t)
-			for object := range w.bucket.List(t.Context(), "g") {
+			for object := range w.store.List(t.Context(), "g") {
 				if _, ok := coldobject.ParseKey(object.Key); !ok {
 					continue
 				}

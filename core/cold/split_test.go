@@ -70,7 +70,7 @@ func (w *world) split(g *machineGroup, all bool) {
 
 // beat writes the heartbeat of the store until the test ends.
 func (w *world) beat(t *testing.T) (stop func()) {
-	writer, end := manifest.NewHeartbeatWriter(w.bucket, testStore), make(chan struct{})
+	writer, end := manifest.NewHeartbeatWriter(w.store, testStore), make(chan struct{})
 	go func() {
 		for {
 			select {
@@ -88,18 +88,18 @@ func (w *world) beat(t *testing.T) (stop func()) {
 	return func() { close(end) }
 }
 
-// checkOld reads a stream that was always there, as a reader does who has nothing but the bucket.
+// checkOld reads a stream that was always there, as a reader does who has nothing but the object store.
 func (w *world) checkOld(t *testing.T) {
 	t.Helper()
 	name := stream.Name("v1/old")
 	of := slot.Of(name.Affinity(), uint32(testStore.Groups))
 	for again := true; ; again = false {
-		h, _, err := manifest.ReadHeartbeat(t.Context(), w.bucket)
+		h, _, err := manifest.ReadHeartbeat(t.Context(), w.store)
 		if err != nil {
 			t.Fatal(err)
 		}
 		group, ok := h.Owner(&testStore, of)
-		entry, _, err := manifest.NewReader(w.bucket, w.bucket, testStore).Lookup(t.Context(), group, of, string(name))
+		entry, _, err := manifest.NewReader(w.store, w.store, testStore).Lookup(t.Context(), group, of, string(name))
 		if errors.Is(err, manifest.ErrMoved) && again {
 			continue
 		}

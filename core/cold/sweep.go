@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/stream"
 )
 
 // The bounds of one step of sweeping, so that flushing is not kept waiting.
@@ -34,13 +35,13 @@ func (f *Flusher) sweep(ctx context.Context) {
 			r.scanned, r.retired = false, nil
 		case r.rest.Closed(now), f.manifest != nil && r.published == nil:
 		case f.sweepOne(ctx, r):
-			f.relieve(ctx) // what piled up during these calls to the bucket
+			f.relieve(ctx) // what piled up during these calls to the object store
 		}
 	}
 }
 
 // sweepOne lets objects of one group go and reports whether it called the
-// bucket.
+// object store.
 func (f *Flusher) sweepOne(ctx context.Context, r *replica) bool {
 	collected := f.collect(ctx, r)
 	if r.scanned || r.published != nil && !r.published.current {
@@ -50,7 +51,7 @@ func (f *Flusher) sweepOne(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// forgetScans has the flusher look for orphans again. A manifest's bucket costs money for each
+// forgetScans has the flusher look for orphans again. A store with a manifest costs money for each
 // look: two for each leadership find what a former leader put too late.
 func (f *Flusher) forgetScans() {
 	for _, r := range f.replicas {
@@ -61,7 +62,7 @@ func (f *Flusher) forgetScans() {
 // collect takes a group's garbage one step further: noticed, then waiting for
 // its readers, then deleted, then out of the state. The deletion comes before
 // the proposal, so that the state remembers what is left to delete. It reports
-// whether it called the bucket.
+// whether it called the object store.
 func (f *Flusher) collect(ctx context.Context, r *replica) bool {
 	if r.retired == nil && !f.retire(r) {
 		return false
@@ -167,7 +168,7 @@ func (f *Flusher) orphans(ctx context.Context, r *replica) (keys []string, err e
 		prefixes = append(prefixes, coldobject.PrivatePrefix+coldobject.Prefix(r.ID()))
 	}
 	for _, prefix := range prefixes {
-		for object, err := range f.bucket.List(ctx, prefix) {
+		for object, err := range f.store.List(ctx, prefix) {
 			if err != nil {
 				return nil, err
 			}
@@ -179,10 +180,10 @@ func (f *Flusher) orphans(ctx context.Context, r *replica) (keys []string, err e
 	return keys, nil
 }
 
-// remove deletes an object that nothing reaches and reports whether the bucket
+// remove deletes an object that nothing reaches and reports whether the object store
 // did it.
 func (f *Flusher) remove(ctx context.Context, key string) bool {
-	if err := f.bucket.Delete(ctx, key); err != nil {
+	if err := f.store.Delete(ctx, key); err != nil {
 		f.sweepFailed(ctx, "delete", err)
 		return false
 	}
@@ -196,4 +197,22 @@ func (f *Flusher) remove(ctx context.Context, key string) bool {
 
 func (f *Flusher) sweepFailed(ctx context.Context, op string, err error) {
 	f.fails(ctx, &f.deletes, op, err)
+}
+
+// fence commits a flush without an object, and has orphans looked for. The state takes objects in the order of their numbers, so
+// from now on no proposal can give a range to an object with a lower number that the state does not know. Without a fence, an
+// orphan of this term would stay until the next one, and an orphan on a follower's disk until the group flushes again.
+func (f *Flusher) fence(ctx context.Context, r *replica) error {
+	object := r.NextObject()
+	if err := r.Commit(ctx, stream.Flush{Object: object}); err != nil {
+		return err
+	}
+	r.fenced, r.scanned = object, false
+	return r.Sweep(ctx, []uint64{object})
+}
+
+// isOrphan reports whether the state does not know an object, and never will.
+func (r *replica) isOrphan(object uint64) bool {
+	// An object goes from referred to garbage and never back, so this order misses neither.
+	return r.Abandoned(object) || object < r.fenced && !r.Refers(object) && !slices.Contains(r.Garbage(), object)
 }

@@ -64,7 +64,7 @@ func TestDeletingHelpsAFullDisk(t *testing.T) {
 			g.append("v1/other", record(i, 1000))
 		}
 		synctest.Wait()
-		if n.bucket.Stats()[observed.Put].Failures == 0 {
+		if n.store.Stats()[observed.Put].Failures == 0 {
 			t.Fatal("the disk is not full")
 		}
 		g.delete("v1/s0")
@@ -86,7 +86,7 @@ func TestFailedDeleteIsTriedAgain(t *testing.T) {
 		g.delete("v1/s0")
 		n.flusher.Kick()
 		synctest.Wait()
-		if n.bucket.Stats()[observed.Delete].Failures != 1 || len(g.Garbage()) == 0 {
+		if n.store.Stats()[observed.Delete].Failures != 1 || len(g.Garbage()) == 0 {
 			t.Fatalf("garbage %x, %+v", g.Garbage(), n.flusher.Stats())
 		}
 		n.flusher.Retry()

@@ -17,8 +17,8 @@ import (
 	"ursula/core/stream"
 )
 
-// distant is a bucket behind a bad network: calls take up to a minute on either way, and some
-// answers are lost after the bucket has acted.
+// distant is an object store behind a bad network: calls take up to a minute on either way, and some
+// answers are lost after the object store has acted.
 type distant struct {
 	objstore.Conditional
 	mu     sync.Mutex
@@ -92,13 +92,13 @@ func (g *machineGroup) deposed(t tester) *machineGroup {
 	return old
 }
 
-// checkNeeded wants everything in the bucket that the state or the root needs.
+// checkNeeded wants everything in the object store that the state or the root needs.
 func (w *world) checkNeeded(t tester) {
 	t.Helper()
 	var objects []uint64
 	w.group.view(func(m *stream.Machine) { objects = m.Objects() })
 	for _, object := range objects {
-		if _, err := w.bucket.Stat(t.Context(), coldobject.ID{Group: w.group.id, Object: object}.Key()); err != nil {
+		if _, err := w.store.Stat(t.Context(), coldobject.ID{Group: w.group.id, Object: object}.Key()); err != nil {
 			t.Fatalf("the state needs %x: %v", object, err)
 		}
 	}
@@ -136,7 +136,7 @@ func TestTwoLeadersThatBothBelieve(t *testing.T) {
 				synctest.Wait()
 				w.checkNeeded(t)
 				w.checkBackups(t, false)
-				root, err := manifest.ReadRoot(t.Context(), w.bucket, w.group.id)
+				root, err := manifest.ReadRoot(t.Context(), w.store, w.group.id)
 				if err != nil || root.Term < last.Term || root.Applied < last.Applied {
 					t.Fatalf("seed %d: a root of term %d, index %d after %d, %d: %v", seed, root.Term, root.Applied, last.Term, last.Applied, err)
 				}
@@ -175,9 +175,9 @@ func (w *world) change(random *rand.Rand) {
 // believe lets a deposed leader go on, until the returned function is called or it learns that
 // it was fenced.
 func (w *world) believe(t tester, old *machineGroup, random *rand.Rand) (stop func()) {
-	far := &distant{Conditional: w.bucket, random: rand.New(rand.NewPCG(random.Uint64(), 0)), worst: 30 * time.Second}
+	far := &distant{Conditional: w.store, random: rand.New(rand.NewPCG(random.Uint64(), 0)), worst: 30 * time.Second}
 	f := cold.NewFlusher(cold.Options{
-		Bucket: far, Reader: cold.NewReader(far, 0), Budget: old.budget, ObjectBytes: 10_000,
+		Store: far, Reader: cold.NewReader(far, 0), Budget: old.budget, ObjectBytes: 10_000,
 		Manifest: &cold.Manifest{Interval: testInterval, Grace: testGrace, Outdated: func(error) {}},
 	})
 	f.Claimed(far, testStore)

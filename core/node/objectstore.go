@@ -45,7 +45,7 @@ func (n *Node) openObjectStore() (err error) {
 		Led: groups.leaders, Term: func() uint64 { return n.term(metadataGroup) }, Every: o.HeartbeatEvery, Log: o.Logger,
 	}
 	flushing := cold.Options{
-		Bucket: objects, Reader: n.reader, Budget: n.budget, Logger: o.Logger,
+		Store: objects, Reader: n.reader, Budget: n.budget, Logger: o.Logger,
 		Compact: &cold.Compaction{Interval: o.CheckpointEvery, Shared: o.Cluster != nil}, Trace: n.traceFlush,
 	}
 	if roots, ok := objects.(objstore.Conditional); ok && o.CheckpointEvery != 0 {

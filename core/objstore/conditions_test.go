@@ -10,14 +10,14 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 )
 
-// careless is a bucket that ignores whether there is an object.
+// careless is a store that ignores whether there is an object.
 type careless struct{ objstore.Conditional }
 
 func (c careless) Create(ctx context.Context, key string, parts ...[]byte) (objstore.Version, error) {
 	return "", c.Put(ctx, key, parts...)
 }
 
-// forgetful is a bucket that ignores the version of what is to be replaced.
+// forgetful is a store that ignores the version of what is to be replaced.
 type forgetful struct{ objstore.Conditional }
 
 func (f forgetful) Replace(ctx context.Context, key string, _ objstore.Version, parts ...[]byte) (objstore.Version, error) {
@@ -25,7 +25,7 @@ func (f forgetful) Replace(ctx context.Context, key string, _ objstore.Version, 
 }
 
 func TestCheckConditions(t *testing.T) {
-	honest, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "bucket"})
+	honest, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "store"})
 	if err != nil {
 		t.Fatal(err)
 	}

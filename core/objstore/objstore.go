@@ -10,7 +10,9 @@ package objstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
+	"strings"
 	"time"
 )
 
@@ -56,13 +58,17 @@ type Store interface {
 	List(ctx context.Context, prefix string) iter.Seq2[Object, error]
 }
 
-// Conditional is a Bucket that several writers can share: of those that write on the
-// same condition one wins. Create and Replace are atomic and durable like Put. After an
-// error other than ErrConflict, and after an ErrConflict that follows such an error, the
-// object may be the caller's own: it has to be read.
+// Conditional is a Store that several writers can share.
 type Conditional interface {
 	Store
+	Versioned
+}
 
+// Versioned reads and writes objects by version: of the writers with the same condition,
+// one wins. Create and Replace are atomic and durable like Put. After an error other than
+// ErrConflict, and after an ErrConflict that follows such an error, the object may be the
+// caller's own: it has to be read.
+type Versioned interface {
 	// Create stores an object if there is none under key, and returns its version.
 	// Otherwise the error wraps ErrConflict.
 	Create(ctx context.Context, key string, parts ...[]byte) (Version, error)
@@ -89,4 +95,61 @@ type Version string
 type Object struct {
 	Key  string
 	Size int64 // bytes
+}
+
+// MaxKeyBytes bounds a key.
+const MaxKeyBytes = 512
+
+// ErrKey says that a string cannot be used as a key.
+var ErrKey = errors.New("invalid object key")
+
+// CheckKey returns an error that wraps ErrKey unless key is made of names
+// joined by slashes, each of letters, digits, "-" and "_", of which the last,
+// and only the last, has an extension: "g00001/manifest.json".
+//
+// The extension keeps objects and directories apart, so that no key is needed
+// as a file and as a directory at once when a file system is the store.
+func CheckKey(key string) error {
+	if len(key) > MaxKeyBytes {
+		return fmt.Errorf("%w: longer than %d bytes", ErrKey, MaxKeyBytes)
+	}
+	dirs, last := "", key
+	if i := strings.LastIndexByte(key, '/'); i >= 0 {
+		dirs, last = key[:i], key[i+1:]
+	}
+	stem, extension, _ := strings.Cut(last, ".")
+	if !plain(stem) || !plain(extension) {
+		return fmt.Errorf("%w: %q has no name with an extension", ErrKey, key)
+	}
+	if len(last) == len(key) {
+		return nil
+	}
+	return checkDirs(key, dirs)
+}
+
+func checkDirs(key, dirs string) error {
+	for name := range strings.SplitSeq(dirs, "/") {
+		if !plain(name) {
+			return fmt.Errorf("%w: %q in %q", ErrKey, name, key)
+		}
+	}
+	return nil
+}
+
+// plain reports whether s is a non-empty run of the key alphabet.
+func plain(s string) bool {
+	for i := range len(s) {
+		if !letter(s[i]) {
+			return false
+		}
+	}
+	return s != ""
+}
+
+func letter(c byte) bool {
+	switch {
+	case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9':
+		return true
+	}
+	return c == '-' || c == '_'
 }

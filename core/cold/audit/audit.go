@@ -9,8 +9,12 @@ package audit
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -137,4 +141,210 @@ func set[K comparable, V any](m *map[K]V, key K, value V) {
 		*m = make(map[K]V)
 	}
 	(*m)[key] = value
+}
+
+// checkTimeout bounds the check of one object or root.
+const checkTimeout = 10 * time.Second
+
+// checker is the goroutine of Run.
+type checker struct {
+	*Auditor
+	Options
+	turn int // counts samples
+}
+
+func (c *checker) checkSuspects(ctx context.Context) {
+	for _, d := range c.Groups.TakeDamage() {
+		c.suspect(d)
+	}
+	c.mu.Lock()
+	suspects := slices.Collect(maps.Values(c.suspects))
+	c.mu.Unlock()
+	for _, s := range suspects[:min(len(suspects), batch)] {
+		lost, _ := c.lost(ctx, s.Damage) // if the store fails, a later read reports the object again
+		c.mu.Lock()
+		delete(c.suspects, s.Key)
+		switch {
+		case lost && !s.failed:
+			c.suspects[s.Key] = suspect{s.Damage, true}
+		case lost && len(c.objects) < maxFindings:
+			set(&c.objects, s.Key, s.Damage)
+		}
+		c.mu.Unlock()
+		if lost && s.failed {
+			c.Log.Error("a cold object that streams need is missing or damaged", "object", s.Key)
+		}
+	}
+}
+
+// recheckObjects drops findings that are resolved. Only a batch of those that streams still need
+// costs requests.
+func (c *checker) recheckObjects(ctx context.Context) {
+	findings, requests := c.Auditor.Objects(), 0
+	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })
+	for _, d := range findings {
+		if id, _ := coldobject.ParseKey(d.Key); requests >= batch && c.Groups.Refers(id) {
+			continue
+		}
+		lost, err := c.lost(ctx, d)
+		if err != nil {
+			return
+		}
+		if lost {
+			requests++
+			continue
+		}
+		c.mu.Lock()
+		delete(c.objects, d.Key)
+		c.mu.Unlock()
+		c.Log.Info("a lost cold object is readable again or no longer needed", "object", d.Key)
+	}
+}
+
+// lost reports whether an object is needed and cannot be read. An error means that the store cannot tell.
+func (c *checker) lost(ctx context.Context, d cold.Damage) (bool, error) {
+	ctx, cancel := context.WithTimeout(objstore.ReadOnce(ctx), checkTimeout)
+	defer cancel()
+	id, _ := coldobject.ParseAnyKey(d.Key)
+	if needed, err := c.needed(ctx, id, d.Key); !needed {
+		return false, err
+	}
+	err := c.read(ctx, id, d)
+	if damage := new(coldobject.CorruptionError); errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || err == io.EOF {
+		return true, nil
+	}
+	return false, err
+}
+
+// needed reports whether a stream needs an object, or the root of a group that this node leads.
+func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (bool, error) {
+	if key == id.Key() && c.Groups.Refers(id) {
+		return true, nil
+	}
+	if c.Options.Roots == nil || !slices.Contains(c.Groups.Led(), id.Group) {
+		return false, nil
+	}
+	root, err := c.readRoot(ctx, id.Group)
+	if unreadable(err) {
+		return false, nil
+	}
+	return err == nil && slices.Contains(root.Keys(), key), err
+}
+
+// read repeats the read that found the damage, or reads one byte. The context bypasses caches.
+func (c *checker) read(ctx context.Context, id coldobject.ID, d cold.Damage) error {
+	source := objstore.Source{Store: c.Options.Objects, Key: d.Key}
+	switch {
+	case d.Index:
+		object, err := source.Store.Stat(ctx, d.Key)
+		if err == nil {
+			_, err = coldobject.ReadIndex(ctx, source, id, object.Size)
+		}
+		return err
+	case d.Length > 0:
+		length := min(d.Length, coldobject.MaxRead)
+		_, err := coldobject.Read(ctx, source, id, d.Offset, length, make([]byte, coldobject.Space(d.Offset, length)))
+		return err
+	}
+	_, err := source.Store.Get(ctx, d.Key, make([]byte, 1), 0)
+	return err
+}
+
+// checkRoots reads the next root in turn, and those that are in doubt: after a conflict, before
+// the first checkpoint of this process, or because they were found damaged.
+func (c *checker) checkRoots(ctx context.Context) {
+	if c.Options.Roots == nil {
+		return
+	}
+	led := c.Groups.Led()
+	c.mu.Lock()
+	maps.DeleteFunc(c.roots, func(group uint32, _ bool) bool { return !slices.Contains(led, group) })
+	due := slices.DeleteFunc(slices.Clone(led), func(group uint32) bool {
+		return !c.doubted[group] && !c.roots[group] && c.Groups.Checkpointed(group)
+	})
+	clear(c.doubted)
+	c.mu.Unlock()
+	if len(led) == 0 {
+		return
+	}
+	c.turn++
+	next := led[c.turn%len(led)]
+	root, err := c.checkRoot(ctx, next)
+	if root != nil {
+		c.sample(ctx, root)
+	}
+	rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
+	for _, group := range due[:min(len(due), batch)] {
+		if err == nil && group != next {
+			_, err = c.checkRoot(ctx, group)
+		}
+	}
+}
+
+// checkRoot returns the root if it is readable. An error means that the store cannot tell.
+func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	written := c.Groups.Checkpointed(group) // before the read: the first root may be on its way
+	root, err := c.readRoot(ctx, group)
+	if err != nil && !unreadable(err) {
+		return nil, err
+	}
+	lost := err != nil && (written || !errors.Is(err, objstore.ErrNotFound))
+	c.mu.Lock()
+	known := c.roots[group]
+	if delete(c.roots, group); lost {
+		set(&c.roots, group, true)
+	}
+	c.mu.Unlock()
+	if lost && !known {
+		c.Log.Error("the manifest root of a group is missing or damaged; the group cannot be restored", "group", group, "error", err)
+	}
+	return root, nil
+}
+
+// readRoot is manifest.ReadRoot for which all content that cannot be decoded is damaged, also an
+// unknown version.
+func (c *checker) readRoot(ctx context.Context, group uint32) (*manifest.Root, error) {
+	store := &answering{Conditional: c.Options.Roots}
+	root, err := manifest.ReadRoot(ctx, store, group)
+	if err != nil && store.answered && !errors.Is(err, manifest.ErrDamaged) {
+		err = fmt.Errorf("%w: %w", manifest.ErrDamaged, err)
+	}
+	return root, err
+}
+
+// answering remembers whether the store has returned an object.
+type answering struct {
+	objstore.Conditional
+	answered bool
+}
+
+// Read implements objstore.Conditional.
+func (a *answering) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
+	content, version, err := a.Conditional.Read(ctx, key, limit)
+	a.answered = err == nil
+	return content, version, err
+}
+
+func unreadable(err error) bool {
+	return errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrTooLarge)
+}
+
+// sample looks for one object of a root and one of its group's streams.
+func (c *checker) sample(ctx context.Context, root *manifest.Root) {
+	var keys []string
+	if all := root.Keys(); len(all) > 0 {
+		keys = append(keys, all[rand.N(len(all))])
+	}
+	if all := c.Groups.Objects(root.Group); len(all) > 0 {
+		keys = append(keys, all[rand.N(len(all))].Key())
+	}
+	ctx, cancel := context.WithTimeout(objstore.ReadOnce(ctx), checkTimeout)
+	defer cancel()
+	for _, key := range slices.Compact(keys) {
+		if err := c.read(ctx, coldobject.ID{}, cold.Damage{Key: key}); errors.Is(err, objstore.ErrNotFound) || err == io.EOF {
+			c.NotFound(key)
+		}
+	}
 }

@@ -2,7 +2,10 @@ package coldobject
 
 import (
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
+	"iter"
+	"sort"
 )
 
 // A block is a header and up to BlockSize bytes of payload. The header comes
@@ -101,4 +104,106 @@ func (p *packer) close() {
 	sealBlock(p.header, p.id, p.blocks, p.filled, p.sum)
 	p.blocks++
 	p.header, p.filled, p.sum = nil, 0, 0
+}
+
+// encodeEnds writes offsets as differences: the first from the beginning of
+// its range, each other from the one before.
+func encodeEnds(from, to uint64, ends []uint64) ([]byte, error) {
+	b := make([]byte, 0, 2*len(ends))
+	last := from
+	for _, end := range ends {
+		if end <= last || end > to {
+			return nil, fmt.Errorf("%w: record end %d after %d in [%d, %d)", ErrRange, end, last, from, to)
+		}
+		b = binary.AppendUvarint(b, end-last)
+		last = end
+	}
+	return b, nil
+}
+
+func (r *Range) encodeEnds() ([]byte, error) {
+	if r.Copied == nil {
+		return encodeEnds(r.From, r.To, r.Ends)
+	}
+	return joinEnds(r.From, r.To, r.Copied)
+}
+
+// joinEnds writes the ends that adjacent entries have.
+func joinEnds(from, to uint64, entries []Entry) ([]byte, error) {
+	var b []byte
+	at, last := from, from
+	for _, e := range entries {
+		if e.From != at {
+			return nil, fmt.Errorf("%w: an entry from %d on follows %d", ErrRange, e.From, at)
+		}
+		for end, rest := e.From, e.ends; len(rest) > 0; last = end {
+			delta, n := binary.Uvarint(rest)
+			end, rest = end+delta, rest[n:]
+			b = binary.AppendUvarint(b, end-last)
+		}
+		at = e.To
+	}
+	if at != to {
+		return nil, fmt.Errorf("%w: entries end at %d, not at %d", ErrRange, at, to)
+	}
+	return b, nil
+}
+
+// validEnds reports whether b is what encodeEnds writes for some offsets.
+func validEnds(from, to uint64, b []byte) bool {
+	for len(b) > 0 {
+		delta, n := binary.Uvarint(b)
+		if n <= 0 || delta == 0 || delta > to-from {
+			return false
+		}
+		from += delta
+		b = b[n:]
+	}
+	return true
+}
+
+// Ends returns the offsets within (from, to] at which records of the range end. There may be millions.
+func (e Entry) Ends(from, to uint64) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		mark := e.markBefore(from)
+		for end, b := mark.end, e.ends[mark.at:]; len(b) > 0; {
+			delta, n := binary.Uvarint(b)
+			b = b[n:]
+			if end += delta; end > to || end > from && !yield(end) {
+				return
+			}
+		}
+	}
+}
+
+// markEvery is about the number of bytes of a table of ends between two marks.
+const markEvery = 4 << 10
+
+// markMemory is the size of an endMark.
+const markMemory = 16
+
+// endMark is a place in a table of ends at which decoding can begin. Without marks, a reader that goes through a range
+// piece by piece would decode the table from its beginning for each piece. Marks are not stored.
+type endMark struct {
+	end uint64 // the last record end before the place
+	at  int    // index in the table
+}
+
+// markEnds returns the marks of a valid table of ends that begins at from. A short table has none.
+func markEnds(from uint64, table []byte) (marks []endMark) {
+	for at, next := 0, markEvery; next < len(table); {
+		delta, n := binary.Uvarint(table[at:])
+		if from, at = from+delta, at+n; at >= next {
+			marks, next = append(marks, endMark{from, at}), at+markEvery
+		}
+	}
+	return marks
+}
+
+// markBefore returns the last mark before which no record ends after a position.
+func (e Entry) markBefore(position uint64) endMark {
+	if i := sort.Search(len(e.marks), func(i int) bool { return e.marks[i].end > position }); i > 0 {
+		return e.marks[i-1]
+	}
+	return endMark{end: e.From}
 }

@@ -2,8 +2,12 @@ package coldobject
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"hash/crc32"
+	"io"
 	"slices"
 	"sort"
 	"strings"
@@ -134,4 +138,191 @@ func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 		return nil, fmt.Errorf("%w: %d bytes after the last range", ErrFormat, len(d.rest))
 	}
 	return x, nil
+}
+
+// minEntry is the fewest bytes that an entry is encoded in: a name of one byte
+// and five varints beside its length.
+const minEntry = 7
+
+// decoder takes fields off the front of an index. After a failure it returns
+// zeros.
+type decoder struct {
+	rest   []byte
+	failed bool
+}
+
+func (d *decoder) entry() Entry {
+	var e Entry
+	e.Name = stream.Name(d.bytes(uint64(stream.MaxStoredNameBytes)))
+	e.ID = d.uvarint()
+	e.From = d.bounded(stream.MaxOffset)
+	e.To = e.From + d.bounded(MaxData)
+	e.Offset = d.bounded(MaxData)
+	e.ends = d.bytes(MaxIndex)
+	d.failed = d.failed || e.Name == "" || e.To == e.From || !validEnds(e.From, e.To, e.ends)
+	return e
+}
+
+func (d *decoder) uvarint() uint64 {
+	v, n := binary.Uvarint(d.rest)
+	if n <= 0 {
+		d.failed, d.rest = true, nil
+		return 0
+	}
+	d.rest = d.rest[n:]
+	return v
+}
+
+func (d *decoder) bounded(limit uint64) uint64 {
+	v := d.uvarint()
+	if v > limit {
+		d.failed = true
+		return 0
+	}
+	return v
+}
+
+func (d *decoder) bytes(limit uint64) []byte {
+	n := d.bounded(limit)
+	if n > uint64(len(d.rest)) {
+		d.failed, d.rest = true, nil
+		return nil
+	}
+	p := d.rest[:n:n]
+	d.rest = d.rest[n:]
+	return p
+}
+
+// footerSize is the fixed size of the footer, the object's last bytes.
+const footerSize = 56
+
+// magic ends every object.
+const magic = "ursucold"
+
+// blockShift states BlockSize in the footer, as a power of two.
+const blockShift = 16
+
+// footer describes the rest of the object.
+type footer struct {
+	id       ID
+	ranges   int
+	data     uint64 // logical bytes
+	index    int    // bytes of the encoded index
+	indexSum uint32
+}
+
+func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+
+func (f footer) encode() []byte {
+	b := make([]byte, 4, footerSize)
+	b = binary.LittleEndian.AppendUint16(b, Version)
+	b = binary.LittleEndian.AppendUint16(b, blockShift)
+	b = binary.LittleEndian.AppendUint32(b, f.id.Group)
+	b = binary.LittleEndian.AppendUint32(b, uint32(f.ranges))
+	b = binary.LittleEndian.AppendUint64(b, f.id.Object)
+	b = binary.LittleEndian.AppendUint64(b, f.data)
+	b = binary.LittleEndian.AppendUint64(b, uint64(f.index))
+	b = binary.LittleEndian.AppendUint32(b, f.indexSum)
+	b = binary.LittleEndian.AppendUint32(b, 0)
+	b = append(b, magic...)
+	binary.LittleEndian.PutUint32(b, checksum(b[4:]))
+	return b
+}
+
+// decodeFooter reads the footer of an object that should be id and whose
+// object has size bytes.
+func decodeFooter(b []byte, id ID, size int64) (footer, error) {
+	switch {
+	case string(b[48:footerSize]) != magic:
+		return footer{}, fmt.Errorf("%w: no magic at its end", ErrFormat)
+	case checksum(b[4:footerSize]) != binary.LittleEndian.Uint32(b):
+		return footer{}, ErrChecksum
+	case binary.LittleEndian.Uint16(b[4:]) != Version:
+		return footer{}, versionError(binary.LittleEndian.Uint16(b[4:]))
+	case binary.LittleEndian.Uint16(b[6:]) != blockShift:
+		return footer{}, fmt.Errorf("%w: block size", ErrFormat)
+	}
+	f := footer{
+		id:       ID{Group: binary.LittleEndian.Uint32(b[8:]), Object: binary.LittleEndian.Uint64(b[16:])},
+		ranges:   int(binary.LittleEndian.Uint32(b[12:])),
+		data:     binary.LittleEndian.Uint64(b[24:]),
+		indexSum: binary.LittleEndian.Uint32(b[40:]),
+	}
+	index := binary.LittleEndian.Uint64(b[32:])
+	if f.data > MaxData || index > MaxIndex {
+		return footer{}, fmt.Errorf("%w: %d bytes of data, %d of index", ErrFormat, f.data, index)
+	}
+	f.index = int(index)
+	return f, f.check(id, size)
+}
+
+// check compares the footer with the id and size that the reader expects.
+func (f footer) check(id ID, size int64) error {
+	if f.id != id {
+		return fmt.Errorf("%w: it is %s", ErrFormat, f.id.Key())
+	}
+	if physicalSize(f.data)+int64(f.index)+footerSize != size {
+		return fmt.Errorf("%w: object of %d bytes", ErrFormat, size)
+	}
+	return nil
+}
+
+// tailSize is how much of an object's end is read at first: in most objects
+// it holds the footer and the whole index.
+const tailSize = 64 << 10
+
+// ReadIndex reads and verifies the index of an object whose object has size
+// bytes. Errors are *CorruptionError and those of the source.
+func ReadIndex(ctx context.Context, src Source, id ID, size int64) (*Index, error) {
+	index, err := readIndex(ctx, src, id, size)
+	if damagedCopy(src, err) {
+		return readIndex(ctx, src, id, size)
+	}
+	return index, err
+}
+
+func readIndex(ctx context.Context, src Source, id ID, size int64) (*Index, error) {
+	if size < footerSize {
+		return nil, corrupt(id, 0, ErrTruncated)
+	}
+	tail, err := readEnd(ctx, src, id, size, min(size, tailSize))
+	if err != nil {
+		return nil, err
+	}
+	f, err := decodeFooter(tail[len(tail)-footerSize:], id, size)
+	if err != nil {
+		return nil, corrupt(id, size-footerSize, err)
+	}
+	if missing := int64(f.index + footerSize - len(tail)); missing > 0 {
+		if tail, err = readEnd(ctx, src, id, size, int64(f.index+footerSize)); err != nil {
+			return nil, err
+		}
+	}
+	encoded := tail[len(tail)-footerSize-f.index:][:f.index]
+	return openIndex(encoded, f)
+}
+
+func openIndex(encoded []byte, f footer) (*Index, error) {
+	if checksum(encoded) != f.indexSum {
+		return nil, corrupt(f.id, physicalSize(f.data), ErrChecksum)
+	}
+	// Kept apart from the tail, the rest of which is not worth its memory.
+	x, err := decodeIndex(append([]byte(nil), encoded...), f.ranges, f.data)
+	if err != nil {
+		return nil, corrupt(f.id, physicalSize(f.data), err)
+	}
+	return x, nil
+}
+
+// readEnd reads the last n bytes of an object.
+func readEnd(ctx context.Context, src Source, id ID, size, n int64) ([]byte, error) {
+	tail := make([]byte, n)
+	got, err := src.ReadAt(ctx, tail, size-n)
+	switch {
+	case got == len(tail):
+		return tail, nil
+	case errors.Is(err, io.EOF):
+		return nil, corrupt(id, size-n+int64(got), ErrTruncated)
+	}
+	return nil, fmt.Errorf("read index of %s: %w", id.Key(), err)
 }

@@ -1,6 +1,22 @@
+// Package compaction decides which flushed ranges of a group's streams get another place, in a new
+// cold object.
+//
+// Small objects become large ones, and the ranges of a stream come together. Bytes are copied only to
+// an object, or a range, that is much larger than the one they were in, or as large as it should be.
+// So they are copied the more often the more pieces there were, but only by the logarithm of that:
+// written in a hundred pieces, they are uploaded three times at most.
+//
+// The package does not know the object store, and keeps nothing between two plans: any leader continues
+// where the one before it stopped.
 package compaction
 
-import "ursula/core/stream"
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"ursula/core/stream"
+)
 
 // The bounds of one object that is made.
 const (
@@ -80,4 +96,205 @@ func start(s *stream.Flushed, place int) uint64 {
 		return s.From
 	}
 	return s.Places[place-1].To
+}
+
+// growth is how many times larger than before the object or range is that bytes are copied to.
+// So the copies of a byte grow with the logarithm of the number of pieces.
+const growth = 12
+
+// weight is what streams have in an object.
+type weight struct {
+	object        uint64
+	bytes, places int
+}
+
+// full says that an object is as large as it should be.
+func (w weight) full() bool { return w.bytes >= maxBytes/8 || w.places >= maxPlaces/2 }
+
+// weigh weighs the objects that streams need.
+func weigh(v View, spared map[uint64]bool) map[uint64]weight {
+	all := make(map[uint64]weight)
+	v.EachFlushed(func(s *stream.Flushed) bool {
+		from := s.From
+		for _, p := range s.Places {
+			w := all[p.Object]
+			all[p.Object] = weight{p.Object, w.bytes + int(p.To-from), w.places + placeSize(s)}
+			from = p.To
+		}
+		return true
+	})
+	maps.DeleteFunc(all, func(object uint64, _ weight) bool { return spared[object] })
+	return all
+}
+
+// fitting returns as many stale objects as fit into one.
+func fitting(objects map[uint64]weight, stale map[uint64]bool) map[uint64]bool {
+	chosen, bytes := map[uint64]bool{}, 0
+	for object := range stale {
+		w, ok := objects[object]
+		if ok && (bytes == 0 || bytes+w.bytes <= maxBytes) {
+			chosen[object] = true
+			bytes += w.bytes
+		}
+	}
+	return chosen
+}
+
+// sparse returns the objects of a MiB or more of which streams need less than a quarter. Emptying one frees at least three times
+// what it copies. The places stand for the index, so that a copy is never sparse itself.
+func sparse(objects map[uint64]weight, size func(object uint64) int64) map[uint64]bool {
+	found := map[uint64]bool{}
+	if size == nil {
+		return found
+	}
+	for object, w := range objects {
+		if n := size(object); n >= 1<<20 && 4*int64(w.bytes+w.places) < n {
+			found[object] = true
+		}
+	}
+	return found
+}
+
+// small chooses small objects that together make a full one, or one that is much larger than each
+// of them.
+func small(objects map[uint64]weight) map[uint64]bool {
+	all := slices.SortedFunc(maps.Values(objects), func(a, b weight) int {
+		return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object))
+	})
+	all = slices.DeleteFunc(all, weight.full)
+	enough, bytes := 0, 0
+	for i, w := range all {
+		if bytes+w.bytes > maxBytes {
+			enough = i
+			break
+		}
+		if bytes += w.bytes; bytes >= growth*w.bytes {
+			enough = i + 1
+		}
+	}
+	chosen := map[uint64]bool{}
+	for _, w := range all[:enough] {
+		chosen[w.object] = true
+	}
+	return chosen
+}
+
+// emptying copies all that streams have in some objects.
+func emptying(v View, objects map[uint64]bool) []Copy {
+	var p plan
+	v.EachFlushed(func(s *stream.Flushed) bool {
+		for first := 0; first < len(s.Places); first++ {
+			last := first
+			for last < len(s.Places) && objects[s.Places[last].Object] {
+				last++
+			}
+			if last > first && !p.add(s, first, last) {
+				return false
+			}
+			first = last
+		}
+		return true
+	})
+	return p.copies
+}
+
+const (
+	oneRead  = 8 << 20 // bytes that a reader gets with one request
+	fewReads = 4       // a stream that nobody writes to any more needs no more requests, beside those for its size
+)
+
+// joining copies ranges of streams that have many.
+func joining(v View, now int64, spared map[uint64]bool) []Copy {
+	var p plan
+	v.EachFlushed(func(s *stream.Flushed) bool {
+		if len(s.Places) <= fewReads {
+			return true
+		}
+		for _, r := range runs(s, settled(s, now), spared) {
+			if !p.add(s, r.first, r.last) {
+				return false
+			}
+		}
+		return true
+	})
+	return p.copies
+}
+
+// settled says that a stream was left alone for long, compared with the time in which it was used.
+func settled(s *stream.Flushed, now int64) bool {
+	const hour = 3600_000
+	return now-s.Touched > max(hour, (s.Touched-s.Created)/4)
+}
+
+// run is places[first:last] of a stream.
+type run struct {
+	first, last int
+	bytes       uint64
+}
+
+// runs returns which places of a stream to put together.
+func runs(s *stream.Flushed, settled bool, spared map[uint64]bool) []run {
+	all := make([]run, len(s.Places))
+	total := uint64(0)
+	for i, p := range s.Places {
+		all[i] = run{i, i + 1, p.To - start(s, i)}
+		total += all[i].bytes
+		if spared[p.Object] {
+			all[i].bytes = maxBytes // nothing is joined with it
+		}
+	}
+	for limit := uint64(1); limit < oneRead; limit *= 2 {
+		all = join(all, limit)
+	}
+	if most := fewReads + int(total/oneRead); settled {
+		for len(all) > most {
+			if !joinSmallest(&all) {
+				break
+			}
+		}
+	}
+	var more []run
+	for _, r := range all {
+		if r.last-r.first > 1 {
+			more = append(more, r)
+		}
+	}
+	return more
+}
+
+// join joins adjacent runs of at most limit bytes each that are much more together.
+func join(all []run, limit uint64) (joined []run) {
+	for i := 0; i < len(all); {
+		sum, j := uint64(0), i
+		for j < len(all) && all[j].bytes <= limit && sum+all[j].bytes <= maxBytes {
+			sum += all[j].bytes
+			j++
+		}
+		if sum >= growth*limit {
+			joined = append(joined, run{all[i].first, all[j-1].last, sum})
+			i = j
+			continue
+		}
+		j = max(j, i+1)
+		joined = append(joined, all[i:j]...)
+		i = j
+	}
+	return joined
+}
+
+// joinSmallest joins the two adjacent runs that are the smallest together.
+func joinSmallest(all *[]run) bool {
+	best, least := -1, uint64(maxBytes)
+	for i := 1; i < len(*all); i++ {
+		if sum := (*all)[i-1].bytes + (*all)[i].bytes; sum < least {
+			best, least = i, sum
+		}
+	}
+	if best < 0 {
+		return false
+	}
+	a := *all
+	a[best-1] = run{a[best-1].first, a[best].last, least}
+	*all = append(a[:best], a[best+1:]...)
+	return true
 }

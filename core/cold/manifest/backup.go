@@ -47,7 +47,7 @@ func (id BackupID) key(group uint32) string {
 	return BackupsPrefix + id.Name + "/" + id.Request + "/" + strings.TrimSuffix(coldobject.Prefix(group), "/") + ".json"
 }
 
-// WriteBackup puts the part of a group into the bucket, in the place of an earlier one.
+// WriteBackup puts the part of a group into the object store, in the place of an earlier one.
 func WriteBackup(ctx context.Context, b objstore.Store, id BackupID, part *BackupPart) error {
 	data, err := seal(part)
 	if err != nil {

@@ -71,14 +71,14 @@ func FuzzDocument(f *testing.F) {
 	f.Add([]byte(`{"version":1}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var id, again Identity
-		if open(identityKey, data, &id) != nil {
+		if open(IdentityKey, data, &id) != nil {
 			return
 		}
 		data, err := seal(id)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := open(identityKey, data, &again); err != nil || id != again {
+		if err := open(IdentityKey, data, &again); err != nil || id != again {
 			t.Fatalf("%+v became %+v: %v", id, again, err)
 		}
 	})

@@ -63,7 +63,7 @@ func TestGolden(t *testing.T) {
 	}
 	compare(t, "heartbeat.v1.json", heartbeat)
 
-	b := openBucket(t)
+	b := openStore(t)
 	for key, content := range map[string][]byte{"heartbeat.json": heartbeat, "g00003/root.json": root, "identity.json": identity, "backups/b/r/g00003.json": part} {
 		if err := b.Put(t.Context(), key, content); err != nil {
 			t.Fatal(err)

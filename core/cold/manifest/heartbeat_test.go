@@ -14,7 +14,7 @@ import (
 // TestHeartbeatsOfTwoLeaders lets a leader of group 0 write on after another one has begun.
 func TestHeartbeatsOfTwoLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := openBucket(t)
+		b := openStore(t)
 		first, second := manifest.NewHeartbeatWriter(b, store), manifest.NewHeartbeatWriter(b, store)
 		write := func(w *manifest.HeartbeatWriter, term uint64, groups ...manifest.GroupStatus) error {
 			asked := time.Now()
@@ -47,7 +47,7 @@ func TestHeartbeatsOfTwoLeaders(t *testing.T) {
 	})
 }
 
-// deaf is a bucket whose answers to writes are lost.
+// deaf is an object store whose answers to writes are lost.
 type deaf struct{ objstore.Conditional }
 
 func (d deaf) Create(ctx context.Context, key string, parts ...[]byte) (objstore.Version, error) {
@@ -61,7 +61,7 @@ func (d deaf) Replace(ctx context.Context, key string, old objstore.Version, par
 }
 
 func TestAHeartbeatWhoseAnswerIsLost(t *testing.T) {
-	w := manifest.NewHeartbeatWriter(deaf{openBucket(t)}, store)
+	w := manifest.NewHeartbeatWriter(deaf{openStore(t)}, store)
 	for range 2 {
 		if err := w.Write(t.Context(), 1, []manifest.GroupStatus{{Term: 1}}, time.Now()); err != nil {
 			t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 
 var store = manifest.Identity{Store: "S", Epoch: 1, Groups: 6, Slots: 65538}
 
-func openBucket(t testing.TB) *dirstore.Store {
+func openStore(t testing.TB) *dirstore.Store {
 	t.Helper()
 	b, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "cold"})
 	if err != nil {

@@ -4,16 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"ursula/core/objstore"
+	"ursula/core/stream/slot"
 )
 
 const (
-	identityKey      = "identity.json"
+	// IdentityKey is the key of the object that holds the Identity.
+	IdentityKey      = "identity.json"
 	maxIdentityBytes = 16 << 10
 )
 
-// Identity says whose bucket this is. All fields are set once, except that a restore
+// Identity says whose object store this is. All fields are set once, except that a restore
 // counts the epoch up.
 type Identity struct {
 	Store  string `json:"store"` // random: tells the store from any other
@@ -27,22 +30,22 @@ type Identity struct {
 	Parent string `json:"parent,omitempty"`
 }
 
-// Claim makes the bucket the store's own, or checks that it is. The error wraps ErrForeign, ErrFenced when the store was restored since, or an error of
-// the bucket; after the latter the claim can be repeated.
+// Claim records the cluster's identity in the object store, or checks that it is there. The error
+// wraps ErrForeign, or ErrFenced if the cluster was restored since. After any other error the claim can be repeated.
 func Claim(ctx context.Context, b objstore.Conditional, want Identity) error {
 	data, err := seal(want)
 	if err != nil {
 		return err
 	}
-	_, unclear := b.Create(ctx, identityKey, data)
+	_, unclear := b.Create(ctx, IdentityKey, data)
 	present, err := ReadIdentity(ctx, b)
 	if err != nil {
-		return fmt.Errorf("claim the bucket: %w", errors.Join(err, unclear))
+		return fmt.Errorf("claim the object store: %w", errors.Join(err, unclear))
 	}
 	return present.admits(want)
 }
 
-// ReadIdentity returns the identity of a bucket. The error wraps objstore.ErrNotFound when no
+// ReadIdentity returns the identity of an object store. The error wraps objstore.ErrNotFound when no
 // store has claimed it.
 func ReadIdentity(ctx context.Context, b objstore.Conditional) (Identity, error) {
 	id, _, err := readIdentity(ctx, b)
@@ -50,11 +53,11 @@ func ReadIdentity(ctx context.Context, b objstore.Conditional) (Identity, error)
 }
 
 func readIdentity(ctx context.Context, b objstore.Conditional) (id Identity, _ objstore.Version, err error) {
-	data, version, err := b.Read(ctx, identityKey, maxIdentityBytes)
+	data, version, err := b.Read(ctx, IdentityKey, maxIdentityBytes)
 	if err != nil {
 		return id, "", err
 	}
-	return id, version, open(identityKey, data, &id)
+	return id, version, open(IdentityKey, data, &id)
 }
 
 func (id Identity) admits(want Identity) error {
@@ -63,18 +66,102 @@ func (id Identity) admits(want Identity) error {
 		return nil
 	case id.Store != want.Store:
 		return fmt.Errorf("%w: %s names store %s, and this is %s: choose another bucket or prefix for --cold",
-			ErrForeign, identityKey, id.Store, want.Store)
+			ErrForeign, IdentityKey, id.Store, want.Store)
 	case id.Epoch > want.Epoch:
-		return fencedByRestore(identityKey, id.Epoch, want.Epoch)
+		return fencedByRestore(IdentityKey, id.Epoch, want.Epoch)
 	case id.Epoch < want.Epoch:
-		return fmt.Errorf("%w: %s has epoch %d, and this data directory is of epoch %d: the bucket is a copy from "+
-			"before a restore; choose the bucket that the store used last", ErrForeign, identityKey, id.Epoch, want.Epoch)
+		return fmt.Errorf("%w: %s has epoch %d, and this data directory is of epoch %d: the object store is a copy from "+
+			"before a restore; choose the one that the cluster used last", ErrForeign, IdentityKey, id.Epoch, want.Epoch)
 	}
 	return fmt.Errorf("%w: %s has %d groups and %d slots, and this store has %d and %d: choose another bucket "+
-		"or prefix for --cold", ErrForeign, identityKey, id.Groups, id.Slots, want.Groups, want.Slots)
+		"or prefix for --cold", ErrForeign, IdentityKey, id.Groups, id.Slots, want.Groups, want.Slots)
 }
 
 func fencedByRestore(key string, has, want uint64) error {
 	return fmt.Errorf("%w: %s has epoch %d, and this data directory is of epoch %d: another cluster was restored "+
 		"or recovered from the object store", ErrFenced, key, has, want)
+}
+
+// CheckOwner reads the identity of an object store that was claimed earlier. The error wraps
+// ErrFenced if a restore or a recovery has raised its epoch since, and ErrForeign if another store
+// has replaced it.
+func CheckOwner(ctx context.Context, b objstore.Conditional, own Identity) error {
+	present, err := ReadIdentity(ctx, b)
+	if err != nil || present.Store == own.Store && present.Epoch <= own.Epoch {
+		return err
+	}
+	return present.admits(own)
+}
+
+// Succeed replaces the identity of a store with that of a restored cluster, usually of the next
+// epoch. The error wraps objstore.ErrConflict if the store does not have the old identity any more.
+// Writers of earlier epochs are fenced as soon as the roots are claimed in the new one.
+func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) error {
+	present, version, err := readIdentity(ctx, b)
+	if err != nil {
+		return err
+	}
+	if present != old {
+		return fmt.Errorf("%w: another restore has replaced %s", objstore.ErrConflict, IdentityKey)
+	}
+	data, err := seal(next)
+	if err != nil {
+		return err
+	}
+	_, err = b.Replace(ctx, IdentityKey, version, data)
+	return err
+}
+
+// Groups split: one gives slots to a new group, which has a greater number than all others. So a slot is
+// the group's with the greatest number that claims it, and what lesser ones say of it is old.
+
+// ShareOf returns the slots of a group by what its root or its status says. Both say nothing if a build wrote
+// them that knows no splits, or if the group has no checkpoint yet.
+func (id *Identity) ShareOf(group uint32, said *slot.Share) slot.Share {
+	switch {
+	case said != nil:
+		return *said
+	case int(group) < id.Groups:
+		return slot.First(uint32(id.Groups), group)
+	}
+	return slot.Share{}
+}
+
+// Owner returns the group that has a slot. ok is false if no leader has confirmed a group with it.
+func (h *Heartbeat) Owner(id *Identity, slot uint32) (group uint32, ok bool) {
+	for i, g := range slices.Backward(h.Groups) {
+		if g.Term != 0 && id.ShareOf(uint32(i), g.Share).Has(slot) {
+			return uint32(i), true
+		}
+	}
+	return 0, false
+}
+
+// Lists reports whether the heartbeat tells of a group's root.
+func (h *Heartbeat) Lists(group uint32) bool {
+	return int(group) < len(h.Groups) && h.Groups[group].Term != 0
+}
+
+// replaces reports whether the status of a group may take the place of the one before. If the group has fewer
+// slots now, the groups behind it must have the others: their streams would be nowhere.
+func (id *Identity) replaces(group uint32, next, before *GroupStatus, behind []GroupStatus) bool {
+	now, had := id.ShareOf(group, next.Share), id.ShareOf(group, before.Share)
+	if before.Term == 0 || now == had {
+		return true
+	}
+	complete := true
+	had.EachSlot(func(slot uint32) {
+		complete = complete && (now.Has(slot) || slices.ContainsFunc(behind, func(g GroupStatus) bool {
+			return g.Term != 0 && g.Share != nil && g.Share.Has(slot)
+		}))
+	})
+	return complete
+}
+
+func (r *Root) divided() bool { return r.Share != nil }
+
+func (p *BackupPart) divided() bool { return p.Root.divided() }
+
+func (h *Heartbeat) divided() bool {
+	return slices.ContainsFunc(h.Groups, func(g GroupStatus) bool { return g.Share != nil })
 }

@@ -8,8 +8,8 @@ import (
 	"ursula/core/cold/manifest/manifesttest"
 )
 
-func TestClaimOfABucket(t *testing.T) {
-	b := openBucket(t)
+func TestClaimOfAStore(t *testing.T) {
+	b := openStore(t)
 	for range 2 {
 		if err := manifest.Claim(t.Context(), b, store); err != nil {
 			t.Fatal(err)

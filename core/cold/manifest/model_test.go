@@ -13,12 +13,12 @@ import (
 )
 
 // TestLeadersThatAllBelieve lets leaders of several terms and epochs replace one root over
-// a bucket that loses requests, loses answers and delivers late. Each leader may be paused
-// whenever it turns to the bucket.
+// an object store that loses requests, loses answers and delivers late. Each leader may be paused
+// whenever it turns to the object store.
 func TestLeadersThatAllBelieve(t *testing.T) {
 	fenced, late := 0, 0
 	for seed := range uint64(1000) {
-		w := &world{T: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), bucket: openBucket(t)}
+		w := &world{T: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), objects: openStore(t)}
 		w.run(
 			&leader{epoch: 1, term: 1, applied: 100}, &leader{epoch: 1, term: 2, applied: 200},
 			&leader{epoch: 1, term: 3, applied: 300}, &leader{epoch: 2, term: 1, applied: 10},
@@ -34,12 +34,12 @@ func TestLeadersThatAllBelieve(t *testing.T) {
 	}
 }
 
-// world is a bucket that leaders share, and what must be true of the root in it.
+// world is an object store that leaders share, and what must be true of the root in it.
 type world struct {
 	*testing.T
 	seed            uint64
 	rng             *rand.Rand
-	bucket          objstore.Conditional
+	objects         objstore.Conditional
 	reliable        bool
 	late            []func() (objstore.Version, error)
 	root            manifest.Root // the newest one seen
@@ -50,7 +50,7 @@ func (w *world) fail(what string, about any) {
 	w.Errorf("seed %d: %s: %+v", w.seed, what, about)
 }
 
-// run lets a random leader go on to its next use of the bucket, until all are through.
+// run lets a random leader go on to its next use of the object store, until all are through.
 func (w *world) run(leaders ...*leader) {
 	var running []func() (struct{}, bool)
 	for i, l := range leaders {
@@ -103,7 +103,7 @@ func (w *world) deliver(now bool) {
 
 // judge compares a root that was just written with the one before it.
 func (w *world) judge() {
-	now, err := manifest.ReadRoot(w.Context(), w.bucket, 3)
+	now, err := manifest.ReadRoot(w.Context(), w.objects, 3)
 	if err != nil {
 		w.fail("the root cannot be read", err)
 		return
@@ -132,7 +132,7 @@ type leader struct {
 func (l *leader) lead() {
 	id := store
 	id.Epoch = l.epoch
-	l.writer = manifest.NewWriter(faulty{l.bucket, l}, id, 3)
+	l.writer = manifest.NewWriter(faulty{l.objects, l}, id, 3)
 	for claimed := false; !claimed && !l.stopped && !l.Failed(); {
 		_, err := l.writer.Claim(l.Context(), l.term)
 		claimed = err == nil
@@ -170,7 +170,7 @@ func (l *leader) judgeAnswer(err error) {
 	}
 }
 
-// faulty is the bucket as a leader sees it.
+// faulty is the object store as a leader sees it.
 type faulty struct {
 	objstore.Conditional
 	*leader

@@ -11,7 +11,7 @@ import (
 
 // The heartbeat names an owner for each slot while a group splits, and it is the old one until the new one has a root.
 func TestEachSlotHasAnOwnerWhileGroupsSplit(t *testing.T) {
-	b := openBucket(t)
+	b := openStore(t)
 	id := manifest.Identity{Store: "s", Epoch: 1, Groups: 2}
 	kept, given, _ := slot.First(2, 1).Halve()
 	w := manifest.NewHeartbeatWriter(b, id)

@@ -12,7 +12,7 @@ import (
 )
 
 func TestLookup(t *testing.T) {
-	b := openBucket(t)
+	b := openStore(t)
 	root, want := layers(t, b)
 	w := manifest.NewWriter(b, store, 3)
 	if _, err := w.Claim(t.Context(), 1); err != nil {
@@ -52,7 +52,7 @@ func (c *counting) Read(ctx context.Context, key string, limit int64) ([]byte, o
 
 // TestReadersRenewTheRootOnce lets many readers find that the object of their root is gone.
 func TestReadersRenewTheRootOnce(t *testing.T) {
-	b := &counting{Conditional: openBucket(t)}
+	b := &counting{Conditional: openStore(t)}
 	w := manifest.NewWriter(b, store, 3)
 	if _, err := w.Claim(t.Context(), 1); err != nil {
 		t.Fatal(err)

@@ -1,6 +1,17 @@
 package manifest
 
-import "sort"
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sort"
+	"unicode/utf8"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
+)
 
 // Table says where the blocks of a table lie.
 type Table struct {
@@ -35,4 +46,200 @@ func (t *Table) find(name string) (Block, bool) {
 		return Block{}, false
 	}
 	return t.Blocks[after-1], true
+}
+
+// A root can have thousands of blocks. Most lie behind one another: they form a run, which
+// names its object and first offset once.
+type (
+	tableJSON struct {
+		Runs []run `json:"runs"`
+	}
+	run struct {
+		Object  uint64   `json:"object"`
+		Offset  uint64   `json:"offset"` // of the first block
+		Lengths []uint32 `json:"lengths"`
+		Firsts  []string `json:"firsts"`
+	}
+)
+
+var errTable = errors.New("malformed table")
+
+// MarshalJSON implements json.Marshaler. It refuses what could not be read.
+func (t Table) MarshalJSON() ([]byte, error) {
+	out := tableJSON{Runs: []run{}}
+	for i, b := range t.Blocks {
+		if i == 0 || !t.Blocks[i-1].precedes(b) {
+			out.Runs = append(out.Runs, run{Object: b.Object, Offset: b.Offset})
+		}
+		r := &out.Runs[len(out.Runs)-1]
+		r.Lengths = append(r.Lengths, b.Length)
+		r.Firsts = append(r.Firsts, b.First)
+	}
+	if err := t.check(); err != nil {
+		return nil, err
+	}
+	return json.Marshal(out)
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (t *Table) UnmarshalJSON(data []byte) error {
+	var in tableJSON
+	if err := json.Unmarshal(data, &in); err != nil {
+		return err
+	}
+	*t = Table{}
+	for _, r := range in.Runs {
+		if len(r.Lengths) != len(r.Firsts) {
+			return errTable
+		}
+		for i, length := range r.Lengths {
+			t.Blocks = append(t.Blocks, Block{First: r.Firsts[i], Object: r.Object, Offset: r.Offset, Length: length})
+			r.Offset += uint64(length)
+		}
+	}
+	return t.check()
+}
+
+func (t *Table) check() error {
+	for i, b := range t.Blocks {
+		outside := b.Offset > coldobject.MaxData || uint64(b.Length) > coldobject.MaxData-b.Offset
+		if outside || b.Length == 0 || i > 0 && b.First <= t.Blocks[i-1].First {
+			return errTable
+		}
+	}
+	return nil
+}
+
+// BlockSize is how many bytes a block of a table has at least, except for the last one.
+const BlockSize = 64 << 10
+
+// TableWriter packs entries into the blocks of a table. The zero value is ready.
+type TableWriter struct {
+	blocks [][]byte // apart, so that a large table needs no room to grow
+	size   uint64
+	table  Table
+	open   bool // the last block takes more
+	last   string
+}
+
+// Add appends a copy of the entry of a stream; a nil one is a tombstone. Names are UTF-8, and each
+// comes after all earlier ones in the order of bytes; Add panics otherwise, for a table out
+// of order hides streams.
+func (w *TableWriter) Add(name string, entry []byte) {
+	if name <= w.last || !utf8.ValidString(name) {
+		panic(fmt.Sprintf("manifest: name %q after %q in a table", name, w.last))
+	}
+	if !w.open {
+		w.table.Blocks = append(w.table.Blocks, Block{First: separator(w.last, name), Offset: w.size})
+		w.blocks = append(w.blocks, make([]byte, 0, BlockSize+BlockSize/16))
+		w.open = true
+	}
+	block := &w.blocks[len(w.blocks)-1]
+	before := len(*block)
+	*block = appendEntry(*block, name, entry)
+	w.size += uint64(len(*block) - before)
+	w.last = name
+	w.table.Blocks[len(w.table.Blocks)-1].Length = uint32(len(*block))
+	w.open = len(*block) < BlockSize
+}
+
+// Finish returns the table's blocks, their size together, and the table, with offsets in these bytes.
+// A table without entries has no blocks.
+func (w *TableWriter) Finish() (blocks [][]byte, size uint64, t Table) {
+	return w.blocks, w.size, w.table
+}
+
+// separator returns the shortest text that is after last and not after name.
+func separator(last, name string) string {
+	n := 0
+	for n < len(last) && last[n] == name[n] {
+		n++
+	}
+	for n++; n < len(name) && !utf8.RuneStart(name[n]); n++ {
+	}
+	return name[:n]
+}
+
+// appendEntry writes the length of the name, the name, the length of the entry plus one
+// (0 for a tombstone), and the entry.
+func appendEntry(b []byte, name string, entry []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(name)))
+	b = append(b, name...)
+	if entry == nil {
+		return binary.AppendUvarint(b, 0)
+	}
+	b = binary.AppendUvarint(b, uint64(len(entry))+1)
+	return append(b, entry...)
+}
+
+// readBlock returns the bytes of a block. They may be more than one read can get.
+func readBlock(ctx context.Context, b objstore.Store, group uint32, at Block) (data []byte, err error) {
+	id := coldobject.ID{Group: group, Object: at.Object}
+	src := objstore.Source{Store: b, Key: id.Key()}
+	for left := uint64(at.Length); left > 0; left = uint64(at.Length) - uint64(len(data)) {
+		offset, n := at.Offset+uint64(len(data)), min(left, coldobject.MaxRead)
+		parts, err := coldobject.Read(ctx, src, id, offset, n, make([]byte, coldobject.Space(offset, n)))
+		if err != nil {
+			return nil, fmt.Errorf("read a table: %w", err)
+		}
+		for _, part := range parts {
+			data = append(data, part...)
+		}
+	}
+	return data, nil
+}
+
+// entries goes through one or more blocks. The checksums of the cold object vouch for
+// the bytes.
+type entries struct {
+	rest  []byte
+	name  string // begins as a name that all others come after
+	entry []byte // nil for a tombstone; shares the block's memory
+	err   error
+}
+
+// next goes to the next entry and reports whether there is one.
+func (e *entries) next() bool {
+	if len(e.rest) == 0 {
+		return false
+	}
+	last := e.name
+	e.name = string(e.take(0))
+	e.entry = nil
+	if e.err == nil && len(e.rest) > 0 && e.rest[0] == 0 {
+		e.rest = e.rest[1:]
+	} else {
+		e.entry = e.take(1)
+	}
+	if e.err == nil && e.name <= last {
+		e.fail()
+	}
+	return e.err == nil
+}
+
+// take returns the bytes behind their length, which was written with something added.
+func (e *entries) take(added uint64) []byte {
+	length, n := binary.Uvarint(e.rest)
+	if n <= 0 || length < added || length-added > uint64(len(e.rest)-n) {
+		e.fail()
+		return nil
+	}
+	end := n + int(length-added)
+	taken := e.rest[n:end:end]
+	e.rest = e.rest[end:]
+	return taken
+}
+
+func (e *entries) fail() {
+	e.rest, e.err = nil, fmt.Errorf("%w: a block of a table after %q", ErrDamaged, e.name)
+}
+
+// find returns the entry of a name: nil for a tombstone, false for none.
+func (e *entries) find(name string) (entry []byte, found bool) {
+	for e.next() && e.name <= name {
+		if e.name == name {
+			return e.entry, true
+		}
+	}
+	return nil, false
 }

@@ -31,7 +31,7 @@ func layers(t *testing.T, b objstore.Store) (*manifest.Root, map[string]string) 
 }
 
 func TestEachMergesTables(t *testing.T) {
-	b := openBucket(t)
+	b := openStore(t)
 	root, want := layers(t, b)
 	if blocks := len(root.Tables[0].Blocks); blocks < 4 {
 		t.Fatalf("only %d blocks", blocks)
@@ -50,7 +50,7 @@ func TestEachMergesTables(t *testing.T) {
 }
 
 func TestEachStopsAtErrors(t *testing.T) {
-	b := openBucket(t)
+	b := openStore(t)
 	root, _ := layers(t, b)
 	stop := errors.New("stop")
 	if err := manifest.Each(t.Context(), b, root, func(string, []byte) error { return stop }); err != stop {
@@ -79,7 +79,7 @@ func TestNamesOutOfOrderPanic(t *testing.T) {
 // TestLargeRootStaysSmall writes the largest root that a group has in practice: 9 tables of
 // 300 blocks each, for some million streams.
 func TestLargeRootStaysSmall(t *testing.T) {
-	b := openBucket(t)
+	b := openStore(t)
 	root := manifest.Root{}
 	for object := range uint64(9) {
 		var w manifest.TableWriter
@@ -104,13 +104,13 @@ func TestLargeRootStaysSmall(t *testing.T) {
 	}
 	back, err := manifest.ReadRoot(t.Context(), b, 3)
 	if err != nil || !slices.Equal(back.Tables[8].Blocks, root.Tables[8].Blocks) {
-		t.Errorf("the blocks are others after the way through the bucket: %v", err)
+		t.Errorf("the blocks are others after the way through the object store: %v", err)
 	}
 }
 
 // TestLargeEntry takes an entry through that is larger than one read of a cold object.
 func TestLargeEntry(t *testing.T) {
-	b := openBucket(t)
+	b := openStore(t)
 	large := strings.Repeat("ranges, ", 9<<17)
 	root := &manifest.Root{Group: 3, Tables: []manifest.Table{
 		putTable(t, b, 3, 1, item{"v1/a", "small"}, item{"v1/b", large}, item{"v1/c", "small"}),

@@ -12,7 +12,7 @@ import (
 )
 
 func TestLaterLeaderFences(t *testing.T) {
-	b := openBucket(t)
+	b := openStore(t)
 	old, next := manifest.NewWriter(b, store, 3), manifest.NewWriter(b, store, 3)
 	if err := old.Write(t.Context(), manifest.Root{Applied: 1}); err == nil {
 		t.Fatal("a root was written before the claim")
@@ -43,7 +43,7 @@ func TestLaterLeaderFences(t *testing.T) {
 	}
 }
 
-// mute is a bucket that replaces objects and loses the answer.
+// mute is an object store that replaces objects and loses the answer.
 type mute struct {
 	objstore.Conditional
 	replaced int
@@ -56,7 +56,7 @@ func (m *mute) Replace(ctx context.Context, key string, old objstore.Version, pa
 }
 
 func TestLostAnswerIsReadBack(t *testing.T) {
-	b := &mute{Conditional: openBucket(t)}
+	b := &mute{Conditional: openStore(t)}
 	w := manifest.NewWriter(b, store, 3)
 	if _, err := w.Claim(t.Context(), 1); err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestLostAnswerIsReadBack(t *testing.T) {
 
 // TestDamagedRoot follows the advice that the error gives.
 func TestDamagedRoot(t *testing.T) {
-	b := openBucket(t)
+	b := openStore(t)
 	w := manifest.NewWriter(b, store, 3)
 	if _, err := w.Claim(t.Context(), 1); err != nil {
 		t.Fatal(err)

@@ -1,11 +1,34 @@
+// Package blockcache keeps pieces of the objects of another store in memory and on the
+// local disk, and asks that store for as little as it can.
+//
+// It is for objects that never change under a key that is never used again. An object is
+// cut into chunks. One request loads a window of chunks next to each other: the few that
+// a reader needs, and more with each step of a reader that goes through an object. Windows
+// stay in memory, and their chunks are written to the disk behind them.
+//
+// Invariants:
+//   - readers of the same chunk share a request, which ends when nobody waits for it;
+//   - an error is given to those who wait, unchanged, and never kept;
+//   - memory and disk have a budget each. Without room in memory a reader asks the store
+//     below by itself; without a disk that works there is no cache on disk;
+//   - what was read through once leaves before what was read again: a reader of
+//     everything takes no room from the others.
+//
+// The package does not check what the disk gives back, because its readers do: every part
+// of a cold object has a checksum. A reader that finds damage calls Forget and reads again.
+// DESIGN.md beside this file says why.
 package blockcache
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"iter"
 	"path"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs"
@@ -76,8 +99,8 @@ func (c chunk) plus(n int64) chunk { return chunk{c.key, c.n + n} }
 // chunksOf is how many chunks so many bytes take.
 func chunksOf(bytes int64) int64 { return (bytes + chunkBytes - 1) / chunkBytes }
 
-// Open returns a Cache in front of a bucket. The cache on disk begins empty, whatever an
-// earlier process left in the directory. Close it before the bucket.
+// Open returns a Cache in front of a store. The cache on disk begins empty, whatever an
+// earlier process left in the directory. Close it before the store.
 func Open(store objstore.Store, o Options) (*Cache, error) {
 	if o.Memory == 0 {
 		o.Memory = DefaultMemory
@@ -187,4 +210,112 @@ func remember[K comparable, V any](m map[K]V, limit int, k K, v V) {
 		}
 	}
 	m[k] = v
+}
+
+// Stats are a Cache's counts since it was opened, and what it holds.
+type Stats struct {
+	Memory Reads // answered from memory
+	Disk   Reads // answered from the disk
+	Waits  Reads // that had to wait for a request
+	Alone  int64 // reads that asked the store by themselves, because memory was full
+
+	Requests    int64 // for windows, hedges included
+	Hedges      int64
+	LoadedBytes int64
+
+	DiskFailures int64
+	MemoryBytes  int64 // that are held
+	DiskBytes    int64
+}
+
+// Reads are those of one kind. A read that crosses a chunk may count more than once.
+type Reads struct{ Count, Bytes int64 }
+
+// Stats returns the counts. It may be called concurrently with everything.
+func (c *Cache) Stats() Stats {
+	n := &c.count
+	s := Stats{
+		Memory: n.memory.reads(), Disk: n.disk.reads(), Waits: n.waits.reads(), Alone: n.alone.Load(),
+		Requests: n.requests.Load(), Hedges: n.hedges.Load(), LoadedBytes: n.loaded.Load(),
+		DiskFailures: n.diskFailures.Load(),
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.MemoryBytes = c.used
+	if c.disk != nil {
+		s.DiskBytes = int64(len(c.disk.slots)) * slotBytes
+	}
+	return s
+}
+
+type counters struct {
+	memory, disk, waits      tally
+	alone                    atomic.Int64
+	requests, hedges, loaded atomic.Int64
+	diskFailures             atomic.Int64
+}
+
+type tally struct{ count, bytes atomic.Int64 }
+
+func (t *tally) add(bytes int) {
+	t.count.Add(1)
+	t.bytes.Add(int64(bytes))
+}
+
+func (t *tally) reads() Reads { return Reads{Count: t.count.Load(), Bytes: t.bytes.Load()} }
+
+// clearEvery bounds how long the cache keeps a copy. Other nodes delete objects without telling this one.
+const clearEvery = 12 * time.Hour
+
+// Clear forgets all copies and empties the file on disk.
+func (c *Cache) Clear() error {
+	if c.disk != nil {
+		c.disk.writing.Lock() // no chunk is on its way into the file
+		defer c.disk.writing.Unlock()
+	}
+	c.forgetAll()
+	if c.disk == nil {
+		return nil
+	}
+	if err := errors.Join(c.disk.file.Truncate(0), c.disk.file.Sync()); err != nil {
+		c.count.diskFailures.Add(1)
+		return fmt.Errorf("empty the block cache: %w", err)
+	}
+	return nil
+}
+
+func (c *Cache) forgetAll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.drops++
+	clear(c.sizes)
+	for _, w := range c.windows {
+		c.unlink(w)
+	}
+	if d := c.disk; d != nil {
+		for _, s := range d.slots {
+			d.drop(s)
+		}
+		d.made, d.free = 0, nil
+	}
+}
+
+// ClearRegularly clears the cache twice a day until ctx ends. It must return before Close is called.
+func (c *Cache) ClearRegularly(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(clearEvery):
+			_ = c.Clear() // Stats counts the failure, and the next round tries again
+		}
+	}
+}
+
+// RemoveFile removes what a killed process left in a directory that no Cache uses now.
+func RemoveFile(files vfs.FS, dir string) error {
+	if err := files.Remove(path.Join(dir, fileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove the block cache of an earlier start: %w", err)
+	}
+	return nil
 }

@@ -54,7 +54,7 @@ func TestADamagedDiskIsNotTheObject(t *testing.T) {
 func readBlocks(t *testing.T, c *blockcache.Cache, id coldobject.ID, data []byte) {
 	t.Helper()
 	for at := uint64(0); at < uint64(len(data)); at += coldobject.BlockSize {
-		src := objstore.Source{Bucket: c, Key: id.Key()}
+		src := objstore.Source{Store: c, Key: id.Key()}
 		parts, err := coldobject.Read(t.Context(), src, id, at, coldobject.BlockSize, make([]byte, coldobject.Space(at, coldobject.BlockSize)))
 		if err != nil || !bytes.Equal(bytes.Join(parts, nil), data[at:][:coldobject.BlockSize]) {
 			t.Fatalf("read at %d: %v, or other bytes", at, err)

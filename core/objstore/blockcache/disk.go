@@ -114,3 +114,190 @@ func (d *disk) remove() {
 	d.file.Close()
 	d.options.FS.Remove(path.Join(d.options.Dir, fileName))
 }
+
+// enqueue has a window written to the disk, unless it has to leave before.
+func (d *disk) enqueue(w *window) {
+	if d != nil {
+		w.unsaved = d.queue.PushBack(w)
+	}
+}
+
+func (d *disk) dequeue(w *window) {
+	if w.unsaved != nil {
+		d.queue.Remove(w.unsaved)
+		w.unsaved = nil
+	}
+}
+
+// save writes to the disk what was loaded, unless another goroutine does. A slow disk holds
+// nobody up: windows that it has no time for are not written.
+func (c *Cache) save() {
+	if !c.beginSaving() {
+		return
+	}
+	for w := c.nextUnsaved(); w != nil; w = c.nextUnsaved() {
+		c.saveWindow(w)
+		c.leave(w, 0, 0)
+	}
+}
+
+func (c *Cache) beginSaving() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.disk == nil || c.disk.saving {
+		return false
+	}
+	c.disk.saving = true
+	return true
+}
+
+// nextUnsaved returns a window, which stays in memory until the caller leaves it, or ends
+// the saving.
+func (c *Cache) nextUnsaved() *window {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.disk.queue.Front()
+	if e == nil || c.closed {
+		c.disk.saving = false
+		return nil
+	}
+	w := e.Value.(*window)
+	c.disk.dequeue(w)
+	w.readers++
+	return w
+}
+
+func (c *Cache) saveWindow(w *window) {
+	grow := c.disk.mayGrow()
+	for n := range w.chunks {
+		data := w.data[n*chunkBytes:]
+		if !c.saveChunk(w, w.first.plus(n), data[:min(len(data), chunkBytes)], grow) {
+			return
+		}
+	}
+}
+
+// saveChunk reports whether it makes sense to go on with the next chunk.
+func (c *Cache) saveChunk(w *window, at chunk, data []byte, grow bool) bool {
+	c.disk.writing.Lock()
+	defer c.disk.writing.Unlock()
+	number, ok := c.slotFor(w, grow)
+	if !ok {
+		return false
+	}
+	_, err := c.disk.file.WriteAt(data[:wholePages(len(data))], number*slotBytes)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil || !c.linked(w) {
+		c.disk.free = append(c.disk.free, number)
+		c.failed(err)
+		return false
+	}
+	c.disk.add(&slot{at: at, number: number, length: int64(len(data))})
+	return true
+}
+
+func (c *Cache) slotFor(w *window, grow bool) (number int64, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.linked(w) {
+		return 0, false
+	}
+	return c.disk.take(grow)
+}
+
+func (c *Cache) failed(err error) {
+	if err != nil {
+		c.count.diskFailures.Add(1)
+	}
+}
+
+// load reads from a slot as far as it goes. It returns 0 if the chunk is there no more.
+func (c *Cache) load(s *slot, dst []byte, offset int64) int {
+	dst = dst[:min(int64(len(dst)), s.length-offset)]
+	n, err := c.disk.file.ReadAt(dst, s.number*slotBytes+offset)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.disk.slots[s.at] != s {
+		return 0 // another chunk may have come into the slot meanwhile
+	}
+	if n < len(dst) {
+		c.disk.drop(s)
+		c.failed(err)
+		return 0
+	}
+	if offset < s.read {
+		c.disk.use(s)
+	}
+	s.read = max(s.read, offset+int64(n))
+	c.count.disk.add(n)
+	return n
+}
+
+// order says which entries of a cache leave first: the oldest of those that were read
+// through once, and only then those that were read again (a segmented LRU). Those that
+// were read again have four fifths of the budget; beyond that the one that was read
+// longest ago has to prove itself once more.
+type order[T any] struct {
+	once, again *list.List // of *place[T], most recent first
+	budget      int64
+	kept        int64 // size of what is in again
+}
+
+// place is an entry's place in the order.
+type place[T any] struct {
+	entry   T
+	size    int64
+	element *list.Element
+	again   bool
+}
+
+func newOrder[T any](budget int64) order[T] {
+	return order[T]{once: list.New(), again: list.New(), budget: budget}
+}
+
+func (o *order[T]) add(entry T, size int64) *place[T] {
+	p := &place[T]{entry: entry, size: size}
+	p.element = o.once.PushFront(p)
+	return p
+}
+
+// use notes that an entry was read again.
+func (o *order[T]) use(p *place[T]) {
+	if p.again {
+		o.again.MoveToFront(p.element)
+		return
+	}
+	o.once.Remove(p.element)
+	p.element, p.again = o.again.PushFront(p), true
+	o.kept += p.size
+	for o.kept > o.budget/5*4 {
+		o.demote(o.again.Back().Value.(*place[T]))
+	}
+}
+
+func (o *order[T]) demote(p *place[T]) {
+	o.remove(p)
+	p.element, p.again = o.once.PushFront(p), false
+}
+
+func (o *order[T]) remove(p *place[T]) {
+	if !p.again {
+		o.once.Remove(p.element)
+		return
+	}
+	o.again.Remove(p.element)
+	o.kept -= p.size
+}
+
+// next returns the entry that leaves next among those that may.
+func (o *order[T]) next(may func(T) bool) (entry T, ok bool) {
+	for _, l := range []*list.List{o.once, o.again} {
+		for e := l.Back(); e != nil; e = e.Prev() {
+			if p := e.Value.(*place[T]); may(p.entry) {
+				return p.entry, true
+			}
+		}
+	}
+	return entry, false
+}

@@ -2,7 +2,13 @@ package blockcache
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"math"
+	"math/bits"
+	"slices"
+	"sync"
+	"time"
 
 	"ursula/core/objstore"
 )
@@ -86,4 +92,147 @@ func (c *Cache) await(ctx context.Context, w *window, dst []byte, at int64) (n i
 		return 0, io.EOF
 	}
 	return copy(dst, w.data[at:]), nil
+}
+
+// answer is what the store said to one request.
+type answer struct {
+	data []byte
+	err  error
+}
+
+// fetch loads the bytes of a window: all of them, or those up to the end of an object whose
+// size was not known.
+func (c *Cache) fetch(ctx context.Context, w *window) ([]byte, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // of the slower request, if there were two
+	answers, began := make(chan answer, 2), time.Now()
+	ask := func() {
+		c.count.requests.Add(1)
+		c.tasks.Go(func() { answers <- c.ask(ctx, w) })
+	}
+	slow := time.NewTimer(c.hedges.delay(w.length))
+	defer slow.Stop()
+	ask()
+	var a answer
+	select {
+	case a = <-answers:
+	case <-slow.C:
+		a = c.hedge(w.length, ask, answers)
+	}
+	if a.err == nil {
+		c.hedges.took(w.length, time.Since(began))
+		c.count.loaded.Add(int64(len(a.data)))
+	}
+	return a.data, a.err
+}
+
+// hedge asks once more, if it may, and returns the first answer with data.
+func (c *Cache) hedge(length int64, ask func(), answers <-chan answer) answer {
+	space := c.buffers.space(length)
+	if !c.mayHedge(space) {
+		return <-answers
+	}
+	defer c.release(space)
+	c.count.hedges.Add(1)
+	ask()
+	first := <-answers
+	if first.err != nil {
+		if second := <-answers; second.err == nil {
+			return second
+		}
+	}
+	return first
+}
+
+func (c *Cache) mayHedge(space int64) bool {
+	if !c.hedges.spend() {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.closed && c.reserve(space, true)
+}
+
+func (c *Cache) release(space int64) {
+	c.mu.Lock()
+	c.used -= space
+	c.mu.Unlock()
+}
+
+func (c *Cache) ask(ctx context.Context, w *window) answer {
+	data := c.buffers.get(w.length)
+	n, err := c.store.Get(ctx, w.first.key, data, w.start())
+	switch {
+	case n == len(data):
+		return answer{data: data}
+	case err == io.EOF && !w.sized && n > 0:
+		return answer{data: c.buffers.fit(data[:n])}
+	case err == nil, err == io.EOF && w.sized: // an answer that was cut must not pass for the end
+		err = fmt.Errorf("get %s: %w: %d bytes instead of %d at %d", w.first.key, objstore.ErrUnavailable, n, w.length, w.start())
+	}
+	c.buffers.put(data)
+	return answer{err: err}
+}
+
+const (
+	hedgeOneIn = 20 // requests
+	hedgeBurst = 5  // hedges that may follow each other, after so many requests without
+	samples    = 100
+	classes    = 7 // by the length of a window: one chunk, up to 3, up to 7, ...
+)
+
+// hedges decide when a request takes too long, and how many more may be sent.
+type hedges struct {
+	mu     sync.Mutex
+	recent [classes]recent
+	credit int // hedges, times hedgeOneIn
+}
+
+// recent are the times that the last requests of a class took.
+type recent struct {
+	times []time.Duration
+	next  int
+}
+
+// delay counts a request, and returns after what time it takes too long: half as long
+// again as 19 of 20 take. Without that half the credit would go to answers that are on
+// their way.
+func (h *hedges) delay(length int64) time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.credit = min(h.credit+1, hedgeBurst*hedgeOneIn)
+	times := slices.Clone(h.recent[class(length)].times)
+	if len(times) < hedgeOneIn {
+		return math.MaxInt64
+	}
+	slices.Sort(times)
+	return times[len(times)*(hedgeOneIn-1)/hedgeOneIn] * 3 / 2
+}
+
+// spend reports whether one more request may be sent.
+func (h *hedges) spend() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.credit < hedgeOneIn {
+		return false
+	}
+	h.credit -= hedgeOneIn
+	return true
+}
+
+// took notes how long a request took.
+func (h *hedges) took(length int64, d time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	r := &h.recent[class(length)]
+	if len(r.times) < samples {
+		r.times = append(r.times, d)
+		return
+	}
+	r.times[r.next] = d
+	r.next = (r.next + 1) % samples
+}
+
+func class(length int64) int {
+	return min(bits.Len64(uint64(length/chunkBytes)), classes-1)
 }

@@ -1,7 +1,7 @@
-// Package claimed keeps a bucket closed until it is known to be the caller's own. Another
+// Package claimed keeps a store closed until it is known to be the caller's own. Another
 // store may have other objects under the same keys there.
 //
-// Calls wait for the first answer to the question whose the bucket is. Unless it is yes,
+// Calls wait for the first answer to the question whose the store is. Unless it is yes,
 // they fail with objstore.ErrUnavailable until the answer is yes. The package does not ask the
 // question.
 package claimed
@@ -18,7 +18,7 @@ import (
 
 var errUnclaimed = fmt.Errorf("%w: it was not reached yet to check whose it is", objstore.ErrUnavailable)
 
-// Store is a bucket that may be somebody else's.
+// Store is a store that may be somebody else's.
 type Store struct {
 	of    objstore.Copies
 	own   atomic.Bool
@@ -28,10 +28,10 @@ type Store struct {
 
 var _ objstore.Copies = (*Store)(nil)
 
-// New returns a Bucket that is closed.
+// New returns a Store that is closed.
 func New(b objstore.Copies) *Store { return &Store{of: b, first: make(chan struct{})} }
 
-// Answer says whether the bucket is the caller's own, as far as it is known now. It may be
+// Answer says whether the store is the caller's own, as far as it is known now. It may be
 // called concurrently with everything.
 func (b *Store) Answer(own bool) {
 	b.own.Store(own)
@@ -41,10 +41,10 @@ func (b *Store) Answer(own bool) {
 // Answered is closed with the first answer.
 func (b *Store) Answered() <-chan struct{} { return b.first }
 
-// Own says whether the bucket is known to be the caller's own.
+// Own says whether the store is known to be the caller's own.
 func (b *Store) Own() bool { return b.own.Load() }
 
-// check returns nil once the bucket is known to be the caller's own.
+// check returns nil once the store is known to be the caller's own.
 func (b *Store) check(ctx context.Context) error {
 	if b.Own() {
 		return nil

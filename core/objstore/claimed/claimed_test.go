@@ -33,7 +33,7 @@ func TestOnlyTheOwnerReadsAhead(t *testing.T) {
 	var of reading
 	b := claimed.New(&of)
 	if b.Ahead(t.Context(), "a.x", 0, 1); of.told {
-		t.Error("a bucket that may be others' is read ahead")
+		t.Error("a store that may be others' is read ahead")
 	}
 	b.Answer(true)
 	if b.Ahead(t.Context(), "a.x", 0, 1); !of.told {
@@ -59,7 +59,7 @@ func TestAcceptance(t *testing.T) {
 	})
 }
 
-// calls are all that a bucket can be asked, about the object a.x.
+// calls are all that a store can be asked, about the object a.x.
 func calls(ctx context.Context, b objstore.Store) map[string]error {
 	_, stat := b.Stat(ctx, "a.x")
 	_, get := b.Get(ctx, "a.x", make([]byte, 1), 0)
@@ -70,7 +70,7 @@ func calls(ctx context.Context, b objstore.Store) map[string]error {
 	return errs
 }
 
-func TestNothingReachesABucketOfOthers(t *testing.T) {
+func TestNothingReachesAStoreOfOthers(t *testing.T) {
 	b, of := open(t)
 	if err := of.Put(t.Context(), "a.x", []byte("theirs")); err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func TestAcceptanceOnFaultFS(t *testing.T) {
 func TestCrashAtEveryStep(t *testing.T) {
 	disk := faultfs.New()
 	b := open(t, dirstore.Options{FS: disk, Dir: "cold"})
-	w := workload{bucket: b, allowed: make(map[string][]string)}
+	w := workload{store: b, allowed: make(map[string][]string)}
 	steps := 0
 	disk.Observe(func(op faultfs.Op, name string) {
 		steps++
@@ -51,7 +51,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 
 // workload knows for each key what a crash may leave; "" stands for nothing.
 type workload struct {
-	bucket  objstore.Store
+	store   objstore.Store
 	allowed map[string][]string
 }
 
@@ -60,7 +60,7 @@ func (w *workload) put(t *testing.T, key, content string) {
 		w.allowed[key] = []string{""}
 	}
 	w.allowed[key] = append(w.allowed[key], content)
-	if err := w.bucket.Put(t.Context(), key, []byte(content)); err != nil {
+	if err := w.store.Put(t.Context(), key, []byte(content)); err != nil {
 		t.Fatal(err)
 	}
 	w.allowed[key] = []string{content}
@@ -69,7 +69,7 @@ func (w *workload) put(t *testing.T, key, content string) {
 // delete may be undone by any later crash.
 func (w *workload) delete(t *testing.T, key string) {
 	w.allowed[key] = append(w.allowed[key], "")
-	if err := w.bucket.Delete(t.Context(), key); err != nil {
+	if err := w.store.Delete(t.Context(), key); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -11,15 +11,18 @@ package monitored
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"io"
 	"iter"
+	"slices"
+	"sync"
 	"time"
 
 	"ursula/core/objstore"
 )
 
-// Options configure a Bucket. All are optional.
+// Options configure a Store. All are optional.
 type Options struct {
 	// NotFound is called with each key that a read did not find. It must not block.
 	NotFound func(key string)
@@ -27,7 +30,7 @@ type Options struct {
 	Conflict func(key string)
 }
 
-// Store passes all calls to another bucket unchanged, and records their outcomes.
+// Store passes all calls to another store unchanged, and records their outcomes.
 type Store struct {
 	of      objstore.Conditional
 	options Options
@@ -36,7 +39,7 @@ type Store struct {
 
 var _ objstore.Conditional = (*Store)(nil)
 
-// New returns a Bucket that watches b.
+// New returns a Store that watches b.
 func New(b objstore.Conditional, o Options) *Store {
 	if o.NotFound == nil {
 		o.NotFound = func(string) {}
@@ -122,4 +125,164 @@ func (b *Store) watch(ctx context.Context, k kind, key string, call func() error
 	}
 	b.history.record(k, began, time.Now(), failure)
 	return err
+}
+
+const (
+	probeEvery   = 2 * time.Second
+	probeTimeout = 10 * time.Second // for each call
+)
+
+// Probes say when and how a store is probed. Both functions are required and must not block.
+type Probes struct {
+	// Wanted reports whether somebody needs proof that the store works although no call has failed.
+	Wanted func() bool
+	// Writable reports whether probes may write and delete an object under check/.
+	Writable func() bool
+	// ReadKey is the key that probes read. The object need not exist.
+	ReadKey string
+}
+
+// Probe calls the store while a failure is unresolved or proof is wanted, until ctx ends.
+func (b *Store) Probe(ctx context.Context, p Probes) {
+	tick := time.NewTicker(probeEvery)
+	defer tick.Stop()
+	key := probeKey()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if !b.history.inDoubt() && !p.Wanted() {
+			continue
+		}
+		if p.Writable() {
+			_ = within(ctx, func(ctx context.Context) error { return b.Put(ctx, key, []byte("probe")) })
+			// Some stores limit writes to one key. The key is kept if the object may still be there,
+			// so that denied deletions leave only one behind.
+			if within(ctx, func(ctx context.Context) error { return b.Delete(ctx, key) }) == nil {
+				key = probeKey()
+			}
+		}
+		_ = within(ctx, func(ctx context.Context) error { _, err := b.Stat(ctx, p.ReadKey); return err })
+	}
+}
+
+func probeKey() string { return "check/" + rand.Text() + ".txt" }
+
+func within(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return call(ctx)
+}
+
+const (
+	// failAfter is how long calls of one kind must fail before the store is failing.
+	failAfter = 5 * time.Second
+	// verifiedFor is how long a successful write proves that the store works. It is shorter than
+	// failAfter, so in an outage for everybody no process is verified while another one is failing.
+	verifiedFor = 4 * time.Second
+	// firstHold is how long a store is recovering. It is longer than the breaker's longest pause,
+	// so after an outage for everybody no process has recovered while another one is still failing.
+	firstHold   = 30 * time.Second
+	longestHold = 16 * time.Minute
+	// forgetAfter is how long a store must work until a failure is no longer a relapse.
+	forgetAfter = time.Hour
+)
+
+// Status describes a store. The zero value says that no failure is known.
+type Status struct {
+	Failure    error     // the latest error if the store is failing, otherwise nil
+	Since      time.Time // when it began to fail
+	Recovering bool      // it works again, but not for long yet
+	Verified   bool      // it is neither failing nor recovering, and has just accepted a write
+}
+
+// kind is a kind of call that a store can deny by itself.
+type kind int
+
+const (
+	writes kind = iota
+	reads
+	deletions
+	kinds
+)
+
+// streak is a series of failed calls of one kind.
+type streak struct {
+	first, last time.Time
+	err         error // nil: the last call succeeded
+}
+
+func (s streak) failing() bool { return s.err != nil && s.last.Sub(s.first) >= failAfter }
+
+// history derives a Status from the outcomes of calls.
+type history struct {
+	mu        sync.Mutex
+	streaks   [kinds]streak
+	succeeded [kinds]time.Time // when the latest successful call began
+	recovered time.Time        // when the store last stopped failing
+	hold      time.Duration    // how long it is recovering from then on
+}
+
+// record adds the outcome of a call. Calls overlap: an outcome does not count if it contradicts
+// that of a call that began later.
+func (h *history) record(k kind, began, now time.Time, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s, wasFailing := &h.streaks[k], h.failing() != nil
+	switch {
+	case err != nil && began.Before(h.succeeded[k]), err == nil && s.err != nil && began.Before(s.first):
+		return
+	case err == nil:
+		*s = streak{}
+		if began.After(h.succeeded[k]) {
+			h.succeeded[k] = began
+		}
+	case s.err == nil:
+		*s = streak{now, now, err}
+	default:
+		s.last, s.err = now, err
+	}
+	switch isFailing := h.failing() != nil; {
+	case wasFailing && !isFailing:
+		h.recovered = now
+	case !wasFailing && isFailing && now.Sub(h.recovered) < forgetAfter:
+		h.hold = min(2*h.hold, longestHold)
+	case !wasFailing && isFailing:
+		h.hold = firstHold
+	}
+}
+
+// failing returns the streak that makes the store failing, or nil. h.mu is held.
+func (h *history) failing() *streak {
+	for k := range h.streaks {
+		if h.streaks[k].failing() {
+			return &h.streaks[k]
+		}
+	}
+	return nil
+}
+
+// inDoubt reports whether the last call of some kind failed.
+func (h *history) inDoubt() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.anyFailed()
+}
+
+func (h *history) anyFailed() bool {
+	return slices.ContainsFunc(h.streaks[:], func(s streak) bool { return s.err != nil })
+}
+
+func (h *history) status(now time.Time) Status {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if s := h.failing(); s != nil {
+		return Status{Failure: s.err, Since: s.first}
+	}
+	if now.Sub(h.recovered) < h.hold {
+		return Status{Recovering: true}
+	}
+	return Status{Verified: !h.anyFailed() && now.Sub(h.succeeded[writes]) < verifiedFor}
 }

@@ -1,6 +1,6 @@
 // Package moving lets the objects of one store move to another while both are in use.
 //
-// A Bucket puts objects into the present store, reads them where they are, and deletes
+// A Store puts objects into the present store, reads them where they are, and deletes
 // them in both. Its Run copies each object of the former store to the present one, removes
 // it there, and ends for good when nothing is left. With a former store wrapped in Preserve,
 // these removals only hide objects; Purge deletes them later, on request.
@@ -18,16 +18,19 @@ package moving
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"ursula/core/objstore"
 )
 
-// Options configure a Bucket. Present, Former, Moves and MaxObject are required.
+// Options configure a Store. Present, Former, Moves and MaxObject are required.
 type Options struct {
 	Present objstore.Store
 	Former  objstore.Store
@@ -75,7 +78,7 @@ type Store struct {
 
 var _ objstore.Copies = (*Store)(nil)
 
-// New returns a Bucket. Closing the stores is the caller's.
+// New returns a Store. Closing the stores is the caller's.
 func New(o Options) *Store {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -148,19 +151,13 @@ func (b *Store) order() []objstore.Store {
 
 // Forget implements objstore.Copies.
 func (b *Store) Forget(key string) {
-	forget(b.options.Present, key)
-	forget(b.options.Former, key)
+	objstore.Forget(b.options.Present, key)
+	objstore.Forget(b.options.Former, key)
 }
 
 // Ahead implements objstore.Copies.
 func (b *Store) Ahead(ctx context.Context, key string, offset, length int64) {
-	objstore.Source{Bucket: b.options.Present, Key: key}.Ahead(ctx, offset, length)
-}
-
-func forget(store objstore.Store, key string) {
-	if copies, ok := store.(objstore.Copies); ok {
-		copies.Forget(key)
-	}
+	objstore.Ahead(ctx, b.options.Present, key, offset, length)
 }
 
 // Delete implements objstore.Store. The former store goes first: Run looks there after it
@@ -204,3 +201,139 @@ func (b *Store) pinned(ctx context.Context) (bool, error) {
 	}
 	return false, nil
 }
+
+// List implements objstore.Store for the objects of both stores, but for those of a former one
+// that must not be deleted: who lists is about to do that. With objstore.ListAll it includes them.
+func (b *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		kept, err := b.over.Load(), error(nil)
+		if !kept && !objstore.IsListAll(ctx) {
+			kept, err = b.kept(ctx)
+		}
+		switch present := b.options.Present.List(ctx, prefix); {
+		case err != nil:
+			yield(objstore.Object{}, err)
+		case kept:
+			present(yield)
+		default:
+			merge(present, b.options.Former.List(ctx, prefix))(yield)
+		}
+	}
+}
+
+// listFormer lists the former store's own objects and the probes in it.
+func (o Options) listFormer(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		for object, err := range o.Former.List(ctx, prefix) {
+			if (err != nil || o.Owns == nil || o.Owns(object.Key) || isProbe(object.Key)) && !yield(object, err) {
+				return
+			}
+		}
+	}
+}
+
+// merge yields what two ordered lists have, in order, and once what both have.
+func merge(one, other iter.Seq2[objstore.Object, error]) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		next, stop := iter.Pull2(other)
+		defer stop()
+		second, err, more := next()
+		for first, failure := range one {
+			for ; failure == nil && more && (err != nil || second.Key < first.Key); second, err, more = next() {
+				if !yield(second, err) || err != nil {
+					return
+				}
+			}
+			if more && second.Key == first.Key {
+				second, err, more = next()
+			}
+			if !yield(first, failure) || failure != nil {
+				return
+			}
+		}
+		for ; more; second, err, more = next() {
+			if !yield(second, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// Preserve returns a view of a former store in which Delete only hides an object, until the
+// process ends. A move through this view leaves the store as it is, so an operator who chose the
+// new store by mistake can go back. Only the probes of a move are really deleted.
+//
+// The view remembers one key for each deletion during the move.
+func Preserve(b objstore.Store) objstore.Store { return &preserved{of: b} }
+
+type preserved struct {
+	of     objstore.Store
+	hidden sync.Map // keys
+}
+
+var _ objstore.Copies = (*preserved)(nil)
+
+// visible returns ErrNotFound for a hidden key.
+func (p *preserved) visible(ctx context.Context, key string) error {
+	if _, hidden := p.hidden.Load(key); hidden && ctx.Err() == nil {
+		return fmt.Errorf("%s: %w", key, objstore.ErrNotFound)
+	}
+	return ctx.Err()
+}
+
+// Put implements objstore.Store.
+func (p *preserved) Put(ctx context.Context, key string, parts ...[]byte) error {
+	err := p.of.Put(ctx, key, parts...)
+	if err == nil {
+		p.hidden.Delete(key)
+	}
+	return err
+}
+
+// Get implements objstore.Store.
+func (p *preserved) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if err := p.visible(ctx, key); err != nil {
+		return 0, err
+	}
+	return p.of.Get(ctx, key, dst, offset)
+}
+
+// Stat implements objstore.Store.
+func (p *preserved) Stat(ctx context.Context, key string) (objstore.Object, error) {
+	if err := p.visible(ctx, key); err != nil {
+		return objstore.Object{}, err
+	}
+	return p.of.Stat(ctx, key)
+}
+
+// Delete implements objstore.Store.
+func (p *preserved) Delete(ctx context.Context, key string) error {
+	if isProbe(key) {
+		return p.of.Delete(ctx, key)
+	}
+	if err := objstore.CheckKey(key); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	p.hidden.Store(key, nil)
+	return nil
+}
+
+// List implements objstore.Store.
+func (p *preserved) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		for object, err := range p.of.List(ctx, prefix) {
+			if _, hidden := p.hidden.Load(object.Key); (err != nil || !hidden) && !yield(object, err) {
+				return
+			}
+		}
+	}
+}
+
+// Forget implements objstore.Copies.
+func (p *preserved) Forget(key string) { objstore.Forget(p.of, key) }
+
+// Ahead implements objstore.Copies. A former store is not read ahead.
+func (p *preserved) Ahead(context.Context, string, int64, int64) {}

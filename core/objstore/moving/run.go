@@ -2,8 +2,13 @@ package moving
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
+	"fmt"
+	"io"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/base/backoff"
@@ -156,4 +161,184 @@ func (b *Store) remove(ctx context.Context, records []string) error {
 		}
 	}
 	return nil
+}
+
+// Stats say how far a move is.
+type Stats struct {
+	Moved int64 // objects that were copied, since the Store was made
+	Left  int64 // objects that are still to move, as far as it is known
+	Over  bool  // nothing is left there
+	Same  bool  // both stores are one, under two names
+}
+
+// Stats returns the counts. It may be called concurrently with everything.
+func (b *Store) Stats() Stats {
+	return Stats{
+		Moved: b.count.moved.Load(), Left: b.count.left.Load(), Over: b.over.Load(), Same: b.same.Load(),
+	}
+}
+
+type counters struct{ moved, left atomic.Int64 }
+
+// errSame says that both stores are one, under two names.
+var errSame = errors.New("the former store is the present one")
+
+// probes begins the keys of objects that say whether both stores are one.
+const probes = "probe/"
+
+// isProbe reports whether a key has the form that tellApart writes.
+func isProbe(key string) bool {
+	name, ok := strings.CutPrefix(key, probes)
+	return ok && strings.TrimLeft(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ".probe" && len(name) >= 26+len(".probe")
+}
+
+// tellApart returns errSame if what is put into the former store is in the present one. A
+// directory, and an S3 bucket, can have several names; to remove there what the present store
+// has would be to lose it.
+func (b *Store) tellApart(ctx context.Context) error {
+	probe := probes + rand.Text() + ".probe"
+	if err := b.options.Former.Put(ctx, probe); err != nil {
+		return err
+	}
+	_, err := b.options.Present.Stat(ctx, probe)
+	if deleted := b.options.Former.Delete(ctx, probe); deleted != nil {
+		return deleted
+	}
+	switch {
+	case err == nil:
+		return errSame
+	case errors.Is(err, objstore.ErrNotFound):
+		return nil
+	}
+	return err
+}
+
+// errStays says that one object cannot move. The others go on.
+var errStays = errors.New("object stays in the former store")
+
+// move brings one object to the present store and removes it from the former one, or counts
+// it among those that are left there. The error is one that other objects would meet as well.
+func (b *Store) move(ctx context.Context, c Catalog, object objstore.Object, pinned bool, left *int64) error {
+	err := b.copy(ctx, c, object)
+	switch {
+	case errors.Is(err, errStays):
+		b.options.Logger.Error("a cold object cannot move to the new store", "key", object.Key, "error", err)
+		*left++
+		return nil
+	case err != nil || pinned:
+		return err
+	case b.options.Needed != nil && b.options.Needed():
+		*left++
+		return nil
+	}
+	return b.options.Former.Delete(ctx, object.Key)
+}
+
+// copy returns nil if the present store has the object, or nobody wants it any more.
+func (b *Store) copy(ctx context.Context, c Catalog, object objstore.Object) error {
+	there, err := b.arrived(ctx, object)
+	if there || err != nil {
+		return err
+	}
+	content, err := b.load(ctx, c, object)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil // deleted since it was listed
+	}
+	if err != nil {
+		return err
+	}
+	if err := b.options.Present.Put(ctx, object.Key, content); err != nil {
+		return err
+	}
+	if there, err = b.arrived(ctx, object); !there || err != nil {
+		return errors.Join(err, fmt.Errorf("put %s: %w: it is not there afterwards", object.Key, objstore.ErrUnavailable))
+	}
+	b.count.moved.Add(1)
+	return b.takeBack(ctx, object.Key)
+}
+
+// arrived says that the present store has the object, by its size: keys are never used
+// twice. With another size it is another object, which must not be replaced.
+func (b *Store) arrived(ctx context.Context, object objstore.Object) (bool, error) {
+	objstore.Forget(b.options.Present, object.Key) // what a cache remembers is no proof
+	there, err := b.options.Present.Stat(ctx, object.Key)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return false, nil
+	case err == nil && there.Size != object.Size:
+		return false, fmt.Errorf("%w: the new one has another object of that name, with %d bytes and not %d",
+			errStays, there.Size, object.Size)
+	}
+	return err == nil, err
+}
+
+// load reads an object of the former store. The error wraps errStays if it is only about
+// this object, and is the store's otherwise.
+func (b *Store) load(ctx context.Context, c Catalog, object objstore.Object) ([]byte, error) {
+	if object.Size > b.options.MaxObject {
+		return nil, fmt.Errorf("%w: %w: %d bytes", errStays, objstore.ErrTooLarge, object.Size)
+	}
+	content := make([]byte, object.Size)
+	n, err := b.options.Former.Get(ctx, object.Key, content, 0)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrUnavailable), ctx.Err() != nil:
+		return nil, err
+	case n < len(content) && err == io.EOF:
+		err = io.ErrUnexpectedEOF
+	case n == len(content):
+		err = c.Verify(object.Key, content)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errStays, err)
+	}
+	return content, nil
+}
+
+// takeBack removes an object that was deleted while it was copied. Where other nodes use the
+// former store it may also be gone because one of them moved it.
+func (b *Store) takeBack(ctx context.Context, key string) error {
+	if b.options.Needed != nil {
+		return nil
+	}
+	_, err := b.options.Former.Stat(ctx, key)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return b.options.Present.Delete(ctx, key)
+	}
+	return nil
+}
+
+// copyBackups copies what completes the named backups in the present store. The former one
+// keeps everything, too.
+func (b *Store) copyBackups(ctx context.Context) error {
+	for _, prefix := range b.options.Along {
+		for object, err := range b.options.listFormer(ctx, prefix) {
+			if err == nil {
+				err = b.bring(ctx, object)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// bring copies a record, unless the present store has a newer one, or takes it back if it was
+// deleted meanwhile.
+func (b *Store) bring(ctx context.Context, object objstore.Object) error {
+	if _, err := b.options.Present.Stat(ctx, object.Key); !errors.Is(err, objstore.ErrNotFound) {
+		return err
+	}
+	content := make([]byte, object.Size)
+	_, err := b.options.Former.Get(ctx, object.Key, content, 0)
+	if err == nil {
+		err = b.options.Present.Put(ctx, object.Key, content)
+	}
+	if err == nil {
+		_, err = b.options.Former.Stat(ctx, object.Key)
+	}
+	if errors.Is(err, objstore.ErrNotFound) {
+		return b.options.Present.Delete(ctx, object.Key)
+	}
+	return err
 }

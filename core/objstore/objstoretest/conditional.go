@@ -11,7 +11,7 @@ import (
 	"ursula/core/objstore"
 )
 
-// RunConditional tests the conditional writes of the bucket that open returns. Each
+// RunConditional tests the conditional writes of the store that open returns. Each
 // subtest opens an empty one.
 func RunConditional(t *testing.T, open func(t *testing.T) objstore.Conditional) {
 	for name, test := range map[string]func(*testing.T, objstore.Conditional){

@@ -4,16 +4,19 @@
 package objstoretest
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"testing"
 
 	"ursula/core/objstore"
 )
 
-// Run tests the bucket that open returns. Each subtest opens an empty one.
+// Run tests the store that open returns. Each subtest opens an empty one.
 func Run(t *testing.T, open func(t *testing.T) objstore.Store) {
 	for name, test := range map[string]func(*testing.T, objstore.Store){
 		"PutJoinsParts":      testPutJoinsParts,
@@ -168,4 +171,98 @@ func testCancelledContext(t *testing.T, b objstore.Store) {
 		}
 	}
 	want(t, b, "a.x", "kept")
+}
+
+func put(t *testing.T, b objstore.Store, key string, parts ...string) {
+	t.Helper()
+	body := make([][]byte, len(parts))
+	for i, p := range parts {
+		body[i] = []byte(p)
+	}
+	if err := b.Put(t.Context(), key, body...); err != nil {
+		t.Errorf("Put(%s): %v", key, err)
+	}
+}
+
+func want(t *testing.T, b objstore.Store, key, content string) {
+	t.Helper()
+	dst := make([]byte, len(content))
+	if _, err := b.Get(t.Context(), key, dst, 0); err != nil && len(dst) > 0 {
+		t.Errorf("Get(%s): %v", key, err)
+	}
+	if string(dst) != content {
+		t.Errorf("Get(%s) = %.40q, want %.40q", key, dst, content)
+	}
+	if object, err := b.Stat(t.Context(), key); err != nil || object.Size != int64(len(content)) {
+		t.Errorf("Stat(%s) = %+v, %v", key, object, err)
+	}
+}
+
+func list(t *testing.T, b objstore.Store, prefix string) []string {
+	t.Helper()
+	var keys []string
+	for object, err := range b.List(t.Context(), prefix) {
+		if err != nil {
+			t.Fatalf("List(%q): %v", prefix, err)
+		}
+		keys = append(keys, object.Key)
+	}
+	return keys
+}
+
+// testReplaceIsAtomic reads an object whole while it is replaced: a reader sees
+// one version or the other.
+func testReplaceIsAtomic(t *testing.T, b objstore.Store) {
+	const size, versions = 100_000, 20
+	put(t, b, "a.x", string(bytes.Repeat([]byte{0}, size)))
+	written := make(chan struct{})
+	var readers sync.WaitGroup
+	for range 2 {
+		readers.Go(func() { readOneVersion(t, b, size, written) })
+	}
+	last := ""
+	for v := range versions {
+		last = string(bytes.Repeat([]byte{byte(v + 1)}, size))
+		put(t, b, "a.x", last)
+	}
+	close(written)
+	readers.Wait()
+	want(t, b, "a.x", last)
+}
+
+func readOneVersion(t *testing.T, b objstore.Store, size int, done <-chan struct{}) {
+	dst := make([]byte, size)
+	for {
+		if n, err := b.Get(t.Context(), "a.x", dst, 0); err != nil || bytes.Count(dst, dst[:1]) != size {
+			t.Errorf("Get = %d, %v; or a mix of two versions", n, err)
+			return
+		}
+		select {
+		case <-done:
+			return
+		default:
+		}
+	}
+}
+
+func testConcurrent(t *testing.T, b objstore.Store) {
+	var workers sync.WaitGroup
+	for w := range 8 {
+		workers.Go(func() {
+			for i := range 10 {
+				key := fmt.Sprintf("g%d/%d.x", w%3, w*100+i)
+				put(t, b, key, key)
+				want(t, b, key, key)
+				if i%2 == 0 {
+					if err := b.Delete(t.Context(), key); err != nil {
+						t.Error(err)
+					}
+				}
+			}
+		})
+	}
+	workers.Wait()
+	if got := len(list(t, b, "")); got != 40 {
+		t.Fatalf("%d objects left, want 40", got)
+	}
 }

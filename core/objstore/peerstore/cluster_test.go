@@ -24,7 +24,7 @@ type cluster struct {
 	mirror *peerstore.Mirror
 }
 
-// unlisted is a bucket that cannot be listed for some time.
+// unlisted is a store that cannot be listed for some time.
 type unlisted struct {
 	objstore.Store
 	failures int

@@ -22,7 +22,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 	for _, n := range m.nodes {
 		n.disk.Observe(func(op faultfs.Op, name string) { w.crash(t, fmt.Sprintf("%s %s", op, name)) })
 	}
-	b := m.bucket()
+	b := m.store()
 	for i := range 4 {
 		key := fmt.Sprintf("g/%d.x", i)
 		mustPut(t, b, key, content(key))

@@ -11,7 +11,7 @@ import (
 func TestDeleteTellsPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t, 3)
-		b := m.bucket()
+		b := m.store()
 		mustPut(t, b, "g/a.x", "content")
 		synctest.Wait()
 		m.set(refuse, "3")
@@ -31,7 +31,7 @@ func TestDeleteOvertakesAStraggler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, release := newMesh(t, 3), make(chan struct{})
 		m.set(held("store", release), "2")
-		b := m.bucket()
+		b := m.store()
 		mustPut(t, b, "g/a.x", "content")
 		synctest.Wait()
 		m.set(nil, "2")
@@ -51,7 +51,7 @@ func TestAReplacedObjectIsNeverMixed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, release := newMesh(t, 3), make(chan struct{})
 		m.set(held("store", release), "2")
-		b := m.bucket()
+		b := m.store()
 		mustPut(t, b, "g/a.x", "first")
 		synctest.Wait()
 		m.set(nil, "2")
@@ -72,7 +72,7 @@ func TestDeletionsDoNotWaitLongForADeadPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, began := newMesh(t, 3), time.Now()
 		m.set(hang, "2")
-		b := m.bucket()
+		b := m.store()
 		for i := range 20 {
 			if err := b.Delete(t.Context(), fmt.Sprintf("g/%d.x", i)); err != nil {
 				t.Fatal(err)

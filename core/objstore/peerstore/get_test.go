@@ -15,7 +15,7 @@ func TestReadsFallBackToPeers(t *testing.T) {
 	m := newMesh(t, 3)
 	mustPut(t, m.nodes["3"].local, "g/a.x", "0123456789")
 	m.set(refuse, "2")
-	b := m.bucket()
+	b := m.store()
 	if got, err := read(t, b, "g/a.x"); got != "0123456789" || err != nil {
 		t.Fatalf("%q, %v", got, err)
 	}
@@ -35,7 +35,7 @@ func TestReadsFallBackToPeers(t *testing.T) {
 // a read that others can answer.
 func TestACopyThatTheDiskKeepsBackIsReadElsewhere(t *testing.T) {
 	m := newMesh(t, 3)
-	b := m.bucket()
+	b := m.store()
 	mustPut(t, m.nodes["1"].local, "g/a.x", "0123456789")
 	broken := func() {
 		m.nodes["1"].disk.Inject(faultfs.Rule{Op: faultfs.OpRead, Nth: 1, Err: syscall.EIO})
@@ -61,7 +61,7 @@ func TestWhoServedLastIsAskedFirst(t *testing.T) {
 	m := newMesh(t, 3)
 	mustPut(t, m.nodes["3"].local, "g/a.x", "content")
 	m.set(refuse, "2")
-	b := m.bucket()
+	b := m.store()
 	for range 3 {
 		if _, err := b.Get(t.Context(), "g/a.x", make([]byte, 1), 0); err != nil {
 			t.Fatal(err)
@@ -76,7 +76,7 @@ func TestWhoServedLastIsAskedFirst(t *testing.T) {
 // it": a reader makes a new plan on the one, and tries again on the other.
 func TestNotFoundNeedsEverybody(t *testing.T) {
 	m := newMesh(t, 3)
-	b := m.bucket()
+	b := m.store()
 	if _, err := read(t, b, "g/a.x"); !errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrUnavailable) {
 		t.Errorf("all answer: %v", err)
 	}
@@ -94,7 +94,7 @@ func TestReadsEndWithTheirContext(t *testing.T) {
 		cancel()
 		return hang(ctx, "", "")
 	}, "2")
-	if _, err := m.bucket().Get(ctx, "g/a.x", make([]byte, 1), 0); !errors.Is(err, context.Canceled) {
+	if _, err := m.store().Get(ctx, "g/a.x", make([]byte, 1), 0); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
 	if got := len(m.nodes["3"].requests); got != 0 {

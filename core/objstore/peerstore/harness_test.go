@@ -24,7 +24,7 @@ type mesh struct {
 	nodes map[string]*node
 }
 
-// node is a member: its disk, its local bucket, and what it does to requests.
+// node is a member: its disk, its local store, and what it does to requests.
 type node struct {
 	disk  *faultfs.FS
 	local *dirstore.Store
@@ -62,8 +62,8 @@ func (m *mesh) peers(self string) func(key string) []string {
 	return func(string) []string { return others }
 }
 
-// bucket returns node 1's bucket.
-func (m *mesh) bucket() *peerstore.Store {
+// store returns node 1's store.
+func (m *mesh) store() *peerstore.Store {
 	b := peerstore.New(peerstore.Options{Local: m.nodes["1"].local, Remote: m, Peers: m.peers("1")})
 	m.t.Cleanup(b.Close)
 	return b
@@ -176,7 +176,7 @@ func mustPut(t *testing.T, b objstore.Store, key, content string) {
 	}
 }
 
-// read returns a whole object of a bucket.
+// read returns a whole object of a store.
 func read(t *testing.T, b objstore.Store, key string) (string, error) {
 	t.Helper()
 	object, err := b.Stat(t.Context(), key)

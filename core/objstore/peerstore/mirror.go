@@ -5,8 +5,10 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/objstore"
 )
 
@@ -21,7 +23,7 @@ const (
 const maxFetches = 2
 
 // MirrorOptions configure a Mirror. Local, Remote, Peers and Catalog are
-// required; the first three are a Bucket's.
+// required; the first three are a Store's.
 type MirrorOptions struct {
 	Local   objstore.Store
 	Remote  Remote
@@ -36,13 +38,13 @@ type MirrorOptions struct {
 	// nothing is worth waiting for, and the mirror looks soon. Nil means that they do.
 	Pushed func() bool
 	// Every is the time between looks at all groups and all that the local
-	// bucket holds. 0 means DefaultEvery.
+	// store holds. 0 means DefaultEvery.
 	Every time.Duration
 	// MaxObject bounds the bytes of an object. 0 means DefaultMaxObject.
 	MaxObject int64
 }
 
-// Mirror keeps the local bucket in line with the replicated state: it fetches
+// Mirror keeps the local store in line with the replicated state: it fetches
 // from peers what the state names, and removes what the state has forgotten.
 // Run does the work; the other methods may be called concurrently with it.
 type Mirror struct {
@@ -172,4 +174,114 @@ func notify(c chan struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
+}
+
+// Catalog is what the replicated state of this node's groups says about objects.
+// Each group has a prefix that begins the keys of its objects and no others.
+// Methods are called by the Mirror and may be called concurrently; they must not
+// wait for disk or network.
+type Catalog interface {
+	// Prefixes returns the prefix of each group.
+	Prefixes() []string
+
+	// Named returns the keys under a prefix that a read may need: garbage, and
+	// objects that are not yet committed, are not among them.
+	Named(prefix string) []string
+
+	// Forgotten says that the state does not know an object, not even as
+	// garbage, and will never name it. When in doubt it returns false. (That the
+	// object's number is not above the greatest which the state has seen will
+	// do, where the state counts rising numbers only: whatever is still on its
+	// way through the log then counts for nothing. A lagging state may answer.)
+	Forgotten(key string) bool
+
+	// Verify returns an error unless content is what was once put under key. The
+	// content is not kept.
+	Verify(key string, content []byte) error
+}
+
+// MirrorStats say how far the local store is in line with the state.
+type MirrorStats struct {
+	Unseen  int64 // groups that were not looked at since the mirror was made
+	Due     int64 // groups that have changed since they were looked at last
+	Missing int64 // objects that the state named at the last look and that are not here
+	Lost    int64 // those of them of which every peer said that it has no good copy either
+
+	Fetched      uint64 // objects, since the mirror was made
+	FetchedBytes uint64
+	Failures     uint64 // fetches that failed
+	Removed      uint64 // objects that the state had forgotten
+}
+
+// Whole says that this node has every object that its state named when it was looked
+// at last, but for what no peer has: waiting would not bring that. With nothing Due
+// that is all that its state names now. DESIGN.md says who must wait for it when the
+// membership changes.
+func (s MirrorStats) Whole() bool { return s.Unseen == 0 && s.Missing == s.Lost }
+
+// Stats returns the counts. It may be called concurrently with everything.
+func (m *Mirror) Stats() MirrorStats {
+	c := &m.count
+	return MirrorStats{
+		Unseen: c.unseen.Load(), Due: c.due.Load(), Missing: c.missing.Load(), Lost: c.lost.Load(),
+		Fetched: c.fetched.Load(), FetchedBytes: c.fetchedBytes.Load(),
+		Failures: c.failures.Load(), Removed: c.removed.Load(),
+	}
+}
+
+type mirrorCounters struct {
+	unseen, due           atomic.Int64
+	missing, lost         atomic.Int64
+	fetched, fetchedBytes atomic.Uint64
+	failures, removed     atomic.Uint64
+}
+
+func (c *mirrorCounters) fetch(bytes int64) {
+	if bytes > 0 {
+		c.fetched.Add(1)
+		c.fetchedBytes.Add(uint64(bytes))
+	}
+}
+
+// want is an object to be fetched.
+type want struct{ prefix, key string }
+
+// giveUp is how many fetches fail in a row before all of them pause.
+const giveUp = 8
+
+// queue holds the objects to fetch, oldest first. A failed fetch goes to the end, so
+// that a lost object does not hold up the others. Fetching pauses when
+// nothing else succeeds in between.
+type queue struct {
+	waiting []want
+	streak  int // failures since the last success
+	rest    backoff.Gate
+}
+
+func (q *queue) add(w want) { q.waiting = append(q.waiting, w) }
+
+// next returns the next object to fetch, if no pause is under way.
+func (q *queue) next(now time.Time) (want, bool) {
+	if len(q.waiting) == 0 || q.rest.Closed(now) {
+		return want{}, false
+	}
+	w := q.waiting[0]
+	q.waiting = q.waiting[1:]
+	return w, true
+}
+
+// failed puts an object back and reports whether a pause begins with it.
+func (q *queue) failed(w want, now time.Time) bool {
+	q.add(w)
+	q.streak++
+	if q.streak < min(giveUp, len(q.waiting)) || q.rest.Closed(now) {
+		return false
+	}
+	q.rest.Fail(now)
+	return true
+}
+
+func (q *queue) succeeded() {
+	q.streak = 0
+	q.rest.Succeed()
 }

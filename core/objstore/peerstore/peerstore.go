@@ -1,3 +1,22 @@
+// Package peerstore keeps a store's objects on the nodes of a cluster, for
+// clusters without an object store that all nodes share.
+//
+// Each node has a local store. Store.Put makes an object durable in the local
+// one and on enough peers that a majority of the members has it, and reads an
+// object from a peer when the local store lacks it. The Mirror brings every
+// object that the replicated state names to this node, and removes what the
+// state has forgotten.
+//
+// Invariants: an acknowledged Put is durable on a majority of the members that
+// there were when it began; what a peer sends is never forwarded; an object
+// that the state names, or may come to name, is never removed; pushes that go
+// on after their Put, fetches, and deletions that are told to peers are bounded
+// in number.
+//
+// The package does not know what objects contain, how peers are reached, or what
+// a group is: it sees peers through Remote and the state through Catalog.
+// DESIGN.md beside this file says why an object survives, and why it is built
+// this way.
 package peerstore
 
 import (
@@ -7,7 +26,9 @@ import (
 	"io"
 	"iter"
 	"log/slog"
+	"slices"
 	"sync"
+	"sync/atomic"
 
 	"ursula/core/objstore"
 )
@@ -17,11 +38,11 @@ import (
 // tells no peers: their mirrors do the rest.
 const maxBackground = 8
 
-// Options configure a Bucket. All but Logger are required.
+// Options configure a Store. All but Logger are required.
 type Options struct {
 	// Local holds this node's copies.
 	Local objstore.Store
-	// Remote reaches the peers' local buckets.
+	// Remote reaches the peers' local stores.
 	Remote Remote
 	// Peers returns the ids of the other members that are to have an object, nearest first.
 	// The caller must not change the slice afterwards.
@@ -47,7 +68,7 @@ type Store struct {
 
 var _ objstore.Store = (*Store)(nil)
 
-// New returns a Bucket. Close it before its local bucket.
+// New returns a Store. Close it before its local store.
 func New(o Options) *Store {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -84,7 +105,7 @@ func (b *Store) Get(ctx context.Context, key string, dst []byte, offset int64) (
 	return n, err
 }
 
-// elsewhere reads from peers after the local bucket failed. A local copy that cannot be
+// elsewhere reads from peers after the local store failed. A local copy that cannot be
 // read counts as unavailable, not as missing.
 func (b *Store) elsewhere(ctx context.Context, key string, local error, read func(peer string) error) error {
 	err := b.sources.try(ctx, key, read)
@@ -114,4 +135,113 @@ func (b *Store) Stat(ctx context.Context, key string) (objstore.Object, error) {
 // looks after its own: what others have too many, their mirrors remove.
 func (b *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return b.local.List(ctx, prefix)
+}
+
+// ErrNoMajority says that too few members took an object. Put can be tried again.
+var ErrNoMajority = errors.New("no majority of the members has the object")
+
+// Remote is the local store of each peer. Its methods may be called
+// concurrently, return soon after ctx is done, and give up by themselves on a
+// peer that makes no progress. Nothing that arrives damaged is taken for good.
+// Keys are as in objstore.Store, and so are the errors of a peer that answers.
+type Remote interface {
+	// Put stores size bytes, read from r, in the store of a peer, atomically.
+	// When it returns nil they are durable there.
+	Put(ctx context.Context, peer, key string, size int64, r io.Reader) error
+	// Get is objstore.Store's at a peer.
+	Get(ctx context.Context, peer, key string, dst []byte, offset int64) (int, error)
+	// Stat is objstore.Store's at a peer.
+	Stat(ctx context.Context, peer, key string) (objstore.Object, error)
+	// Delete is objstore.Store's at a peer.
+	Delete(ctx context.Context, peer, key string) error
+}
+
+// sources asks one peer after the other for an object.
+type sources struct {
+	peers func(key string) []string
+	last  atomic.Pointer[string] // the peer that served last, which is asked first
+}
+
+// try calls read with one peer after the other until one has the object, and
+// returns that outcome, io.EOF included. It returns objstore.ErrNotFound only if
+// every peer said so: one that does not answer may have the object.
+func (s *sources) try(ctx context.Context, key string, read func(peer string) error) error {
+	var failures []error
+	for _, peer := range s.order(key) {
+		err := read(peer)
+		switch {
+		case err == nil || err == io.EOF:
+			s.last.Store(&peer)
+			return err
+		case ctx.Err() != nil:
+			return fmt.Errorf("get %s from peer %s: %w", key, peer, ctx.Err())
+		case !errors.Is(err, objstore.ErrNotFound):
+			failures = append(failures, fmt.Errorf("peer %s: %w", peer, err))
+		}
+	}
+	if len(failures) == 0 {
+		return fmt.Errorf("get %s: %w", key, objstore.ErrNotFound)
+	}
+	return fmt.Errorf("get %s: %w: %w", key, objstore.ErrUnavailable, errors.Join(failures...))
+}
+
+// order is the peers as the caller orders them, but the last that served first.
+func (s *sources) order(key string) []string {
+	peers, last := s.peers(key), s.last.Load()
+	if last == nil {
+		return peers
+	}
+	ordered := slices.Clone(peers)
+	if i := slices.Index(ordered, *last); i > 0 {
+		copy(ordered[1:], ordered[:i])
+		ordered[0] = *last
+	}
+	return ordered
+}
+
+// Stats are a Store's counts since it was made.
+type Stats struct {
+	Pushed       uint64 // copies that peers took
+	PushedBytes  uint64
+	PushFailures uint64 // copies that a peer did not take, cancelled ones included
+	TellFailures uint64 // deletions that a peer was not told
+	Elsewhere    uint64 // reads of objects that this node lacks
+	ReadBytes    uint64 // that peers sent for them
+	Background   int    // operations whose peers are at work now
+}
+
+// Stats returns the counts. It may be called concurrently with everything.
+func (b *Store) Stats() Stats {
+	c := &b.count
+	return Stats{
+		Pushed: c.pushed.Load(), PushedBytes: c.pushedBytes.Load(), PushFailures: c.pushFailures.Load(),
+		TellFailures: c.tellFailures.Load(), Elsewhere: c.reads.Load(), ReadBytes: c.readBytes.Load(),
+		Background: len(b.background),
+	}
+}
+
+type counters struct {
+	pushed, pushedBytes, pushFailures atomic.Uint64
+	tellFailures                      atomic.Uint64
+	reads, readBytes                  atomic.Uint64
+}
+
+func (c *counters) push(size int64, err error) {
+	if err != nil {
+		c.pushFailures.Add(1)
+		return
+	}
+	c.pushed.Add(1)
+	c.pushedBytes.Add(uint64(size))
+}
+
+func (c *counters) tell(err error) {
+	if err != nil {
+		c.tellFailures.Add(1)
+	}
+}
+
+func (c *counters) elsewhere(bytes int) {
+	c.reads.Add(1)
+	c.readBytes.Add(uint64(bytes))
 }

@@ -2,8 +2,11 @@ package peerstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"sync"
+	"time"
 
 	"ursula/core/objstore"
 )
@@ -31,7 +34,7 @@ func (b *Store) Put(ctx context.Context, key string, parts ...[]byte) error {
 // replicate pushes the local copy of an object to the peers.
 func (b *Store) replicate(ctx context.Context, f *flight, size int64) error {
 	push := func(ctx context.Context, peer string) error {
-		err := b.remote.Put(ctx, peer, f.key, size, &localReader{ctx: ctx, bucket: b.local, key: f.key, left: size})
+		err := b.remote.Put(ctx, peer, f.key, size, &localReader{ctx: ctx, store: b.local, key: f.key, left: size})
 		b.count.push(size, err)
 		if err != nil {
 			b.log.Debug("a peer did not take an object", "peer", peer, "key", f.key, "err", err)
@@ -46,10 +49,10 @@ func (b *Store) replicate(ctx context.Context, f *flight, size int64) error {
 	return err
 }
 
-// localReader reads an object of the local bucket from its beginning.
+// localReader reads an object of the local store from its beginning.
 type localReader struct {
 	ctx    context.Context // of the one call that the reader is made for
-	bucket objstore.Store
+	store  objstore.Store
 	key    string
 	offset int64
 	left   int64
@@ -61,7 +64,7 @@ func (r *localReader) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	p = p[:min(int64(len(p)), r.left)]
-	n, err := r.bucket.Get(r.ctx, r.key, p, r.offset)
+	n, err := r.store.Get(r.ctx, r.key, p, r.offset)
 	r.offset += int64(n)
 	r.left -= int64(n)
 	if err == io.EOF {
@@ -75,4 +78,190 @@ func size(parts [][]byte) (n int64) {
 		n += int64(len(p))
 	}
 	return n
+}
+
+// round is one request to every peer.
+type round struct {
+	outcomes chan error // one from each peer; never blocks the sender
+	left     int        // outcomes not yet received
+	cancel   context.CancelFunc
+}
+
+// ask sends a request to all peers at once.
+func (b *Store) ask(ctx context.Context, peers []string, request func(context.Context, string) error) *round {
+	ctx, cancel := context.WithCancel(ctx)
+	r := &round{outcomes: make(chan error, len(peers)), left: len(peers), cancel: cancel}
+	for _, peer := range peers {
+		b.workers.Go(func() {
+			err := request(ctx, peer)
+			if err != nil {
+				err = fmt.Errorf("peer %s: %w", peer, err)
+			}
+			r.outcomes <- err
+		})
+	}
+	return r
+}
+
+// await returns nil once need peers have agreed, and an error once they cannot
+// any more or ctx is done.
+func (r *round) await(ctx context.Context, need int) error {
+	var failures []error
+	for need > 0 {
+		if need > r.left {
+			return fmt.Errorf("%w: %w", ErrNoMajority, errors.Join(failures...))
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case err := <-r.outcomes:
+			r.left--
+			if err == nil {
+				need--
+			} else {
+				failures = append(failures, err)
+			}
+		}
+	}
+	return nil
+}
+
+// all waits for every peer's answer, but no longer than ctx.
+func (r *round) all(ctx context.Context) {
+	for r.left > 0 {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.outcomes:
+			r.left--
+		}
+	}
+}
+
+// drain waits for the peers that are left. When hurry is closed it cancels what
+// they are doing.
+func (r *round) drain(hurry <-chan struct{}) {
+	defer r.cancel()
+	for r.left > 0 {
+		select {
+		case <-r.outcomes:
+			r.left--
+		case <-hurry:
+			r.cancel()
+			hurry = nil
+		}
+	}
+}
+
+// leave ends a flight whose caller waits no longer. If the rest of the round is wanted,
+// and the background has room for it, the rest continues there until another flight
+// wants the key. Otherwise leave cancels the rest and waits for it.
+func (b *Store) leave(f *flight, r *round, wanted bool) {
+	if wanted && r.left > 0 {
+		select {
+		case b.background <- struct{}{}:
+			b.workers.Go(func() {
+				r.drain(f.hurried)
+				f.end()
+				<-b.background
+			})
+			return
+		default:
+		}
+	}
+	r.cancel()
+	r.drain(nil)
+	f.end()
+}
+
+// flights lets one operation at a time change an object, at all members. Without
+// it a push that goes on in the background could bring back what a later Delete
+// removed, or read a mix of two versions while a Put replaces the local copy.
+type flights struct {
+	mu    sync.Mutex
+	byKey map[string]*flight
+}
+
+// flight is an operation on a key, from its call to the last peer's answer.
+type flight struct {
+	key     string
+	hurried chan struct{} // closed when nothing should go on after the call
+	done    chan struct{} // closed when the next may begin
+	once    sync.Once
+	of      *flights
+}
+
+// begin waits until no other flight has the key. It ends the background work of the
+// flight that has the key; the call of that flight continues.
+func (f *flights) begin(ctx context.Context, key string) (*flight, error) {
+	for {
+		mine, other := f.enter(key)
+		if other == nil {
+			return mine, nil
+		}
+		other.hurry()
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-other.done:
+		}
+	}
+}
+
+// enter returns a new flight, or the one that has the key.
+func (f *flights) enter(key string) (mine, other *flight) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if other, ok := f.byKey[key]; ok {
+		return nil, other
+	}
+	mine = &flight{key: key, hurried: make(chan struct{}), done: make(chan struct{}), of: f}
+	f.byKey[key] = mine
+	return mine, nil
+}
+
+// hurry ends the background work of all flights.
+func (f *flights) hurry() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, flight := range f.byKey {
+		flight.hurry()
+	}
+}
+
+func (f *flight) hurry() { f.once.Do(func() { close(f.hurried) }) }
+
+func (f *flight) end() {
+	f.of.mu.Lock()
+	delete(f.of.byKey, f.key)
+	f.of.mu.Unlock()
+	close(f.done)
+}
+
+// tellTimeout is how long Delete waits for peers, so that the next read does not find
+// the object at one of them.
+const tellTimeout = time.Second
+
+// Delete implements objstore.Store. The local copy goes first, then the peers are
+// told; none of them can make it fail, or keep it for more than a moment. A peer
+// that missed it removes its copy when its own state has forgotten the object.
+func (b *Store) Delete(ctx context.Context, key string) error {
+	f, err := b.flights.begin(ctx, key)
+	if err != nil {
+		return fmt.Errorf("delete %s: %w", key, err)
+	}
+	if err := b.local.Delete(ctx, key); err != nil {
+		f.end()
+		return err
+	}
+	r := b.ask(context.WithoutCancel(ctx), b.peers(key), func(ctx context.Context, peer string) error {
+		err := b.remote.Delete(ctx, peer, key)
+		b.count.tell(err)
+		return err
+	})
+	waiting, cancel := context.WithTimeout(ctx, tellTimeout)
+	defer cancel()
+	r.all(waiting)
+	b.leave(f, r, true)
+	return nil
 }

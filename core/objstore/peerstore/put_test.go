@@ -17,7 +17,7 @@ import (
 func TestAcceptance(t *testing.T) {
 	for _, nodes := range []int{1, 3, 5} {
 		t.Run(fmt.Sprintf("%d nodes", nodes), func(t *testing.T) {
-			objstoretest.Run(t, func(t *testing.T) objstore.Store { return newMesh(t, nodes).bucket() })
+			objstoretest.Run(t, func(t *testing.T) objstore.Store { return newMesh(t, nodes).store() })
 		})
 	}
 }
@@ -33,7 +33,7 @@ func TestAMajorityIsNeeded(t *testing.T) {
 	} {
 		m := newMesh(t, row.nodes)
 		m.set(refuse, m.ids[row.nodes-row.dead:]...)
-		b := m.bucket()
+		b := m.store()
 		err := b.Put(t.Context(), "g/a.x", []byte("content"))
 		if row.works != (err == nil) || !row.works && !errors.Is(err, peerstore.ErrNoMajority) {
 			t.Errorf("%d of %d dead: %v", row.dead, row.nodes, err)
@@ -52,7 +52,7 @@ func TestASlowPeerIsNotWaitedFor(t *testing.T) {
 		m, release := newMesh(t, 3), make(chan struct{})
 		m.set(held("put", release), "2")
 		part := []byte(strings.Repeat("original", 100_000))
-		if err := m.bucket().Put(t.Context(), "g/a.x", part); err != nil {
+		if err := m.store().Put(t.Context(), "g/a.x", part); err != nil {
 			t.Fatal(err)
 		}
 		copy(part, "overwritten")
@@ -73,7 +73,7 @@ func TestStragglersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, release := newMesh(t, 3), make(chan struct{})
 		m.set(held("put", release), "2")
-		b := m.bucket()
+		b := m.store()
 		for i := range 50 {
 			mustPut(t, b, fmt.Sprintf("g/%d.x", i), "content")
 		}
@@ -94,7 +94,7 @@ func TestAFailedPutLeavesNothingUnderWay(t *testing.T) {
 		m := newMesh(t, 5)
 		m.set(refuse, "2", "3", "4")
 		m.set(hang, "5")
-		b := m.bucket()
+		b := m.store()
 		if err := b.Put(t.Context(), "g/a.x", []byte("a")); !errors.Is(err, errRefused) {
 			t.Fatalf("Put = %v", err)
 		}
@@ -117,7 +117,7 @@ func TestAFailedPutLeavesNothingUnderWay(t *testing.T) {
 func TestWithoutALocalCopyNothingIsPushed(t *testing.T) {
 	m := newMesh(t, 3)
 	m.nodes["1"].disk.SetFree(0)
-	if err := m.bucket().Put(t.Context(), "g/a.x", []byte("a")); err == nil {
+	if err := m.store().Put(t.Context(), "g/a.x", []byte("a")); err == nil {
 		t.Fatal("Put on a full disk succeeded")
 	}
 	if got := m.holders("g/a.x"); got != nil {

@@ -1,0 +1,151 @@
+// Package coldobject is the format of a cold object: ranges of many streams of one
+// group, packed one after the other, with an index at the end.
+//
+// The bytes of all ranges form one logical sequence, cut into blocks of BlockSize.
+// A small header with a version and a checksum stands before each block. The place of
+// a logical offset follows from arithmetic, and a ranged read verifies what it got
+// without the index. The index says which range of which stream lies where, and where
+// its records end; a footer of fixed size verifies the index.
+// docs/formats/cold-object.md has the byte tables.
+//
+// Invariants: an object never changes once it is written; every checksum covers the
+// object's ID, so that bytes of another object never pass for this one's; a read
+// returns verified bytes or a *CorruptionError.
+//
+// The package does not know object stores, only how to read at an offset. It does not
+// know what records mean, who refers to an object, or when one is made.
+package coldobject
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"ursula/core/stream"
+)
+
+// The limits of an object. A reader checks them before it allocates.
+const (
+	// BlockSize is how many payload bytes a block holds; only the last block
+	// of an object may hold fewer.
+	BlockSize = 64 << 10
+
+	// MaxData bounds the payload of an object.
+	MaxData = 1 << 30
+
+	// MaxIndex bounds the encoded index.
+	MaxIndex = 64 << 20
+
+	// MaxRead bounds the bytes of one Read.
+	MaxRead = 8 << 20
+
+	// Version is the format that Build writes, and the only one that is read. Each
+	// block carries it, and so does the footer. Every version keeps BlockSize and the
+	// size of a block's header: a reader finds a block before it knows its version.
+	Version = 2
+)
+
+// ID identifies an object in a cluster.
+type ID struct {
+	Group  uint32
+	Object uint64
+}
+
+// Of returns the ID of an object that the state of a group, or a plan or table of it, refers to.
+func Of(group uint32, object uint64) ID {
+	owner, number := stream.ObjectOwner(group, object)
+	return ID{Group: owner, Object: number}
+}
+
+// In returns the number by which the state of a group refers to the object.
+func (id ID) In(group uint32) uint64 { return stream.ObjectIn(group, id.Group, id.Object) }
+
+const suffix = ".cold"
+
+// Prefix returns what the keys of all objects of a group begin with.
+func Prefix(group uint32) string { return string(appendPrefix(nil, group)) }
+
+func appendPrefix(dst []byte, group uint32) []byte {
+	return append(appendNumber(append(dst, 'g'), uint64(group), 10, 5), '/')
+}
+
+// appendNumber appends n with at least so many digits. Reads of cold bytes need a key for each piece, and fmt takes
+// ten times as long.
+func appendNumber(dst []byte, n uint64, base, digits int) []byte {
+	var buffer [20]byte
+	number := strconv.AppendUint(buffer[:0], n, base)
+	for range digits - len(number) {
+		dst = append(dst, '0')
+	}
+	return append(dst, number...)
+}
+
+// Key returns the object's key in an object store, "g00001/000000000000002a.cold".
+func (id ID) Key() string {
+	var buffer [48]byte
+	return string(append(appendNumber(appendPrefix(buffer[:0], id.Group), id.Object, 16, 16), suffix...))
+}
+
+// PrivateKey returns the key of an object with metadata entries, "private/g00001/000000000000002a.cold",
+// which only nodes may read.
+func (id ID) PrivateKey() string { return PrivatePrefix + id.Key() }
+
+// PrivatePrefix is what the keys of objects with metadata entries begin with.
+const PrivatePrefix = "private/"
+
+// ParseAnyKey is ParseKey that also takes the keys of PrivateKey.
+func ParseAnyKey(key string) (ID, bool) { return ParseKey(strings.TrimPrefix(key, PrivatePrefix)) }
+
+// ParseKey returns the ID that a key stands for, or false when the key is not
+// an object's.
+func ParseKey(key string) (ID, bool) {
+	dir, name, _ := strings.Cut(key, "/")
+	group, err := strconv.ParseUint(strings.TrimPrefix(dir, "g"), 10, 32)
+	if err != nil {
+		return ID{}, false
+	}
+	object, err := strconv.ParseUint(strings.TrimSuffix(name, suffix), 16, 64)
+	if err != nil {
+		return ID{}, false
+	}
+	id := ID{Group: uint32(group), Object: object}
+	return id, id.Key() == key
+}
+
+// The ways in which an object can be damaged, found inside a CorruptionError.
+var (
+	ErrChecksum  = errors.New("checksum does not match")
+	ErrTruncated = errors.New("data ends early")
+	ErrFormat    = errors.New("not a valid cold object")
+)
+
+// ErrLimit says that an object or a read would be larger than the format
+// allows.
+var ErrLimit = errors.New("beyond the limits of a cold object")
+
+// ErrRange says that a range to be written contradicts itself.
+var ErrRange = errors.New("malformed range")
+
+// CorruptionError says that an object does not hold what was written into it.
+type CorruptionError struct {
+	Object string // the object's key
+	Offset int64  // of the damaged part, in bytes from the object's beginning
+	Err    error  // ErrChecksum, ErrTruncated or one that wraps ErrFormat
+}
+
+// Error implements error.
+func (e *CorruptionError) Error() string {
+	return fmt.Sprintf("corrupt cold object %s at byte %d: %v", e.Object, e.Offset, e.Err)
+}
+
+// Unwrap returns the kind of damage.
+func (e *CorruptionError) Unwrap() error { return e.Err }
+
+func corrupt(id ID, offset int64, err error) error {
+	return &CorruptionError{Object: id.Key(), Offset: offset, Err: err}
+}
+
+func versionError(version uint16) error {
+	return fmt.Errorf("%w: version %d, want %d", ErrFormat, version, Version)
+}

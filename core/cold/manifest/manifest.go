@@ -1,0 +1,194 @@
+// Package manifest is what an object store says about its cluster: whose it is, and for each group
+// where the entries of its streams lie. Readers without Raft go by it, and a cluster is
+// rebuilt from it. docs/formats/manifest.md has the formats.
+//
+// The identity names the store. The root of a group describes the group's state at one
+// moment, the cut. It refers to tables, which lie in cold objects: a full table has the
+// entry of every stream, and each later one has what changed since, with tombstones for
+// deleted names. The newest entry of a name counts.
+//
+// Invariants: a root never makes room for one of a lower epoch or term, nor, within an
+// epoch, for one of an earlier cut or another lineage; a Writer that was fenced writes no more; what was read
+// has passed its checksum.
+//
+// The package does not know what entries and the state of a group mean, when a checkpoint
+// is due, or which objects may be deleted.
+package manifest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"strings"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
+)
+
+// Outcomes that callers tell apart. Test with errors.Is.
+var (
+	// ErrForeign says that an object store belongs to another cluster.
+	ErrForeign = errors.New("the S3 bucket or directory belongs to another store")
+	// ErrFenced says that a later leader or a restored cluster has taken over.
+	ErrFenced = errors.New("a later leader has taken over the manifest")
+	// ErrBehind says that the store describes a later state than this node has, or another history.
+	ErrBehind = errors.New("the object store is ahead of this node")
+	// ErrDamaged says that a document or table does not hold what was written.
+	ErrDamaged = errors.New("the manifest is damaged")
+	// ErrNoBackup says that there is no complete backup of a name.
+	ErrNoBackup = errors.New("there is no such backup")
+	// ErrBackupExists says that a name is taken.
+	ErrBackupExists = errors.New("there is a backup of this name")
+	// ErrBackupName says that a text cannot name a backup.
+	ErrBackupName = errors.New("a backup's name has up to 64 letters, digits, - and _")
+	// ErrNone says that a store has no manifest.
+	ErrNone = errors.New("the store of cold objects has no manifest: it needs --cold s3://BUCKET/PREFIX, or dir:PATH on a standalone node")
+	// ErrNoEntry says that a group's tables have no stream of this name.
+	ErrNoEntry = errors.New("no such stream in the manifest")
+	// ErrMoved says that a group had not the slot of a stream when its root was written.
+	ErrMoved = errors.New("another group has the slot")
+)
+
+// IsStoreKey reports whether a key has the exact form of a store's identity, heartbeat, root, cold object or
+// backup part. Code that deletes or moves a whole store must use it, because the same prefix may also hold
+// other stores and unrelated files.
+func IsStoreKey(key string) bool {
+	_, root := ParseRootKey(key)
+	_, cold := coldobject.ParseAnyKey(key)
+	return root || cold || key == IdentityKey || key == heartbeatKey || IsBackupKey(key)
+}
+
+// IsBackupKey reports whether a key is that of a group's part in a named backup.
+func IsBackupKey(key string) bool {
+	names := strings.Split(key, "/")
+	if len(names) != 4 {
+		return false
+	}
+	group, ok := ParseRootKey(strings.TrimSuffix(names[3], ".json") + "/root.json")
+	return ok && BackupID{names[1], names[2]}.key(group) == key
+}
+
+// ErrOverlap means that the keys of two stores cannot be told apart.
+var ErrOverlap = errors.New("one store is in the directory private/ of another, so their objects cannot be told apart")
+
+// CheckOverlap returns ErrOverlap if there is another store directly below private/. Its cold objects have the
+// same keys as this store's metadata objects, so IsStoreKey accepts them.
+func CheckOverlap(ctx context.Context, b objstore.Store) error {
+	for _, err := range b.List(ctx, coldobject.PrivatePrefix+IdentityKey) {
+		if err != nil {
+			return err
+		}
+		return ErrOverlap
+	}
+	return nil
+}
+
+// Versions of the format. The version of a root is also that of its tables.
+const (
+	Version = 1
+	// VersionOfSplits is that of documents which say what slots a group has. Who does not know splits must not read them: he
+	// would miss the streams that moved.
+	VersionOfSplits = 2
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// document is the frame of the identity and of roots. The checksum covers the bytes of the
+// content as they stand.
+type document struct {
+	Version  int             `json:"version"`
+	Checksum uint32          `json:"checksum"`
+	Content  json.RawMessage `json:"content"`
+}
+
+func seal(content any) ([]byte, error) {
+	encoded, err := json.Marshal(content)
+	if err != nil {
+		return nil, err
+	}
+	version := Version
+	if d, ok := content.(interface{ divided() bool }); ok && d.divided() {
+		version = VersionOfSplits
+	}
+	return json.Marshal(document{Version: version, Checksum: crc32.Checksum(encoded, castagnoli), Content: encoded})
+}
+
+// open decodes the document that lies under key. Errors wrap ErrDamaged, except for
+// another version.
+func open(key string, data []byte, content any) error {
+	var d document
+	if err := json.Unmarshal(data, &d); err != nil {
+		return fmt.Errorf("%w: %s: %w", ErrDamaged, key, err)
+	}
+	if d.Version != Version && d.Version != VersionOfSplits {
+		return fmt.Errorf("%s has version %d; this build reads %d and %d", key, d.Version, Version, VersionOfSplits)
+	}
+	if d.Checksum != crc32.Checksum(d.Content, castagnoli) {
+		return fmt.Errorf("%w: %s: its checksum does not match", ErrDamaged, key)
+	}
+	if err := json.Unmarshal(d.Content, content); err != nil {
+		return fmt.Errorf("%w: %s: %w", ErrDamaged, key, err)
+	}
+	return nil
+}
+
+// maxConflicts is how often a writer tries again. A writer of a lower term wins once at
+// most, and then learns that it is fenced.
+const maxConflicts = 8
+
+// replacement is a document that takes the place of the present one.
+type replacement struct {
+	nonce  string                 // random, in the document: tells the writer its own after a lost answer
+	encode func() ([]byte, error) // makes the document anew for each attempt
+	put    func(data []byte) error
+	look   func() (nonce string, err error) // reads the present one; the error says that it must stay
+}
+
+// carryOut tries until the document is in the object store or may not be there.
+func (r *replacement) carryOut() error {
+	var refused error
+	for range maxConflicts {
+		data, err := r.encode()
+		if err != nil {
+			return err
+		}
+		if refused = r.put(data); refused == nil {
+			return nil
+		}
+		present, err := r.look()
+		if err != nil {
+			return fmt.Errorf("%w (after: %v)", err, refused)
+		}
+		if present == r.nonce {
+			return nil // only the answer was lost
+		}
+		if !errors.Is(refused, objstore.ErrConflict) {
+			return refused
+		}
+	}
+	return refused
+}
+
+// putNext replaces a version of an object, or creates the object if the version is "".
+func putNext(ctx context.Context, b objstore.Conditional, key string, present objstore.Version, data []byte) (objstore.Version, error) {
+	if present == "" {
+		return b.Create(ctx, key, data)
+	}
+	return b.Replace(ctx, key, present, data)
+}
+
+// mayReplace returns an error if a document that says these things of its writer must stay, as far as a
+// leader in a term may judge.
+func (id *Identity) mayReplace(key string, term uint64, store string, epoch, by uint64) error {
+	switch {
+	case store != id.Store:
+		return fmt.Errorf("%w: %s is of store %s, and this is %s", ErrForeign, key, store, id.Store)
+	case epoch > id.Epoch:
+		return fencedByRestore(key, epoch, id.Epoch)
+	case epoch == id.Epoch && by > term:
+		return fmt.Errorf("%w: %s is of term %d, and this leader of term %d", ErrFenced, key, by, term)
+	}
+	return nil
+}
