@@ -44,7 +44,7 @@ func (x *proxy) identify(remote net.Conn) (*peer, error) {
 		return nil, err
 	}
 	p := x.peer(id)
-	if p == nil || p.listener != nil {
+	if p == nil || x.self > id {
 		return nil, fmt.Errorf("%w: %q", errNotExpected, id)
 	}
 	return p, nil
@@ -52,6 +52,11 @@ func (x *proxy) identify(remote net.Conn) (*peer, error) {
 
 // dialServer joins a peer's stream to the server's route port.
 func (x *proxy) dialServer(p *peer, remote net.Conn) error {
+	if x.relay != nil {
+		local := x.relay.Route()
+		defer local.Close()
+		return x.join(p, remote, local)
+	}
 	var dialer net.Dialer
 	ctx, cancel := context.WithTimeout(x.ctx, openTimeout)
 	defer cancel()

@@ -21,6 +21,7 @@ type Node struct {
 	secret  string // that the server sends to the loopback listeners
 	allowed *allowList
 
+	relay     Relay // nil with real routes
 	proxy     *proxy
 	edges     *edges
 	queue     *queue
@@ -94,6 +95,9 @@ func (n *Node) Uninterest(name stream.Name) { n.interests.set(name, false) }
 // Connected reports whether all peers' servers can be reached. A node without
 // peers is connected.
 func (n *Node) Connected() bool {
+	if n.relay != nil {
+		return n.conn.IsConnected() && n.proxy.reachesAll()
+	}
 	return n.conn.IsConnected() && n.server.NumRemotes() >= n.proxy.count()
 }
 
@@ -110,6 +114,9 @@ func (n *Node) Close() {
 		}
 		n.edges.close()
 		n.proxy.close()
+		if n.relay != nil {
+			n.relay.Close()
+		}
 		n.conn.Close()
 		n.server.Shutdown()
 		n.server.WaitForShutdown()

@@ -8,6 +8,8 @@ import (
 	"net"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"ursula/core/stream"
 )
 
@@ -29,6 +31,10 @@ type Options struct {
 	// Edges accepts the streams that edges open. The Node closes it. May be nil.
 	Edges net.Listener
 
+	// Relay, if not nil, starts what carries messages in place of the server's routes. The Node
+	// then opens no socket. It is for simulations, and does not work with real routes.
+	Relay StartRelay
+
 	// Deliver takes the events of other nodes, from one goroutine. It must not
 	// wait: what comes meanwhile is dropped in the end. It may keep Data.
 	Deliver func(*stream.Event)
@@ -45,6 +51,16 @@ type Options struct {
 	Queue   int          // events that wait to be published; default 4096
 	Inbox   int          // events that wait for Deliver; default 4096
 	Logger  *slog.Logger // default: none. NATS's own lines come at debug level, except fatal errors
+}
+
+// StartRelay starts a Relay for a server, whose clients may publish if they send token.
+type StartRelay func(server nats.InProcessConnProvider, token string) (Relay, error)
+
+// Relay stands in for the routes of a server, which nats-server can only run over TCP.
+type Relay interface {
+	// Route returns the local end of a new route, to be joined to that of a peer's relay.
+	Route() net.Conn
+	Close()
 }
 
 const (

@@ -23,6 +23,7 @@ type proxy struct {
 	self      string
 	open      func(context.Context, string) (net.Conn, error)
 	routePort string     // address of the server's route port
+	relay     Relay      // if not nil, takes the place of that port and of the loopback listeners
 	allowed   *allowList // what the server accepts there
 	secret    string     // that the server sends to a loopback listener
 	ended     func()     // called when a route that was in use has ended
@@ -47,7 +48,7 @@ type peer struct {
 func newProxy(n *Node) *proxy {
 	o := &n.opts
 	x := &proxy{
-		self: o.NodeID, open: o.Open, routePort: n.server.ClusterAddr().String(), allowed: n.allowed, secret: n.secret,
+		self: o.NodeID, open: o.Open, routePort: n.server.ClusterAddr().String(), relay: n.relay, allowed: n.allowed, secret: n.secret,
 		ended: n.lost.report, log: o.Logger,
 		peers: make(map[string]*peer),
 	}
@@ -104,7 +105,11 @@ func (x *proxy) add(id string) error {
 		return nil
 	}
 	p := &peer{id: id, routes: make(map[net.Conn]struct{})}
-	if x.self > id {
+	switch {
+	case x.self < id: // the peer opens the streams
+	case x.relay != nil:
+		x.work.Go(func() { x.keepRelayed(p) })
+	default:
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return err
@@ -114,6 +119,22 @@ func (x *proxy) add(id string) error {
 	}
 	x.peers[id] = p
 	return nil
+}
+
+// keepRelayed keeps a route of the relay open to a peer, at the pace at which a server dials.
+func (x *proxy) keepRelayed(p *peer) {
+	for x.peer(p.id) == p {
+		local := x.relay.Route()
+		if err := x.dialPeer(p, local); err != nil {
+			x.log.Debug("no route", "peer", p.id, "error", err)
+		}
+		local.Close()
+		select {
+		case <-x.ctx.Done():
+			return
+		case <-time.After(time.Second):
+		}
+	}
 }
 
 // remove ends a peer's routes and admits no others; mu is held.
@@ -140,6 +161,17 @@ func (x *proxy) reaches(id string) bool {
 	defer x.mu.Unlock()
 	p := x.peers[id]
 	return p != nil && len(p.routes) > 0
+}
+
+func (x *proxy) reachesAll() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, p := range x.peers {
+		if len(p.routes) == 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // count returns the number of peers.

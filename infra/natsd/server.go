@@ -24,7 +24,7 @@ const routeUser = "ursula"
 // serverOptions describe a server with routes to addresses. A reload takes the same ones with
 // other addresses, and must find nothing else changed.
 func (n *Node) serverOptions(addresses []string) *server.Options {
-	return &server.Options{
+	o := &server.Options{
 		Host:             "127.0.0.1",
 		Port:             noPort,
 		NoSigs:           true,
@@ -59,6 +59,10 @@ func (n *Node) serverOptions(addresses []string) *server.Options {
 			WriteTimeout:  server.WriteTimeoutPolicyClose,
 		},
 	}
+	if n.opts.Relay != nil {
+		o.DontListen, o.Cluster, o.CustomRouterAuthentication = true, server.ClusterOpts{}, nil
+	}
+	return o
 }
 
 const writeDeadline = 2 * time.Second
@@ -81,7 +85,12 @@ func (n *Node) startServer(options *server.Options) error {
 	}
 	log := attachLog(s, n.opts.Logger, n.secret)
 	s.Start()
-	if err := awaitRoutePort(s, log.fatal); err != nil {
+	if n.opts.Relay != nil {
+		n.relay, err = n.opts.Relay(s, n.secret)
+	} else {
+		err = awaitRoutePort(s, log.fatal)
+	}
+	if err != nil {
 		s.Shutdown()
 		return fmt.Errorf("%w: %w", errServer, err)
 	}
@@ -108,6 +117,9 @@ func awaitRoutePort(s *server.Server, fatal <-chan string) error {
 
 // reload gives the running server other routes.
 func (n *Node) reload(addresses []string) error {
+	if n.relay != nil {
+		return nil
+	}
 	if err := n.server.ReloadOptions(n.serverOptions(addresses)); err != nil {
 		return fmt.Errorf("natsd: change routes: %w", err)
 	}

@@ -27,7 +27,7 @@ func (c *cluster) openBus(hub *feed.Hub, tune func(*natsd.Options)) (*remoteTail
 		Open: func(ctx context.Context, peer string) (net.Conn, error) {
 			return c.links.Open(ctx, peer, rpc.ServiceTails)
 		},
-		Listener: c.links.Service(rpc.ServiceTails), Edges: c.links.Service(rpc.ServiceEvents),
+		Relay: c.env.Relay, Listener: c.links.Service(rpc.ServiceTails), Edges: c.links.Service(rpc.ServiceEvents),
 		Deliver: hub.Hint, Lost: poller.AskAll, Dropped: c.resync.Mark, Logger: c.log,
 	}
 	if tune != nil {

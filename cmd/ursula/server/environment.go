@@ -10,6 +10,7 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/core/node"
 	"ursula/core/storage/vfs"
+	"ursula/infra/natsd"
 )
 
 // Environment is what a server uses outside its own memory. System returns the real one;
@@ -22,6 +23,8 @@ type Environment struct {
 	// Dial connects to another node or to a webhook endpoint. If it is nil, each of the two
 	// uses TCP with its own socket options.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Relay replaces the routes between NATS servers, which need real sockets. It may be nil.
+	Relay natsd.StartRelay
 	// OpenStore opens an object store outside the data directory, and OpenStoreForReading
 	// one that the server will not write to.
 	OpenStore, OpenStoreForReading func(context.Context, coldstore.Description) (coldstore.Store, error)
