@@ -1,11 +1,14 @@
 package membership
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"slices"
+
+	"ursula/core/base/rpc"
 )
 
 // Identity is what a node says of itself on each connection.
@@ -96,4 +99,16 @@ func sortPeers(peers []Peer) []Peer {
 // lists says whether the node was started with itself among its peers.
 func (h Hello) lists() bool {
 	return slices.ContainsFunc(h.Peers, func(p Peer) bool { return p.ID == h.Node })
+}
+
+// Exchange sends the hello to a peer, with rpc.Hello or rpc.Join, and returns the peer's.
+func (h Hello) Exchange(ctx context.Context, c rpc.Caller, peer string, m rpc.Method) (Hello, error) {
+	payload, err := h.Encode()
+	if err == nil {
+		payload, err = c.Call(ctx, peer, m, payload)
+	}
+	if err != nil {
+		return Hello{}, err
+	}
+	return DecodeHello(payload)
 }

@@ -48,6 +48,15 @@ type List struct {
 	Members []Member `json:"members"` // by id
 }
 
+// Addresses returns those of all members, by id.
+func (r List) Addresses() map[string]string {
+	addresses := make(map[string]string, len(r.Members))
+	for _, m := range r.Members {
+		addresses[m.ID] = m.Address
+	}
+	return addresses
+}
+
 // Find returns the member with this id.
 func (r List) Find(id string) (Member, bool) {
 	if i := r.index(id); i >= 0 {

@@ -157,10 +157,10 @@ func (v *View) askAt(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	addresses := v.addresses()
+	addresses := v.List().Addresses()
 	addresses[id] = address
 	v.options.Nodes.Reach(addresses)
-	defer func() { v.options.Nodes.Reach(v.addresses()) }()
+	defer func() { v.options.Nodes.Reach(v.List().Addresses()) }()
 	return v.ask(ctx, id)
 }
 
@@ -204,7 +204,7 @@ func (v *View) learn(list membership.List) error {
 		return nil
 	}
 	v.list.Store(&list)
-	v.options.Nodes.Reach(v.addresses())
+	v.options.Nodes.Reach(v.List().Addresses())
 	return nil
 }
 
@@ -218,12 +218,4 @@ func (v *View) place(encoded []byte) error {
 		v.placed.Store(&p)
 	}
 	return err
-}
-
-func (v *View) addresses() map[string]string {
-	addresses := make(map[string]string)
-	for _, m := range v.List().Members {
-		addresses[m.ID] = m.Address
-	}
-	return addresses
 }

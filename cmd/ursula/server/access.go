@@ -31,7 +31,7 @@ func (s *Server) now() time.Time { return s.env.Now().Add(s.config.ClockOffset) 
 
 // isPublic reports whether reading the streams of a bucket takes no credential, as its settings say.
 func (s *Server) isPublic(bucket string) bool {
-	return s.opened.Load() && !s.isCutOff() && s.node.IsPublic(bucket)
+	return s.opened.Load() && (s.edge == nil || !s.edge.CutOff()) && s.node.IsPublic(bucket)
 }
 
 // adminSecret returns the secret with which operators change the cluster, or "" while there
@@ -41,9 +41,18 @@ func (s *Server) adminSecret() string {
 	case !s.opened.Load():
 		return ""
 	case s.cluster != nil:
-		return s.cluster.secret.Get()
+		return s.cluster.Secret.Get()
 	case s.secret != nil:
 		return s.secret.Get()
 	}
 	return ""
+}
+
+// degraded implements ports.State.Degraded. An identity provider's outage must not take all servers out
+// of service: file tokens, signed URLs and public streams work without its keys.
+func (s *Server) degraded() error {
+	if s.issuer == nil {
+		return nil
+	}
+	return s.issuer.Problem()
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/httpapi/ports"
+
 	"ursula/core/base/rpc"
 
 	"ursula/control/admin"
@@ -20,7 +22,7 @@ import (
 // backupsPort is the node as the admin API for backups sees it.
 type backupsPort struct {
 	node    *node.Node
-	cluster *cluster // nil on a standalone node
+	cluster *member // nil on a standalone node
 }
 
 var _ admin.Backups = backupsPort{}
@@ -63,15 +65,15 @@ func (p backupsPort) tell(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, tellTimeout)
 	defer cancel()
 	var told sync.WaitGroup
-	for _, peer := range p.cluster.peerIDs() {
-		told.Go(func() { _, _ = p.cluster.links.Call(ctx, peer, rpc.Backups) })
+	for _, peer := range p.cluster.Links.PeerIDs() {
+		told.Go(func() { _, _ = p.cluster.Links.Call(ctx, peer, rpc.Backups) })
 	}
 	told.Wait()
 }
 
 // answerBackups answers rpc.Backups.
-func (c *cluster) answerBackups(context.Context, string, []byte) ([]byte, error) {
-	if c.reconciler.Load() == nil {
+func (c *member) answerBackups(context.Context, string, []byte) ([]byte, error) {
+	if c.Reconciler() == nil {
 		return nil, rpc.ErrStarting
 	}
 	c.node.LookAtBackups()
@@ -86,7 +88,7 @@ func (s *Server) openBackups() (err error) {
 	}
 	var secret *admin.Secret
 	if s.cluster != nil {
-		secret = s.cluster.secret
+		secret = s.cluster.Secret
 	} else if s.secret, err = admin.OpenSecret(s.node.Directory(), s.log); err != nil {
 		return err
 	} else {
@@ -106,6 +108,6 @@ func (s *Server) serveBackups(w http.ResponseWriter, r *http.Request) {
 	case s.opened.Load():
 		problem.Write(w, problem.Problem{Status: http.StatusConflict, Code: "no-manifest", Detail: manifest.ErrNone.Error()})
 	default:
-		refuseYet(w)
+		ports.Starting(w)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // openBus begins to bring tail events of streams that are led elsewhere to those
 // who wait for them here. Nothing depends on it: this node's own replicas publish
 // the same events a little later, and the leaders of other groups are asked.
-func (c *cluster) openBus(hub *feed.Hub, tune func(*natsd.Options)) (*remoteTails, error) {
+func (c *member) openBus(hub *feed.Hub, tune func(*natsd.Options)) (*remoteTails, error) {
 	poller := poll.New(poll.Options{
 		Hub: hub, Reader: c.node, Here: c.node, Hears: c.hears,
 		Whole: func() bool { return true }, // or Lost is called
@@ -25,9 +25,9 @@ func (c *cluster) openBus(hub *feed.Hub, tune func(*natsd.Options)) (*remoteTail
 	options := natsd.Options{
 		NodeID: c.config.NodeID, Cluster: c.directory.Identity().Cluster,
 		Open: func(ctx context.Context, peer string) (net.Conn, error) {
-			return c.links.Open(ctx, peer, rpc.ServiceTails)
+			return c.Links.Open(ctx, peer, rpc.ServiceTails)
 		},
-		Relay: c.env.Relay, Listener: c.links.Service(rpc.ServiceTails), Edges: c.links.Service(rpc.ServiceEvents),
+		Relay: c.env.Relay, Listener: c.Links.Service(rpc.ServiceTails), Edges: c.Links.Service(rpc.ServiceEvents),
 		Deliver: hub.Hint, Lost: poller.AskAll, Dropped: c.resync.Mark, Logger: c.log,
 	}
 	if tune != nil {
@@ -38,19 +38,19 @@ func (c *cluster) openBus(hub *feed.Hub, tune func(*natsd.Options)) (*remoteTail
 		return nil, fmt.Errorf("open the tail events' bus: %w", err)
 	}
 	c.bus.Store(bus)
-	c.reachBus(c.members.List())
-	c.run(poller.Run)
+	c.reachBus(c.Members.List())
+	c.Go(poller.Run)
 	return &remoteTails{bus, poller}, nil
 }
 
 // hears reports whether the events of a stream come from the node that is known to lead it.
-func (c *cluster) hears(name stream.Name) bool {
+func (c *member) hears(name stream.Name) bool {
 	bus := c.bus.Load()
 	return bus != nil && bus.Hears(name) && bus.Reaches(c.node.KnownLeader(name))
 }
 
 // reachBus tells the bus who the others are.
-func (c *cluster) reachBus(r membership.List) {
+func (c *member) reachBus(r membership.List) {
 	bus := c.bus.Load()
 	if bus == nil || r.Version == 0 {
 		return
@@ -65,14 +65,14 @@ func (c *cluster) reachBus(r membership.List) {
 }
 
 // tails implements node.Cluster's Tails.
-func (c *cluster) tails(group uint32, term uint64, events []stream.Event) {
+func (c *member) tails(group uint32, term uint64, events []stream.Event) {
 	if bus := c.bus.Load(); bus != nil {
 		bus.Publish(group, term, events)
 	}
 }
 
 // deleted implements node.Cluster's Deleted.
-func (c *cluster) deleted(events []stream.Event) {
+func (c *member) deleted(events []stream.Event) {
 	if bus := c.bus.Load(); bus != nil {
 		bus.Deleted(events)
 	}

@@ -3,10 +3,15 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
+	"time"
 
+	"ursula/cmd/ursula/config"
+	"ursula/control/placement"
 	"ursula/infra/credentials/certificate"
 	"ursula/infra/credentials/reload"
+	"ursula/infra/rpc/transport/nodetls"
 )
 
 // openCertificate returns the TLS side of the port for clients, nil without one. It reads
@@ -42,4 +47,51 @@ func checkTime(c *tls.Certificate) error {
 		return nil
 	}
 	return fmt.Errorf("%q %s", c.Leaf.Subject, certificate.Validity(c.Leaf))
+}
+
+func tlsFiles(t config.TLSFiles) *nodetls.Files {
+	if t == (config.TLSFiles{}) {
+		return nil
+	}
+	return &nodetls.Files{Cert: t.Cert, Key: t.Key, CA: t.CA}
+}
+
+// urgentCertificate describes the certificate in use that needs attention first: one that is
+// expiring, otherwise the one that ends first. It is zero without TLS.
+func (s *Server) urgentCertificate(now time.Time) (urgent placement.Certificate) {
+	consider := func(use string, c *x509.Certificate) {
+		if c == nil {
+			return
+		}
+		next := placement.Certificate{Use: use, Subject: c.Subject.String(), Expires: c.NotAfter.UTC(), Expiring: certificate.Expiring(c, now)}
+		if urgent.Use == "" || next.Expiring && !urgent.Expiring || next.Expiring == urgent.Expiring && next.Expires.Before(urgent.Expires) {
+			urgent = next
+		}
+	}
+	consider("clients", s.clientCertificate())
+	if s.cluster != nil {
+		consider("cluster", s.cluster.Links.FirstToExpire())
+	}
+	if s.edge != nil {
+		consider("cluster", s.edge.Links.FirstToExpire())
+	}
+	return urgent
+}
+
+// clientCertificate returns the first to expire of the chain that clients get, nil without TLS.
+func (s *Server) clientCertificate() *x509.Certificate {
+	if s.secure == nil {
+		return nil
+	}
+	pair, err := s.secure.GetCertificate(nil)
+	if err != nil {
+		return nil
+	}
+	chain := []*x509.Certificate{pair.Leaf}
+	for _, der := range pair.Certificate[1:] {
+		if c, err := x509.ParseCertificate(der); err == nil {
+			chain = append(chain, c)
+		}
+	}
+	return certificate.FirstToExpire(chain, nil)
 }

@@ -165,7 +165,7 @@ func (s *Server) awaitNewStore(ctx context.Context) {
 	if s.stores.claim == nil || s.stores.history.Present() == s.config.Cold.Store {
 		return
 	}
-	s.starting.at("asking whose " + s.config.Cold.Store.String() + " is")
+	s.state.At("asking whose " + s.config.Cold.Store.String() + " is")
 	select {
 	case <-ctx.Done():
 	case <-s.stores.claim.Answered():

@@ -1,10 +1,6 @@
 package server
 
 import (
-	"bufio"
-	"bytes"
-	"io"
-	"net/http"
 	"testing"
 
 	"ursula/core/node"
@@ -19,24 +15,5 @@ func TestConnectionsWithin(t *testing.T) {
 		if n := connectionsWithin(few); n < 1 || n > max(few/2, 1) {
 			t.Errorf("%d of %d descriptors", n, few)
 		}
-	}
-}
-
-// A refusal is a whole response by itself.
-func TestTooManyConnections(t *testing.T) {
-	in := bufio.NewReader(bytes.NewReader(tooManyConnections(7)))
-	r, err := http.ReadResponse(in, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	body, err := io.ReadAll(r.Body)
-	if err != nil || r.StatusCode != http.StatusServiceUnavailable || r.Header.Get("Retry-After") == "" || !r.Close {
-		t.Errorf("%+v, %v", r, err)
-	}
-	if !bytes.Contains(body, []byte(`"code":"too-many-connections"`)) {
-		t.Errorf("body %s", body)
-	}
-	if _, err := in.ReadByte(); err != io.EOF {
-		t.Error("more than one response")
 	}
 }

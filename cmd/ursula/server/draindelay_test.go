@@ -5,34 +5,11 @@ import (
 	"log/slog"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"ursula/cmd/ursula/config"
 	"ursula/integration/harness"
 )
-
-func TestStopIsDelayedOnlyOnceReady(t *testing.T) {
-	for ready, want := range map[bool]time.Duration{true: 12 * time.Second, false: 0} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newServer(config.Config{DrainDelay: 12 * time.Second}, slog.New(slog.DiscardHandler))
-			s.ready.Store(ready)
-			signaled, signal := context.WithCancel(t.Context())
-			ctx, cancel := delayStop(signaled, s.announceStop)
-			defer cancel()
-			start := time.Now()
-			signal()
-			synctest.Wait()
-			if why := s.unready(); why != "it is stopping" {
-				t.Errorf("ready %t: after the signal, unready is %q", ready, why)
-			}
-			<-ctx.Done()
-			if got := time.Since(start); got != want {
-				t.Errorf("ready %t: stopped after %s, want %s", ready, got, want)
-			}
-		})
-	}
-}
 
 // TestRequestsAreServedDuringTheDrainDelay stops a node and an edge with a delay that does
 // not pass during the test.

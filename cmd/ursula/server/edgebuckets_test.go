@@ -2,19 +2,18 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	edgeserver "ursula/edge/server"
+	"ursula/infra/rpc/transport"
+
 	"ursula/cmd/ursula/config"
 	"ursula/control/membership"
-	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/access/tokenfile"
-	"ursula/core/store"
 	"ursula/edge/view"
 )
 
@@ -68,43 +67,26 @@ func (once) Hello(context.Context, string, uint64) (membership.Hello, error) {
 // TestSettingsDoNotHoldForEver at an edge that no node answers: a bucket may be public no more.
 func TestSettingsDoNotHoldForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Server{edge: &edge{view: view.New(view.Options{Nodes: once{}, Addresses: []string{"a"}})}}
-		if err := s.edge.view.Find(t.Context()); err != nil || s.isCutOff() {
-			t.Error("at once", err)
+		follow := func(stale bool) *edge {
+			e, err := edgeserver.New(edgeserver.Options{ID: transport.EdgeID("e"), ServeStale: stale})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = e.Close() })
+			e.View = view.New(view.Options{Nodes: once{}, Addresses: []string{"a"}})
+			if err := e.View.Find(t.Context()); err != nil || e.CutOff() {
+				t.Error("at once", err)
+			}
+			return &edge{Edge: e}
 		}
+		s, stale := &Server{edge: follow(false)}, follow(true)
 		s.opened.Store(true)
-		time.Sleep(settingsHold + time.Second)
-		if !s.isCutOff() || s.isPublic("docs") {
+		time.Sleep(11 * time.Second)
+		if !s.edge.CutOff() || s.isPublic("docs") {
 			t.Error("the edge goes by old settings")
 		}
-		if s.config.Stale = config.StaleServe; s.isCutOff() {
+		if stale.CutOff() {
 			t.Error("the operator wants old answers")
 		}
 	})
-}
-
-// refuses is a policy that refuses everything.
-type refuses struct{ err error }
-
-func (r refuses) Allow(*http.Request, access.Operation, string) (access.Grant, error) {
-	return access.Grant{}, r.err
-}
-
-func TestReadersOfAOncePublicBucketTryAgain(t *testing.T) {
-	for _, c := range []struct {
-		op     access.Operation
-		name   string
-		err    error
-		public bool
-	}{
-		{access.Read, "docs/a", access.ErrUnauthenticated, true},
-		{access.Append, "docs/a", access.ErrUnauthenticated, false},
-		{access.Read, "other/a", access.ErrUnauthenticated, false},
-		{access.Read, "docs/a", access.ErrThrottled, false},
-	} {
-		p := oncePublic{refuses{c.err}, func(bucket string) bool { return bucket == "docs" }}
-		if _, err := p.Allow(nil, c.op, c.name); errors.Is(err, store.ErrUnavailable) != c.public {
-			t.Errorf("%s %s: %v", c.op, c.name, err)
-		}
-	}
 }

@@ -26,7 +26,7 @@ func (e *edge) openBus(hub *feed.Hub, nodes *node.Node, tune func(*natsd.EdgeOpt
 	})
 	options := natsd.EdgeOptions{
 		Open: e.openEvents, Nodes: e.tellers, Logger: e.log,
-		Deliver: hub.Hint, Deleted: e.reads.Ended, Lost: poller.AskAll,
+		Deliver: hub.Hint, Deleted: e.Reads.Ended, Lost: poller.AskAll,
 	}
 	if tune != nil {
 		tune(&options)
@@ -36,17 +36,17 @@ func (e *edge) openBus(hub *feed.Hub, nodes *node.Node, tune func(*natsd.EdgeOpt
 		return nil, fmt.Errorf("listen to tail events: %w", err)
 	}
 	e.bus = bus
-	e.run(poller.Run)
+	e.Go(poller.Run)
 	return &remoteTails{bus, poller}, nil
 }
 
 // tellers implements natsd.EdgeOptions' Nodes. With three active members each group has three voters or more, and what
 // is acknowledged is on two of them.
 func (e *edge) tellers() (ids []string, spare int) {
-	if e.view.List().Count(membership.Active) >= 3 {
+	if e.View.List().Count(membership.Active) >= 3 {
 		spare = 1
 	}
-	return e.view.IDs(), spare
+	return e.View.IDs(), spare
 }
 
 // whole reports whether the edge would notice the loss of an event.
@@ -57,7 +57,7 @@ func (e *edge) whole() bool {
 
 // isTail implements httpapi.Options' IsTail.
 func (s *Server) isTail(name stream.Name, at stream.Offset) bool {
-	return s.edge.reads.MayWait(name, at.Incarnation) && s.tails.Load().poller.IsTail(name, at)
+	return s.edge.Reads.MayWait(name, at.Incarnation) && s.tails.Load().poller.IsTail(name, at)
 }
 
 // eventsTimeout is how long one member is waited for.
@@ -65,12 +65,12 @@ const eventsTimeout = time.Second
 
 // openEvents opens a stream to the events of any member that answers.
 func (e *edge) openEvents(ctx context.Context) (net.Conn, error) {
-	ids := e.view.IDs()
+	ids := e.View.IDs()
 	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	var failures []error
 	for _, id := range ids {
 		opening, cancel := context.WithTimeout(ctx, eventsTimeout)
-		conn, err := e.links.Open(opening, id, rpc.ServiceEvents)
+		conn, err := e.Links.Open(opening, id, rpc.ServiceEvents)
 		cancel()
 		if err == nil {
 			return conn, nil

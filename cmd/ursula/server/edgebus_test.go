@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"ursula/control/cluster"
+
 	"ursula/cmd/ursula/config"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
@@ -37,21 +39,21 @@ func followAtEdge(t *testing.T, l *lanes) *edged {
 
 // counted is a node that counts the reads of edges.
 type counted struct {
-	forEdges
+	forward.Node
 	reads *atomic.Int64
 }
 
 // PlanHere implements forward.Node.
 func (c counted) PlanHere(ctx context.Context, group uint32, q *forward.Query) (stream.Plan, error) {
 	c.reads.Add(1)
-	return c.forEdges.PlanHere(ctx, group, q)
+	return c.Node.PlanHere(ctx, group, q)
 }
 
 // count begins to count the reads of edges at all nodes.
 func (f *edged) count() *atomic.Int64 {
 	reads := new(atomic.Int64)
 	for _, s := range f.servers {
-		s.cluster.edges.Store(forward.NewServer(counted{forEdges{s.node}, reads}))
+		cluster.ServeGroups(s.cluster.Links, forward.NewServer(s.node), forward.NewServer(counted{forward.ForEdges(s.node), reads}))
 	}
 	return reads
 }

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
+	edgeserver "ursula/edge/server"
+
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
 	"ursula/core/node"
@@ -48,10 +50,10 @@ func (s *Server) openEdgeObjects() (node.Objects, error) {
 		return nil, err
 	}
 	members := peerstore.New(peerstore.Options{
-		Local: noObjects{}, Remote: s.edge.objects, Peers: func(string) []string { return s.edge.view.IDs() }, Logger: s.log,
+		Local: noObjects{}, Remote: s.edge.Objects, Peers: func(string) []string { return s.edge.View.IDs() }, Logger: s.log,
 	})
 	store = &fallback.Store{Copies: store, Peers: members, Usable: func() bool {
-		return s.config.Cold.Store.URL != "" && s.edge.reachable() != ""
+		return s.config.Cold.Store.URL != "" && s.edge.Reachable() != ""
 	}}
 	if s.edge.archive.Objects != nil {
 		s.edge.archive.Objects = store
@@ -96,7 +98,7 @@ func (s *Server) openEdgeStore() (objstore.Copies, error) {
 	}
 	if d.Shared() {
 		copies, roots, err := s.guardEdgeStore(store)
-		s.edge.archive = archive.Options{Roots: roots, Objects: copies, HeartbeatEvery: s.heartbeat, PieceBytes: edgePiece}
+		s.edge.archive = archive.Options{Roots: roots, Objects: copies, HeartbeatEvery: s.heartbeat, PieceBytes: edgeserver.PieceBytes}
 		if s.config.Stale == config.StaleServe {
 			s.edge.archive.StaleReads = archive.Serve
 		}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"ursula/core/httpapi/ports"
+
 	"ursula/cmd/ursula/coldstore"
 	"ursula/control/admin"
 	"ursula/core/cold/manifest"
@@ -58,7 +60,7 @@ func (c *coldStores) serveAdmin(w http.ResponseWriter, r *http.Request) {
 		(*h).ServeHTTP(w, r)
 		return
 	}
-	refuseYet(w)
+	ports.Starting(w)
 }
 
 func (f *formerStores) kept() []coldstore.Kept {

@@ -93,8 +93,8 @@ func (m *healthMonitor) proofWanted() bool {
 
 // clusterStatus is the last view of a member; it is empty on other servers.
 func (m *healthMonitor) clusterStatus() place.Status {
-	if c := m.server.cluster; c != nil && c.reconciler.Load() != nil {
-		return c.reconciler.Load().Status()
+	if c := m.server.cluster; c != nil && c.Reconciler() != nil {
+		return c.Reconciler().Status()
 	}
 	return place.Status{}
 }

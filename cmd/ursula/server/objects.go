@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 
 	"ursula/core/base/rpc"
@@ -83,12 +84,12 @@ func (o sharedObjects) Close() {
 	o.local.Close()
 }
 
-func (c *cluster) shareObjects(local node.Objects) node.Objects {
+func (c *member) shareObjects(local node.Objects) node.Objects {
 	o := &c.objects
 	o.local = local
 	o.client = objecthttp.NewClient(objecthttp.ClientOptions{
 		Dial: func(ctx context.Context, peer string) (net.Conn, error) {
-			return c.links.Open(ctx, peer, rpc.ServiceObjects)
+			return c.Links.Open(ctx, peer, rpc.ServiceObjects)
 		},
 	})
 	served := objstore.Store(local)
@@ -103,17 +104,17 @@ func (c *cluster) shareObjects(local node.Objects) node.Objects {
 }
 
 // serveObjects serves a bucket to those who open streams to a service.
-func (c *cluster) serveObjects(service rpc.Service, b objstore.Store) *objecthttp.Server {
+func (c *member) serveObjects(service rpc.Service, b objstore.Store) *objecthttp.Server {
 	server := objecthttp.NewServer(objecthttp.ServerOptions{Bucket: b, Logger: c.log})
 	go func() {
-		if err := server.Serve(c.links.Service(service)); err != nil && !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
+		if err := server.Serve(c.Links.Service(service)); err != nil && !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 			c.log.Error("cluster: objects are not served to others any more", "service", service, "error", err)
 		}
 	}()
 	return server
 }
 
-func (c *cluster) mirrorObjects(n *node.Node) {
+func (c *member) mirrorObjects(n *node.Node) {
 	c.objects.mirror.Store(peerstore.NewMirror(peerstore.MirrorOptions{
 		Local: c.ownCopies(), Remote: c.objects.client, Peers: c.holders, Catalog: mirrored{n, c}, Logger: c.log,
 		Pushed: func() bool { return !c.joins() },
@@ -122,15 +123,15 @@ func (c *cluster) mirrorObjects(n *node.Node) {
 
 // joins says that this node is on its way into the cluster: the others do not push
 // objects to it yet.
-func (c *cluster) joins() bool {
-	m, _ := c.members.List().Find(c.config.NodeID)
+func (c *member) joins() bool {
+	m, _ := c.Members.List().Find(c.config.NodeID)
 	return m.State == membership.Joining
 }
 
 // cold is how far this node's copies are. One that joins is not counted on before it
 // has looked for everything that its state names; on others a change that was not
 // looked at for a moment means nothing.
-func (c *cluster) cold() place.Cold {
+func (c *member) cold() place.Cold {
 	m := c.objects.mirror.Load()
 	if m == nil {
 		return place.Cold{Unseen: int64(c.node.Groups())}
@@ -154,15 +155,15 @@ func (c *cluster) cold() place.Cold {
 
 // flushed implements node.Cluster's Flushed. Before there is a mirror nothing is
 // missed: it begins with a look at everything.
-func (c *cluster) flushed(prefix string) {
+func (c *member) flushed(prefix string) {
 	if m := c.objects.mirror.Load(); m != nil && !c.idle() {
 		m.Kick(prefix)
 	}
 }
 
 // founders names the others that the cluster began with.
-func (c *cluster) founders() (ids []string) {
-	for _, f := range c.members.Founders() {
+func (c *member) founders() (ids []string) {
+	for _, f := range c.Members.Founders() {
 		if f.ID != c.config.NodeID {
 			ids = append(ids, f.ID)
 		}
@@ -172,21 +173,26 @@ func (c *cluster) founders() (ids []string) {
 
 // holders names the other members that are to have a cold object: those that have its group,
 // unless all find it in the store that they share.
-func (c *cluster) holders(key string) []string {
+func (c *member) holders(key string) []string {
 	if c.shares() {
 		return nil
 	}
 	id, _ := coldobject.ParseKey(key)
-	return c.others(c.members.Placement().Of(id.Group, c.voters()))
+	return c.others(c.Members.Placement().Of(id.Group, c.voters()))
+}
+
+// others are some nodes without this one.
+func (c *member) others(ids []string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return id == c.config.NodeID })
 }
 
 // voters names the other members that vote, or will have voted before they are
 // counted on.
-func (c *cluster) voters() (ids []string) {
-	if c.members.List().Version == 0 {
+func (c *member) voters() (ids []string) {
+	if c.Members.List().Version == 0 {
 		return c.founders()
 	}
-	for _, m := range c.members.List().Members {
+	for _, m := range c.Members.List().Members {
 		if m.ID != c.config.NodeID && m.State != membership.Joining {
 			ids = append(ids, m.ID)
 		}

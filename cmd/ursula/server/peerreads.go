@@ -9,7 +9,7 @@ import (
 
 // withPeerReads lets a member whose shared store fails read cold objects through the others.
 // What it serves to them must not be wrapped like this, or requests could circle.
-func (c *cluster) withPeerReads(local objstore.Store) objstore.Store {
+func (c *member) withPeerReads(local objstore.Store) objstore.Store {
 	if !c.store.Shared() || c.monitor.store == nil {
 		return local
 	}
@@ -22,7 +22,7 @@ func (c *cluster) withPeerReads(local objstore.Store) objstore.Store {
 }
 
 // storeReaders names the other members that use the same store and report no failure of it.
-func (c *cluster) storeReaders() (ids []string) {
+func (c *member) storeReaders() (ids []string) {
 	for _, m := range c.seen() {
 		if m.ID != c.config.NodeID && m.Reachable && m.Cold.Store == c.store.URL && m.Health.Store != place.StoreFailing {
 			ids = append(ids, m.ID)

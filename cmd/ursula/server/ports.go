@@ -1,150 +1,170 @@
 package server
 
 import (
-	"context"
-	"fmt"
-	"time"
+	"crypto/rand"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"strings"
 
-	"ursula/core/base/rpc"
-
-	"ursula/control/membership"
-	"ursula/control/membership/memberlist"
+	"ursula/cmd/ursula/config"
+	"ursula/cmd/ursula/release"
+	"ursula/control/admin"
+	"ursula/control/cluster"
+	"ursula/control/console"
 	"ursula/control/placement"
-	"ursula/control/placement/place"
-	"ursula/control/placement/reconciler"
-	"ursula/core/node"
-	"ursula/core/replication/group"
-	"ursula/core/replication/raftgroup"
+	"ursula/core/base/rpc"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/control"
+	"ursula/core/httpapi/ports"
+	"ursula/core/httpapi/problem"
+	"ursula/core/httpapi/proxies"
+	edgeserver "ursula/edge/server"
+	"ursula/infra/rpc/transport"
 )
 
-// The control plane's ports, over a node and its links.
-var (
-	_ reconciler.Members = memberlist.Replicated{}
-	_ reconciler.Groups  = groupsPort{}
-	_ reconciler.Peers   = reportsPort{}
-)
+func (s *Server) ports() ports.Ports {
+	return ports.Ports{Listen: s.env.Listen, Fail: s.fail, Log: s.log}
+}
 
-// list is the member list that the cluster shares.
-func (c *cluster) list() memberlist.Replicated {
-	return memberlist.Replicated{
-		Store: c.members, Members: c.node.ClusterMetadata(membership.RecordKey), Placements: c.node.ClusterMetadata(placement.RecordKey),
+// openAdmin opens the admin port and the one for health checks first, so that a slow start can be
+// watched. They close last: whoever finds them closed may start the next process on the data directory.
+func (s *Server) openAdmin() (err error) {
+	mux := http.NewServeMux()
+	handle := func(pattern string, h http.HandlerFunc) { mux.Handle(pattern, s.state.UntilClosing(h)) }
+	handle("GET /metrics", s.telemetry.Handler().ServeHTTP)
+	switch {
+	case s.config.Edge():
+		mux.HandleFunc("/v1/", edgeserver.RefuseAdmin)
+	case s.config.Cluster.Enabled():
+		handle("/v1/", s.clusterAdmin.ServeHTTP)
+	default:
+		handle(admin.StandalonePath, s.clusterAdmin.ServeHTTP)
+		handle("/v1/", refuseWithoutCluster)
 	}
-}
-
-// groupsPort are the node's replicas.
-type groupsPort struct{ node *node.Node }
-
-// View implements reconciler.Groups.
-func (p groupsPort) View() (replicas []place.Replica) {
-	for _, e := range p.node.Replicas() {
-		v := e.View()
-		var load group.Load
-		var stored group.StorePosition
-		if v.Leads {
-			load, stored = e.Replica().Load(time.Now()), e.Replica().Stored()
-		}
-		replicas = append(replicas, place.Replica{
-			Group: e.Group(), Leader: v.Leader, Leads: v.Leads, Term: v.Term, Settled: v.Settled,
-			Voters: v.Voters, Learners: v.Learners, Last: v.Last, Applied: v.Applied, Load: place.Load(load), Stored: place.Stored(stored),
-		})
+	if !s.config.Edge() {
+		handle("/v1/scrub", s.serveScrub)
+		handle("/v1/backups", s.serveBackups)
+		handle("/v1/backups/", s.serveBackups)
+		handle("/v1/node/former-stores", s.stores.serveAdmin)
+		handle("/v1/node/former-stores/", s.stores.serveAdmin)
 	}
-	return replicas
-}
-
-// OpenReplica implements reconciler.Groups.
-func (p groupsPort) OpenReplica(group uint32) error { return p.node.OpenReplica(group) }
-
-// DropReplica implements reconciler.Groups.
-func (p groupsPort) DropReplica(ctx context.Context, group uint32) error {
-	return p.node.DropReplica(ctx, group)
-}
-
-// Slots implements reconciler.Groups.
-func (p groupsPort) Slots() (s place.Slots) {
-	s.Of, s.Into = p.node.SlotsOf()
-	return s
-}
-
-// Split implements reconciler.Groups.
-func (p groupsPort) Split(ctx context.Context, group uint32, all bool) error {
-	_, err := p.node.Split(ctx, group, all)
+	if s.config.Pprof {
+		mux.HandleFunc("/debug/pprof/", pprof.Index)
+		mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
+		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+		mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
+		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	}
+	h := s.state.WithProbes(admin.Guard(s.config.AdminNames(), s.access, mux))
+	if s.admin, err = s.ports().Admin(s.config.AdminListen, s.consoles.admin.Under(console.Root, h)); err != nil {
+		return err
+	}
+	if s.config.HealthListen != "" {
+		s.health, err = s.ports().Health(s.config.HealthListen, &s.state)
+	}
 	return err
 }
 
-// led returns the replica of a group that this node leads.
-func (p groupsPort) led(id uint32) (*raftgroup.Engine, error) {
-	e := p.node.Replica(id)
-	if e == nil {
-		return nil, fmt.Errorf("this node has no replica of group %d", id)
-	}
-	if !e.Leads() {
-		return nil, fmt.Errorf("group %d: %w here", id, group.ErrNoLeader)
-	}
-	return e, nil
+func refuseWithoutCluster(w http.ResponseWriter, _ *http.Request) {
+	problem.Write(w, problem.Problem{Status: http.StatusNotFound, Code: "no-cluster",
+		Detail: "this node is not a member of a cluster: it runs without --cluster-listen"})
 }
 
-// AddLearner implements place.Mover.
-func (p groupsPort) AddLearner(ctx context.Context, group uint32, id string) error {
-	g, err := p.led(group)
+func (s *Server) adminOptions() admin.Options {
+	return admin.Options{Node: s.config.Cluster.NodeID, Version: release.Version(), Boot: rand.Text(), Log: s.log}
+}
+
+// openPublic prepares the public port, and everything on the admin port that needs open streams.
+func (s *Server) openPublic() error {
+	c := &s.config
+	trusted, err := proxies.Parse(c.TrustedProxies)
 	if err != nil {
 		return err
 	}
-	return g.AddLearner(ctx, id)
-}
+	s.handler = httpapi.New(s.protocolOptions())
+	s.public = s.ports().Public(ports.PublicOptions{
+		Handler: trusted.Handler(s.telemetry.Middleware(s.consoles.public.Under(console.Root, s.handler))),
+		TLS:     s.secure, Connections: s.connections, HeaderBytes: int(c.Limits.HeaderBytes), Lean: c.HTTPFront != config.HTTPStandard,
+	})
 
-// Promote implements place.Mover.
-func (p groupsPort) Promote(ctx context.Context, group uint32, id string) error {
-	return p.node.Promote(ctx, group, id)
-}
-
-// Remove implements place.Mover.
-func (p groupsPort) Remove(ctx context.Context, group uint32, id string) error {
-	g, err := p.led(group)
-	if err != nil {
-		return err
+	o := console.Options{Streams: s.telemetry.Middleware(s.handler), Access: s.access, URL: s.urlFor, Status: s.status}
+	if s.edge != nil {
+		o.EdgeHealth = s.monitor.health
+	} else if s.cluster == nil {
+		s.clusterAdmin.Set(admin.NewStandalone(s.standaloneStatus, s.adminOptions()))
 	}
-	return g.Remove(ctx, id)
-}
-
-// Transfer implements place.Mover.
-func (p groupsPort) Transfer(ctx context.Context, group uint32, id string) error {
-	g, err := p.led(group)
-	if err != nil {
-		return err
+	if c.ConsoleAtAdmin() {
+		s.consoles.admin.Set(admin.Protect(c.AdminNames(), console.New(o)))
 	}
-	return g.Transfer(ctx, id)
-}
-
-// reportsPort asks members how they are.
-type reportsPort struct{ calls rpc.Caller }
-
-// Report implements reconciler.Peers.
-func (p reportsPort) Report(ctx context.Context, id string) (place.Report, error) {
-	answer, err := p.calls.Call(ctx, id, rpc.Report)
-	if err != nil {
-		return place.Report{}, err
+	if c.ConsoleAtPublic() {
+		o.Streams, o.Public = s.handler, true
+		s.consoles.public.Set(console.New(o))
 	}
-	return place.DecodeReport(answer)
+	return nil
 }
 
-// answerReport answers rpc.Report.
-func (c *cluster) answerReport(context.Context, string, []byte) ([]byte, error) {
-	k := c.reconciler.Load()
-	if k == nil {
-		return nil, rpc.ErrStarting
+func (s *Server) protocolOptions() httpapi.Options {
+	c := &s.config
+	o := c.Responses()
+	o.Reader, o.Writer, o.Records, o.Buckets = s.node, s.node, s.node, s.node.Buckets()
+	o.Access, o.Tails, o.Control, o.Logger = s.access, s.hub, s.controlHandler(), s.log
+	o.LongPoll, o.Heartbeat, o.Rotate = c.LongPollTimeout, c.SSEHeartbeat, c.SSERotate
+	o.MaxBody, o.InFlight, o.Answers, o.PageBytes = s.maxBody(), c.Limits.InflightBytes, c.Limits.AnswerBytes, c.Limits.PageBytes
+	if s.edge != nil {
+		o.Reader, o.Writer = s.edge.Reads, s.edge.Writer(s.node)
+		o.IsTail, o.PieceBytes, o.Present = s.isTail, edgeserver.PieceBytes, s.node
+		o.Access = s.edge.Policy(s.access, s.node.IsPublic)
 	}
-	return k.Report().Encode()
+	return o
 }
 
-// answerHello answers rpc.Hello.
-func (c *cluster) answerHello(_ context.Context, _ string, hello []byte) ([]byte, error) {
-	return c.bootstrap.Answer(hello)
-}
-
-// answerJoin answers rpc.Join.
-func (c *cluster) answerJoin(ctx context.Context, _ string, hello []byte) ([]byte, error) {
-	if c.reconciler.Load() == nil {
-		return nil, rpc.ErrStarting
+// controlHandler serves requests about subscriptions, or passes them to the node that drives them.
+func (s *Server) controlHandler() http.Handler {
+	hop := func(links *transport.Transport) *control.Hop {
+		return control.NewHop(s.node.LeaderOfHome, links.Dialer(rpc.ServiceControl), s.telemetry.Inject)
 	}
-	return c.bootstrap.AnswerJoin(ctx, hello, c.list().Update)
+	if s.edge != nil {
+		return hop(s.edge.Links).OrAny(s.edge.Reachable)
+	}
+	options := control.Options{Access: s.access, PublicURL: s.config.PublicURL, TLS: s.secure != nil, Log: s.log}
+	here := control.New(s.subscriptions.Load(), options)
+	if s.cluster == nil {
+		return here
+	}
+	options.Proxied = true
+	s.ports().Internal(s.cluster.Links.Service(rpc.ServiceControl), s.telemetry.Hop(control.New(s.subscriptions.Load(), options)))
+	return hop(s.cluster.Links).Or(here)
+}
+
+// urlFor returns the base URL of the public port for a person who has reached the server as r says.
+func (s *Server) urlFor(r *http.Request) string {
+	if s.config.PublicURL != "" {
+		return strings.TrimSuffix(s.config.PublicURL, "/")
+	}
+	host := r.Host
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	_, port, _ := net.SplitHostPort(s.config.Listen) // Validate has checked it
+	scheme := "http://"
+	if s.secure != nil {
+		scheme = "https://"
+	}
+	return scheme + net.JoinHostPort(strings.Trim(host, "[]"), port)
+}
+
+// status describes the cluster for the console.
+func (s *Server) status() (placement.Status, bool) {
+	switch {
+	case s.edge != nil:
+		return s.edge.Status()
+	case s.cluster != nil:
+		return s.cluster.Status(), true
+	}
+	return s.standaloneStatus(), true
+}
+
+func (s *Server) standaloneStatus() placement.Status {
+	return cluster.StandaloneStatus(s.node, s.config.Cluster.NodeID, s.config.Listen, s.reports())
 }

@@ -126,7 +126,7 @@ func TestHealthOnItsOwnAddress(t *testing.T) {
 			t.Errorf("%s: %s", path, got.Status)
 		}
 	}
-	s.draining.Store(true)
+	s.state.SetStopping()
 	if got := ask(t, client, "GET", root+"/readyz", ""); got.StatusCode != http.StatusServiceUnavailable || text(t, got) != "not ready\n" {
 		t.Errorf("while it drains: %s", got.Status)
 	}

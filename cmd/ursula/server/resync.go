@@ -14,7 +14,7 @@ const resyncPause = 100 * time.Millisecond
 // tellResync tells the other nodes in which groups events may be missing that this node was to send: it has just begun
 // to lead them, and the leader before may have kept its last events to itself, or it had no room for some. Nodes without
 // a replica look at the streams that somebody waits for there.
-func (c *cluster) tellResync(ctx context.Context) {
+func (c *member) tellResync(ctx context.Context) {
 	for {
 		select {
 		case <-c.resync.Kicked():
@@ -25,8 +25,8 @@ func (c *cluster) tellResync(ctx context.Context) {
 		for group := range c.resync.Take() {
 			groups = binary.LittleEndian.AppendUint32(groups, group)
 		}
-		for _, peer := range c.peerIDs() {
-			c.links.Tell(peer, rpc.Resync, groups)
+		for _, peer := range c.Links.PeerIDs() {
+			c.Links.Tell(peer, rpc.Resync, groups)
 		}
 		select {
 		case <-time.After(resyncPause):
@@ -36,8 +36,8 @@ func (c *cluster) tellResync(ctx context.Context) {
 }
 
 // answerResync takes rpc.Resync.
-func (c *cluster) answerResync(_ context.Context, _ string, groups []byte) ([]byte, error) {
-	if c.reconciler.Load() == nil {
+func (c *member) answerResync(_ context.Context, _ string, groups []byte) ([]byte, error) {
+	if c.Reconciler() == nil {
 		return nil, rpc.ErrStarting
 	}
 	for ; len(groups) >= 4; groups = groups[4:] {

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/httpapi/ports"
+
 	"ursula/core/base/rpc"
 
 	"ursula/control/admin"
@@ -23,7 +25,7 @@ const scrubCallTimeout = 5 * time.Second
 // clusterScrub passes the steps of a scrub on to all members.
 type clusterScrub struct {
 	local   *nodeScrub
-	cluster *cluster // nil on a standalone node
+	cluster *member // nil on a standalone node
 	handler http.Handler
 }
 
@@ -44,7 +46,7 @@ func (s *Server) openScrub() error {
 	scrub.handler = admin.NewScrub(scrub, secret.Get, s.log)
 	s.scrub.Store(scrub)
 	if s.cluster != nil {
-		s.cluster.links.Handle(rpc.Scrub, scrub.answer)
+		s.cluster.Links.Handle(rpc.Scrub, scrub.answer)
 	}
 	return nil
 }
@@ -52,7 +54,7 @@ func (s *Server) openScrub() error {
 // openSecret returns the cluster's secret. A standalone node has one of its own.
 func (s *Server) openSecret() (_ *admin.Secret, err error) {
 	if s.cluster != nil {
-		return s.cluster.secret, nil
+		return s.cluster.Secret, nil
 	}
 	if s.secret == nil {
 		s.secret, err = admin.OpenSecret(s.node.Directory(), s.log)
@@ -66,7 +68,7 @@ func (s *Server) serveScrub(w http.ResponseWriter, r *http.Request) {
 		scrub.handler.ServeHTTP(w, r)
 		return
 	}
-	refuseYet(w)
+	ports.Starting(w)
 }
 
 // Scrub implements admin.Scrubber.
@@ -79,7 +81,7 @@ func (s *clusterScrub) Scrub(ctx context.Context, r admin.ScrubRequest) (admin.S
 	if s.cluster == nil {
 		return status, nil
 	}
-	members := s.cluster.members.List().Members
+	members := s.cluster.Members.List().Members
 	if len(members) == 0 {
 		return status, rpc.ErrStarting
 	}
@@ -107,7 +109,7 @@ func (s *clusterScrub) ask(ctx context.Context, r admin.ScrubRequest, member *ad
 	if err != nil {
 		return err
 	}
-	answer, err := s.cluster.links.Call(ctx, member.Node, rpc.Scrub, question)
+	answer, err := s.cluster.Links.Call(ctx, member.Node, rpc.Scrub, question)
 	if err != nil {
 		return err
 	}
@@ -120,7 +122,7 @@ func (s *clusterScrub) answer(_ context.Context, _ string, payload []byte) ([]by
 	if err := json.Unmarshal(payload, &r); err != nil {
 		return nil, err
 	}
-	if s.cluster.reconciler.Load() == nil {
+	if s.cluster.Reconciler() == nil {
 		return nil, rpc.ErrStarting
 	}
 	return json.Marshal(s.local.step(r))
@@ -138,8 +140,8 @@ func (s *Server) scrubEdge() {
 	if s.copies == nil {
 		return
 	}
-	s.edge.run(s.copies.ClearRegularly)
-	s.edge.run(func(ctx context.Context) {
+	s.edge.Go(s.copies.ClearRegularly)
+	s.edge.Go(func(ctx context.Context) {
 		for version := uint64(0); ; {
 			var err error
 			if _, version, err = s.node.ClusterMetadata(scrubbedKey).Next(ctx, version); err != nil {

@@ -20,7 +20,7 @@ type nodeScrub struct {
 	id       string
 	node     *node.Node
 	scrubber *node.Scrubber
-	cluster  *cluster          // nil on a standalone node
+	cluster  *member           // nil on a standalone node
 	copies   *blockcache.Cache // nil without one
 	stores   *coldStores
 

@@ -1,13 +1,15 @@
-// Package server puts a server together: a node, the protocol in front of it,
-// subscriptions beside it, and the two listeners.
+// Package server assembles a node or an edge from its configuration, and runs it.
 //
-// It owns the order in which the parts start and end, and no behaviour of its
-// own. Starting: storage, subscriptions, listeners, then readiness. Ending:
-// readiness fails for the drain delay, new requests are refused, live readers end
-// cleanly, requests under way finish, then subscriptions close, and storage after a final checkpoint.
+// It translates settings into the options of the parts, connects the parts, and decides the order in
+// which they start and stop. Their behaviour is in core, control and edge.
+//
+// A server opens its admin port, its storage, subscriptions and its public port, and then becomes
+// ready. When it stops, readiness fails for the drain delay, new requests are refused, live reads are
+// closed cleanly, other requests finish, subscriptions stop, and storage closes after a final checkpoint.
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -25,21 +27,21 @@ import (
 	"ursula/core/feed"
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
-	"ursula/core/httpapi/conns"
-	"ursula/core/httpapi/lean"
-	"ursula/core/httpapi/pace"
+	"ursula/core/httpapi/ports"
 	"ursula/core/node"
 	"ursula/core/objstore/blockcache"
 	"ursula/core/objstore/observed"
+	"ursula/core/replication/group"
 	"ursula/core/subscription"
 	"ursula/core/subscription/webhook"
+	edgeserver "ursula/edge/server"
 	"ursula/infra/credentials/jwt"
 	"ursula/infra/natsd"
 	"ursula/infra/otel"
 	"ursula/infra/rpc/transport"
 )
 
-// Server is a server that has not ended yet.
+// Server holds the parts of a running server.
 type Server struct {
 	env    Environment
 	config config.Config
@@ -54,7 +56,7 @@ type Server struct {
 	node          *node.Node
 	store         *observed.Store   // of the cold objects
 	copies        *blockcache.Cache // of those in S3; nil when they are elsewhere
-	cluster       *cluster          // nil on a standalone node
+	cluster       *member           // nil on a standalone node
 	edge          *edge             // nil on a node
 	origin        membership.Origin // of the restored cluster that an edge follows; zero at first
 	subscriptions atomic.Pointer[subscription.Manager]
@@ -62,32 +64,23 @@ type Server struct {
 	handler       *httpapi.Handler
 	telemetry     *otel.Telemetry
 	monitor       *healthMonitor
-	starting      starting
 
-	clusterAdmin atomic.Pointer[http.Handler] // nil until the node is open
-	backups      atomic.Pointer[http.Handler] // the same, and without a store that has any
-	standalone   http.Handler                 // describes a node without a cluster
+	clusterAdmin ports.Late
+	backups      atomic.Pointer[http.Handler] // nil until the node is open, and without a store that has any
 	scrub        atomic.Pointer[clusterScrub] // nil until the node is open, and at an edge
-	consoles     consoles
+	consoles     struct{ admin, public ports.Late }
 	secret       *admin.Secret // of a standalone node
 	quit         func()        // begins an orderly end
 
-	connections int                            // that clients may have at a time
-	clients     atomic.Pointer[conns.Listener] // nil until the server listens
-
-	secure *tls.Config // of clients' connections; nil: plain TCP
-	pacer  *pace.Pacer // of clients' bodies
-	plain  http.Handler
-	front  *lean.Server // takes small requests from public; nil when it is turned off
-	public *http.Server
-	admin  *http.Server
-	health *http.Server // nil without an address of its own
-	opened atomic.Bool  // everything above is in place
-	ready  atomic.Bool  // all was recovered; it stays so
-
-	draining atomic.Bool
-	closing  atomic.Bool // what is behind the admin port may be gone
-	drained  bool        // the server was asked to stop, and did not fail
+	connections int         // that clients may have at a time
+	secure      *tls.Config // of clients' connections; nil: plain TCP
+	public      *ports.Public
+	address     string // of the public port, once it listens
+	admin       *http.Server
+	health      *http.Server // nil without an address of its own
+	opened      atomic.Bool  // everything above is in place
+	state       ports.State
+	drained     bool // the server was asked to stop, and did not fail
 
 	// tuneBus and tuneEdge, if not nil, change how the bus is opened. They are for tests.
 	tuneBus  func(*natsd.Options)
@@ -109,6 +102,28 @@ func Run(ctx context.Context, c config.Config, log *slog.Logger, out io.Writer) 
 	return RunIn(ctx, System(), c, log, out)
 }
 
+// RunIn is Run in the given environment. It changes nothing that is global to the process, so
+// several servers can run side by side.
+//
+// It starts a new server in place of the old one whenever an edge finds a successor of its
+// cluster. That drops everything that the edge knew of the old cluster: leaders, plans,
+// tails and cached objects.
+func RunIn(ctx context.Context, env Environment, c config.Config, log *slog.Logger, out io.Writer) error {
+	var next edgeserver.SuccessorError
+	for {
+		s := newServer(c, log)
+		s.env, s.origin = env, next.Origin
+		if err := s.run(ctx, out); !errors.As(err, &next) {
+			return err
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		log.Warn("following a restored cluster; clients are disconnected once", "store", next.Origin.Store, "epoch", next.Origin.Epoch)
+		c.Listen = cmp.Or(s.address, c.Listen) // the system may have picked the port
+	}
+}
+
 // newServer returns a server of which nothing runs yet.
 func newServer(c config.Config, log *slog.Logger) *Server {
 	if c.Traces.Enabled() {
@@ -118,10 +133,11 @@ func newServer(c config.Config, log *slog.Logger) *Server {
 		c.Cluster.NodeID = transport.EdgeID(rand.Text())
 	}
 	s := &Server{
-		env: System(), config: c, log: log, access: access.AllowAll{}, starting: starting{log: log},
+		env: System(), config: c, log: log, access: access.AllowAll{},
 		failed: make(chan error, 8), reload: make(chan struct{}, 1),
 	}
-	s.monitor, s.standalone = &healthMonitor{server: s}, s.standaloneStatus()
+	s.monitor = &healthMonitor{server: s}
+	s.state = ports.State{Log: log, Unserved: s.unserved, Degraded: s.degraded}
 	return s
 }
 
@@ -129,12 +145,12 @@ func newServer(c config.Config, log *slog.Logger) *Server {
 func (s *Server) run(ctx context.Context, out io.Writer) (err error) {
 	ctx, s.quit = context.WithCancel(ctx)
 	defer s.quit()
-	ctx, stopNow := delayStop(ctx, s.announceStop)
+	ctx, stopNow := s.state.DelayStop(ctx, s.config.DrainDelay)
 	defer stopNow()
 	defer func() { err = errors.Join(err, s.close()) }()
 	starting, started := context.WithCancel(ctx)
 	defer started()
-	go s.starting.report(starting)
+	go s.state.LogStart(starting)
 	if err := s.open(ctx); err != nil {
 		return err
 	}
@@ -144,19 +160,11 @@ func (s *Server) run(ctx context.Context, out io.Writer) (err error) {
 			return err
 		}
 	}
-	listener, err := s.listen()
-	if err != nil {
+	if s.address, err = s.public.Open(s.config.Listen); err != nil {
 		return err
 	}
-	s.serve(s.public, s.openFront(listener))
 	ready := make(chan error, 1)
-	go func() {
-		err := s.awaitReady(ctx)
-		if err == nil {
-			err = s.awaitStore(ctx)
-		}
-		ready <- err
-	}()
+	go func() { ready <- s.awaitReady(ctx) }()
 	select {
 	case err := <-s.failed:
 		return err
@@ -166,9 +174,9 @@ func (s *Server) run(ctx context.Context, out io.Writer) (err error) {
 		}
 	}
 	started()
-	s.ready.Store(true)
-	s.greet(out, listener.Addr().String())
-	s.log.Info("serving", "address", listener.Addr().String(), "engine", s.config.Engine,
+	s.state.SetReady()
+	s.greet(out, s.address)
+	s.log.Info("serving", "address", s.address, "engine", s.config.Engine,
 		"groups", s.node.Groups(), "synced", s.node.Durable())
 	select {
 	case err := <-s.failed:
@@ -177,6 +185,82 @@ func (s *Server) run(ctx context.Context, out io.Writer) (err error) {
 		s.drained = true
 		return s.drain()
 	}
+}
+
+// pollsAgain is how long the next request of a client that polls may take.
+const pollsAgain = time.Second
+
+// open starts everything behind the public listener.
+func (s *Server) open(ctx context.Context) (err error) {
+	s.connections = s.connectionLimit()
+	s.hub = feed.NewHub(feed.Options{Watches: s.waiters(), Linger: pollsAgain, Watched: s.watched, Missed: s.missed})
+	if s.telemetry, err = newTelemetry(s); err != nil {
+		return err
+	}
+	policy, err := s.openAccess()
+	if err != nil {
+		return err
+	}
+	if err := s.openAdmin(); err != nil {
+		return err
+	}
+	if s.secure, err = s.openCertificate(ctx); err != nil {
+		return err
+	}
+	if s.config.Edge() {
+		err = s.openEdge(ctx)
+	} else {
+		err = s.openNode(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	policy.Follow(ctx, s.directory())
+	if err := s.openPublic(); err != nil {
+		return err
+	}
+	s.opened.Store(true)
+	return nil
+}
+
+// awaitReady returns once every group has a leader that answers, the node knows its cluster's
+// members and admin secret, and a new store of cold objects has answered, or failed to.
+// A member that starts alone waits for a majority for as long as it takes.
+func (s *Server) awaitReady(ctx context.Context) error {
+	err := s.node.Ready(ctx)
+	for s.cluster != nil && errors.Is(err, group.ErrNoLeader) && ctx.Err() == nil {
+		err = s.node.Ready(ctx)
+	}
+	if err == nil && s.cluster != nil {
+		s.state.At("waiting for the records of the cluster's members and admin secret")
+		err = s.cluster.Await(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	s.awaitNewStore(ctx)
+	return s.awaitStore(ctx)
+}
+
+// awaitStore waits until the node has compared itself with its object store. It returns nil if the
+// server is asked to stop meanwhile.
+func (s *Server) awaitStore(ctx context.Context) error {
+	s.state.At("comparing the data directory with the object store")
+	if err := s.node.AwaitStore(ctx); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+// unserved implements ports.State.Unserved.
+func (s *Server) unserved() string {
+	switch {
+	case s.edge != nil:
+		return s.edge.Unready()
+	case s.cluster != nil:
+		return s.cluster.Reconciler().Unserved()
+	}
+	return ""
 }
 
 // fail ends the server. Only the first few reasons are kept.
@@ -189,44 +273,31 @@ func (s *Server) fail(err error) {
 
 // drain refuses new requests, ends live readers cleanly and waits for the rest.
 func (s *Server) drain() error {
-	s.draining.Store(true)
+	s.state.SetStopping()
 	s.log.Info("draining", "timeout", s.config.DrainTimeout)
 	ctx, cancel := context.WithTimeout(context.Background(), s.config.DrainTimeout)
 	defer cancel()
 	if s.cluster != nil {
-		s.cluster.stepDown(ctx)
+		s.cluster.StepDown(ctx)
 	}
-	err := s.handler.Drain(ctx)
-	if s.front != nil {
-		err = errors.Join(err, s.front.Shutdown(ctx))
-	}
-	if err = errors.Join(err, s.public.Shutdown(ctx)); err != nil {
+	if err := errors.Join(s.handler.Drain(ctx), s.public.Shutdown(ctx)); err != nil {
 		s.log.Warn("some requests did not finish in time", "error", err)
 	}
-	s.drainTraces(ctx)
-	return nil
-}
-
-// sendTimeout bounds how long the end of a server waits for a collector.
-const sendTimeout = 2 * time.Second
-
-// drainTraces sends the spans of what has ended. A collector that takes too long
-// misses the last of them.
-func (s *Server) drainTraces(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	ctx, cancel = context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	if err := s.telemetry.Drain(ctx); err != nil {
 		s.log.Warn("some spans were not sent in time", "error", err)
 	}
+	return nil
 }
+
+// sendTimeout bounds how long a stopping server waits for a trace collector.
+const sendTimeout = 2 * time.Second
 
 // close ends what was started, in the opposite order.
 func (s *Server) close() error {
 	var errs []error
-	s.closing.Store(true)
-	if s.front != nil {
-		errs = append(errs, s.front.Close())
-	}
+	s.state.SetClosing()
 	if s.public != nil {
 		errs = append(errs, s.public.Close())
 	}
@@ -255,7 +326,7 @@ func (s *Server) close() error {
 		errs = append(errs, s.closeNode(s.drained))
 	}
 	if s.cluster != nil {
-		errs = append(errs, s.cluster.closeLinks())
+		errs = append(errs, s.cluster.Close())
 	}
 	if s.edge != nil {
 		errs = append(errs, s.edge.close())

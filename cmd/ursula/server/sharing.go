@@ -20,7 +20,7 @@ import (
 
 // shares says that all members share a store that has every object. Members that do not
 // answer do not count: the store has what this node's state names, and who adds to it answers.
-func (c *cluster) shares() bool {
+func (c *member) shares() bool {
 	if !c.store.Shared() || !c.stores.moved() {
 		return false
 	}
@@ -35,7 +35,7 @@ func (c *cluster) shares() bool {
 
 // abandoned says that no member needs a store that they shared: each uses another one, or has
 // all objects on its own disk.
-func (c *cluster) abandoned(url string) bool {
+func (c *member) abandoned(url string) bool {
 	members := c.seen()
 	for _, m := range members {
 		onDisk := m.Cold.Store == ""
@@ -47,18 +47,18 @@ func (c *cluster) abandoned(url string) bool {
 }
 
 // seen are the members as of the last round of reports, none before the first.
-func (c *cluster) seen() []place.MemberStatus {
-	if k := c.reconciler.Load(); k != nil {
+func (c *member) seen() []place.MemberStatus {
+	if k := c.Reconciler(); k != nil {
 		return k.Status().Members
 	}
 	return nil
 }
 
 // idle says that the mirror has nothing to do, as far as it is known yet.
-func (c *cluster) idle() bool { return c.store.Shared() && (len(c.seen()) == 0 || c.shares()) }
+func (c *member) idle() bool { return c.store.Shared() && (len(c.seen()) == 0 || c.shares()) }
 
 // wake has the mirror look at everything when it was idle and is not any more.
-func (c *cluster) wake(m *peerstore.Mirror) {
+func (c *member) wake(m *peerstore.Mirror) {
 	if idle := c.idle(); c.objects.idle.Swap(idle) && !idle {
 		for _, prefix := range c.node.Prefixes() {
 			m.Kick(prefix)
@@ -69,7 +69,7 @@ func (c *cluster) wake(m *peerstore.Mirror) {
 // mirrored is what the state says to the mirror.
 type mirrored struct {
 	*node.Node
-	cluster *cluster
+	cluster *member
 }
 
 // Prefixes implements peerstore.Catalog. A new mirror counts all groups.
@@ -82,7 +82,7 @@ func (m mirrored) Prefixes() []string {
 
 // ownCopies is where this member's copies are: in the store that it uses, and not in one that
 // it leaves.
-func (c *cluster) ownCopies() objstore.Store {
+func (c *member) ownCopies() objstore.Store {
 	switch {
 	case c.store.Shared():
 		return unlisted{c.objects.local}

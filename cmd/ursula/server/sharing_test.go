@@ -140,7 +140,7 @@ func TestPushesFromTheDisksOfOthers(t *testing.T) {
 // A leader without the shared store forgets objects that its roots and backups need.
 func TestMirrorCannotDeleteFromASharedStore(t *testing.T) {
 	inS3, mock := mockStore(t, s3test.Quirks{})
-	c := &cluster{store: inS3}
+	c := &member{store: inS3}
 	c.objects.local = openStore(t, inS3)
 	const key = "g00000/0000000100000000.cold"
 	if err := errors.Join(c.ownCopies().Put(t.Context(), key, []byte("needed")), c.ownCopies().Delete(t.Context(), key)); err != nil {

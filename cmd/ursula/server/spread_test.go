@@ -20,7 +20,7 @@ import (
 // awaitGoal waits until the status of a node shows it.
 func awaitGoal(t *testing.T, n running, goal admin.Goal) {
 	t.Helper()
-	await(t, func() (bool, string) { return goal(admin.Status{Status: n.cluster.reconciler.Load().Status()}) })
+	await(t, func() (bool, string) { return goal(admin.Status{Status: n.cluster.Reconciler().Status()}) })
 }
 
 // awaitReplicas waits until the nodes have so many replicas together. A node drops a replica after the status has shown that
@@ -97,7 +97,7 @@ func join(t *testing.T, id string, k config.Config, of running) running {
 	k.Cluster.Peers = config.Peers(strings.Join([]string{
 		id + "=" + k.Cluster.Listen, of.config.Cluster.NodeID + "=" + of.config.Cluster.Listen,
 	}, ","))
-	err := adminPort{of.cluster}.Update(t.Context(), func(l membership.List) (membership.List, error) {
+	err := of.cluster.Admin(of.node).Update(t.Context(), func(l membership.List) (membership.List, error) {
 		return l.Add(membership.Peer{ID: id, Address: k.Cluster.Listen}, time.Now())
 	})
 	if err != nil {
@@ -192,7 +192,7 @@ func groupsOnSome(t *testing.T, store coldstore.Description) {
 	if without < 0 {
 		t.Fatal("every node has group 0")
 	}
-	port := adminPort{nodes[without].cluster}
+	port := nodes[without].cluster.Admin(nodes[without].node)
 	change := func(change func(membership.List) (membership.List, error)) {
 		t.Helper()
 		if err := port.Update(t.Context(), change); err != nil {
@@ -200,7 +200,7 @@ func groupsOnSome(t *testing.T, store coldstore.Description) {
 		}
 	}
 	change(func(l membership.List) (membership.List, error) { return l.Remove("1", time.Now()) })
-	awaitGoal(t, nodes[without], admin.Left("1", port.cluster.members.List().Version))
+	awaitGoal(t, nodes[without], admin.Left("1", port.List().Version))
 	nodes[0].end()
 	rest := nodes[1:]
 	streamsEverywhere(t, "left", rest)

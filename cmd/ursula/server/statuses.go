@@ -10,8 +10,8 @@ import (
 )
 
 // statuses asks a member what it confirms for the manifest's heartbeat.
-func (c *cluster) statuses(ctx context.Context, member string) (found map[uint32]manifest.GroupStatus, err error) {
-	answer, err := c.links.Call(ctx, member, rpc.Statuses)
+func (c *member) statuses(ctx context.Context, member string) (found map[uint32]manifest.GroupStatus, err error) {
+	answer, err := c.Links.Call(ctx, member, rpc.Statuses)
 	if err != nil {
 		return nil, err
 	}
@@ -19,8 +19,8 @@ func (c *cluster) statuses(ctx context.Context, member string) (found map[uint32
 }
 
 // answerStatuses answers rpc.Statuses.
-func (c *cluster) answerStatuses(ctx context.Context, _ string, _ []byte) ([]byte, error) {
-	if c.reconciler.Load() == nil {
+func (c *member) answerStatuses(ctx context.Context, _ string, _ []byte) ([]byte, error) {
+	if c.Reconciler() == nil {
 		return nil, rpc.ErrStarting
 	}
 	return json.Marshal(c.node.Statuses(ctx))

@@ -7,74 +7,54 @@ import (
 	"ursula/core/base/rpc"
 
 	"ursula/core/feed/changes"
-	"ursula/infra/rpc/transport"
 )
 
 // openListener has other nodes tell the subscriptions of this one what changes in groups without a replica here.
-func (c *cluster) openListener() *changes.Listener {
+func (c *member) openListener() *changes.Listener {
 	l := changes.NewListener(changes.ListenerOptions{Nodes: c.elsewhere, Ask: c.askToListen, Patterns: c.patterns, Missed: c.missed})
-	c.run(l.Run)
+	c.Go(l.Run)
 	return l
 }
 
 // elsewhere names the other nodes, if this one lacks some group.
-func (c *cluster) elsewhere() []string {
+func (c *member) elsewhere() []string {
 	if c.node.HasAll() {
 		return nil
 	}
-	return c.peerIDs()
+	return c.Links.PeerIDs()
 }
 
-func (c *cluster) patterns() []string {
+func (c *member) patterns() []string {
 	if m := c.subscriptions.Load(); m != nil {
 		return m.Patterns()
 	}
 	return nil
 }
 
-func (c *cluster) missed() {
+func (c *member) missed() {
 	if m := c.subscriptions.Load(); m != nil {
 		m.Missed()
 	}
 }
 
 // askToListen implements changes.ListenerOptions' Ask.
-func (c *cluster) askToListen(ctx context.Context, node string, r changes.Request) (known bool, err error) {
-	if !c.isConnected(node) {
+func (c *member) askToListen(ctx context.Context, node string, r changes.Request) (known bool, err error) {
+	if !c.Links.Callable(node) {
 		return false, rpc.ErrUnreachable
 	}
 	request, err := json.Marshal(r)
 	if err != nil {
 		return false, err
 	}
-	answer, err := c.links.Call(ctx, node, rpc.Listen, request)
+	answer, err := c.Links.Call(ctx, node, rpc.Listen, request)
 	if err != nil {
 		return false, err
 	}
 	return known, json.Unmarshal(answer, &known)
 }
 
-// isConnected reports whether a call to a node need not wait for a connection.
-func (c *cluster) isConnected(node string) bool {
-	for _, p := range c.links.Peers() {
-		if p.ID == node {
-			return isCallable(p)
-		}
-	}
-	return false
-}
-
-func isCallable(p transport.PeerStatus) bool {
-	for _, l := range p.Links {
-		if l.Class == transport.ClassCall {
-			return l.Connected
-		}
-	}
-	return false
-}
-
 // answerListen answers rpc.Listen.
-func (c *cluster) answerListen(_ context.Context, from string, request []byte) ([]byte, error) {
+func (c *member) answerListen(_ context.Context, from string, request []byte) ([]byte, error) {
 	var r changes.Request
 	if err := json.Unmarshal(request, &r); err != nil {
 		return nil, err
@@ -83,17 +63,17 @@ func (c *cluster) answerListen(_ context.Context, from string, request []byte) (
 }
 
 // tellChanges has the subscriptions of another node look at streams.
-func (c *cluster) tellChanges(ctx context.Context, node string, n changes.News) error {
+func (c *member) tellChanges(ctx context.Context, node string, n changes.News) error {
 	news, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
-	_, err = c.links.Call(ctx, node, rpc.Changes, news)
+	_, err = c.Links.Call(ctx, node, rpc.Changes, news)
 	return err
 }
 
 // answerChanges answers rpc.Changes.
-func (c *cluster) answerChanges(_ context.Context, _ string, news []byte) ([]byte, error) {
+func (c *member) answerChanges(_ context.Context, _ string, news []byte) ([]byte, error) {
 	var n changes.News
 	if err := json.Unmarshal(news, &n); err != nil {
 		return nil, err

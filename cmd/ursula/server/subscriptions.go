@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"ursula/control/cluster"
+
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/webhook"
@@ -20,7 +22,7 @@ func (s *Server) openSubscriptions() error {
 		Limits: subscription.Limits{Deliveries: webhooksWithin(s.env.OpenFiles)},
 	}
 	if s.cluster != nil {
-		options.HandOver = newHandover(s.node.LeaderOfHome, s.cluster.links.Call)
+		options.HandOver = cluster.HandOver(s.cluster.Links, s.node.LeaderOfHome)
 		options.Cover = s.cluster.openListener().Cover
 	}
 	manager, err := subscription.Open(s.node.Metadata(), s.node.Streams(), options)
@@ -30,6 +32,7 @@ func (s *Server) openSubscriptions() error {
 	s.subscriptions.Store(manager)
 	if s.cluster != nil {
 		s.cluster.subscriptions.Store(manager)
+		cluster.ServeHandOver(s.cluster.Links, manager)
 	}
 	s.led()
 	following, stop := context.WithCancel(context.Background())

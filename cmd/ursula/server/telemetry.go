@@ -9,7 +9,10 @@ import (
 	"ursula/core/node"
 	"ursula/core/objstore/blockcache"
 	"ursula/core/objstore/observed"
+	"ursula/core/objstore/peerstore"
+	"ursula/infra/natsd"
 	"ursula/infra/otel"
+	"ursula/infra/rpc/transport"
 )
 
 func newTelemetry(s *Server) (*otel.Telemetry, error) {
@@ -35,7 +38,7 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 	if s.copies != nil {
 		told.Copies, told.Store.S3 = tellCopies(s.copies.Stats()), 1
 	}
-	if s.unready() == "" {
+	if s.state.Unready() == "" {
 		told.Ready = 1
 	}
 	told.StreamLimit = int64(s.config.Limits.Streams)
@@ -51,8 +54,7 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 	if s.issuer != nil && s.issuer.Problem() != nil {
 		told.KeysMissing = 1
 	}
-	if l := s.clients.Load(); l != nil {
-		c := l.Stats()
+	if c, open := s.public.Stats(); open {
 		told.Connections = otel.Connections{
 			Open: int64(c.Open), Limit: int64(s.connections), Evicted: c.Evicted, Refused: c.Refused,
 		}
@@ -152,4 +154,103 @@ func templateOf(r *http.Request) string {
 // protocol does anyway.
 func asksLive(query string) bool {
 	return strings.HasPrefix(query, "live=") || strings.Contains(query, "&live=")
+}
+
+// clusterSnapshot is what a member or an edge tells about itself and the members.
+func (s *Server) clusterSnapshot() (otel.Cluster, bool) {
+	if s.opened.Load() && s.edge != nil {
+		return s.edge.tell(s.node.ClusterStats()), true
+	}
+	if !s.opened.Load() || s.cluster == nil {
+		return otel.Cluster{}, false
+	}
+	told := s.cluster.tell()
+	told.Tails.Used = int64(s.hub.Hints())
+	return told, true
+}
+
+func (c *member) tell() otel.Cluster {
+	k := c.Reconciler()
+	told := tellGroups(c.node.ClusterStats())
+	told.Unserved = int64(k.UnservedGroups())
+	status := k.Status()
+	if self, ok := status.Member(c.config.NodeID); ok {
+		told.Lag = int64(self.Lag)
+	}
+	told.Weakened, told.Splitting = int64(status.Weakened()), int64(status.Splitting())
+	for _, g := range status.Groups {
+		if status.Moving(g) {
+			told.Moving++
+		}
+	}
+	snapshots := c.Raft.Snapshots()
+	told.SnapshotsSent, told.SnapshotsReceived = int64(snapshots.Sent), int64(snapshots.Received)
+	told.Mirror = tellMirror(c.objects.mirror.Load().Stats())
+	if bus := c.bus.Load(); bus != nil {
+		told.Tails = tellTails(bus.Stats())
+	}
+	for _, p := range c.Links.Peers() {
+		told.Peers = append(told.Peers, tellPeer(p))
+	}
+	return told
+}
+
+// tell is what an edge knows of the members, and has asked of them.
+func (e *edge) tell(n node.ClusterStats) otel.Cluster {
+	told := tellGroups(n)
+	told.Edge = otel.Edge{
+		Members: int64(len(e.View.IDs())), ViewAge: int64(e.View.Age().Seconds()),
+		Queries: int64(n.Plans.Queries), Calls: int64(n.Plans.Calls), Direct: int64(e.Reads.Direct()),
+	}
+	if _, whole := e.bus.Whole(); whole {
+		told.Edge.Hearing = 1
+	}
+	for _, p := range e.Links.Peers() {
+		told.Peers = append(told.Peers, tellPeer(p))
+	}
+	return told
+}
+
+func tellGroups(n node.ClusterStats) otel.Cluster {
+	f, e := &n.Forward, &n.Elections
+	return otel.Cluster{
+		Leaderless:     int64(n.Leaderless),
+		ElectionsBegun: int64(e.Begun), ElectionsWon: int64(e.Won), LeaderChanges: int64(e.Changes),
+		Forward: otel.Forward{
+			Done: int64(f.Done), NoLeader: int64(f.NoLeader), Unknown: int64(f.Unknown),
+			Refused: int64(f.Refused), Repeated: int64(f.Repeated),
+		},
+		Reads: otel.Reads{Requests: int64(n.ReadIndex.Requests), Calls: int64(n.ReadIndex.Calls)},
+	}
+}
+
+func tellMirror(m peerstore.MirrorStats) otel.Mirror {
+	return otel.Mirror{Missing: m.Missing, Lost: m.Lost, Fetched: int64(m.Fetched), Failures: int64(m.Failures)}
+}
+
+func tellTails(b natsd.Stats) otel.Tails {
+	return otel.Tails{
+		Routes: int64(b.Routes), Sent: int64(b.Published), Received: int64(b.Received), Dropped: int64(b.Dropped),
+	}
+}
+
+func tellPeer(p transport.PeerStatus) otel.Peer {
+	told := otel.Peer{
+		ID: p.ID, Calls: int64(p.Calls.Ended), CallFailures: int64(p.Calls.Failed), CallsPending: p.Calls.Pending,
+	}
+	for _, l := range p.Links {
+		told.Links = append(told.Links, otel.Link{
+			Class: l.Class.String(), Up: l.Connected, Received: int64(l.BytesIn), Sent: int64(l.BytesOut),
+		})
+	}
+	return told
+}
+
+// deprecatedCounts implements otel.Options' Deprecated.
+func (s *Server) deprecatedCounts() otel.Deprecated {
+	reads, calls := s.node.Stats().Reads, s.store.Stats()
+	return otel.Deprecated{
+		ColdReads: reads.Reads, ColdReadBytes: reads.Bytes, IndexReads: reads.Indexes, ReadFailures: reads.Failures,
+		PutFailures: calls[observed.Put].Failures, SweepFailures: calls[observed.Delete].Failures + calls[observed.List].Failures,
+	}
 }

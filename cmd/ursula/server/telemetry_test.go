@@ -47,7 +47,7 @@ func send(s *Server, method, target, body string) int {
 	r := httptest.NewRequest(method, target, strings.NewReader(body))
 	r.Header.Set("Content-Type", "text/plain")
 	w := httptest.NewRecorder()
-	s.public.Handler.ServeHTTP(w, r)
+	s.public.Server.Handler.ServeHTTP(w, r)
 	return w.Code
 }
 
@@ -198,7 +198,7 @@ func TestRouteOf(t *testing.T) {
 // nothing of what may be closed.
 func TestTheAdminPortOfAServerThatCloses(t *testing.T) {
 	s := openServer(t)
-	s.closing.Store(true)
+	s.state.SetClosing()
 	for path, want := range map[string]int{"/healthz": 200, "/readyz": 503, "/metrics": 503, "/v1/cluster": 503} {
 		w := httptest.NewRecorder()
 		s.admin.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1"+path, nil))

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/membership"
 	"ursula/core/base/ask"
 )
@@ -16,7 +18,7 @@ func (b *Bootstrap) ask(ctx context.Context) map[string]membership.Hello {
 		return nil // nothing is left to decide
 	}
 	return ask.All(ctx, answerTimeout, b.others(self.Node), func(ctx context.Context, peer string) (membership.Hello, error) {
-		answer, err := b.exchange(ctx, peer, b.Peers.Hello)
+		answer, err := b.hello().Exchange(ctx, b.Peers, peer, rpc.Hello)
 		if err != nil {
 			b.Log.Debug("cluster: no answer to hello", "peer", peer, "error", err)
 		}
@@ -40,27 +42,13 @@ func (b *Bootstrap) join(ctx context.Context) error {
 	defer cancel()
 	var errs []error
 	for _, peer := range b.others(b.Directory.Describe().Node) {
-		answer, err := b.exchange(ctx, peer, b.Peers.Join)
+		answer, err := b.hello().Exchange(ctx, b.Peers, peer, rpc.Join)
 		if err == nil && answer.List != nil {
 			return b.learn(answer)
 		}
 		errs = append(errs, err)
 	}
 	return fmt.Errorf("no member accepted the request: %w", errors.Join(errs...))
-}
-
-func (b *Bootstrap) exchange(
-	ctx context.Context, peer string, call func(context.Context, string, []byte) ([]byte, error),
-) (membership.Hello, error) {
-	hello, err := b.hello().Encode()
-	if err != nil {
-		return membership.Hello{}, err
-	}
-	answer, err := call(ctx, peer, hello)
-	if err != nil {
-		return membership.Hello{}, err
-	}
-	return membership.DecodeHello(answer)
 }
 
 // Answer answers a peer's hello with that of this node.

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/membership"
 	"ursula/control/placement"
 )
@@ -30,18 +32,11 @@ type Members interface {
 	SetFounders([]membership.Founder, placement.Placement) error
 }
 
-// Peers carries questions to other nodes. An answer is what Answer or AnswerJoin
-// returned there.
-type Peers interface {
-	Hello(ctx context.Context, peer string, hello []byte) ([]byte, error)
-	Join(ctx context.Context, peer string, hello []byte) ([]byte, error)
-}
-
 // Bootstrap is the start of one node.
 type Bootstrap struct {
 	Directory Directory
 	Members   Members
-	Peers     Peers
+	Peers     rpc.Caller        // whose peers answer with Answer and AnswerJoin
 	Listed    []membership.Peer // the nodes of --peers
 	Address   string            // where the others reach this node
 	Traits    membership.Traits // of this node

@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/rpc"
+
 	"ursula/control/membership"
 	"ursula/control/membership/bootstrap"
 	"ursula/control/membership/memberlist"
@@ -68,6 +70,7 @@ func (n *node) Form(cluster string, groups int, voters []string) error {
 
 // network carries questions to the nodes that run.
 type network struct {
+	rpc.Caller
 	mu      sync.Mutex
 	running map[string]*node
 	shared  membership.List // of the cluster
@@ -84,20 +87,15 @@ func (w *network) at(id string) (*node, error) {
 	return nil, errAway
 }
 
-func (w *network) Hello(_ context.Context, peer string, hello []byte) ([]byte, error) {
+func (w *network) Call(ctx context.Context, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	n, err := w.at(peer)
 	if err != nil {
 		return nil, err
 	}
-	return n.Answer(hello)
-}
-
-func (w *network) Join(ctx context.Context, peer string, hello []byte) ([]byte, error) {
-	n, err := w.at(peer)
-	if err != nil {
-		return nil, err
+	if m == rpc.Hello {
+		return n.Answer(payload[0])
 	}
-	return n.AnswerJoin(ctx, hello, func(_ context.Context, change func(membership.List) (membership.List, error)) error {
+	return n.AnswerJoin(ctx, payload[0], func(_ context.Context, change func(membership.List) (membership.List, error)) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		after, err := change(w.shared)

@@ -187,3 +187,35 @@ func (b *begun) Outcome(r stream.Result, err error) { b.reply.Answer(encodeOutco
 
 // Send implements group.Reply.
 func (b *begun) Send() { b.reply.Send() }
+
+// ForEdges returns the node as edges may use it. They propose what clients ask for, and not what nodes
+// decide among themselves, such as the member list or where cold objects are.
+func ForEdges(n Node) Node { return forEdges{n} }
+
+type forEdges struct{ Node }
+
+var errNotForEdges = errors.New("edges must not propose this command")
+
+func mayPropose(c *stream.Command) error {
+	switch c.Op {
+	case stream.OpCreate, stream.OpAppend, stream.OpDelete, stream.OpAttributes, stream.OpTransaction, stream.OpPublish, stream.OpTrim:
+		return nil
+	}
+	return errNotForEdges
+}
+
+// ProposeHere implements Node.
+func (n forEdges) ProposeHere(ctx context.Context, id uint32, c *stream.Command) (stream.Result, error) {
+	if err := mayPropose(c); err != nil {
+		return stream.Result{}, err
+	}
+	return n.Node.ProposeHere(ctx, id, c)
+}
+
+// BeginHere implements Node.
+func (n forEdges) BeginHere(id uint32, c *stream.Command, reply group.Reply) error {
+	if err := mayPropose(c); err != nil {
+		return err
+	}
+	return n.Node.BeginHere(id, c, reply)
+}

@@ -1,4 +1,4 @@
-package server
+package cluster
 
 import (
 	"errors"
@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"ursula/control/membership"
-	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
 	"ursula/core/node"
 	"ursula/core/storage/vfs"
@@ -19,7 +18,7 @@ func TestFirstVotersDoNotChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	members, err := memberlist.Open(d, func(membership.List) {}, func(placement.Placement) {})
+	members, err := openRoster(Options{Directory: d}, func(membership.List) {}, func() {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,8 +33,7 @@ func TestFirstVotersDoNotChange(t *testing.T) {
 	if err := errors.Join(members.SetFounders(founders, first), d.Form("c", 4, ids), members.LearnPlacement(moved)); err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{directory: d, members: members}
-	if got, want := c.firstVoters()(1), []string{"2", "3", "4"}; !slices.Equal(got, want) {
+	if got, want := members.firstVoters()(1), []string{"2", "3", "4"}; !slices.Equal(got, want) {
 		t.Errorf("the first voters of a group that has moved are %v, want %v", got, want)
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"ursula/core/base/rpc"
 
-	"ursula/cmd/ursula/config"
 	"ursula/infra/rpc/transport"
 )
 
@@ -20,7 +19,7 @@ func TestAScoutsVisitEndsNoCallOfItsEdge(t *testing.T) {
 	}
 	open := func(id string, listener net.Listener) *transport.Transport {
 		links, err := transport.New(transport.Options{
-			Listener: listener, Edges: edgeRights(), Logger: slog.New(slog.DiscardHandler),
+			Listener: listener, Edges: transport.EdgeRights{Methods: rpc.Methods(rpc.Edges)}, Logger: slog.New(slog.DiscardHandler),
 			Identity: func() transport.Identity { return transport.Identity{Cluster: "c", Node: id} },
 			Admit:    func(transport.Identity, transport.Class) error { return nil },
 		})
@@ -39,12 +38,12 @@ func TestAScoutsVisitEndsNoCallOfItsEdge(t *testing.T) {
 		}
 		return nil, ctx.Err()
 	})
-	e := &edge{id: transport.EdgeID("e")}
-	e.links = open(e.id, nil)
-	e.links.SetPeers(map[string]string{"1": listener.Addr().String()})
+	id := transport.EdgeID("e")
+	links := open(id, nil)
+	links.SetPeers(map[string]string{"1": listener.Addr().String()})
 	answered := make(chan error, 1)
 	go func() {
-		_, err := e.links.Call(t.Context(), "1", method)
+		_, err := links.Call(t.Context(), "1", method)
 		answered <- err
 	}()
 	select {
@@ -53,7 +52,7 @@ func TestAScoutsVisitEndsNoCallOfItsEdge(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	s, err := newScout(e, System(), config.Default().Cluster.TLS)
+	s, err := newScout(Options{ID: id}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

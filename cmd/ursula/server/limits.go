@@ -1,0 +1,64 @@
+package server
+
+import (
+	"ursula/core/httpapi/ports"
+	"ursula/core/node"
+	"ursula/core/subscription/webhook"
+)
+
+const (
+	// mostConnections is the highest limit that is derived. An idle connection takes about 7 KB of memory.
+	mostConnections = 150_000
+
+	// otherDescriptors are reserved for the admin port, refused connections and other nodes.
+	otherDescriptors = ports.ReservedDescriptors + 64
+)
+
+// webhooksWithin returns how many webhook requests may be under way at once, and how many
+// again to endpoints that failed before, under a limit of so many file descriptors.
+func webhooksWithin(descriptors int) int { return min(max(descriptors/32, 4), 192) }
+
+// connectionLimit returns how many clients may be connected at a time, by what is
+// configured and by how many files the process may open.
+func (s *Server) connectionLimit() int {
+	most := connectionsWithin(s.env.OpenFiles)
+	configured := s.config.Limits.Connections
+	if configured == 0 {
+		return min(most, mostConnections)
+	}
+	if configured > most {
+		s.log.Warn("connections are limited by the number of files that the process may open",
+			"max_connections", most, "open_files", s.env.OpenFiles)
+	}
+	return min(configured, most)
+}
+
+// waiters limits live readers, which hold a connection indefinitely, so that some are left for other clients.
+func (s *Server) waiters() int {
+	return min(s.config.Limits.Waiters, max(s.connections*7/10, 1))
+}
+
+// connectionsWithin returns how many of so many file descriptors clients may take.
+// Under a very low limit they take a quarter, and the rest has to do for the node.
+func connectionsWithin(descriptors int) int {
+	webhooks := 2*webhooksWithin(descriptors) + webhook.MaxIdle
+	return max(descriptors-node.OpenFiles()-otherDescriptors-webhooks, descriptors/4, 1)
+}
+
+// mostPassed bounds the bodies that one node stores on others. Stored JSON can have half as many bytes again, and an entry of more than
+// 64 MiB would never reach a follower.
+const mostPassed = 40 << 20
+
+// maxBody is the longest request body that can be stored. It must fit under the hot
+// budget's reject mark beside others: a longer body would be told to try again for ever.
+func (s *Server) maxBody() int64 {
+	c := &s.config
+	most := min(c.Limits.Body, s.hotMark(c.Hot.RejectAt)/2)
+	if s.cluster != nil || s.edge != nil {
+		most = min(most, mostPassed)
+	}
+	if most < c.Limits.Body {
+		s.log.Warn("request bodies are limited by hot-bytes, or what nodes pass each other", "max_body", most)
+	}
+	return most
+}

@@ -1,0 +1,293 @@
+// Package cluster runs a node as a member of a cluster. It connects the parts of the control plane,
+// which know nothing of each other, to the node and to the transport.
+//
+//   - Member opens the connections, finds or founds the cluster, and runs the control loops.
+//   - Roster answers who the members are and which of them have a group.
+//   - Admin carries out the operations of the admin API.
+//   - failover detects failed members and rolled-back disks.
+//   - replicas shows the node's replicas to the reconciler.
+//
+// A member starts in three steps: Open, then node.Open with the options from Connect, then Start.
+// It stops in reverse order: Stop, then the node's Close, then Close. The connections outlive the
+// node because its final checkpoint needs them.
+//
+// The package knows nothing of flags, the object store or the change feed. They attach themselves
+// through Member.Links, Options and Reports.
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/control/admin"
+	"ursula/control/membership"
+	"ursula/control/membership/bootstrap"
+	"ursula/control/membership/detector"
+	"ursula/control/membership/memberlist"
+	"ursula/control/placement"
+	"ursula/control/placement/reconciler"
+	"ursula/core/base/rpc"
+	"ursula/core/base/trace"
+	"ursula/core/node"
+	"ursula/core/replication/raftgroup"
+	"ursula/infra/rpc/rafttransport"
+	"ursula/infra/rpc/transport"
+	"ursula/infra/rpc/transport/nodetls"
+)
+
+// Options configure a member. Dial, TLS, EdgeKeys and Tracer are optional.
+type Options struct {
+	Directory *node.Directory   // claimed by the caller, who also closes it
+	Address   string            // to listen at for other nodes
+	Peers     map[string]string // addresses by node id, used until there is a member list
+	Groups    int               // of a new cluster
+
+	Listen func(address string) (net.Listener, error)
+	Dial   func(ctx context.Context, address string) (net.Conn, error)
+	TLS    *nodetls.Files
+
+	// Traits returns what this node says of itself in the member list. It must not block.
+	Traits       func() membership.Traits
+	SharedStore  bool          // cold objects go to a store that other members can share
+	ReplaceAfter time.Duration // how long a member may be silent before others get its groups
+	EdgeKeys     []string      // shared metadata that edges may read, besides slots and bucket settings
+
+	Changed func(membership.List) // called with each newer member list
+	Step    func(string)          // called with what the start is waiting for
+	Fail    func(error)           // stops the server
+	Tracer  trace.Tracer
+	Log     *slog.Logger
+}
+
+// Reports supply what a member tells the others beyond its replicas. None may block.
+type Reports struct {
+	Cold   func() placement.Cold
+	Bill   func() placement.Bill
+	Volume func() placement.Volume
+	Health func() placement.Health
+}
+
+// Member is one node's part in its cluster.
+type Member struct {
+	Links   *transport.Transport
+	Raft    *rafttransport.Transport
+	Members *Roster
+	Secret  *admin.Secret
+
+	options    Options
+	bootstrap  *bootstrap.Bootstrap
+	failover   *failover
+	reconciler atomic.Pointer[reconciler.Reconciler] // nil until Start
+
+	ctx     context.Context // of the loops
+	stop    context.CancelFunc
+	running sync.WaitGroup
+}
+
+// Open returns once the directory belongs to a cluster: its previous one, that of its peers, or one
+// that it founds with them. It waits for the peers for as long as it takes.
+func Open(ctx context.Context, o Options) (_ *Member, err error) {
+	m := &Member{options: o}
+	if m.Secret, err = admin.OpenSecret(o.Directory, o.Log); err != nil {
+		return nil, err
+	}
+	if m.Members, err = openRoster(o, m.changed, m.wake); err != nil {
+		return nil, err
+	}
+	if m.failover, err = openFailover(o.Directory, m.Members.List, o.Log); err != nil {
+		return nil, err
+	}
+	if err := m.listen(); err != nil {
+		return nil, fmt.Errorf("listen for the cluster: %w", err)
+	}
+	if err := m.bootstrap.Run(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("cluster: %w", err), m.Close())
+	}
+	m.Members.locate()
+	if !o.SharedStore && !m.Members.Placement().Everywhere(m.Members.List().Settled()) {
+		return nil, errors.Join(errNeedsStore, m.Close())
+	}
+	m.ctx, m.stop = context.WithCancel(context.Background())
+	return m, nil
+}
+
+// errNeedsStore refuses to keep cold objects on the disk of a node when members without a replica of
+// the group could need them.
+var errNeedsStore = errors.New("cluster: not every member has every group, so all members must put cold objects into the same store: " +
+	"start this node with the --cold of the others")
+
+// listen opens the transport, and answers the calls that need no open node.
+func (m *Member) listen() error {
+	o := &m.options
+	l, err := o.Listen(o.Address)
+	if err != nil {
+		return err
+	}
+	m.Links, err = transport.New(transport.Options{
+		Identity: func() transport.Identity { return transport.Identity(m.identity()) },
+		Listener: l, Dial: o.Dial, Admit: m.admit, TLS: o.TLS, Logger: o.Log,
+		Edges: transport.EdgeRights{Methods: rpc.Methods(rpc.Edges), Services: rpc.Services(rpc.Edges)},
+	})
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
+	self := m.Members.self
+	m.Raft = rafttransport.New(m.Links, rafttransport.Options{Node: self})
+	m.failover.connect(m.Links, m.Raft)
+	m.bootstrap = &bootstrap.Bootstrap{
+		Directory: directory{o.Directory}, Members: m.Members, Peers: m.Links,
+		Address: o.Address, Traits: o.Traits(), Groups: o.Groups, Step: o.Step, Log: o.Log,
+	}
+	for id, address := range o.Peers {
+		m.bootstrap.Listed = append(m.bootstrap.Listed, membership.Peer{ID: id, Address: address})
+		if id == self {
+			m.bootstrap.Address = address
+		}
+	}
+	m.Links.Handle(rpc.Hello, func(_ context.Context, _ string, hello []byte) ([]byte, error) { return m.bootstrap.Answer(hello) })
+	refuseGroups(m.Links)
+	m.Links.SetPeers(m.Members.addresses(m.Members.List()))
+	return nil
+}
+
+// directory implements bootstrap.Directory.
+type directory struct{ *node.Directory }
+
+// Describe implements bootstrap.Directory.
+func (d directory) Describe() membership.Hello {
+	id, store := d.Identity(), d.Store()
+	return membership.Hello{
+		Node: id.NodeID, Disk: id.Disk, Cluster: id.Cluster, Groups: id.Groups, Empty: !id.Begun,
+		Origin: membership.Origin{Store: store.Store, Epoch: store.Epoch, Parent: store.Parent},
+	}
+}
+
+func (m *Member) identity() membership.Identity {
+	id := m.options.Directory.Identity()
+	return membership.Identity{Cluster: id.Cluster, Node: id.NodeID, Disk: id.Disk}
+}
+
+// admit follows the member list. A newcomer may make calls, to say hello and to ask to join.
+func (m *Member) admit(peer transport.Identity, class transport.Class) error {
+	err := membership.Admit(m.Members.List(), m.identity(), membership.Identity(peer))
+	if errors.Is(err, membership.ErrNewcomer) && class == transport.ClassCall {
+		return nil
+	}
+	return err
+}
+
+func (m *Member) changed(l membership.List) {
+	m.Links.SetPeers(m.Members.addresses(l))
+	m.options.Changed(l)
+	m.wake()
+}
+
+func (m *Member) wake() {
+	if r := m.Reconciler(); r != nil {
+		r.Wake()
+	}
+}
+
+// Connect returns what the node needs of the cluster. The caller adds the hooks of the object store
+// and the change feed.
+func (m *Member) Connect() *node.Cluster {
+	return &node.Cluster{
+		Transport:    func(group uint32) raftgroup.Transport { return m.Raft.Group(group) },
+		Calls:        m.Links,
+		Peers:        m.Links.PeerIDs,
+		Replicas:     m.Members.Replicas,
+		Founders:     m.Members.firstVoters(),
+		Level:        func() uint64 { return m.Members.versions().CommonLevel() },
+		Configurable: func() bool { return m.Members.versions().Configurable() },
+		Check:        m.failover.checkLogs,
+		Silent:       m.failover.prepareElections().Silent,
+		Count:        askCount(m.Links),
+		Metadata:     AskMetadata(m.Links),
+	}
+}
+
+// reportPerGroup stretches the interval between reports, so that they take about 1% of a core with
+// any number of groups.
+const reportPerGroup = 5 * time.Millisecond
+
+// Start answers calls for the open node and starts the control loops. reconnected is called when a
+// member becomes reachable again.
+func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
+	o := &m.options
+	shared := m.shared(n)
+	// The node stays ready for longer than it takes to miss a leader, elect another and hear of it.
+	outage := 2*raftgroup.TimersFor(o.Directory.Identity().Groups).Heartbeat + 2*detector.Timeout
+	r := reconciler.New(reconciler.Options{
+		Self: m.Members.self, Members: shared, Groups: replicas{n}, Peers: reporters{m.Links},
+		First: m.Members.first(), Traits: o.Traits, ReplaceAfter: o.ReplaceAfter, Unfit: n.Unfit,
+		Cold: reports.Cold, Bill: reports.Bill, Volume: reports.Volume, Health: reports.Health,
+		PerGroup: reportPerGroup, Outage: outage, Log: o.Log,
+	})
+	m.reconciler.Store(r)
+
+	m.Links.Handle(rpc.Join, func(ctx context.Context, _ string, hello []byte) ([]byte, error) {
+		return m.bootstrap.AnswerJoin(ctx, hello, shared.Update)
+	})
+	serveReports(m.Links, r)
+	serveNode(m.Links, n, o.EdgeKeys, o.Tracer)
+
+	m.Go(r.Run)
+	m.Go(n.LearnIdentity)
+	m.Go(func(ctx context.Context) { shared.Follow(ctx, o.Log) })
+	m.Go(func(ctx context.Context) { m.Secret.Learn(ctx, n.ClusterMetadata(admin.RecordKey)) })
+	m.Go(func(ctx context.Context) { m.failover.run(ctx, n, reconnected, o.Fail) })
+}
+
+// shared returns the replicated member list and placement.
+func (m *Member) shared(n *node.Node) memberlist.Replicated {
+	return memberlist.Replicated{
+		Store: m.Members.Store, Members: n.ClusterMetadata(membership.RecordKey), Placements: n.ClusterMetadata(placement.RecordKey),
+	}
+}
+
+// Go runs a loop until Stop.
+func (m *Member) Go(loop func(context.Context)) { m.running.Go(func() { loop(m.ctx) }) }
+
+// Await returns once the node knows the member list and the admin secret.
+func (m *Member) Await(ctx context.Context) error {
+	return errors.Join(m.Members.Await(ctx), m.Secret.Await(ctx))
+}
+
+// Reconciler returns nil until Start.
+func (m *Member) Reconciler() *reconciler.Reconciler { return m.reconciler.Load() }
+
+// Status describes the cluster as of the last round of reports. It is zero before the first.
+func (m *Member) Status() placement.Status {
+	if r := m.Reconciler(); r != nil {
+		return r.Status()
+	}
+	return placement.Status{}
+}
+
+// stepDownTimeout bounds StepDown. It takes a fraction of a second, unless the other members are
+// stopping too.
+const stepDownTimeout = 3 * time.Second
+
+// StepDown transfers this node's leaderships to other members.
+func (m *Member) StepDown(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stepDownTimeout)
+	defer cancel()
+	if err := m.Reconciler().StepDown(ctx); err != nil && !errors.Is(err, reconciler.ErrNoCandidate) {
+		m.options.Log.Warn("cluster: leaderships are left to an election", "error", err)
+	}
+}
+
+// Stop stops all loops and waits for them.
+func (m *Member) Stop() {
+	m.stop()
+	m.running.Wait()
+}
+
+// Close closes the connections.
+func (m *Member) Close() error { return errors.Join(m.Links.Close(), m.Raft.Close()) }

@@ -1,0 +1,96 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"ursula/control/placement"
+	"ursula/core/node"
+	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
+)
+
+// replicas shows a node's replicas to the reconciler, and changes them for it.
+type replicas struct{ node *node.Node }
+
+// View implements reconciler.Groups.
+func (r replicas) View() (all []placement.Replica) {
+	for _, e := range r.node.Replicas() {
+		v := e.View()
+		var load group.Load
+		var stored group.StorePosition
+		if v.Leads {
+			load, stored = e.Replica().Load(time.Now()), e.Replica().Stored()
+		}
+		all = append(all, placement.Replica{
+			Group: e.Group(), Leader: v.Leader, Leads: v.Leads, Term: v.Term, Settled: v.Settled,
+			Voters: v.Voters, Learners: v.Learners, Last: v.Last, Applied: v.Applied, Load: placement.Load(load), Stored: placement.Stored(stored),
+		})
+	}
+	return all
+}
+
+// OpenReplica implements reconciler.Groups.
+func (r replicas) OpenReplica(group uint32) error { return r.node.OpenReplica(group) }
+
+// DropReplica implements reconciler.Groups.
+func (r replicas) DropReplica(ctx context.Context, group uint32) error {
+	return r.node.DropReplica(ctx, group)
+}
+
+// Slots implements reconciler.Groups.
+func (r replicas) Slots() (s placement.Slots) {
+	s.Of, s.Into = r.node.SlotsOf()
+	return s
+}
+
+// Split implements reconciler.Groups.
+func (r replicas) Split(ctx context.Context, group uint32, all bool) error {
+	_, err := r.node.Split(ctx, group, all)
+	return err
+}
+
+// led returns the replica of a group that this node leads.
+func (r replicas) led(id uint32) (*raftgroup.Engine, error) {
+	e := r.node.Replica(id)
+	if e == nil {
+		return nil, fmt.Errorf("this node has no replica of group %d", id)
+	}
+	if !e.Leads() {
+		return nil, fmt.Errorf("group %d: %w here", id, group.ErrNoLeader)
+	}
+	return e, nil
+}
+
+// AddLearner implements placement.Mover.
+func (r replicas) AddLearner(ctx context.Context, group uint32, id string) error {
+	g, err := r.led(group)
+	if err != nil {
+		return err
+	}
+	return g.AddLearner(ctx, id)
+}
+
+// Promote implements placement.Mover.
+func (r replicas) Promote(ctx context.Context, group uint32, id string) error {
+	return r.node.Promote(ctx, group, id)
+}
+
+// Remove implements placement.Mover.
+func (r replicas) Remove(ctx context.Context, group uint32, id string) error {
+	g, err := r.led(group)
+	if err != nil {
+		return err
+	}
+	return g.Remove(ctx, id)
+}
+
+// Transfer implements placement.Mover.
+func (r replicas) Transfer(ctx context.Context, group uint32, id string) error {
+	g, err := r.led(group)
+	if err != nil {
+		return err
+	}
+	return g.Transfer(ctx, id)
+}

@@ -1,0 +1,85 @@
+package control
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+
+	"ursula/core/httpapi/problem"
+	"ursula/core/subscription"
+)
+
+// Hop passes requests about a subscription to the node that drives it, which has its timers and its
+// pending deliveries. They are few and small, so they travel as HTTP over a stream between the nodes.
+// The receiver serves them itself, so there is never a second hop.
+type Hop struct {
+	leader func(home string) (node string, here bool)
+	proxy  *httputil.ReverseProxy
+}
+
+type driverKey struct{}
+
+// NewHop returns a hop. open opens a stream to another node, and inject writes a request's trace
+// context into headers.
+func NewHop(leader func(home string) (node string, here bool),
+	open func(ctx context.Context, node string) (net.Conn, error), inject func(context.Context, http.Header),
+) *Hop {
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
+		node, _, err := net.SplitHostPort(address)
+		if err != nil {
+			return nil, err
+		}
+		return open(ctx, node)
+	}
+	return &Hop{leader: leader, proxy: &httputil.ReverseProxy{
+		Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 16},
+		Rewrite: func(r *httputil.ProxyRequest) {
+			node, _ := r.In.Context().Value(driverKey{}).(string)
+			r.SetURL(&url.URL{Scheme: "http", Host: node})
+			r.Out.Host = Arrival(r.In) // callbacks go to where the client reached this server
+			inject(r.In.Context(), r.Out.Header)
+		},
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) {
+			unavailable(w, "the node that drives the subscription cannot be reached now")
+		},
+	}}
+}
+
+// Or returns a handler that passes requests to other drivers, and has here serve the rest. Without a
+// known leader, a request waits for one in its own writes.
+func (h *Hop) Or(here http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		rest, about := strings.CutPrefix(r.URL.Path, Root+"/subscriptions/")
+		if id, _, _ := strings.Cut(rest, "/"); about && id != "" {
+			if node, local := h.leader(subscription.Home(id)); !local && node != "" {
+				h.pass(w, r, node)
+				return
+			}
+		}
+		here.ServeHTTP(w, r)
+	})
+}
+
+// OrAny is Or for an edge, which has no subscriptions. reachable names a node for the requests that
+// have no known driver, or returns "".
+func (h *Hop) OrAny(reachable func() string) http.Handler {
+	return h.Or(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if node := reachable(); node != "" {
+			h.pass(w, r, node)
+			return
+		}
+		unavailable(w, "no node of the cluster can be reached")
+	}))
+}
+
+func (h *Hop) pass(w http.ResponseWriter, r *http.Request, node string) {
+	h.proxy.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), driverKey{}, node)))
+}
+
+func unavailable(w http.ResponseWriter, detail string) {
+	w.Header().Set("Retry-After", "1")
+	problem.Write(w, problem.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: detail})
+}

@@ -1,0 +1,227 @@
+// Package ports opens the HTTP listeners of a server, and tells load balancers whether it is ready.
+//
+// A server has a public port for clients, an admin port, and optionally a port for health checks.
+// Ports gives each its timeouts and its limit on connections. State follows the server from its start
+// to its stop, and answers /healthz and /readyz. The package does not know what the handlers do.
+package ports
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/conns"
+	"ursula/core/httpapi/lean"
+	"ursula/core/httpapi/pace"
+	"ursula/core/httpapi/problem"
+	"ursula/core/httpapi/writev"
+)
+
+const (
+	readHeaderTimeout = 10 * time.Second
+	idleTimeout       = lean.DefaultIdleTimeout
+
+	// keepUsed is how long after a response a connection is not closed in favour of another. Many
+	// clients report a request on a connection that was just closed as failed.
+	keepUsed = 250 * time.Millisecond
+
+	// adminConnections is the limit of the admin port, and of the port for health checks.
+	adminConnections = 32
+
+	// ReservedDescriptors is how many file descriptors the ports need besides those of clients.
+	ReservedDescriptors = 2*adminConnections + 3*conns.MaxRefused
+)
+
+// Ports opens listeners.
+type Ports struct {
+	Listen func(address string) (net.Listener, error)
+	Fail   func(error) // called when a listener fails
+	Log    *slog.Logger
+}
+
+// Admin serves the admin port until the returned server is closed.
+func (p Ports) Admin(address string, h http.Handler) (*http.Server, error) {
+	return p.open("the administrator", address, &http.Server{Handler: pace.New(pace.Default(), 0).Handler(h), ReadHeaderTimeout: readHeaderTimeout})
+}
+
+// Health serves the port for health checks until the returned server is closed. Anybody may reach
+// that port, so it says whether the server is ready, and not why.
+func (p Ports) Health(address string, s *State) (*http.Server, error) {
+	mux := probes(func(w http.ResponseWriter, _ *http.Request) {
+		if s.Unready() != "" {
+			say(w, http.StatusServiceUnavailable, "not ready")
+			return
+		}
+		say(w, http.StatusOK, "ready")
+	})
+	return p.open("health checks", address, &http.Server{Handler: mux, MaxHeaderBytes: 4 << 10, ReadTimeout: readHeaderTimeout})
+}
+
+func (p Ports) open(purpose, address string, s *http.Server) (*http.Server, error) {
+	l, err := p.Listen(address)
+	if err != nil {
+		return nil, fmt.Errorf("listen for %s: %w", purpose, err)
+	}
+	s.IdleTimeout, s.ConnState = idleTimeout, conns.TrackState
+	go p.serve(s, p.limit(l, adminConnections, nil))
+	return s, nil
+}
+
+// Internal serves requests of other nodes until l is closed.
+func (p Ports) Internal(l net.Listener, h http.Handler) {
+	go p.serve(&http.Server{Handler: pace.New(pace.Default(), 0).Handler(h), ReadHeaderTimeout: readHeaderTimeout}, l)
+}
+
+func (p Ports) serve(s *http.Server, l net.Listener) {
+	var err error
+	if s.TLSConfig != nil {
+		err = s.ServeTLS(l, "", "")
+	} else {
+		err = s.Serve(l)
+	}
+	if !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
+		p.Fail(fmt.Errorf("serve %s: %w", l.Addr(), err))
+	}
+}
+
+func (p Ports) limit(l net.Listener, most int, secure *tls.Config) *conns.Listener {
+	return conns.New(l, conns.Options{Max: most, KeepUsed: keepUsed, Refusal: tooManyConnections(most), TLS: secure, Log: p.Log})
+}
+
+func tooManyConnections(most int) []byte {
+	p := problem.Problem{Status: http.StatusServiceUnavailable, Code: "too-many-connections",
+		Detail: fmt.Sprintf("%d connections are open, and none is idle", most)}
+	return p.Response(http.Header{"Retry-After": {"1"}, "Access-Control-Allow-Origin": {"*"}})
+}
+
+// PublicOptions configure the port for clients.
+type PublicOptions struct {
+	Handler     http.Handler
+	TLS         *tls.Config // nil for plain TCP
+	Connections int         // at a time
+	HeaderBytes int
+	Lean        bool // serve small requests with package lean, unless there is TLS
+}
+
+// Public is the port for clients. It speaks HTTP/1.1 and HTTP/2; without TLS, HTTP/2 needs prior knowledge.
+type Public struct {
+	// Server serves all requests that package lean does not take.
+	Server *http.Server
+
+	ports    Ports
+	options  PublicOptions
+	pacer    *pace.Pacer
+	front    *lean.Server                   // nil if it is not used
+	listener atomic.Pointer[conns.Listener] // nil until Open
+}
+
+// Public returns a port that does not listen yet.
+func (p Ports) Public(o PublicOptions) *Public {
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(true)
+	protocols.SetHTTP2(true)
+	protocols.SetUnencryptedHTTP2(true)
+	// A client that sends its body slowly holds a connection for minutes, so those get a quarter.
+	pacer := pace.New(pace.Default(), max(o.Connections/4, 1))
+	return &Public{ports: p, options: o, pacer: pacer, Server: &http.Server{
+		Handler:           pacer.Handler(o.Handler),
+		Protocols:         protocols,
+		MaxHeaderBytes:    o.HeaderBytes,
+		ReadHeaderTimeout: readHeaderTimeout,
+		IdleTimeout:       idleTimeout,
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: httpapi.MaxStreams},
+		ConnState:         conns.TrackState,
+		ErrorLog:          slog.NewLogLogger(p.Log.Handler(), slog.LevelDebug),
+		TLSConfig:         o.TLS,
+		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			return httpapi.ConnContext(writev.Context(ctx, conn))
+		},
+	}}
+}
+
+// Open starts serving, and returns the address that it listens at.
+func (p *Public) Open(address string) (string, error) {
+	raw, err := p.ports.Listen(address)
+	if err != nil {
+		return "", fmt.Errorf("listen for clients: %w", err)
+	}
+	o := &p.options
+	limited := p.ports.limit(raw, o.Connections, o.TLS)
+	p.listener.Store(limited)
+	var l net.Listener = limited
+	if o.Lean && o.TLS == nil {
+		p.front = lean.New(limited, lean.Options{Handler: o.Handler, Pacer: p.pacer, Log: p.ports.Log})
+		go func() {
+			if err := p.front.Serve(); !errors.Is(err, http.ErrServerClosed) {
+				p.ports.Fail(fmt.Errorf("serve %s: %w", raw.Addr(), err))
+			}
+		}()
+		l = p.front.Fallback()
+	}
+	go p.ports.serve(p.Server, writev.Listener(l))
+	return raw.Addr().String(), nil
+}
+
+// Stats counts connections. It reports false before Open.
+func (p *Public) Stats() (conns.Stats, bool) {
+	if l := p.listener.Load(); l != nil {
+		return l.Stats(), true
+	}
+	return conns.Stats{}, false
+}
+
+// Shutdown stops listening and waits for the requests in progress.
+func (p *Public) Shutdown(ctx context.Context) (err error) {
+	if p.front != nil {
+		err = p.front.Shutdown(ctx)
+	}
+	return errors.Join(err, p.Server.Shutdown(ctx))
+}
+
+// Close closes all connections.
+func (p *Public) Close() (err error) {
+	if p.front != nil {
+		err = p.front.Close()
+	}
+	return errors.Join(err, p.Server.Close())
+}
+
+// Late is a handler that is set while its port is already open. The zero value is ready to use.
+type Late struct{ handler atomic.Pointer[http.Handler] }
+
+// Set passes all later requests to h.
+func (l *Late) Set(h http.Handler) { l.handler.Store(&h) }
+
+// ServeHTTP implements http.Handler. It answers with Starting until Set is called.
+func (l *Late) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if h := l.handler.Load(); h != nil {
+		(*h).ServeHTTP(w, r)
+		return
+	}
+	Starting(w)
+}
+
+// Under serves the paths with a prefix once Set has been called, and passes all other requests to rest.
+func (l *Late) Under(prefix string, rest http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if h := l.handler.Load(); h != nil && strings.HasPrefix(r.URL.Path, prefix) {
+			(*h).ServeHTTP(w, r)
+			return
+		}
+		rest.ServeHTTP(w, r)
+	})
+}
+
+// Starting tells a client to retry because the server is still starting.
+func Starting(w http.ResponseWriter) {
+	w.Header().Set("Retry-After", "1")
+	problem.Write(w, problem.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: "the node is starting"})
+}

@@ -1,0 +1,135 @@
+package ports
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"sync/atomic"
+	"time"
+)
+
+// State is how far a server is between its start and its stop. Its methods are safe for concurrent use.
+type State struct {
+	Log *slog.Logger
+	// Unserved says why a server that has started cannot serve now, or returns "".
+	Unserved func() string
+	// Degraded returns a problem that /readyz mentions without failing, or nil.
+	Degraded func() error
+
+	step                     atomic.Pointer[string]
+	ready, stopping, closing atomic.Bool
+}
+
+// At records the step that the start has reached.
+func (s *State) At(step string) { s.step.Store(&step) }
+
+func (s *State) currentStep() string {
+	if step := s.step.Load(); step != nil {
+		return *step
+	}
+	return "opening the data directory"
+}
+
+// The pauses between two messages of LogStart double from the first to the longest.
+const (
+	firstPause   = 10 * time.Second
+	longestPause = time.Minute
+)
+
+// LogStart logs the current step now and then until ctx is canceled, so that a slow start is visible.
+func (s *State) LogStart(ctx context.Context) {
+	begin := time.Now()
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		select {
+		case <-time.After(pause):
+			s.Log.Warn("not ready yet", "step", s.currentStep(), "elapsed", time.Since(begin).Round(time.Second))
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// SetReady records that the start is complete.
+func (s *State) SetReady() { s.ready.Store(true) }
+
+// SetStopping makes /readyz fail for good.
+func (s *State) SetStopping() { s.stopping.Store(true) }
+
+// SetClosing makes the handlers from UntilClosing refuse requests.
+func (s *State) SetClosing() { s.closing.Store(true) }
+
+// Unready says why the server should get no requests, or returns "".
+func (s *State) Unready() string {
+	switch {
+	case s.stopping.Load():
+		return "it is stopping"
+	case !s.ready.Load():
+		return "it is starting: " + s.currentStep()
+	}
+	return s.Unserved()
+}
+
+// DelayStop returns a context that is canceled a delay after stop. /readyz fails during the delay,
+// while everything that runs under the returned context keeps serving. A server that was never ready
+// gets no requests from a load balancer, so it does not wait.
+func (s *State) DelayStop(stop context.Context, delay time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(stop))
+	unregister := context.AfterFunc(stop, func() {
+		defer cancel()
+		s.SetStopping()
+		if !s.ready.Load() || delay == 0 {
+			return
+		}
+		s.Log.Info("stopping: /readyz fails, and requests are still served", "delay", delay)
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+		}
+	})
+	return ctx, func() {
+		unregister()
+		cancel()
+	}
+}
+
+// WithProbes answers /healthz and /readyz, and passes other requests to rest. Probes come with any
+// Host header and reveal nothing that needs a credential.
+func (s *State) WithProbes(rest http.Handler) http.Handler {
+	mux := probes(func(w http.ResponseWriter, _ *http.Request) {
+		if why := s.Unready(); why != "" {
+			say(w, http.StatusServiceUnavailable, "not ready: "+why)
+		} else if problem := s.Degraded(); problem != nil {
+			say(w, http.StatusOK, "ready, but "+problem.Error())
+		} else {
+			say(w, http.StatusOK, "ready")
+		}
+	})
+	mux.Handle("/", rest)
+	return mux
+}
+
+func probes(readyz http.HandlerFunc) *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { say(w, http.StatusOK, "ok") })
+	mux.HandleFunc("GET /readyz", readyz)
+	return mux
+}
+
+// UntilClosing keeps requests away from h once the parts behind it are being closed.
+func (s *State) UntilClosing(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.closing.Load() {
+			say(w, http.StatusServiceUnavailable, "the node is stopping")
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
+func say(w http.ResponseWriter, status int, text string) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, text+"\n")
+}

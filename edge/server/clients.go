@@ -1,0 +1,91 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/store"
+	"ursula/core/stream"
+	"ursula/edge/reads"
+)
+
+// Writer returns w with each change reported to Reads before it is acknowledged, so that the edge's
+// clients read their own writes although the object store lags.
+func (e *Edge) Writer(w store.Writer) store.Writer { return writer{w, e.Reads} }
+
+type writer struct {
+	store.Writer
+	reads *reads.Reader
+}
+
+// Create implements store.Writer.
+func (w writer) Create(ctx context.Context, c *stream.Command) (stream.Result, error) {
+	defer w.reads.Changed(c.Name, 0)
+	return w.Writer.Create(ctx, c)
+}
+
+// Append implements store.Writer. The offset after new data names the incarnation, unless it is a legacy one.
+func (w writer) Append(ctx context.Context, c *stream.Command) (stream.Result, error) {
+	name, hasData := c.Name, len(c.Data) > 0
+	result, err := w.Writer.Append(ctx, c)
+	if err == nil && hasData && !result.Next.Legacy() {
+		w.reads.Changed(name, result.Next.Incarnation)
+	} else {
+		w.reads.Changed(name, 0)
+	}
+	return result, err
+}
+
+// Change implements store.Writer.
+func (w writer) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
+	defer w.reads.Changed(c.Name, 0)
+	for i := range c.Appends {
+		defer w.reads.Changed(c.Appends[i].Name, 0)
+	}
+	result, err := w.Writer.Change(ctx, c)
+	if c.Op == stream.OpDelete && !errors.Is(err, stream.ErrPrecondition) {
+		w.reads.Deleted(c.Name)
+	}
+	return result, err
+}
+
+// Delete implements store.Writer.
+func (w writer) Delete(ctx context.Context, name stream.Name) error {
+	defer w.reads.Deleted(name)
+	return w.Writer.Delete(ctx, name)
+}
+
+// settingsHold is how long an edge trusts the settings of buckets after the last answer of a member.
+const settingsHold = 10 * time.Second
+
+// CutOff reports that the edge may not know that a bucket is no longer public, although it can still
+// read the bucket's streams from the object store.
+func (e *Edge) CutOff() bool { return !e.options.ServeStale && e.View.Age() > settingsHold }
+
+// Policy returns p, except that readers of a bucket that was public when the edge was cut off are told
+// to retry instead of being refused.
+func (e *Edge) Policy(p access.Policy, isPublic func(bucket string) bool) access.Policy {
+	return oncePublic{p, func(bucket string) bool { return e.CutOff() && isPublic(bucket) }}
+}
+
+type oncePublic struct {
+	access.Policy
+	was func(bucket string) bool
+}
+
+var errCutOff = fmt.Errorf("%w: no node can tell whether the bucket is public still", store.ErrUnavailable)
+
+// Allow implements access.Policy.
+func (p oncePublic) Allow(r *http.Request, op access.Operation, name string) (access.Grant, error) {
+	grant, err := p.Policy.Allow(r, op, name)
+	bucket, _, _ := strings.Cut(name, "/")
+	if err != nil && op == access.Read && !errors.Is(err, access.ErrThrottled) && p.was(bucket) {
+		err = errCutOff
+	}
+	return grant, err
+}
