@@ -7,9 +7,9 @@ import (
 	"archive/tar"
 	"compress/gzip"
 	"errors"
-	"io"
+	"fmt"
 	"os"
-	"path/filepath"
+	"os/exec"
 )
 
 // Pack writes a directory into the file at path, as a compressed tar archive.
@@ -25,32 +25,11 @@ func Pack(path, dir string) error {
 
 // Unpack writes what the file at path has into a directory.
 func Unpack(path, dir string) error {
-	file, err := os.Open(path)
-	if err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	defer file.Close()
-	compressed, err := gzip.NewReader(file)
-	if err != nil {
-		return err
+	if output, err := exec.Command("tar", "-xzf", path, "--no-same-owner", "-C", dir).CombinedOutput(); err != nil {
+		return fmt.Errorf("unpack %s: %w\n%s", path, err, output)
 	}
-	for archive := tar.NewReader(compressed); ; {
-		header, err := archive.Next()
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err == nil && header.Typeflag == tar.TypeDir:
-			err = os.MkdirAll(filepath.Join(dir, header.Name), 0o700)
-		case err == nil:
-			err = extract(archive, filepath.Join(dir, header.Name))
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-func extract(archive io.Reader, path string) error {
-	content, err := io.ReadAll(archive)
-	return errors.Join(err, os.WriteFile(path, content, 0o600))
+	return nil
 }

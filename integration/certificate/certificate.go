@@ -2,6 +2,7 @@
 package certificate
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -24,18 +25,14 @@ const validFor = 24 * time.Hour
 // clients need to trust the certificate.
 func Write(t testing.TB, dir string) (path string, trust *tls.Config) {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	der, private, err := sign()
 	if err != nil {
 		t.Fatal(err)
 	}
-	der, private := sign(t, key)
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
 	path = filepath.Join(dir, "certificate.pem")
-	if err := os.WriteFile(path+".new", text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
+	if err := cmp.Or(os.WriteFile(path+".new", text, 0o600), os.Rename(path+".new", path)); err != nil {
 		t.Fatal(err)
 	}
 	trust = &tls.Config{RootCAs: x509.NewCertPool()}
@@ -43,8 +40,11 @@ func Write(t testing.TB, dir string) (path string, trust *tls.Config) {
 	return path, trust
 }
 
-func sign(t testing.TB, key *ecdsa.PrivateKey) (der, private []byte) {
-	t.Helper()
+func sign() (der, private []byte, err error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, nil, err
+	}
 	now := time.Now()
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(now.UnixNano()),
@@ -53,12 +53,8 @@ func sign(t testing.TB, key *ecdsa.PrivateKey) (der, private []byte) {
 		DNSNames:     []string{"localhost"},
 		IPAddresses:  []net.IP{net.IPv4(127, 0, 0, 1)},
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
+	if der, err = x509.CreateCertificate(rand.Reader, template, template, key.Public(), key); err == nil {
+		private, err = x509.MarshalPKCS8PrivateKey(key)
 	}
-	if private, err = x509.MarshalPKCS8PrivateKey(key); err != nil {
-		t.Fatal(err)
-	}
-	return der, private
+	return der, private, err
 }

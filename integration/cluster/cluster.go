@@ -73,7 +73,8 @@ func Launch(t testing.TB, config Config) *Cluster {
 	t.Helper()
 	c := &Cluster{config: config}
 	if config.S3 != nil {
-		c.Store = newStore(t, config.S3)
+		proxy := s3proxy.Start(t, config.S3)
+		c.Store = &Store{Bucket: config.S3.NewStore(t, proxy.URL), Proxy: proxy}
 	}
 	if config.Alone {
 		c.nodes = []*Node{c.start(t, 1, nil)}
@@ -81,7 +82,7 @@ func Launch(t testing.TB, config Config) *Cluster {
 		c.launch(t, config)
 	}
 	for range config.Edges {
-		c.launchEdge(t, config.EdgeArgs)
+		c.LaunchEdge(t, config.EdgeArgs...)
 	}
 	c.watch(t)
 	return c
@@ -222,17 +223,11 @@ func (c *Cluster) start(t testing.TB, id int, flags []string) *Node {
 // comes after those of all nodes and edges so far.
 func (c *Cluster) LaunchEdge(t testing.TB, args ...string) *Node {
 	t.Helper()
-	edge := c.launchEdge(t, args)
-	c.watch(t)
-	return edge
-}
-
-func (c *Cluster) launchEdge(t testing.TB, args []string) *Node {
-	t.Helper()
 	args, env := c.Store.use(args)
 	server := harness.Launch(t, harness.Config{Nodes: c.edgeNodes(), Args: args, Env: env})
 	edge := &Node{Server: server, ID: len(c.nodes) + len(c.edges) + 1, t: t, args: args}
 	c.edges = append(c.edges, edge)
+	c.watch(t)
 	return edge
 }
 
@@ -257,12 +252,6 @@ func (c *Cluster) edgeNodes() string {
 type Store struct {
 	Bucket s3server.Store
 	Proxy  *s3proxy.Proxy
-}
-
-func newStore(t testing.TB, server *s3server.Server) *Store {
-	t.Helper()
-	proxy := s3proxy.Start(t, server)
-	return &Store{Bucket: server.NewStore(t, proxy.URL), Proxy: proxy}
 }
 
 // use adds what lets a node use the store, if there is one, to its flags.

@@ -20,36 +20,32 @@ const outside = 0
 // It is safe for concurrent use.
 type Network struct {
 	ctx     context.Context
-	stop    context.CancelFunc
 	proxies []*proxy
 	links   map[[2]int]*link // from, to
 	hosts   map[string]int   // a node's address without port
-
-	mu    sync.Mutex
-	flows map[*flow]bool
+	flows   sync.Map         // its keys are the open connections, as *flow
 }
 
 // NewNetwork returns a network to the nodes that will listen at the given addresses. Each must
 // have a host of its own, from which the node also dials. The seed determines delays and losses.
 func NewNetwork(t testing.TB, seed uint64, addresses ...string) *Network {
 	t.Helper()
-	n := &Network{links: map[[2]int]*link{}, hosts: map[string]int{"127.0.0.1": outside}, flows: map[*flow]bool{}}
-	n.ctx, n.stop = context.WithCancel(context.Background())
+	n := &Network{links: map[[2]int]*link{}, hosts: map[string]int{"127.0.0.1": outside}}
+	ctx, stop := context.WithCancel(context.Background())
+	n.ctx = ctx
+	t.Cleanup(stop) // after the nodes are killed, so that they log nothing about it
 	for i, address := range addresses {
 		host, _, _ := strings.Cut(address, ":")
 		n.hosts[host] = i + 1
 		n.proxies = append(n.proxies, &proxy{network: n, node: i + 1, address: harness.Address(t, "127.0.0.1"), target: address})
 	}
-	t.Cleanup(n.Close)
-	for from := range addresses {
-		for to := range addresses {
-			n.links[[2]int{from + 1, to + 1}] = newLink(seed, uint64(from*len(addresses)+to))
+	for from := range len(addresses) + 1 {
+		for to := range len(addresses) + 1 {
+			n.links[[2]int{from, to}] = newLink(seed, uint64(len(n.links)))
 		}
 	}
-	for i := range addresses {
-		n.links[[2]int{outside, i + 1}], n.links[[2]int{i + 1, outside}] = newLink(seed, 0), newLink(seed, 0)
-	}
 	for _, p := range n.proxies {
+		t.Cleanup(p.refuse)
 		if err := p.open(); err != nil {
 			t.Fatalf("proxy of node %d: %v", p.node, err)
 		}
@@ -125,42 +121,14 @@ func (n *Network) Heal() {
 
 // Reset breaks all connections of a node with the others.
 func (n *Network) Reset(node int) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for flow := range n.flows {
-		if flow.a == n.end(node) || flow.b == n.end(node) {
+	for key := range n.flows.Range {
+		if flow := key.(*flow); flow.a == n.end(node) || flow.b == n.end(node) {
 			flow.reset()
 		}
 	}
 }
 
-// Close ends all connections and listens no more.
-func (n *Network) Close() {
-	n.stop()
-	for _, p := range n.proxies {
-		p.refuse()
-	}
-}
-
 func (n *Network) link(from, to int) *link { return n.links[[2]int{n.end(from), n.end(to)}] }
-
-func (n *Network) nodeOf(address net.Addr) (int, bool) {
-	host, _, err := net.SplitHostPort(address.String())
-	node, ok := n.hosts[host]
-	return node, err == nil && ok
-}
-
-func (n *Network) enlist(f *flow) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.flows[f] = true
-}
-
-func (n *Network) drop(f *flow) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	delete(n.flows, f)
-}
 
 const dialWithin = 5 * time.Second
 
@@ -216,7 +184,7 @@ func (p *proxy) serve(listener net.Listener) {
 // a stranger is turned away, because no fault could be aimed at it.
 func (p *proxy) carry(conn net.Conn) {
 	defer conn.Close()
-	from, ok := p.network.nodeOf(conn.RemoteAddr())
+	from, ok := p.network.hosts[conn.RemoteAddr().(*net.TCPAddr).IP.String()]
 	if !ok {
 		return
 	}
@@ -229,8 +197,8 @@ func (p *proxy) carry(conn net.Conn) {
 	}
 	defer node.Close()
 	flow := &flow{a: from, b: p.node, ends: []net.Conn{conn, node}, cancel: cancel}
-	p.network.enlist(flow)
-	defer p.network.drop(flow)
+	p.network.flows.Store(flow, nil)
+	defer p.network.flows.Delete(flow)
 	flow.run(ctx, p.network.link(from, p.node), p.network.link(p.node, from))
 }
 

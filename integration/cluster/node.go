@@ -72,11 +72,8 @@ func (n *Node) Terminate() {
 
 // Relaunch starts the next life without waiting. The life before must have ended.
 func (n *Node) Relaunch() {
-	n.ended, n.full = false, n.ballast
-	if n.network != nil {
-		if err := n.network.Enter(n.ID); err != nil {
-			n.t.Fatalf("node %d: %v", n.ID, err)
-		}
+	if err := n.enter(); err != nil {
+		n.t.Fatalf("node %d: %v", n.ID, err)
 	}
 	n.Server.Relaunch()
 }
@@ -85,13 +82,19 @@ func (n *Node) Relaunch() {
 // ready. Unlike the rest it may be called from a goroutine that is not the test's.
 func (n *Node) Revive(ctx context.Context) error {
 	n.Kill()
-	n.ended, n.full = false, n.ballast
-	if n.network != nil {
-		if err := n.network.Enter(n.ID); err != nil {
-			return err
-		}
+	if err := n.enter(); err != nil {
+		return err
 	}
 	return n.Server.Revive(ctx)
+}
+
+// enter prepares for the node's next process.
+func (n *Node) enter() error {
+	n.ended, n.full = false, n.ballast
+	if n.network == nil {
+		return nil
+	}
+	return n.network.Enter(n.ID)
 }
 
 // Restart is Relaunch, then AwaitReady.

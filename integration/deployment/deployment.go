@@ -13,7 +13,6 @@ package deployment
 import (
 	"context"
 	"net/http"
-	"net/http/httptest"
 	"sync"
 	"testing"
 
@@ -59,18 +58,7 @@ func (d *Deployment) Fail(ctx context.Context) error {
 	return d.fail(ctx)
 }
 
-// Control serves POST /fail, which calls Fail, at the address that it returns. Tests in
-// other languages use it.
-func (d *Deployment) Control(t testing.TB) string {
-	t.Helper()
-	mux := http.NewServeMux()
-	mux.Handle("POST /fail", d)
-	server := httptest.NewServer(mux)
-	t.Cleanup(server.Close)
-	return server.URL
-}
-
-// ServeHTTP calls Fail.
+// ServeHTTP calls Fail, for tests in other languages.
 func (d *Deployment) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := d.Fail(r.Context()); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

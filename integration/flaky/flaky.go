@@ -9,6 +9,7 @@ package flaky
 import (
 	"crypto/tls"
 	"net/http"
+	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"sync/atomic"
@@ -41,15 +42,8 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.forward.ServeHTTP(w, r)
 		return
 	}
-	p.forward.ServeHTTP(&sink{header: http.Header{}}, r)
+	p.forward.ServeHTTP(new(httptest.ResponseRecorder), r)
 	p.lost.Add(1)
 	// The one panic that net/http defines for ending a connection at once.
 	panic(http.ErrAbortHandler)
 }
-
-// sink takes the answer of the server and keeps nothing of it.
-type sink struct{ header http.Header }
-
-func (s *sink) Header() http.Header            { return s.header }
-func (s *sink) Write(data []byte) (int, error) { return len(data), nil }
-func (s *sink) WriteHeader(int)                {}

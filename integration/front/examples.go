@@ -1,53 +1,39 @@
 package front
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"ursula/integration/certificate"
 	"ursula/integration/harness"
 )
 
-// ExampleNginx starts nginx with the example and the rule on paths from the manual, in front of
-// the server at an address, and returns its URL. It listens at an address of harness.Address.
+// ExampleNginx starts nginx with the manual's example and its rule on paths, in front of the server at an address.
 func ExampleNginx(t testing.TB, listen, server string) string {
-	t.Helper()
-	site, rule := example(t, "upstream ursula"), example(t, "location ")
-	return startAt(t, listen, "nginx", func(_, _, dir string) string {
-		pem := filepath.Join(dir, "certificate.pem")
-		return nginxAround(dir, adapt(t, site, map[string]string{
-			"10.0.0.1:4437": server, "10.0.0.2:4437": server, "10.0.0.3:4437": server, "listen 443": rule + "listen " + listen,
-			"/etc/nginx/streams.pem": pem, "/etc/nginx/streams.key": pem,
-		}))
-	}, "", nginxFlags)
+	pem := pem(t)
+	return "https://" + nginx(t, listen, adapt(t, example(t, "upstream ursula"), map[string]string{
+		"10.0.0.1:4437": server, "10.0.0.2:4437": server, "10.0.0.3:4437": server, "listen 443": example(t, "location ") + "listen " + listen,
+		"/etc/nginx/streams.pem": pem, "/etc/nginx/streams.key": pem,
+	}))
 }
 
-// ExampleHAProxy starts HAProxy with the manual's rule on paths in the same way.
+// ExampleHAProxy starts HAProxy with the manual's rule on paths.
 func ExampleHAProxy(t testing.TB, listen, server string) string {
-	t.Helper()
-	rules := example(t, "http-request deny") + "    http-request set-header X-Forwarded-Proto https\n"
-	return startAt(t, listen, "haproxy", func(listen, target, dir string) string {
-		return strings.Replace(haproxyConfig(listen, target, dir), "default_backend", rules+"    default_backend", 1)
-	}, server, haproxyFlags)
+	return haproxy(t, listen, longTimeouts+example(t, "http-request deny")+"http-request set-header X-Forwarded-Proto https\n", server)
 }
 
-// ExampleCaddy starts Caddy with the manual's example in the same way. It gets a certificate from the test, so that it
-// asks no authority for one.
+// ExampleCaddy starts Caddy with the manual's example. It gets a certificate from the test, so it asks no authority for one.
 func ExampleCaddy(t testing.TB, listen, server string) string {
-	t.Helper()
-	dir := t.TempDir()
-	pem, _ := certificate.Write(t, dir)
 	host, port, _ := strings.Cut(listen, ":")
 	site := adapt(t, example(t, "streams.example.com {"), map[string]string{
-		"streams.example.com {":                       "https://:" + port + " {\n\tbind " + host + "\n\ttls " + pem + " " + pem,
+		"streams.example.com {":                       fmt.Sprintf("https://:%s {\nbind %s\ntls %[3]s %[3]s", port, host, pem(t)),
 		"10.0.0.1:4437 10.0.0.2:4437 10.0.0.3:4437 {": server + " {",
 	})
 	const global = "{\nadmin off\nauto_https off\nservers {\nprotocols h1 h2\n}\n}\n" // no HTTP/3: the UDP port is not reserved
-	run(t, listen, "env", "-i", "HOME="+dir, find(t, "caddy"), "run", "--config", write(t, dir, "Caddyfile", global+site), "--adapter", "caddyfile")
-	return "https://" + listen
+	return "https://" + run(t, listen, "env", "-i", "HOME="+t.TempDir(), find(t, "caddy"), "run", "--config", write(t, global+site), "--adapter", "caddyfile")
 }
 
 // example returns the one code block of the manual that begins with a text.
@@ -75,27 +61,19 @@ func example(t testing.TB, beginning string) string {
 	return found[0]
 }
 
-// Varnish starts Varnish before the server at an address, with the configuration that
-// docs/cdn.md gives to operators, and returns its URL. It listens at an address of
-// harness.Address.
+// Varnish starts Varnish with the configuration in infra/cdn, in front of the server at an address.
 func Varnish(t testing.TB, listen, server string) string {
-	t.Helper()
 	host, port, _ := strings.Cut(server, ":")
-	config := write(t, t.TempDir(), "varnish.vcl", recommended(t, "varnish.vcl", map[string]string{"127.0.0.1": host, "4437": port}))
-	run(t, listen, find(t, "varnishd"), "-F", "-j", "none", "-n", filepath.Dir(config), "-a", listen, "-f", config,
+	config := write(t, recommended(t, "varnish.vcl", map[string]string{"127.0.0.1": host, "4437": port}))
+	return "http://" + run(t, listen, find(t, "varnishd"), "-F", "-j", "none", "-n", filepath.Dir(config), "-a", listen, "-f", config,
 		"-s", "malloc,64m", "-p", "timeout_idle=75")
-	return "http://" + listen
 }
 
-// CachingNginx starts nginx in the same way.
+// CachingNginx starts nginx with the configuration in infra/cdn.
 func CachingNginx(t testing.TB, listen, server string) string {
-	t.Helper()
-	dir := t.TempDir()
-	site := recommended(t, "nginx.conf", map[string]string{
+	return "http://" + nginx(t, listen, recommended(t, "nginx.conf", map[string]string{
 		"listen 80": "listen " + listen, "127.0.0.1:4437": server, "/var/cache/nginx": t.TempDir(),
-	})
-	run(t, listen, append([]string{find(t, "nginx")}, nginxFlags(write(t, dir, "main.conf", nginxAround(dir, site)), dir)...)...)
-	return "http://" + listen
+	}))
 }
 
 // recommended returns a configuration of infra/cdn with the addresses and paths of a test.

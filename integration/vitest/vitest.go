@@ -6,6 +6,8 @@
 package vitest
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,39 +23,23 @@ import (
 // caller judges failed tests. The project's processes are killed when the test ends.
 func Run(t testing.TB, dir string, args []string, env ...string) Report {
 	t.Helper()
-	target := filepath.Join(t.TempDir(), "report.json")
-	output, runErr := run(t, dir, env, append([]string{"run", "--reporter=json", "--outputFile=" + target}, args...)...)
-	report, err := read(target)
-	if err != nil {
-		t.Fatalf("vitest in %s: %v, %v\n%s", dir, runErr, err, output)
-	}
-	if runErr != nil {
-		t.Logf("vitest in %s:\n%s", dir, output)
-	}
-	return report
-}
-
-func run(t testing.TB, dir string, env []string, args ...string) ([]byte, error) {
-	t.Helper()
-	if _, err := exec.LookPath("node"); err != nil {
-		t.Fatalf("node 20 or newer is needed for %s: %v", dir, err)
-	}
 	main := filepath.Join("node_modules", "vitest", "vitest.mjs")
 	if _, err := os.Stat(filepath.Join(dir, main)); err != nil {
 		t.Fatalf("%s is not installed: run `make node-modules`, or `npm ci` in that directory", dir)
 	}
-	cmd := exec.CommandContext(t.Context(), "node", append([]string{main}, args...)...)
+	target := filepath.Join(t.TempDir(), "report.json")
+	cmd := exec.CommandContext(t.Context(), "node", append([]string{main, "run", "--reporter=json", "--outputFile=" + target}, args...)...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
-	return cmd.CombinedOutput()
-}
-
-func read(path string) (Report, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return Report{}, fmt.Errorf("no report: %w", err)
+	output, runErr := cmd.CombinedOutput()
+	if runErr != nil {
+		t.Logf("vitest, which needs node 20 or newer, in %s: %v\n%s", dir, runErr, output)
 	}
-	defer file.Close()
-	return Parse(file)
+	text, readErr := os.ReadFile(target)
+	report, err := Parse(bytes.NewReader(text))
+	if err := cmp.Or(readErr, err); err != nil {
+		t.Fatalf("vitest in %s left no report: %v", dir, err)
+	}
+	return report
 }
 
 // Report is the result of a run.
