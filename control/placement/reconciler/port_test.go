@@ -74,7 +74,11 @@ func (p port) do(change func() error) error {
 func (p port) Report(ctx context.Context, id string) (placement.Report, error) {
 	p.w.mu.Lock()
 	run, cut := p.w.running[id], p.w.cut[[2]string{p.id, id}]
+	refusing := p.w.refusing
 	p.w.mu.Unlock()
+	if run == nil && refusing {
+		return placement.Report{}, errors.New("connection refused")
+	}
 	if run == nil || cut {
 		<-ctx.Done()
 		return placement.Report{}, context.Cause(ctx)

@@ -171,5 +171,15 @@ func TestANodeThatStopsHandsOver(t *testing.T) {
 		if err := w.running["3"].reconciler.StepDown(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("with nobody who could take over: %v", err)
 		}
+
+		// The clock would never reach the deadline if rounds that take no time were repeated at once.
+		w.mu.Lock()
+		w.refusing = true
+		w.mu.Unlock()
+		ctx, cancel = context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if err := w.running["3"].reconciler.StepDown(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("with peers that refuse connections: %v", err)
+		}
 	})
 }

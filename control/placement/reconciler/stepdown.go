@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"ursula/control/membership"
 	"ursula/control/placement"
@@ -18,7 +19,9 @@ var ErrNoCandidate = errors.New("no other member may lead")
 // must be running.
 func (k *Reconciler) StepDown(ctx context.Context) error {
 	k.stopLeading()
-	for slices.ContainsFunc(k.Groups.View(), func(r placement.Replica) bool { return r.Leads }) {
+	pace := time.NewTicker(stepDownPace)
+	defer pace.Stop()
+	for k.leadsAny() {
 		if !k.hasCandidate() {
 			return ErrNoCandidate
 		}
@@ -29,8 +32,19 @@ func (k *Reconciler) StepDown(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+		if k.leadsAny() {
+			<-pace.C
+		}
 	}
 	return nil
+}
+
+// stepDownPace is the least time between two rounds of StepDown. A round takes no time if
+// no peer is reachable.
+const stepDownPace = 10 * time.Millisecond
+
+func (k *Reconciler) leadsAny() bool {
+	return slices.ContainsFunc(k.Groups.View(), func(r placement.Replica) bool { return r.Leads })
 }
 
 func (k *Reconciler) stopLeading() {

@@ -34,6 +34,8 @@ type world struct {
 	lost      map[string]placement.Cold // objects that will not come
 	cut       map[[2]string]bool        // whom a node gets no answer from
 
+	refusing bool // calls to a node that is down fail at once
+
 	crashing sync.WaitGroup
 	buried   map[string]bool // killed by the story, not to come back by themselves
 
