@@ -11,11 +11,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/iolock"
 	"ursula/core/cold/manifest"
 	"ursula/core/httpapi/problem"
 	"ursula/core/objstore/moving"
@@ -57,7 +57,7 @@ type Options struct {
 type handler struct {
 	cluster   Cluster
 	backups   Backups
-	digesting sync.Mutex // held while a digest is computed
+	digesting iolock.Mutex // held while a digest is computed
 	Options
 }
 

@@ -3,8 +3,10 @@ package raftgroup
 import (
 	"encoding/binary"
 	"errors"
-	"sync"
 	"sync/atomic"
+
+	"ursula/core/base/iolock"
+	"ursula/core/storage/journal"
 
 	"github.com/hashicorp/raft"
 )
@@ -112,8 +114,8 @@ type voteStore struct {
 	raft.StableStore
 	engine *Engine
 
-	termWrite sync.Mutex // orders writes of the current term
-	voteTerm  uint64     // of the vote that Raft is storing, else 0; only for Raft's main loop
+	termWrite iolock.Mutex // orders writes of the current term
+	voteTerm  uint64       // of the vote that Raft is storing, else 0; only for Raft's main loop
 }
 
 var (
@@ -127,7 +129,12 @@ func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	case termKey:
 		s.termWrite.Lock()
 		defer s.termWrite.Unlock()
-		return leastTerm(s.StableStore, value)
+		// Raft panics on an error. A failed journal has told the server to exit and takes no
+		// more votes or entries, so nothing can come to depend on the term that was not stored.
+		if err := leastTerm(s.StableStore, value); !errors.Is(err, journal.ErrFailed) {
+			return err
+		}
+		return nil
 	case voteTermKey:
 		return s.beginVote(value)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/iolock"
 	"ursula/core/storage/journal"
 )
 
@@ -29,7 +30,7 @@ type Log struct {
 	// turn is held during each change of this log, including the journal's sync, so
 	// that changes happen in the same order in the journal and in memory. Readers never
 	// take it.
-	turn sync.Mutex
+	turn iolock.Mutex
 
 	mu     sync.RWMutex // never held while waiting
 	index  index
