@@ -54,6 +54,7 @@ func (m *FS) Free(string) (int64, error) {
 	if m.budget < 0 {
 		return math.MaxInt64, nil
 	}
+	m.faults++
 	return max(m.budget-m.used, 0), nil
 }
 
@@ -95,6 +96,7 @@ func (m *FS) enter(op Op, name string) error {
 		if r.Nth != 0 && r.Nth != r.seen {
 			continue
 		}
+		m.faults++
 		if op == OpWrite {
 			return &shortWrite{bytes: r.Short, err: r.Err}
 		}
@@ -113,18 +115,31 @@ func (m *FS) fits(n *node, off int64, length int) int {
 }
 
 // KillClone returns the file system as the end of the process leaves it: all
-// that was written is there, synced or not, and no lock is held.
+// that was written is there, and no lock is held. What was not synced can still be
+// lost in a later power cut.
 func (m *FS) KillClone() *FS {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	after := New()
+	copies := map[*node]*node{nil: nil}
+	clone := func(n *node) *node {
+		if _, done := copies[n]; !done {
+			copies[n] = &node{data: slices.Clone(n.data), changed: n.changed, synced: slices.Clone(n.synced), dirty: maps.Clone(n.dirty)}
+		}
+		return copies[n]
+	}
 	for name, d := range m.dirs {
 		copied := newDirectory()
 		for base, n := range d.entries {
-			copied.entries[base] = &node{data: slices.Clone(n.data), synced: slices.Clone(n.data)}
+			copied.entries[base] = clone(n)
 			after.used += n.pages()
 		}
-		copied.durable = maps.Clone(copied.entries)
+		for base, n := range d.durable {
+			copied.durable[base] = clone(n)
+		}
+		for _, c := range d.pending {
+			copied.pending = append(copied.pending, entryChange{c.removed, c.added, clone(c.node)})
+		}
 		after.dirs[name] = copied
 	}
 	return after
@@ -182,7 +197,7 @@ func (n *node) crash(rng *rand.Rand) *node {
 		from, to = torn(rng, from, to)
 		copy(data[from:to], n.data[from:to])
 	}
-	return &node{data: data, synced: slices.Clone(data)}
+	return &node{data: data, changed: n.changed, synced: slices.Clone(data)}
 }
 
 // torn picks the part of a written page that reached the disk.

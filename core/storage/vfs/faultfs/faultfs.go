@@ -54,6 +54,7 @@ type FS struct {
 	locks    map[string]bool
 	rules    []*Rule
 	counts   map[Op]int
+	faults   int // see Faults
 	observer func(op Op, name string)
 	budget   int64 // bytes that the disk holds, negative for no limit
 	used     int64 // bytes of pages that files in directories occupy
@@ -85,6 +86,14 @@ func (m *FS) Count(op Op) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.counts[op]
+}
+
+// Faults returns how often a rule or the space limit has shown: in an operation that failed,
+// or in the result of Free.
+func (m *FS) Faults() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.faults
 }
 
 // Create implements vfs.FS.

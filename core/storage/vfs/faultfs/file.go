@@ -44,6 +44,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		f.grow(func() { f.node.write(p[:fits], off) })
 		written = fits
 		if fits < len(p) {
+			f.fs.faults++
 			return &fs.PathError{Op: "write", Path: f.name, Err: syscall.ENOSPC}
 		}
 		return nil
