@@ -42,7 +42,7 @@ func rules() []rule {
 			"files know no records"},
 		{"ursula/core/storage/journal/...", []string{"ursula/...", "net/..."}, []string{"ursula/core/storage/journal/...", "ursula/core/storage/vfs/..."},
 			"the journal stores bytes of groups; Raft and streams are above it"},
-		{"ursula/core/storage/raftlog/...", []string{"ursula/..."}, []string{"ursula/core/storage/raftlog/...", "ursula/core/storage/journal/...", "ursula/core/storage/vfs/..."},
+		{"ursula/core/storage/raftlog/...", []string{"ursula/..."}, []string{"ursula/core/storage/raftlog/...", "ursula/core/storage/journal/...", "ursula/core/storage/vfs/...", "ursula/core/base/iolock"},
 			"a Raft log does not know what its entries mean"},
 		{"ursula/core/replication/...", []string{"net/http/...", "ursula/core/httpapi/..."}, nil,
 			"the engines' seam lies below HTTP"},
@@ -140,9 +140,15 @@ func matchesAny(patterns []string, pkg string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return matches(pattern, pkg) })
 }
 
+// simulation is the only package below integration that runs the product in its own process.
+const simulation = "ursula/integration/sim"
+
 // breach returns the reason why pkg must not import imported, "" if it may.
 func breach(pkg, imported string) string {
 	for _, r := range rules() {
+		if pkg == simulation && r.of == "ursula/integration/..." {
+			continue
+		}
 		if matches(r.of, pkg) && matchesAny(r.bans, imported) && !matchesAny(r.except, imported) {
 			return r.why
 		}
@@ -205,6 +211,7 @@ func TestImportRulesBite(t *testing.T) {
 		{"ursula/cmd/ursula", "ursula/cmd/ursula/config", false},
 		{"ursula/cmd/ursula", "github.com/hashicorp/raft", true},
 		{"ursula/integration/wire", "ursula/core/stream", true},
+		{simulation, "ursula/cmd/ursula/server", false},
 		{"ursula/integration/crash", "ursula/integration/wire", false},
 	} {
 		if got := breach(row.pkg, row.imported) != ""; got != row.refused {

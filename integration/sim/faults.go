@@ -1,0 +1,401 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"ursula/core/storage/vfs/faultfs"
+)
+
+// fault is a kind of fault. inject causes it, undoes it, and reports whether it had an effect.
+type fault struct {
+	name   string
+	needs  func(Plan) bool // nil: it applies to every plan
+	inject func(*incident) bool
+}
+
+func faults() []fault {
+	peers := func(p Plan) bool { return p.Nodes > 1 }
+	return []fault{
+		{"kill", nil, restart((*Server).Kill)},
+		{"stop", nil, restart((*Server).Stop)},
+		{"power loss", nil, restart((*Server).PowerOff)},
+		{"power loss of all nodes", nil, (*incident).blackout},
+		{"power loss at a write", nil, trapped(nil, 40)},
+		{"power loss at a vote", peers, (*incident).crashAtVote},
+		{"power loss at a small file", nil, trapped(inFile(".json"), 4)},
+		{"power loss at a snapshot", nil, onVictim((*incident).crashAtSnapshot)},
+		{"power loss during recovery", nil, onVictim((*incident).crashInRecovery)},
+		{"clock skew", func(p Plan) bool { return p.Skew > 0 }, onVictim((*incident).skewClock)},
+
+		{"slow disk", nil, onVictim((*incident).slowDisk)},
+		{"full disk", nil, onVictim((*incident).fillDisk)},
+		{"I/O error", nil, onVictim((*incident).breakDisk)},
+
+		{"isolation", peers, onLinks(rule{hold: true}, around(true, true))},
+		{"outbound loss", peers, onLinks(rule{hold: true}, around(true, false))},
+		{"inbound loss", peers, onLinks(rule{hold: true}, around(false, true))},
+		{"partition", peers, onLinks(rule{hold: true}, (*incident).halves)},
+		{"broken links", peers, onLinks(rule{hold: true}, (*incident).someLinks)},
+		{"refused connections", peers, onLinks(rule{refuse: true}, around(true, true))},
+		{"slow network", nil, onLinks(rule{delay: 300 * time.Millisecond}, (*incident).machine)},
+		{"stall", nil, onLinks(rule{hold: true}, (*incident).machine)},
+		{"connection resets", nil, (*incident).resetConnections},
+
+		{"slow store", Plan.Store, onStore(StoreFault{Delay: 8 * time.Second})},
+		{"store outage", Plan.Store, onStore(StoreFault{Refuse: true})},
+		{"lost store responses", Plan.Store, onStore(StoreFault{LoseResponse: true})},
+	}
+}
+
+// InjectFaults runs episodes of one to three overlapping faults, with pauses between them,
+// until ctx ends or the simulation fails. After each episode every server that it stopped
+// must become ready.
+//
+// It calls notify(false) just before each fault, so that the fault meets requests in flight,
+// and notify(true) when the cluster is healthy again.
+func (c *Cluster) InjectFaults(ctx context.Context, notify func(healthy bool)) {
+	c.injecting.Store(true)
+	defer c.injecting.Store(false)
+	r := c.Plan.Rand("faults")
+	var deck []fault // every kind comes once before any comes again
+	for sleep(ctx, between(r, 500*time.Millisecond, 15*time.Second)) && !c.Failed() {
+		resume := c.Quiet()
+		var episode sync.WaitGroup
+		var incidents []*incident
+		for range pick(r, 1, 2, 2, 3) {
+			if len(deck) == 0 {
+				deck = slices.DeleteFunc(faults(), func(f fault) bool { return f.needs != nil && !f.needs(c.Plan) })
+				r.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
+			}
+			in := &incident{
+				fault: deck[0], cluster: c, random: rand.New(rand.NewPCG(r.Uint64(), 0)), notify: notify,
+				length: between(r, 300*time.Millisecond, 25*time.Second),
+			}
+			deck, incidents = deck[1:], append(incidents, in)
+			episode.Go(in.run)
+		}
+		episode.Wait()
+		for _, in := range incidents {
+			in.finish()
+		}
+		notify(true)
+		resume()
+	}
+}
+
+// Quiet waits for the end of the present episode of faults, and holds off the next one until
+// resume is called. Do not call it while you have a server reserved and stopped that the
+// others need in order to become ready.
+func (c *Cluster) Quiet() (resume func()) {
+	c.episode <- struct{}{}
+	return func() { <-c.episode }
+}
+
+// incident is one occurrence of a fault.
+type incident struct {
+	fault
+	cluster *Cluster
+	random  *rand.Rand
+	length  time.Duration
+	notify  func(healthy bool)
+
+	victims  []*Server // reserved until the end of the episode
+	releases []func()
+	restarts sync.WaitGroup // of the victims of traps
+}
+
+func (in *incident) run() {
+	c := in.cluster
+	time.Sleep(between(in.random, time.Millisecond, 5*time.Second))
+	in.notify(false)
+	time.Sleep(between(in.random, c.Plan.NetworkLatency, 10*(c.Plan.NetworkLatency+c.Plan.SyncLatency)))
+	c.Logf("fault begins: %s, for %v", in.name, in.length.Round(time.Millisecond))
+	if in.inject(in) {
+		c.Count(faultPrefix+in.name, 1)
+		c.Logf("fault ends: %s", in.name)
+	} else {
+		c.Logf("fault ends without effect: %s", in.name)
+	}
+	for _, s := range in.victims {
+		s.Start()
+	}
+}
+
+// faultPrefix begins the names of the statistics that count the faults with an effect.
+const faultPrefix = "fault: "
+
+// finish checks that the victims recover.
+func (in *incident) finish() {
+	for i, s := range in.victims {
+		if err := s.AwaitReady(context.Background()); err != nil {
+			in.cluster.Fail(fmt.Errorf("after %s: %w", in.name, err))
+		}
+		in.releases[i]()
+	}
+}
+
+// reserve takes up to n of the given servers that run and that nobody else has.
+func (in *incident) reserve(n int, servers []*Server) []*Server {
+	before := len(in.victims)
+	for _, i := range in.random.Perm(len(servers)) {
+		if len(in.victims) == before+n {
+			break
+		}
+		if release := servers[i].tryReserve(); release != nil {
+			in.victims, in.releases = append(in.victims, servers[i]), append(in.releases, release)
+		}
+	}
+	return in.victims[before:]
+}
+
+// onVictim returns a fault that happens to one node.
+func onVictim(inject func(*incident, *Server) bool) func(*incident) bool {
+	return func(in *incident) bool {
+		return slices.ContainsFunc(in.reserve(1, in.cluster.Nodes()), func(s *Server) bool { return inject(in, s) })
+	}
+}
+
+// restart returns a fault that ends a node or an edge for a while.
+func restart(end func(*Server)) func(*incident) bool {
+	return func(in *incident) bool {
+		for _, s := range in.reserve(1, in.cluster.Servers()) {
+			end(s)
+			if err := s.Err(); err != nil && err != errKilled {
+				in.cluster.Fail(fmt.Errorf("%s did not stop cleanly: %w", s, err))
+			}
+			time.Sleep(in.length)
+		}
+		return len(in.victims) > 0
+	}
+}
+
+func (in *incident) blackout() bool {
+	nodes := in.cluster.Nodes()
+	for _, s := range in.reserve(len(nodes), nodes) {
+		s.PowerOff()
+	}
+	time.Sleep(in.length)
+	return len(in.victims) == len(nodes)
+}
+
+func (in *incident) skewClock(s *Server) bool {
+	s.Kill()
+	s.Config.ClockOffset = pick[time.Duration](in.random, -1, 1) * in.cluster.Plan.Skew / 2
+	in.cluster.Logf("%s has its clock off by %v", s, s.Config.ClockOffset)
+	return true
+}
+
+// newTrap returns a trap that cuts the power within so many operations after the write that
+// aim selects. The machine comes back at once, or after the incident's length.
+func (in *incident) newTrap(s *Server, aim func(string, []byte) bool, within int, fired *atomic.Bool) *trap {
+	down := pick(in.random, time.Millisecond, in.length)
+	return &trap{aim: aim, skip: in.random.IntN(within), fire: func(op faultfs.Op, file string) {
+		s.powerOff(fmt.Sprintf(" after %s of %s", op, file))
+		fired.Store(true)
+		in.restarts.Go(func() {
+			time.Sleep(down)
+			s.Start()
+		})
+	}}
+}
+
+// trapWait is how long a trap waits for its write.
+const trapWait = 10 * time.Second
+
+// withTraps sets a trap on each server, calls provoke, and reports whether one fired.
+func (in *incident) withTraps(servers []*Server, aim func(string, []byte) bool, within int, provoke func()) bool {
+	var fired atomic.Bool
+	var disks []*disk
+	for _, s := range servers {
+		disks = append(disks, s.last().disk)
+		s.last().disk.setTrap(in.newTrap(s, aim, within, &fired))
+	}
+	provoke()
+	for end := time.Now().Add(trapWait); !fired.Load() && time.Now().Before(end); {
+		in.notify(false)
+		time.Sleep(2 * time.Second)
+	}
+	for _, d := range disks {
+		d.setTrap(nil)
+	}
+	in.restarts.Wait()
+	return fired.Load()
+}
+
+// trapped returns a fault that cuts the power of a node at a write of its normal work.
+func trapped(aim func(string, []byte) bool, within int) func(*incident) bool {
+	return func(in *incident) bool {
+		return in.withTraps(in.reserve(1, in.cluster.Nodes()), aim, within, func() {})
+	}
+}
+
+func inFile(part string) func(string, []byte) bool {
+	return func(file string, _ []byte) bool { return strings.Contains(file, part) }
+}
+
+// crashAtVote provokes elections, and cuts the power of nodes that record a term or a vote.
+func (in *incident) crashAtVote() bool {
+	key := []byte(pick(in.random, "CurrentTerm", "LastVote", "LastVote"))
+	aim := func(_ string, data []byte) bool { return bytes.Contains(data, key) }
+	return in.withTraps(in.reserve(pick(in.random, 1, 2), in.cluster.Nodes()), aim, 4, func() {
+		heal := in.cluster.network.add(rule{hold: true, match: pick(in.random, around(true, true), (*incident).someLinks)(in)})
+		time.Sleep(4 * time.Second)
+		heal()
+	})
+}
+
+// crashAtSnapshot stops a node, which makes it take snapshots, and cuts its power meanwhile.
+func (in *incident) crashAtSnapshot(s *Server) bool {
+	return in.withTraps([]*Server{s}, inFile("snap"), 12, s.Stop)
+}
+
+// crashInRecovery cuts the power of a node, and again while it starts.
+func (in *incident) crashInRecovery(s *Server) bool {
+	pick(in.random, s.Kill, s.PowerOff)()
+	time.Sleep(in.length)
+	s.Start() // its goroutines may write before the trap is set, but not past their first sync
+	return in.withTraps([]*Server{s}, nil, 30, func() {})
+}
+
+func (in *incident) slowDisk(s *Server) bool {
+	d, stall := s.last().disk, between(in.random, 20*time.Millisecond, 4*time.Second)
+	in.cluster.Logf("%s takes %v for each sync", s, stall)
+	d.stall.Store(int64(stall))
+	syncs := d.Count(faultfs.OpSync)
+	time.Sleep(in.length)
+	d.stall.Store(0)
+	return d.Count(faultfs.OpSync) > syncs
+}
+
+func (in *incident) fillDisk(s *Server) bool {
+	d, free := s.last().disk, pick[int64](in.random, 0, 0, 8<<10, 100<<10)
+	in.cluster.Logf("%s has %d bytes free", s, free)
+	before := d.Faults()
+	d.SetFree(free)
+	time.Sleep(in.length)
+	d.SetFree(-1)
+	if !s.Running() {
+		in.cluster.Fail(fmt.Errorf("%s exited on a full disk: %w", s, s.Err()))
+	}
+	return d.Faults() > before
+}
+
+// breakDisk fails one operation. The server may exit, but must start again.
+func (in *incident) breakDisk(s *Server) bool {
+	d := s.last().disk
+	rule := faultfs.Rule{
+		Op:  pick(in.random, faultfs.OpWrite, faultfs.OpSync, faultfs.OpSync, faultfs.OpRename, faultfs.OpSyncDir, faultfs.OpCreate),
+		Nth: 1 + in.random.IntN(5), Short: in.random.IntN(200), Err: syscall.EIO,
+	}
+	in.cluster.Logf("%s fails %s number %d", s, rule.Op, rule.Nth)
+	before := d.Faults()
+	d.Inject(rule)
+	time.Sleep(in.length)
+	d.ClearRules()
+	if d.Faults() == before {
+		return false
+	}
+	pick(in.random, s.Stop, s.PowerOff)() // it may be on its way out
+	return true
+}
+
+// links selects directions between machines.
+type links = func(from, to netip.Addr) bool
+
+// onLinks returns a fault that applies a rule to some links.
+func onLinks(r rule, choose func(*incident) links) func(*incident) bool {
+	return func(in *incident) bool {
+		r := r
+		r.match = choose(in)
+		heal := in.cluster.network.add(r)
+		if r.refuse {
+			in.cluster.network.reset(r.match)
+		}
+		time.Sleep(in.length)
+		return heal()
+	}
+}
+
+// around selects the links from one server to the others, those towards it, or both.
+// Clients still reach it.
+func around(outbound, inbound bool) func(*incident) links {
+	return func(in *incident) links {
+		s, clients := pick(in.random, in.cluster.Servers()...), in.cluster.clients.ip
+		in.cluster.Logf("%s: links of %s", in.name, s)
+		return func(from, to netip.Addr) bool {
+			return outbound && from == s.ip && to != clients || inbound && to == s.ip && from != clients
+		}
+	}
+}
+
+// machine selects all links of one server, also those to clients.
+func (in *incident) machine() links {
+	s := pick(in.random, in.cluster.Servers()...)
+	in.cluster.Logf("%s: all traffic of %s", in.name, s)
+	return func(from, to netip.Addr) bool { return from == s.ip || to == s.ip }
+}
+
+// halves selects the links between two random sets of servers.
+func (in *incident) halves() links {
+	servers := in.cluster.Servers()
+	in.random.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
+	side := make(map[netip.Addr]int)
+	for i, s := range servers {
+		side[s.ip] = 1 + 2*i/len(servers)
+	}
+	half := (len(servers) + 1) / 2
+	in.cluster.Logf("%s: %v from %v", in.name, servers[:half], servers[half:])
+	return func(from, to netip.Addr) bool { return side[from]+side[to] == 3 }
+}
+
+// someLinks selects a third of the directions between servers.
+func (in *incident) someLinks() links {
+	chosen, servers := make(map[[2]netip.Addr]bool), in.cluster.Servers()
+	var names []string
+	for _, from := range servers {
+		for _, to := range servers {
+			if from != to && in.random.IntN(3) == 0 {
+				chosen[[2]netip.Addr{from.ip, to.ip}], names = true, append(names, from.ID+">"+to.ID)
+			}
+		}
+	}
+	in.cluster.Logf("%s: %v", in.name, names)
+	return func(from, to netip.Addr) bool { return chosen[[2]netip.Addr{from, to}] }
+}
+
+func (in *incident) resetConnections() (found bool) {
+	match := in.machine()
+	for range 3 {
+		found = in.cluster.network.reset(match) || found
+		time.Sleep(between(in.random, time.Millisecond, in.length))
+	}
+	return found
+}
+
+// onStore returns a fault of all or some requests, of all servers or of one.
+func onStore(f StoreFault) func(*incident) bool {
+	return func(in *incident) (hit bool) {
+		only, share := pick(in.random, nil, pick(in.random, in.cluster.Servers()...)), pick(in.random, 1, 0.3)
+		in.cluster.Logf("%s: %.0f%% of the requests of %v (nil: of all servers)", in.name, 100*share, only)
+		remove := in.cluster.AddStoreFault(func(r StoreRequest) StoreFault {
+			if only != nil && r.Server != only || in.random.Float64() > share {
+				return StoreFault{}
+			}
+			hit = true
+			return StoreFault{time.Duration(in.random.Float64() * float64(f.Delay)), f.Refuse, f.LoseResponse}
+		})
+		time.Sleep(2 * in.length)
+		remove()
+		return hit
+	}
+}

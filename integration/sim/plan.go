@@ -1,0 +1,86 @@
+package sim
+
+import (
+	"fmt"
+	"hash/fnv"
+	"math"
+	"math/rand/v2"
+	"time"
+
+	"ursula/cmd/ursula/config"
+)
+
+// Plan is the cluster that a seed stands for. A test may change it before it calls Run.
+type Plan struct {
+	Seed   uint64
+	Length time.Duration // of the faults
+
+	Nodes, Edges int           // one node is a standalone server
+	Config       config.Config // what all servers have in common; Config.Cold.Store names their object store
+	Shards       int           // of each journal
+
+	Skew time.Duration // the most by which two clocks differ
+
+	// The usual latencies. Each operation takes between once and twice as long.
+	NetworkLatency, SyncLatency, StoreLatency time.Duration
+}
+
+// StoreURL names the object store that the nodes of a plan share, if they share one.
+const StoreURL = "s3://simulation/first"
+
+// NewPlan draws a plan. Sizes and intervals are small, so that a few minutes of light
+// traffic rotate segments, take snapshots, flush, evict and collect garbage.
+func NewPlan(seed uint64, length time.Duration) Plan {
+	p := Plan{Seed: seed, Length: length, Config: config.Default()}
+	r, c := p.Rand("plan"), &p.Config
+	p.Nodes = pick(r, 1, 3, 3, 3, 3, 3, 4, 5, 5, 6)
+	if p.Nodes > 3 || r.IntN(2) == 0 {
+		c.Cold.Store.URL = StoreURL
+	}
+	if p.Nodes > 1 {
+		p.Edges = pick(r, 0, 0, 1, 1, 2)
+		p.Skew = pick(r, 0, 0, 2*time.Second, 30*time.Second)
+	}
+	p.Shards = pick(r, 1, 1, 2)
+	p.NetworkLatency = pick(r, 50*time.Microsecond, 300*time.Microsecond, 2*time.Millisecond)
+	p.SyncLatency = pick(r, 100*time.Microsecond, time.Millisecond, 5*time.Millisecond)
+	p.StoreLatency = pick(r, time.Millisecond, 15*time.Millisecond)
+
+	c.Groups = pick(r, 1, 2, 2, 3)
+	c.SegmentBytes = pick[int64](r, 16<<10, 64<<10, 256<<10)
+	c.Hot.Bytes = pick[int64](r, 256<<10, 1<<20, 8<<20)
+	c.Cold.Interval = pick(r, 3*time.Second, 10*time.Second, time.Minute)
+	c.Cold.Grace = pick(r, time.Minute, 5*time.Minute)
+	c.Cold.CacheBytes = pick[int64](r, 0, 4<<20)
+	c.Cluster.ReplaceAfter = pick(r, 15*time.Second, 10*time.Minute)
+	c.HTTPFront = pick(r, config.HTTPFast, config.HTTPStandard)
+	c.Access.Insecure, c.AllowLoopbackWebhooks = true, true
+	return p
+}
+
+// Store reports whether the nodes start with a shared object store.
+func (p Plan) Store() bool { return p.Config.Cold.Store.Shared() }
+
+// Rand returns the random numbers of the seed for one purpose. Drawing more for one purpose
+// does not change those of another.
+func (p Plan) Rand(purpose string) *rand.Rand {
+	h := fnv.New64a()
+	h.Write([]byte(purpose))
+	return rand.New(rand.NewPCG(p.Seed, h.Sum64()))
+}
+
+// String describes the plan in one line.
+func (p Plan) String() string {
+	c := p.Config
+	return fmt.Sprintf("seed %d: %v, %d nodes, %d edges, %d groups, %d shards, objects in %v, segments of %d KiB, %d KiB hot, "+
+		"checkpoints every %v, skew %v, latency of network %v, disk %v, store %v",
+		p.Seed, p.Length, p.Nodes, p.Edges, c.Groups, p.Shards, c.Cold.Store, c.SegmentBytes>>10, c.Hot.Bytes>>10,
+		c.Cold.Interval, p.Skew, p.NetworkLatency, p.SyncLatency, p.StoreLatency)
+}
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+// between draws a duration. Each order of magnitude is equally likely.
+func between(r *rand.Rand, low, high time.Duration) time.Duration {
+	return time.Duration(float64(low) * math.Pow(float64(high)/float64(low), r.Float64()))
+}

@@ -1,0 +1,151 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// dirVariable names the directory of a simulation. It is set in the process that runs it.
+const dirVariable = "URSULA_SIM_DIR"
+
+// Result is what a simulation reports, whether it passed or not.
+type Result struct {
+	Simulated time.Duration
+	CPU       time.Duration
+	Counts    map[string]int
+}
+
+// Run calls simulate in a bubble, with a cluster whose servers are not started yet. If it
+// returns an error, panics or hangs, or if the cluster fails, Run fails the test and keeps a
+// directory with the schedule and the logs.
+//
+// It runs the calling test again in a process of its own, so call it once in a test, and do
+// nothing with a side effect outside simulate. yamux and nats.go keep timers in global pools,
+// which two bubbles cannot share, and a panic or a hang must end only one simulation.
+func Run(t *testing.T, p Plan, simulate func(*Cluster) error) (r Result) {
+	t.Helper()
+	if dir := os.Getenv(dirVariable); dir != "" {
+		runHere(t, p, dir, simulate)
+		t.SkipNow() // the rest of the test is for the parent
+	}
+	dir, err := os.MkdirTemp("", fmt.Sprintf("ursula-sim-%d-", p.Seed))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var pattern []string
+	for name := range strings.SplitSeq(t.Name(), "/") {
+		pattern = append(pattern, "^"+regexp.QuoteMeta(name)+"$")
+	}
+	args := []string{"-test.run=" + strings.Join(pattern, "/")}
+	flag.Visit(func(f *flag.Flag) {
+		if strings.HasPrefix(f.Name, "sim.") {
+			args = append(args, fmt.Sprintf("-%s=%s", f.Name, f.Value))
+		}
+	})
+	child := exec.CommandContext(t.Context(), os.Args[0], args...)
+	child.Env = append(os.Environ(), dirVariable+"="+dir, "GOMAXPROCS=1", "GOGC=400", "GOTRACEBACK=all")
+	output, err := child.CombinedOutput()
+	report, missing := os.ReadFile(filepath.Join(dir, "result.json"))
+	if missing = errors.Join(missing, json.Unmarshal(report, &r)); err == nil {
+		err = missing
+	}
+	if state := child.ProcessState; state != nil {
+		r.CPU = state.UserTime() + state.SystemTime()
+	}
+	if err == nil {
+		os.RemoveAll(dir)
+		return r
+	}
+	summary := fmt.Sprintf("%v\nfiles: %s\nrerun: go test ./integration/sim -count=10 '%s'\n", p, dir, strings.Join(args, "' '"))
+	err = errors.Join(err, os.WriteFile(filepath.Join(dir, "output.txt"), append([]byte(summary), output...), 0o644))
+	t.Errorf("%v\n%s%s", err, summary, output[:min(len(output), 3000)])
+	return r
+}
+
+// runHere runs the simulation in this process.
+func runHere(t *testing.T, p Plan, dir string, simulate func(*Cluster) error) {
+	var files []*os.File
+	for _, name := range []string{"servers.log", "schedule.txt", "result.json"} {
+		f, err := os.Create(filepath.Join(dir, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		files = append(files, f)
+	}
+	var c *Cluster
+	var result Result
+	var seconds atomic.Int64 // simulated
+	stop := watchClock(&seconds)
+	synctest.Test(t, func(*testing.T) {
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		go func() {
+			for sleep(ctx, time.Second) {
+				if time.Duration(seconds.Add(1))*time.Second > 2*p.Length+time.Hour {
+					panic("the simulation does not finish")
+				}
+			}
+		}()
+		began := time.Now()
+		c = newCluster(p, dir, files[0], files[1])
+		// Clients that the product creates use the simulated network, too.
+		http.DefaultTransport = &http.Transport{DialContext: c.Client().Transport.(*http.Transport).DialContext, DisableKeepAlives: true}
+		c.Logf("%v", p)
+		if err := simulate(c); err != nil {
+			c.Fail(err)
+		}
+		result.Simulated = time.Since(began)
+		c.close()
+	})
+	stop()
+	for _, check := range c.checks {
+		c.failures = append(c.failures, check())
+	}
+	result.Counts = c.counts
+	if err := errors.Join(append(c.failures, json.NewEncoder(files[2]).Encode(result))...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// watchClock ends the process with the stacks of all goroutines if the bubble's clock stands
+// still. It goes by CPU time, so that a busy machine does not look like a hang.
+func watchClock(seconds *atomic.Int64) (stop func()) {
+	tick := time.NewTicker(5 * time.Second)
+	go func() {
+		last, moved, before := int64(-1), cpuTime(), cpuTime()
+		for range tick.C {
+			now := cpuTime()
+			switch {
+			case seconds.Load() != last:
+				last, moved = seconds.Load(), now
+			case now-before < 10*time.Millisecond:
+				panic("the clock stands still: look for a goroutine that waits for a mutex, and for who holds it")
+			case now-moved > 8*time.Second:
+				panic("the clock stands still: look for a goroutine that spins")
+			}
+			before = now
+		}
+	}()
+	return tick.Stop
+}
+
+func cpuTime() time.Duration {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for invalid arguments
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}

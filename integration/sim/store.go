@@ -1,0 +1,212 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"sync"
+	"time"
+
+	"ursula/cmd/ursula/coldstore"
+	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/vfs/faultfs"
+)
+
+// StoreRequest describes a request of a server to an object store.
+type StoreRequest struct {
+	Server   *Server
+	URL, Key string // of the store, and of the object or the prefix
+	Write    bool
+}
+
+// StoreFault is what happens to a request. The zero value lets it pass.
+type StoreFault struct {
+	Delay        time.Duration // before the store acts; it also acts if the caller has given up by then
+	Refuse       bool
+	LoseResponse bool // the store acts, and the caller gets an error
+}
+
+// stores are the object stores of a simulation, by URL.
+type stores struct {
+	mu     sync.Mutex
+	byURL  map[string]*dirstore.Store
+	faults map[*func(StoreRequest) StoreFault]struct{}
+}
+
+// OpenStore returns the object store with an s3:// URL, without latency or faults. It is
+// created on first use.
+func (c *Cluster) OpenStore(_ context.Context, d coldstore.Description) (coldstore.Store, error) {
+	if !d.Shared() {
+		return nil, fmt.Errorf("sim: %s is not an s3:// URL", d)
+	}
+	c.stores.mu.Lock()
+	defer c.stores.mu.Unlock()
+	if c.stores.byURL[d.URL] == nil {
+		s, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "/objects"})
+		if err != nil {
+			return nil, err
+		}
+		c.stores.byURL[d.URL] = s
+	}
+	return unclosed{c.stores.byURL[d.URL]}, nil
+}
+
+// unclosed is a store that outlives its users.
+type unclosed struct{ objstore.Conditional }
+
+// Close implements coldstore.Store.
+func (unclosed) Close() {}
+
+// AddStoreFault lets decide choose a fault for each request of a server, until remove is
+// called. Calls of decide do not overlap.
+func (c *Cluster) AddStoreFault(decide func(StoreRequest) StoreFault) (remove func()) {
+	c.stores.mu.Lock()
+	defer c.stores.mu.Unlock()
+	c.stores.faults[&decide] = struct{}{}
+	return func() {
+		c.stores.mu.Lock()
+		defer c.stores.mu.Unlock()
+		delete(c.stores.faults, &decide)
+	}
+}
+
+func (s *stores) fault(r StoreRequest) (all StoreFault) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for decide := range s.faults {
+		f := (*decide)(r)
+		all = StoreFault{all.Delay + f.Delay, all.Refuse || f.Refuse, all.LoseResponse || f.LoseResponse}
+	}
+	return all
+}
+
+// remoteStore is an object store as one process sees it.
+type remoteStore struct {
+	coldstore.Store
+	url     string
+	process *process
+}
+
+var errStore = fmt.Errorf("%w: simulated fault", objstore.ErrUnavailable)
+
+// request runs do as the store would: later, once at most, and never for a dead process.
+func (s remoteStore) request(ctx context.Context, key string, write bool, do func(context.Context) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	c := s.process.server.cluster
+	fault := c.stores.fault(StoreRequest{s.process.server, s.url, key, write})
+	arrives := time.Now().Add(c.draw(c.Plan.StoreLatency) + fault.Delay)
+	act := func() error {
+		if fault.Refuse || s.process.dead.Load() {
+			return errStore
+		}
+		return do(context.Background())
+	}
+	if !sleep(ctx, time.Until(arrives)) {
+		if write {
+			time.AfterFunc(time.Until(arrives), func() { _ = act() })
+		}
+		return ctx.Err()
+	}
+	err := act()
+	switch {
+	case !sleep(ctx, c.draw(c.Plan.StoreLatency)):
+		return ctx.Err()
+	case fault.LoseResponse:
+		return errStore
+	}
+	return err
+}
+
+// Put implements objstore.Store.
+func (s remoteStore) Put(ctx context.Context, key string, parts ...[]byte) error {
+	content := slices.Concat(parts...)
+	return s.request(ctx, key, true, func(ctx context.Context) error { return s.Store.Put(ctx, key, content) })
+}
+
+// Delete implements objstore.Store.
+func (s remoteStore) Delete(ctx context.Context, key string) error {
+	return s.request(ctx, key, true, func(ctx context.Context) error { return s.Store.Delete(ctx, key) })
+}
+
+// Create implements objstore.Conditional.
+func (s remoteStore) Create(ctx context.Context, key string, parts ...[]byte) (objstore.Version, error) {
+	content := slices.Concat(parts...)
+	return result(ctx, s, key, true, func(ctx context.Context) (objstore.Version, error) { return s.Store.Create(ctx, key, content) })
+}
+
+// Replace implements objstore.Conditional.
+func (s remoteStore) Replace(ctx context.Context, key string, old objstore.Version, parts ...[]byte) (objstore.Version, error) {
+	content := slices.Concat(parts...)
+	return result(ctx, s, key, true, func(ctx context.Context) (objstore.Version, error) {
+		return s.Store.Replace(ctx, key, old, content)
+	})
+}
+
+// Get implements objstore.Store.
+func (s remoteStore) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	return result(ctx, s, key, false, func(ctx context.Context) (int, error) { return s.Store.Get(ctx, key, dst, offset) })
+}
+
+// Stat implements objstore.Store.
+func (s remoteStore) Stat(ctx context.Context, key string) (objstore.Object, error) {
+	return result(ctx, s, key, false, func(ctx context.Context) (objstore.Object, error) { return s.Store.Stat(ctx, key) })
+}
+
+// Read implements objstore.Conditional.
+func (s remoteStore) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
+	content, version, _, err := s.ReadAged(ctx, key, limit)
+	return content, version, err
+}
+
+// ReadAged implements objstore.Conditional.
+func (s remoteStore) ReadAged(ctx context.Context, key string, limit int64) (content []byte, v objstore.Version, age time.Duration, err error) {
+	err = s.request(ctx, key, false, func(ctx context.Context) (err error) {
+		content, v, age, err = s.Store.ReadAged(ctx, key, limit)
+		return err
+	})
+	if err != nil {
+		return nil, "", 0, err
+	}
+	return content, v, age, nil
+}
+
+// List implements objstore.Store.
+func (s remoteStore) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		objects, err := result(ctx, s, prefix, false, func(ctx context.Context) (objects []objstore.Object, err error) {
+			for object, err := range s.Store.List(ctx, prefix) {
+				if err != nil {
+					return nil, err
+				}
+				objects = append(objects, object)
+			}
+			return objects, nil
+		})
+		for _, object := range objects {
+			if !yield(object, nil) {
+				return
+			}
+		}
+		if err != nil {
+			yield(objstore.Object{}, err)
+		}
+	}
+}
+
+// result is request for an operation with a value, which the caller gets only with the
+// store's own response.
+func result[T any](ctx context.Context, s remoteStore, key string, write bool, do func(context.Context) (T, error)) (T, error) {
+	var value, none T
+	err := s.request(ctx, key, write, func(ctx context.Context) (err error) {
+		value, err = do(ctx)
+		return err
+	})
+	if err != nil && (err == errStore || err == ctx.Err()) {
+		return none, err
+	}
+	return value, err
+}
