@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -132,4 +133,178 @@ func (r List) member(id string) (Member, error) {
 		return Member{}, refuse(ErrUnknown, "node %s is not a member of this cluster", id)
 	}
 	return m, nil
+}
+
+// Drain keeps a member from leading.
+func (r List) Drain(id string, now time.Time) (List, error) {
+	m, err := r.member(id)
+	switch {
+	case err != nil:
+		return List{}, err
+	case m.State == Draining:
+		return r, nil
+	case m.State != Active:
+		return List{}, refuse(ErrState, "node %s is %s: only an active node can be drained", id, m.State)
+	case r.Count(Active) == 1:
+		return List{}, refuse(ErrTooFew, "node %s is the only active one: no other could lead in its place", id)
+	}
+	return r.turn(m, Draining, now)
+}
+
+// Undrain lets a member lead again.
+func (r List) Undrain(id string, now time.Time) (List, error) {
+	m, err := r.member(id)
+	switch {
+	case err != nil:
+		return List{}, err
+	case m.State == Active:
+		return r, nil
+	case m.State != Draining:
+		return List{}, refuse(ErrState, "node %s is %s, not draining", id, m.State)
+	}
+	return r.turn(m, Active, now)
+}
+
+// Join notes the disk with which a joining member has come. It is the same
+// member from then on only with this disk.
+func (r List) Join(p Peer, disk string, t Traits) (List, error) {
+	m, err := r.member(p.ID)
+	switch {
+	case err != nil:
+		return List{}, err
+	case m.Disk == disk && disk != "":
+		return r, nil
+	case m.State != Joining || m.Disk != "":
+		return List{}, refuse(ErrDisk, "%s", otherDisk(m, disk))
+	case m.Address != p.Address:
+		return List{}, refuse(ErrInvalid, "node %s is expected at %s, not at %s", p.ID, m.Address, p.Address)
+	case disk == "":
+		return List{}, refuse(ErrInvalid, "node %s names no disk", p.ID)
+	}
+	if err := r.fits(p.ID, t); err != nil {
+		return List{}, err
+	}
+	m.Disk, m.Traits = disk, t
+	return r.put(m)
+}
+
+// Activate ends joining: every group that the member is to have at first has it as a voter. Nobody becomes
+// active of whom it is not known with which disk he votes.
+func (r List) Activate(id string, now time.Time) (List, error) {
+	m, err := r.member(id)
+	if err != nil || m.State != Joining || m.Disk == "" {
+		return r, err
+	}
+	return r.turn(m, Active, now)
+}
+
+// Removed ends leaving: no group has the member, and that is committed in all of
+// them. Its successor joins, if it has one. leaving is the member that the caller
+// judged by: for another in its place nothing was found out.
+func (r List) Removed(leaving Member, now time.Time) (List, error) {
+	m, ok := r.Find(leaving.ID)
+	if !ok || m.State != Leaving || m.Disk != leaving.Disk {
+		return r, nil
+	}
+	if m.Successor != nil {
+		return r.put(Member{ID: m.ID, Address: m.Successor.Address, State: Joining, Since: now.UTC()})
+	}
+	var rest []Member
+	for _, o := range r.Members {
+		if o.ID != m.ID {
+			rest = append(rest, o)
+		}
+	}
+	return r.change(rest)
+}
+
+// cluster is what peers tell of the cluster that they belong to.
+type cluster struct {
+	id       string
+	groups   int
+	founders []Founder
+	list     List // the newest; none of version 0
+}
+
+// existing puts together what the answers say of a cluster. The newest member list
+// counts: some members may not have heard of the last change.
+func existing(answers map[string]Hello) (c cluster, exists bool, err error) {
+	for _, a := range answers {
+		if a.Cluster == "" {
+			continue
+		}
+		if exists && a.Cluster != c.id {
+			return c, false, refuse(ErrOtherCluster, "the --peers belong to different clusters, %s and %s",
+				min(c.id, a.Cluster), max(c.id, a.Cluster))
+		}
+		exists, c.id, c.groups = true, a.Cluster, a.Groups
+		if len(a.Founders) > 0 {
+			c.founders = a.Founders
+		}
+		if a.List != nil && a.List.Version > c.list.Version {
+			c.list = *a.List
+		}
+	}
+	return c, exists, nil
+}
+
+// receive decides for a node that is not part of the cluster, or does not know
+// that it is.
+func (c cluster) receive(self Hello) Decision {
+	if !self.Empty {
+		return refused("there is a cluster, %s, and this directory holds streams of its own: only an empty one can join", c.id)
+	}
+	if c.list.Version == 0 {
+		return c.receiveEarly(self)
+	}
+	m, member := c.list.Find(self.Node)
+	switch {
+	case !member && c.founded(self):
+		return refused("node %s was removed from cluster %s", self.Node, c.id)
+	case !member:
+		return waiting("there is a cluster, %s; to make this node a member: ursula ctl cluster add %s=%s",
+			c.id, self.Node, self.Address)
+	case m.Disk == self.Disk:
+		return c.resume(self)
+	case m.State == Joining && m.Disk == "" && m.Address != self.Address:
+		return refused("cluster %s expects node %s at %s, and this one is at %s", c.id, m.ID, m.Address, self.Address)
+	case m.State == Joining && m.Disk == "":
+		return Decision{Do: Join, Cluster: c.id, Groups: c.groups, Reason: "joining cluster " + c.id}
+	case m.Successor != nil:
+		return waiting("the disk that was node %s is being removed from the groups of cluster %s", m.ID, c.id)
+	}
+	return refused("%s", otherDisk(m, self.Disk))
+}
+
+// receiveEarly is for a cluster that has not written its first member list: it has
+// exactly its founders.
+func (c cluster) receiveEarly(self Hello) Decision {
+	for _, f := range c.founders {
+		switch {
+		case f.ID == self.Node && f.Disk == self.Disk:
+			return c.resume(self)
+		case f.ID == self.Node:
+			return refused("%s", otherDisk(Member{ID: f.ID, Address: f.Address, Disk: f.Disk}, self.Disk))
+		}
+	}
+	return waiting("there is a cluster, %s, which is about to begin", c.id)
+}
+
+// resume is for a disk that belongs to the cluster and has not stored that yet: a
+// founder that the others were faster than, or a crash in between.
+func (c cluster) resume(self Hello) Decision {
+	d := Decision{Do: Proceed, Cluster: c.id, Groups: c.groups, Reason: "part of cluster " + c.id}
+	if c.founded(self) {
+		d.Do, d.Founders = Found, sortFounders(c.founders)
+	}
+	return d
+}
+
+func (c cluster) founded(self Hello) bool {
+	return slices.ContainsFunc(c.founders, func(f Founder) bool { return f.ID == self.Node && f.Disk == self.Disk })
+}
+
+func otherDisk(m Member, disk string) string {
+	return fmt.Sprintf("node %s of this cluster has another disk (%.8s, here %.8s): this directory is empty or from elsewhere; "+
+		"to put an empty disk in its place: ursula ctl cluster replace %s=%s", m.ID, m.Disk, disk, m.ID, m.Address)
 }

@@ -112,3 +112,51 @@ func (h Hello) Exchange(ctx context.Context, c rpc.Caller, peer string, m rpc.Me
 	}
 	return DecodeHello(payload)
 }
+
+// Origin says whose data a cluster has. A restore or a recovery creates a cluster with another name,
+// and edges recognize it by this.
+type Origin struct {
+	Store  string `json:"store"`            // random; the ID in the object store's identity
+	Epoch  uint64 `json:"epoch"`            // rises when a new cluster takes the store over
+	Parent string `json:"parent,omitempty"` // the store that this one was copied or recovered from
+}
+
+// Replaces reports whether a cluster has taken over the object store of an older one.
+func (o Origin) Replaces(old Origin) bool {
+	return old.Store != "" && o.Store == old.Store && o.Epoch > old.Epoch
+}
+
+// Continues reports whether a cluster began with the data of an older one, in another object store
+// or without one. The older one may still be in use.
+func (o Origin) Continues(old Origin) bool { return old.Store != "" && o.Parent == old.Store }
+
+// Admit judges a node that opens a connection, or answers one. list is the
+// newest that this node knows, of version 0 when it knows none: then the cluster's
+// name is enough. The text of a refusal is made for the other side.
+//
+// ErrNewcomer stands for a node that is not part of a cluster; it may say hello
+// and ask to join, and nothing else. It is also the answer when this node is the
+// one that is not.
+func Admit(list List, self, from Identity) error {
+	switch {
+	case from.Cluster == "":
+		return refuse(ErrNewcomer, "node %s is not part of a cluster yet", from.Node)
+	case self.Cluster == "":
+		return refuse(ErrNewcomer, "node %s, which you called, is not part of a cluster yet", self.Node)
+	case from.Cluster != self.Cluster:
+		return refuse(ErrOtherCluster, "node %s belongs to cluster %s, and this is cluster %s", from.Node, from.Cluster, self.Cluster)
+	case list.Version == 0:
+		return nil
+	}
+	m, known := list.Find(from.Node)
+	switch {
+	case !known:
+		return refuse(ErrUnknown, "node %s is not a member of cluster %s: it was removed, or never added", from.Node, self.Cluster)
+	case m.Disk == "":
+		return refuse(ErrDisk, "node %s is expected with an empty directory, which has not come yet: the disk %.8s has no place in cluster %s",
+			m.ID, from.Disk, self.Cluster)
+	case m.Disk != from.Disk:
+		return refuse(ErrDisk, "%s", otherDisk(m, from.Disk))
+	}
+	return nil
+}

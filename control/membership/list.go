@@ -1,7 +1,36 @@
+// Package membership says who belongs to a cluster, and how a cluster begins.
+//
+// The member list is data: one record that every node sees, changed by
+// compare-and-set. A change only writes down what is wanted; the leaders of the
+// groups bring it about step by step, and a leader that crashes on the way
+// leaves nothing behind but a member list to be read again.
+//
+// A node is known by its id and its disk, a random name that a data directory
+// gets when it is made. Votes and log entries are promises of a disk. An empty
+// disk under an old id has forgotten them, and must not be taken for the old one.
+//
+// Invariants:
+//   - a member list that is returned without an error is valid: ids and addresses are
+//     unique, states are known, and its version is one higher than before, or the
+//     same when nothing had to change;
+//   - a disk takes another's place under the same id only after that id has left
+//     every group;
+//   - an empty node founds a cluster only together with all its peers, when all of
+//     them are empty and say the same. If it hears of a cluster, it joins or ends.
+//
+// Everything here is pure. The package does not know how nodes talk, where the
+// record is kept, or what a group is.
 package membership
 
 import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -110,4 +139,190 @@ func (r List) turn(m Member, s State, now time.Time) (List, error) {
 // HasDisk reports whether a disk is that of a member.
 func (r List) HasDisk(disk string) bool {
 	return slices.ContainsFunc(r.Members, func(m Member) bool { return m.Disk == disk })
+}
+
+// Why a change of the member list, or a node, is refused.
+var (
+	ErrInvalid      = errors.New("invalid value")
+	ErrUnknown      = errors.New("no such member")
+	ErrExists       = errors.New("taken already")
+	ErrFull         = errors.New("too many members")
+	ErrState        = errors.New("not in this state")
+	ErrTooFew       = errors.New("too few members would stay")
+	ErrDisk         = errors.New("another disk")
+	ErrOtherCluster = errors.New("another cluster")
+	ErrStore        = errors.New("another store of cold objects")
+	ErrVersion      = errors.New("another version")
+	ErrNewcomer     = errors.New("not part of a cluster yet")
+)
+
+// Refusal says no in words that are made for the operator. Kind is one of the
+// errors above, and what errors.Is finds.
+type Refusal struct {
+	Kind error
+	Text string
+}
+
+func (r *Refusal) Error() string { return r.Text }
+
+func (r *Refusal) Unwrap() error { return r.Kind }
+
+func refuse(kind error, format string, args ...any) error {
+	return &Refusal{kind, fmt.Sprintf(format, args...)}
+}
+
+// RecordKey names the record that holds the member list, in group 0.
+const RecordKey = "cluster/members"
+
+// format is the version of the JSON forms of this package.
+const format = 1
+
+// MaxEncoded is the size in bytes of the largest encoded value of this package.
+const MaxEncoded = 2 << 20
+
+// Encode returns the member list as JSON (docs/formats/control.md).
+func (r List) Encode() ([]byte, error) {
+	if err := r.validate(); err != nil {
+		return nil, err
+	}
+	return encode(struct {
+		Format int `json:"format"`
+		List
+	}{format, r})
+}
+
+// DecodeList reads what Encode wrote. It refuses later formats and what is not
+// a valid member list.
+func DecodeList(data []byte) (List, error) {
+	var r List
+	if err := decode("member list", data, &r); err != nil {
+		return List{}, err
+	}
+	return r, r.validate()
+}
+
+func encode(value any) ([]byte, error) {
+	data, err := json.Marshal(value)
+	if err == nil && len(data) > MaxEncoded {
+		err = refuse(ErrInvalid, "%d bytes are more than %d", len(data), MaxEncoded)
+	}
+	return data, err
+}
+
+func decode(what string, data []byte, into any) error {
+	var head struct{ Format int }
+	if len(data) > MaxEncoded {
+		return refuse(ErrInvalid, "%s: %d bytes are more than %d", what, len(data), MaxEncoded)
+	}
+	if err := json.Unmarshal(data, &head); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	if head.Format != format {
+		return refuse(ErrInvalid, "%s has format %d, and this program reads %d", what, head.Format, format)
+	}
+	if err := json.Unmarshal(data, into); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// maxID is the length of the longest id, as that of a DNS label.
+const maxID = 63
+
+// Peer is a node by name and place.
+type Peer struct {
+	ID      string `json:"id"`
+	Address string `json:"address"` // host:port
+}
+
+// ParsePeer reads "ID=HOST:PORT".
+func ParsePeer(text string) (Peer, error) {
+	id, address, ok := strings.Cut(text, "=")
+	if !ok {
+		return Peer{}, refuse(ErrInvalid, "%q is not of the form ID=HOST:PORT", text)
+	}
+	p := Peer{ID: id, Address: address}
+	return p, p.validate()
+}
+
+func (p Peer) String() string { return p.ID + "=" + p.Address }
+
+func (p Peer) validate() error {
+	if err := ValidID(p.ID); err != nil {
+		return err
+	}
+	host, port, err := net.SplitHostPort(p.Address)
+	if n, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || n == 0 || host == "" {
+		return refuse(ErrInvalid, "address %q of node %s is not of the form HOST:PORT", p.Address, p.ID)
+	}
+	return nil
+}
+
+// ValidID returns an ErrInvalid unless id can name a node.
+func ValidID(id string) error {
+	legal := func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '_' || r == '-'
+	}
+	if len(id) == 0 || len(id) > maxID || strings.ContainsFunc(id, func(r rune) bool { return !legal(r) }) {
+		return refuse(ErrInvalid, "node id %q is not 1 to %d letters, digits, _ or -", id, maxID)
+	}
+	return nil
+}
+
+// CompareIDs puts ids in the order that people expect: 2 before 10.
+func CompareIDs(a, b string) int {
+	n, notA := strconv.ParseUint(a, 10, 64)
+	m, notB := strconv.ParseUint(b, 10, 64)
+	if notA == nil && notB == nil && n != m {
+		return cmp.Compare(n, m)
+	}
+	return cmp.Compare(a, b)
+}
+
+func (r List) validate() error {
+	switch {
+	case r.Cluster == "":
+		return refuse(ErrInvalid, "member list names no cluster")
+	case r.Groups < 1 || r.Groups > MaxGroups:
+		return refuse(ErrInvalid, "%d groups are not 1 to %d", r.Groups, MaxGroups)
+	case len(r.Members) > MaxMembers:
+		return refuse(ErrFull, "a cluster has at most %d members, those that leave included", MaxMembers)
+	}
+	owner := make(map[string]string) // of an address or an id
+	for _, m := range r.Members {
+		if err := m.validate(); err != nil {
+			return err
+		}
+		for _, claim := range m.claims() {
+			if other, taken := owner[claim]; taken {
+				return refuse(ErrExists, "%s belongs to node %s", claim, other)
+			}
+			owner[claim] = m.ID
+		}
+	}
+	return nil
+}
+
+// claims are what no other member may have.
+func (m Member) claims() []string {
+	claims := []string{"id " + m.ID, "address " + m.Address}
+	if m.Successor != nil && m.Successor.Address != m.Address {
+		claims = append(claims, "address "+m.Successor.Address)
+	}
+	return claims
+}
+
+func (m Member) validate() error {
+	if !slices.Contains([]State{Joining, Active, Draining, Leaving}, m.State) {
+		return refuse(ErrInvalid, "node %s has the unknown state %q", m.ID, m.State)
+	}
+	if m.Successor != nil {
+		if m.State != Leaving {
+			return refuse(ErrInvalid, "node %s has a successor and is not leaving", m.ID)
+		}
+		if err := (Peer{m.ID, m.Successor.Address}).validate(); err != nil {
+			return fmt.Errorf("successor: %w", err)
+		}
+	}
+	return Peer{m.ID, m.Address}.validate()
 }

@@ -14,11 +14,19 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"runtime/debug"
+	"time"
 
 	"github.com/aws/aws-lambda-go/events"
+
+	"ursula/core/feed"
+	"ursula/core/httpapi/problem"
+	"ursula/core/store"
+	"ursula/core/stream"
+	"ursula/edge/archive"
 )
 
 // Handler answers events. Fields are required.
@@ -67,3 +75,138 @@ func (h *Handler) serve(handler http.Handler, w http.ResponseWriter, r *http.Req
 	handler.ServeHTTP(w, r)
 	return true
 }
+
+// errBroken ends a response that its handler has broken off. Lambda then breaks the connection.
+var errBroken = errors.New("the response cannot be completed")
+
+// stream returns a response as soon as the handler has begun it. Its body follows.
+//
+// Package lambdaurl of aws-lambda-go does the same, but ends the process when a handler breaks off
+// its response.
+func (h *Handler) stream(ctx context.Context, e *events.LambdaFunctionURLRequest) *events.LambdaFunctionURLStreamingResponse {
+	from, to := io.Pipe()
+	w := &streamed{header: make(http.Header), body: to, begun: make(chan begin, 1)}
+	go func() {
+		r, err := ofURL(e).http(ctx)
+		if err != nil {
+			problem.Write(w, refused(err))
+		}
+		w.end(err != nil || h.serve(h.URL, w, r))
+	}()
+	head := <-w.begun
+	return &events.LambdaFunctionURLStreamingResponse{StatusCode: head.status, Headers: head.headers, Body: from}
+}
+
+// begin is the beginning of a response.
+type begin struct {
+	status  int
+	headers map[string]string
+}
+
+// streamed is a response that is read while it is written.
+type streamed struct {
+	header http.Header
+	body   *io.PipeWriter
+	begun  chan begin // gets one
+	begins bool       // it has
+}
+
+// Header implements http.ResponseWriter.
+func (s *streamed) Header() http.Header { return s.header }
+
+// WriteHeader implements http.ResponseWriter.
+func (s *streamed) WriteHeader(status int) {
+	if s.begins {
+		return
+	}
+	s.begins = true
+	headers := single(s.header)
+	delete(headers, "Content-Length") // Lambda would give it another name
+	s.begun <- begin{status, headers}
+}
+
+// Write implements http.ResponseWriter.
+func (s *streamed) Write(p []byte) (int, error) {
+	s.WriteHeader(http.StatusOK)
+	return s.body.Write(p)
+}
+
+// end ends the response, or breaks it off if the handler has not completed it.
+func (s *streamed) end(whole bool) {
+	switch {
+	case whole:
+		s.WriteHeader(http.StatusOK)
+	case s.begins:
+		_ = s.body.CloseWithError(errBroken)
+	default:
+		s.header = forPages(s.header)
+		writeUnavailable(s)
+	}
+	_ = s.body.Close()
+}
+
+// Reader answers the reads for which the bucket of a store is enough: of closed streams, and of a
+// limited part of any. All others fail with store.ErrElsewhere: only a node knows where an open
+// stream ends and what is new, and renews a TTL.
+type Reader struct {
+	Archive store.Reader
+	Limited bool // refuse reads without a limit: the response may be too small for all of the stream
+	Alone   bool // there is no other server to ask, so offset -1 begins where the last checkpoint does
+	Old     bool // no node answers: tell what the bucket has
+}
+
+var _ store.Reader = Reader{}
+
+// bucketTimeout is how long a read waits for the first bytes of the bucket before a node gets it.
+const bucketTimeout = 3 * time.Second
+
+// Head implements store.Reader.
+func (r Reader) Head(ctx context.Context, name stream.Name) (stream.Info, error) {
+	ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
+	defer cancel()
+	info, err := r.Archive.Head(ctx, name)
+	if err == nil && !r.Old && (!info.Closed || changes(&info)) {
+		err = store.ErrElsewhere
+	}
+	return info, elsewhere(err)
+}
+
+// Read implements store.Reader.
+func (r Reader) Read(ctx context.Context, name stream.Name, request store.ReadRequest) (*store.Page, error) {
+	if request.Live || request.Now || r.Limited && !request.Limited {
+		return nil, store.ErrElsewhere
+	}
+	ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
+	defer cancel()
+	page, err := r.Archive.Read(ctx, name, request)
+	if err == nil && !r.Old && (changes(&page.Info) || !request.Limited && !page.Info.Closed || !r.Alone && request.StartMayMove(&page.Info)) {
+		page.Release()
+		return nil, store.ErrElsewhere
+	}
+	return page, elsewhere(err)
+}
+
+// changes reports whether a node has to know of a read, or may know better than the bucket.
+func changes(info *stream.Info) bool {
+	return info.Expiry.TTL >= 0 || info.Age > int64(archive.StaleAfter/time.Second)
+}
+
+// elsewhere has a node answer what the archive cannot tell for sure: only nodes say that there is no
+// stream.
+func elsewhere(err error) error {
+	for _, unsure := range []error{store.ErrUnavailable, context.DeadlineExceeded, stream.ErrNotFound, stream.ErrGone} {
+		if errors.Is(err, unsure) {
+			return fmt.Errorf("%w: %v", store.ErrElsewhere, err)
+		}
+	}
+	return err
+}
+
+// Tails leaves all live readers to another server.
+type Tails struct{}
+
+// Watch implements httpapi.Tails.
+func (Tails) Watch(stream.Name) (*feed.Watch, error) { return nil, store.ErrElsewhere }
+
+// WakeAll implements httpapi.Tails.
+func (Tails) WakeAll() {}

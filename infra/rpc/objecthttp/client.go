@@ -3,7 +3,10 @@ package objecthttp
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"hash"
+	"hash/crc32"
 	"io"
 	"net"
 	"net/http"
@@ -116,4 +119,169 @@ func refusal(r *http.Response) error {
 
 func address(peer, key string) string {
 	return (&url.URL{Scheme: "http", Host: peer, Path: Root + key}).String()
+}
+
+// call is one request.
+type call struct {
+	method, peer, key string
+
+	body *outgoing // PUT
+	size int64
+	part span // GET
+	into []byte
+}
+
+// reply is what came of a call.
+type reply struct {
+	header   http.Header
+	received int // bytes of call.into, verified
+}
+
+// do makes a call and consumes the response. Errors wrap those of the port,
+// ErrStalled, ErrDigest, *StatusError, or come from the connection; io.EOF is
+// bare, as the port has it.
+func (c *Client) do(ctx context.Context, call call) (reply, error) {
+	if err := objstore.CheckKey(call.key); err != nil {
+		return reply{}, err
+	}
+	ctx, w := watch(ctx, c.idle)
+	defer w.stop()
+	r, err := c.exchange(ctx, call, w)
+	if err == nil || err == io.EOF {
+		return r, err
+	}
+	if cause := context.Cause(ctx); cause != nil {
+		err = cause
+	}
+	return reply{}, fmt.Errorf("%s %s: %w", call.method, call.key, err)
+}
+
+func (c *Client) exchange(ctx context.Context, call call, w *watcher) (reply, error) {
+	request, err := call.request(ctx, w)
+	if err != nil {
+		return reply{}, err
+	}
+	defer call.body.wait()
+	response, err := c.http.Do(request)
+	if err != nil {
+		return reply{}, err
+	}
+	defer response.Body.Close()
+	if err := refusal(response); err != nil {
+		return reply{}, err
+	}
+	n, err := receive(response, call.into, w)
+	return reply{header: response.Header, received: n}, err
+}
+
+func (call call) request(ctx context.Context, w *watcher) (*http.Request, error) {
+	if call.body == nil {
+		r, err := http.NewRequestWithContext(ctx, call.method, address(call.peer, call.key), nil)
+		if err == nil && call.into != nil {
+			r.Header.Set("Range", call.part.header())
+		}
+		return r, err
+	}
+	call.body.watcher = w
+	r, err := http.NewRequestWithContext(ctx, call.method, address(call.peer, call.key), call.body)
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Set(sizeHeader, strconv.FormatInt(call.size, 10))
+	r.Header.Set("Expect", "100-continue")
+	r.Trailer = call.body.trailer
+	return r, nil
+}
+
+// receive reads a response's body into dst, of which it may leave a rest, and
+// verifies it.
+func receive(r *http.Response, dst []byte, w *watcher) (int, error) {
+	if dst == nil {
+		return 0, nil
+	}
+	body := incoming{r.Body, w}
+	n, err := io.ReadFull(body, dst)
+	if err == nil {
+		_, err = io.ReadFull(body, make([]byte, 1))
+	}
+	switch err {
+	case nil: // more than was asked for
+		return 0, ErrDigest
+	case io.EOF, io.ErrUnexpectedEOF: // without the trailer if it broke off
+		sum := crc32.Checksum(dst[:n], castagnoli)
+		return n, checkDigest(r.Trailer, sum)
+	}
+	return 0, err
+}
+
+// ErrStalled says that a call was given up because nothing moved.
+var ErrStalled = errors.New("the peer makes no progress")
+
+// watcher ends a call in which nothing moves.
+type watcher struct {
+	timer  *time.Timer
+	idle   time.Duration
+	cancel context.CancelCauseFunc
+}
+
+func watch(ctx context.Context, idle time.Duration) (context.Context, *watcher) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	return ctx, &watcher{time.AfterFunc(idle, func() { cancel(ErrStalled) }), idle, cancel}
+}
+
+// moved notes progress.
+func (w *watcher) moved() { w.timer.Reset(w.idle) }
+
+func (w *watcher) stop() {
+	w.timer.Stop()
+	w.cancel(nil)
+}
+
+// incoming is the body of a response.
+type incoming struct {
+	from    io.Reader
+	watcher *watcher
+}
+
+// Read implements io.Reader.
+func (i incoming) Read(p []byte) (int, error) {
+	i.watcher.moved()
+	return i.from.Read(p)
+}
+
+// outgoing is the body of a PUT. It adds up the digest that follows it.
+type outgoing struct {
+	from    io.Reader
+	sum     hash.Hash32
+	trailer http.Header
+	watcher *watcher
+	closed  chan struct{}
+}
+
+func newOutgoing(from io.Reader) *outgoing {
+	return &outgoing{from: from, sum: newDigest(), trailer: http.Header{digestHeader: nil}, closed: make(chan struct{})}
+}
+
+// Read implements io.Reader.
+func (o *outgoing) Read(p []byte) (int, error) {
+	o.watcher.moved()
+	n, err := o.from.Read(p)
+	o.sum.Write(p[:n])
+	if err == io.EOF {
+		o.trailer.Set(digestHeader, formatDigest(o.sum.Sum32()))
+	}
+	return n, err
+}
+
+// Close implements io.Closer. The transport calls it once.
+func (o *outgoing) Close() error {
+	close(o.closed)
+	return nil
+}
+
+// wait returns when the transport reads no more, which may be after it answered.
+func (o *outgoing) wait() {
+	if o != nil {
+		<-o.closed
+	}
 }

@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"strconv"
 	"time"
 
 	"ursula/core/objstore"
@@ -102,3 +106,151 @@ func status(err error) int {
 	}
 	return http.StatusInternalServerError
 }
+
+// get sends an object or a span of it, and only its size to a HEAD request.
+func (s *Server) get(w http.ResponseWriter, r *http.Request) {
+	part, ok := parseSpan(r.Header.Get("Range"))
+	if !ok {
+		s.fail(w, r, errRange)
+		return
+	}
+	object, err := s.bucket.Stat(r.Context(), r.PathValue("key"))
+	switch {
+	case err != nil:
+		s.fail(w, r, err)
+	case r.Method == http.MethodHead:
+		w.Header().Set(sizeHeader, strconv.FormatInt(object.Size, 10))
+	case part.whole():
+		s.send(w, r, http.StatusOK, span{0, object.Size})
+	case part.from >= object.Size:
+		w.Header().Set("Content-Range", fmt.Sprintf("bytes */%d", object.Size))
+		w.WriteHeader(http.StatusRequestedRangeNotSatisfiable)
+	default:
+		part.to = min(part.to, object.Size)
+		w.Header().Set("Content-Range", part.contentRange(object.Size))
+		s.send(w, r, http.StatusPartialContent, part)
+	}
+}
+
+// send sends a span that the object has. Where an error ends it there is no
+// digest, so that the client cannot take it for complete.
+func (s *Server) send(w http.ResponseWriter, r *http.Request, status int, part span) {
+	header := w.Header()
+	header.Set("Trailer", digestHeader)
+	header.Set("Content-Type", "application/octet-stream")
+	w.WriteHeader(status)
+	sum, err := s.stream(r.Context(), w, r.PathValue("key"), part)
+	if err != nil {
+		s.log.Debug("sending an object failed", "path", r.URL.Path, "err", err)
+		return
+	}
+	header.Set(digestHeader, formatDigest(sum))
+}
+
+// stream writes a span piece by piece, each as soon as the client took the one
+// before, and returns its checksum.
+func (s *Server) stream(ctx context.Context, w http.ResponseWriter, key string, part span) (uint32, error) {
+	control, sum := http.NewResponseController(w), newDigest()
+	out := io.MultiWriter(sum, w)
+	piece := make([]byte, min(pieceSize, part.to-part.from))
+	for at := part.from; at < part.to; at += int64(len(piece)) {
+		piece = piece[:min(int64(len(piece)), part.to-at)]
+		if _, err := s.bucket.Get(ctx, key, piece, at); err != nil {
+			return 0, err
+		}
+		if err := control.SetWriteDeadline(time.Now().Add(s.idle)); err != nil {
+			return 0, err
+		}
+		if _, err := out.Write(piece); err != nil {
+			return 0, err
+		}
+	}
+	return sum.Sum32(), nil
+}
+
+// put receives an object and stores it. The client waits for the go-ahead that
+// the first read of the body gives, so that nothing is sent before there is
+// room for it.
+func (s *Server) put(w http.ResponseWriter, r *http.Request) {
+	size, err := s.size(r)
+	if err == nil {
+		err = s.admit(r.Context())
+	}
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	defer func() { <-s.receivers }()
+	content, err := s.receive(w, r, size)
+	if err == nil {
+		err = s.bucket.Put(r.Context(), r.PathValue("key"), content)
+	}
+	if err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// size returns the size that the client announced, if it is acceptable.
+func (s *Server) size(r *http.Request) (int64, error) {
+	size, err := strconv.ParseUint(r.Header.Get(sizeHeader), 10, 62)
+	if err != nil {
+		return 0, errSize
+	}
+	if int64(size) > s.max {
+		return 0, errLarge
+	}
+	return int64(size), nil
+}
+
+// admit waits for one of the receivers, but not for so long that the client takes
+// this server for dead.
+func (s *Server) admit(ctx context.Context) error {
+	timer := time.NewTimer(s.idle / 2)
+	defer timer.Stop()
+	select {
+	case s.receivers <- struct{}{}:
+		return nil
+	case <-timer.C:
+		return errBusy
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// receive reads a body of size bytes and verifies it.
+func (s *Server) receive(w http.ResponseWriter, r *http.Request, size int64) ([]byte, error) {
+	body := &progressReader{body: r.Body, control: http.NewResponseController(w), idle: s.idle}
+	content := make([]byte, size)
+	_, err := io.ReadFull(body, content)
+	if err == nil {
+		_, err = io.ReadFull(body, make([]byte, 1))
+		if err == io.EOF {
+			return content, errors.Join(body.end(), checkDigest(r.Trailer, crc32.Checksum(content, castagnoli)))
+		}
+	}
+	if err == nil || err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errSize
+	}
+	return nil, err
+}
+
+// progressReader reads a body for as long as there is progress.
+type progressReader struct {
+	body    io.Reader
+	control *http.ResponseController
+	idle    time.Duration
+}
+
+// Read implements io.Reader.
+func (p *progressReader) Read(b []byte) (int, error) {
+	if err := p.control.SetReadDeadline(time.Now().Add(p.idle)); err != nil {
+		return 0, err
+	}
+	return p.body.Read(b[:min(len(b), pieceSize)])
+}
+
+// end lifts the deadline: the connection is read on while the object is stored,
+// to learn whether the client goes away.
+func (p *progressReader) end() error { return p.control.SetReadDeadline(time.Time{}) }

@@ -1,6 +1,8 @@
 package rafttransport
 
 import (
+	"errors"
+
 	"github.com/hashicorp/raft"
 
 	"ursula/infra/rpc/rafttransport/message"
@@ -43,4 +45,122 @@ func commandOf(k wire.Kind) any {
 		return new(raft.TimeoutNowRequest)
 	}
 	return nil
+}
+
+// deliver hands the answers that are ready to Raft, in order. It does not wait, because it runs
+// on the goroutine that reads the connection: if Raft is behind, another goroutine goes on. mu
+// is held.
+func (p *pipeline) deliver() {
+	for !p.behind && p.ready() {
+		select {
+		case p.out <- p.queue[0]:
+			p.pop()
+		default:
+			p.behind = true
+			go p.deliverSlowly()
+		}
+	}
+}
+
+func (p *pipeline) deliverSlowly() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.ready() {
+		next := p.queue[0]
+		p.mu.Unlock()
+		select {
+		case p.out <- next:
+		case <-p.ended:
+		}
+		p.mu.Lock()
+		p.pop()
+	}
+	p.behind = false
+}
+
+// ready reports whether the next future is answered, and Raft has asked for it.
+func (p *pipeline) ready() bool {
+	return p.err == nil && len(p.queue) > 0 && p.queue[0].ready && p.queue[0] != p.ahead
+}
+
+func (p *pipeline) pop() {
+	p.queue[0] = nil
+	p.queue = p.queue[1:]
+	<-p.slots
+}
+
+// given is a request that Raft's main loop has and has not answered yet.
+type given struct {
+	conn   *transport.Conn
+	header wire.Header
+	term   uint64 // of an AppendEntries, else 0
+	answer chan raft.RPCResponse
+}
+
+// give puts a request into the queue of Raft's main loop. It does not wait, and returns false
+// if there is no room.
+func (g *Group) give(r given, command any) bool {
+	if entries, ok := command.(*raft.AppendEntriesRequest); ok {
+		r.term = entries.Term
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.closed || len(g.given) == cap(g.given) {
+		return false
+	}
+	r.answer = make(chan raft.RPCResponse, 1)
+	select {
+	case g.consumer <- raft.RPC{Command: command, RespChan: r.answer}:
+	default:
+		return false
+	}
+	g.given <- r
+	return true
+}
+
+// answer sends the answers of Raft's main loop to the peers. One goroutine for a group is
+// enough, because the loop answers in the order of its queue.
+func (g *Group) answer() {
+	defer close(g.answered)
+	for {
+		select {
+		case r := <-g.given:
+			select {
+			case a := <-r.answer:
+				g.respond(r, a)
+			case <-g.done:
+				g.respond(r, raft.RPCResponse{Error: raft.ErrRaftShutdown})
+			}
+		case <-g.done:
+			for len(g.given) > 0 { // give adds none to a closed group
+				g.respond(<-g.given, raft.RPCResponse{Error: raft.ErrRaftShutdown})
+			}
+			return
+		}
+	}
+}
+
+var errNoResponse = errors.New("no response")
+
+// respond sends an answer. If it cannot, the connection has ended, and with it the peer's wait.
+func (g *Group) respond(r given, a raft.RPCResponse) {
+	if a.Error == nil && a.Response == nil {
+		a.Error = errNoResponse
+	}
+	if a.Error != nil {
+		_ = r.conn.Send(r.header.Answer(wire.Failed), transport.Wait, transport.Text(a.Error.Error()), g.done)
+		return
+	}
+	// Until the main loop becomes a candidate, heartbeats of this term change nothing on disk.
+	switch answer := a.Response.(type) {
+	case *raft.AppendEntriesResponse:
+		if answer.Term == r.term {
+			g.term.Store(answer.Term)
+		}
+	case *raft.RequestVoteResponse:
+		if answer.Granted {
+			g.term.Store(answer.Term)
+		}
+	}
+	_ = send(r.conn, r.header.Answer(0), transport.Wait, a.Response, g.done)
 }

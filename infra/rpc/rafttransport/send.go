@@ -2,6 +2,8 @@ package rafttransport
 
 import (
 	"io"
+	"slices"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -132,4 +134,124 @@ func decodeAnswer(m transport.Message, from []byte, resp any) error {
 		return err
 	}
 	return message.Decode(m.Body(), from, resp)
+}
+
+// maxAppendBytes bounds the entries of one request, unless a single one is larger.
+const maxAppendBytes = 1 << 20
+
+// position is the place of an entry in a log.
+type position struct{ term, index uint64 }
+
+// before is the position before the entries of a request.
+func before(r *raft.AppendEntriesRequest) position { return position{r.PrevLogTerm, r.PrevLogEntry} }
+
+// last is the position of the last entry of a request. A follower that accepts the request has
+// the leader's log up to there.
+func last(r *raft.AppendEntriesRequest) position {
+	if n := len(r.Entries); n > 0 {
+		return position{r.Entries[n-1].Term, r.Entries[n-1].Index}
+	}
+	return before(r)
+}
+
+// limit shortens a request to the first entries that fit, and at least one. It also lowers the
+// commit index to the last of them: a follower takes whatever it has up to the commit index
+// for committed, and behind that entry it may have entries of another leader.
+func limit(args *raft.AppendEntriesRequest) {
+	args.Entries = fitting(args.Entries)
+	args.LeaderCommitIndex = min(args.LeaderCommitIndex, last(args).index)
+}
+
+// fitting returns the first entries that fit, without a reference to the others.
+func fitting(entries []*raft.Log) []*raft.Log {
+	n := 0
+	for i, entry := range entries {
+		if n += len(entry.Data) + len(entry.Extensions); n > maxAppendBytes && i > 0 {
+			return slices.Clone(entries[:i])
+		}
+	}
+	return entries
+}
+
+// absent holds the requests for entries that wait for a peer to connect: for each peer one,
+// the newest.
+//
+// After a request that failed, Raft pauses for up to ten seconds, and nothing ends the pause.
+// So a request does not fail because the peer is not connected. It waits, and the peer gets
+// its entries as soon as it is back.
+type absent struct {
+	mu      sync.Mutex
+	quit    bool
+	waiting map[raft.ServerAddress]waiting
+}
+
+type waiting struct {
+	term uint64
+	over chan struct{} // closed when a newer request waits, or after Quit
+}
+
+// begin returns false if the request need not wait, because that of a later term does.
+func (a *absent) begin(peer raft.ServerAddress, term uint64) (w waiting, ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	before, ok := a.waiting[peer]
+	if a.quit || ok && before.term > term {
+		return w, false
+	}
+	if ok {
+		close(before.over)
+	}
+	if a.waiting == nil {
+		a.waiting = make(map[raft.ServerAddress]waiting)
+	}
+	w = waiting{term, make(chan struct{})}
+	a.waiting[peer] = w
+	return w, true
+}
+
+func (a *absent) end(peer raft.ServerAddress, w waiting) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.waiting[peer] == w {
+		delete(a.waiting, peer)
+	}
+}
+
+// awaitConn returns the connection for a leader's entries, once there is one.
+func (g *Group) awaitConn(target raft.ServerAddress, term uint64) (*transport.Conn, error) {
+	w, ok := g.absent.begin(target, term)
+	if !ok {
+		return nil, unreachable(errNotAwaited)
+	}
+	defer g.absent.end(target, w)
+	return g.t.links.AwaitConn(string(target), w.over)
+}
+
+// Reaches reports whether a node is connected.
+func (g *Group) Reaches(node string) bool { return g.t.links.Connected(node) }
+
+// Quit makes the requests of a leader fail at once, those under way included, so that it hears
+// from nobody. Call it before the group's Raft is shut down: that waits for its requests, and
+// as long as it hears from a majority, for entries that nobody can store.
+func (g *Group) Quit() {
+	g.absent.mu.Lock()
+	g.absent.quit = true
+	for peer, w := range g.absent.waiting {
+		close(w.over)
+		delete(g.absent.waiting, peer)
+	}
+	g.absent.mu.Unlock()
+	for _, p := range g.leadingPipelines() {
+		p.end(unreachable(errNotAwaited))
+	}
+}
+
+// quitting is the error of a leader's request after Quit.
+func (g *Group) quitting() error {
+	g.absent.mu.Lock()
+	defer g.absent.mu.Unlock()
+	if g.absent.quit {
+		return unreachable(errNotAwaited)
+	}
+	return nil
 }

@@ -3,16 +3,16 @@ package rafttransport
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"sync/atomic"
 	"time"
 
-	"ursula/core/base/rpc"
-
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/rpc"
 	"ursula/infra/rpc/rafttransport/message"
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/wire"
@@ -100,4 +100,142 @@ func readSnapshotAnswer(r io.Reader, peer string) ([]byte, error) {
 		return nil, unreachable(fmt.Errorf("node %s: %w", peer, transport.ErrBusy))
 	}
 	return nil, &transport.RemoteError{Peer: peer, Text: string(b[1:])}
+}
+
+// acceptSnapshots receives snapshots until the transport is closed.
+func (t *Transport) acceptSnapshots() {
+	for {
+		s, err := t.snapshots.Accept()
+		if err != nil {
+			return
+		}
+		t.done.Go(func() { t.receiveSnapshot(idleLimited{s, t.options.SnapshotIdle}) })
+	}
+}
+
+// receiveSnapshot lets Raft's main loop read the content from the stream.
+func (t *Transport) receiveSnapshot(s idleLimited) {
+	defer s.Close()
+	g, request, err := t.readSnapshotRequest(s, s.RemoteAddr().String())
+	if err != nil {
+		_ = message.WriteRecord(s, append([]byte{snapshotFailed}, err.Error()...))
+		return
+	}
+	answered := make(chan raft.RPCResponse, 1)
+	content := &content{from: s, left: request.Size}
+	if !g.Inject(raft.RPC{Command: request, Reader: content, RespChan: answered}) {
+		_ = message.WriteRecord(s, []byte{snapshotBusy})
+		return
+	}
+	if err := message.WriteRecord(s, []byte{snapshotOK}); err != nil {
+		_ = s.Close() // Raft reads an error instead of the content
+	}
+	select {
+	case r := <-answered:
+		t.answerSnapshot(s, r)
+		_, _ = io.Copy(io.Discard, s) // the leader reads the answer after it has sent all
+	case <-g.done:
+	}
+}
+
+func (t *Transport) readSnapshotRequest(r io.Reader, from string) (*Group, *raft.InstallSnapshotRequest, error) {
+	b, err := message.ReadRecord(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(b) < 4 {
+		return nil, nil, wire.ErrMalformed
+	}
+	g := t.lookup(binary.LittleEndian.Uint32(b))
+	if g == nil {
+		return nil, nil, errNoGroup
+	}
+	request := new(raft.InstallSnapshotRequest)
+	return g, request, message.Decode(b[4:], []byte(from), request)
+}
+
+// heldIsSuccess turns the error of a snapshot that was not installed, because the replica holds
+// all that is in it, into a success.
+func heldIsSuccess(r raft.RPCResponse) raft.RPCResponse {
+	var held interface{ Held() bool }
+	response, ok := r.Response.(*raft.InstallSnapshotResponse)
+	if !ok || !errors.As(r.Error, &held) || !held.Held() {
+		return r
+	}
+	return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{
+		RPCHeader: response.RPCHeader, Term: response.Term, Success: true,
+	}}
+}
+
+func (t *Transport) answerSnapshot(w io.Writer, r raft.RPCResponse) {
+	r = heldIsSuccess(r)
+	b, err := []byte{snapshotOK}, r.Error
+	if err == nil {
+		t.counts.received.Add(1)
+	}
+	if err == nil && r.Response != nil {
+		b, err = message.Append(b, r.Response)
+	}
+	if err != nil {
+		b = append([]byte{snapshotFailed}, err.Error()...)
+	}
+	_ = message.WriteRecord(w, b) // a peer that is gone does not wait for it
+}
+
+// contentRecord is how much of a snapshot has a checksum of its own.
+const contentRecord = 128 << 10
+
+// sendContent copies exactly n bytes, in records with checksums.
+func sendContent(w io.Writer, r io.Reader, n int64) error {
+	record := make([]byte, min(n, contentRecord))
+	for n > 0 {
+		record = record[:min(n, contentRecord)]
+		if _, err := io.ReadFull(r, record); errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		} else if err != nil {
+			return err
+		}
+		if err := message.WriteRecord(w, record); err != nil {
+			return err
+		}
+		n -= int64(len(record))
+	}
+	return nil
+}
+
+// content reads what sendContent wrote. It returns no byte that it has not verified: the
+// follower seals whatever it reads with a checksum of its own.
+type content struct {
+	from   io.Reader
+	left   int64 // bytes still to come
+	record []byte
+	err    error // what ended the reading, io.EOF included
+}
+
+// Read implements io.Reader. After an error all further reads return the same one.
+func (c *content) Read(b []byte) (int, error) {
+	if len(c.record) == 0 && c.err == nil {
+		c.err = c.next()
+	}
+	if c.err != nil {
+		return 0, c.err
+	}
+	n := copy(b, c.record)
+	c.record = c.record[n:]
+	return n, nil
+}
+
+func (c *content) next() (err error) {
+	if c.left == 0 {
+		return io.EOF
+	}
+	if c.record, err = message.ReadRecord(c.from); err != nil {
+		return lost(err)
+	}
+	n := int64(len(c.record))
+	if c.left -= n; n == 0 || c.left < 0 {
+		c.record = nil
+		return fmt.Errorf("%w: record of %d bytes", wire.ErrMalformed, n)
+	}
+	return nil
 }

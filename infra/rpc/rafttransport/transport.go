@@ -1,3 +1,27 @@
+// Package rafttransport carries the messages of hashicorp/raft between nodes, for all groups of
+// a node, on the connections of package transport. It knows Raft's messages, and neither
+// members nor what a group holds.
+//
+// This is the way of a leader's entries:
+//
+//	StoreLogs ── SendAhead ──> pipeline ── Conn.Send ──> Transport.receive ── Group.give ──> main loop
+//	    |                         |                                                              |
+//	    v                         |                                                    store, then respond
+//	the leader's disk             |                                                              |
+//	    |                         v                                                              v
+//	raft.AppendEntries ── adopt ─> future <── Answered <── the same connection <── Group.answer <─'
+//
+// Heartbeats of many groups share a message, and the reader of the connection answers them.
+// Votes wait for their answer. A snapshot has a stream of its own.
+//
+// Invariants:
+//   - Raft counts an answer as a contact with the follower. So it gets no answer that belongs to
+//     another request, and none for a request whose answer was lost.
+//   - A follower is told of no commit beyond the last entry of the request.
+//   - Requests for entries of one group arrive in the order in which they were sent. Heartbeats
+//     and votes may overtake them.
+//
+// DESIGN.md gives the reasons. Package message has the bytes.
 package rafttransport
 
 import (
@@ -7,8 +31,9 @@ import (
 	"sync"
 	"time"
 
-	"ursula/core/base/rpc"
+	"github.com/hashicorp/raft"
 
+	"ursula/core/base/rpc"
 	"ursula/infra/rpc/transport"
 )
 
@@ -85,3 +110,56 @@ var (
 func unreachable(cause error) error { return fmt.Errorf("%w: %w", transport.ErrUnreachable, cause) }
 
 func lost(cause error) error { return fmt.Errorf("%w: %w", transport.ErrLost, cause) }
+
+// Acknowledgement is the end of a group's log that a data directory has acknowledged to this
+// node: its newest term, and the index of the last entry in that term.
+type Acknowledgement struct {
+	Disk        string // id of the data directory
+	Group       uint32
+	Term, Index uint64
+}
+
+// acknowledged holds the newest acknowledgement of each data directory and group.
+type acknowledged struct {
+	mu     sync.Mutex
+	newest map[logOf]position
+}
+
+type logOf struct {
+	disk  string
+	group uint32
+}
+
+// Acknowledged returns the acknowledgements since New.
+func (t *Transport) Acknowledged() []Acknowledgement {
+	a := &t.acknowledged
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	all := make([]Acknowledgement, 0, len(a.newest))
+	for of, end := range a.newest {
+		all = append(all, Acknowledgement{of.disk, of.group, end.term, end.index})
+	}
+	return all
+}
+
+func (a *acknowledged) note(of logOf, end position) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if before := a.newest[of]; end.term > before.term || end.term == before.term && end.index > before.index {
+		a.newest[of] = end
+	}
+}
+
+// noteEntries notes that the peer has all entries up to the last of a request.
+func (g *Group) noteEntries(c *transport.Conn, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	if resp.Success {
+		g.t.acknowledged.note(logOf{c.Peer().Disk, g.id}, position{args.Term, last(args).index})
+	}
+}
+
+// noteVote notes that the peer has voted in a term.
+func (g *Group) noteVote(c *transport.Conn, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) {
+	if resp.Granted {
+		g.t.acknowledged.note(logOf{c.Peer().Disk, g.id}, position{term: args.Term})
+	}
+}

@@ -2,10 +2,11 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"ursula/core/base/rpc"
-
 	"ursula/infra/rpc/transport/wire"
 )
 
@@ -143,4 +144,29 @@ func (t *Transport) Tell(peer string, m rpc.Method, payload []byte) bool {
 	}
 	_, err = c.sendParts(wire.Header{Kind: wire.Tell, Channel: uint32(m)}, 0, [][]byte{payload}, nil)
 	return err == nil
+}
+
+var errOver = errors.New("the call is over")
+
+// answerGrace is how long an answer may take after Over. A peer that is alive has sent it by
+// then, and that costs less than a repetition.
+const answerGrace = 100 * time.Millisecond
+
+// outlast waits for the answer after Over. It returns why it gave up, or nil if the answer is
+// there.
+func (w *call) outlast(ctx context.Context, again bool) error {
+	var late <-chan time.Time
+	if again {
+		t := time.NewTimer(answerGrace)
+		defer t.Stop()
+		late = t.C
+	}
+	select {
+	case <-w.done:
+		return nil
+	case <-late:
+		return errOver
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

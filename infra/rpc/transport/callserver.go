@@ -2,13 +2,35 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
 	"ursula/core/base/rpc"
-
 	"ursula/infra/rpc/transport/wire"
 )
+
+// There are three ways to answer a call: Prompt, Later and Handler. The first that takes it
+// does.
+
+// Prompt answers a call on the goroutine that reads the connection, so it must not block. The
+// payload is valid until it returns. If ok is false, the next way is tried.
+type Prompt func(from string, payload []byte) (answer []byte, ok bool)
+
+// Later takes a call on the goroutine that reads the connection, so it must not block. It
+// owns the payload. If ok is true, somebody answers through reply later, and meanwhile the
+// call takes no goroutine. Nobody is told if the caller gives up.
+type Later func(from string, payload []byte, reply *Reply) (ok bool)
+
+// HandlePromptly sets a method's Prompt. The method needs a Handler too.
+func (t *Transport) HandlePromptly(m rpc.Method, p Prompt) { t.prompts[m].Store(&p) }
+
+// HandleLater sets a method's Later. The method needs a Handler too.
+func (t *Transport) HandleLater(m rpc.Method, l Later) { t.laters[m].Store(&l) }
+
+// Handle sets a method's Handler. Until then its calls fail with a RemoteError that has the
+// text of rpc.Unanswered.
+func (t *Transport) Handle(m rpc.Method, h rpc.Handler) { t.handlers[m].Store(&h) }
 
 // Bounds of the calls of one peer that are under way.
 const (
@@ -144,5 +166,36 @@ func (s *callServer) cancel(id uint64) {
 	defer s.mu.Unlock()
 	if cancel := s.cancels[id]; cancel != nil {
 		cancel()
+	}
+}
+
+// Reply answers one call that a Later has taken. Its methods do not block.
+type Reply struct {
+	server *callServer
+	header wire.Header // of the call
+	size   int         // of its payload
+}
+
+// Answer queues the answer, for Send to write. Call it once. An answer without room waits in a
+// goroutine, and its call counts until then: a peer that takes no answers can have no more
+// calls under way.
+func (r *Reply) Answer(answer []byte) {
+	if len(answer) <= wire.MaxBody {
+		_, err := r.server.c.queueParts(r.header.Answer(0), 0, [][]byte{answer}, nil)
+		if !errors.Is(err, errFull) {
+			r.server.end(r.header, r.size)
+			return
+		}
+	}
+	go func() {
+		defer r.server.end(r.header, r.size)
+		r.server.answer(r.header, answer, nil)
+	}()
+}
+
+// Send writes all answers that are queued on the call's connection.
+func (r *Reply) Send() {
+	if c := r.server.c; c.out.waits() {
+		c.flush(true)
 	}
 }

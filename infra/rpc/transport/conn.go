@@ -2,8 +2,12 @@ package transport
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -132,4 +136,200 @@ func (c *Conn) frame(h wire.Header, frame []byte, partial assembler) error {
 		return err
 	}
 	return c.receive(m)
+}
+
+// Message is a whole request or answer. Its body is the reader's buffer, which changes when
+// the receiver returns, unless it is owned.
+type Message struct {
+	wire.Header
+	body  []byte
+	owned bool
+}
+
+// Body returns the body, which is valid until the receiver returns.
+func (m Message) Body() []byte { return m.body }
+
+// Own returns the body for the receiver to keep.
+func (m Message) Own() []byte {
+	if m.owned {
+		return m.body
+	}
+	return bytes.Clone(m.body)
+}
+
+// Err returns the error that an answer of peer carries, if any.
+func (m Message) Err(peer string) error {
+	switch {
+	case m.Flags&wire.Busy != 0:
+		return unreachable(fmt.Errorf("node %s: %w", peer, ErrBusy))
+	case m.Flags&wire.Failed != 0:
+		return &RemoteError{Peer: peer, Text: string(m.body)}
+	}
+	return nil
+}
+
+// assembler joins fragments to messages. It allocates memory only for what has arrived, and
+// the sender has at most maxInterleaved messages under way.
+type assembler map[uint64][]byte
+
+// add returns the message that a frame completes, and whether it completes one.
+func (a assembler) add(h wire.Header, body []byte) (m Message, whole bool, err error) {
+	begun, ok := a[h.ID]
+	more := h.Flags&wire.More != 0
+	if !ok && !more {
+		return Message{Header: h, body: body}, true, nil
+	}
+	if !ok && len(a) >= maxInterleaved || len(begun)+len(body) > wire.MaxMessage {
+		return Message{}, false, fmt.Errorf("%w: fragments beyond the limit", wire.ErrMalformed)
+	}
+	begun = append(begun, body...)
+	if more {
+		a[h.ID] = begun
+		return Message{}, false, nil
+	}
+	delete(a, h.ID)
+	return Message{Header: h, body: begun, owned: true}, true, nil
+}
+
+// HandleRaw sets the handler of all requests on connections of ClassLog. It runs on the
+// goroutine that reads the connection, so it must not block. It answers by Conn.Answer or
+// later by Conn.Send, and its error ends the connection.
+func (t *Transport) HandleRaw(h func(*Conn, Message) error) { t.raw.Store(&h) }
+
+func (t *Transport) receiveRaw(c *Conn, m Message) error {
+	if h := t.raw.Load(); h != nil {
+		return (*h)(c, m)
+	}
+	return c.Refuse(m.Header, wire.Failed, "unknown request")
+}
+
+// Conn returns the connection of ClassLog to a peer. It waits for an attempt to dial that is
+// under way, and not for the next one.
+func (t *Transport) Conn(peer string) (*Conn, error) {
+	p, err := t.peer(peer)
+	if err != nil {
+		return nil, err
+	}
+	return p.log.get(context.Background(), nil) // an attempt to dial has a time limit
+}
+
+// AwaitConn is Conn that waits for as many attempts as it takes, until over is closed or the
+// peer is removed or gets another address.
+func (t *Transport) AwaitConn(peer string, over <-chan struct{}) (*Conn, error) {
+	p, err := t.peer(peer)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		changed := t.Changed()
+		if c, up, _, _ := p.log.look(); up {
+			return c, nil
+		}
+		select {
+		case <-changed:
+		case <-over:
+			return nil, unreachable(errOver)
+		case <-p.ctx.Done():
+			return nil, unreachable(context.Cause(p.ctx))
+		}
+	}
+}
+
+// Connected reports whether Conn has a connection to a peer now.
+func (t *Transport) Connected(peer string) bool {
+	p, err := t.peer(peer)
+	if err != nil {
+		return false
+	}
+	_, up, _, _ := p.log.look()
+	return up
+}
+
+const (
+	ticksToPing = 2 // of silence; another ping follows after as many
+	ticksToDie  = 6 // of silence, or of a write without progress
+)
+
+// monitor watches a connection with one timer: whether bytes arrive, whether a write makes
+// progress, and which requests have timed out.
+//
+// It counts ticks, not time. After a process was stopped for a while one tick is late, and
+// the peer does not count as dead.
+type monitor struct {
+	tick time.Duration
+	now  atomic.Uint64 // ticks so far
+
+	mu      sync.Mutex
+	timer   *time.Timer
+	stopped bool
+	silent  int    // ticks without a byte from the peer
+	stuck   int    // ticks in which a blocked write made no progress
+	in, out uint64 // traffic at the last tick
+}
+
+func (m *monitor) start(c *Conn) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.stopped {
+		m.in, m.out = c.traffic.in.Load(), c.traffic.out.Load()
+		m.timer = time.AfterFunc(m.tick, func() { m.check(c) })
+	}
+}
+
+func (m *monitor) stop() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.stopped = true
+	if m.timer != nil {
+		m.timer.Stop()
+	}
+}
+
+// deadline is the tick at which d is over.
+func (m *monitor) deadline(d time.Duration) uint64 {
+	return m.now.Load() + uint64((d+m.tick-1)/m.tick)
+}
+
+var errTimeout = errors.New("timeout")
+
+func (m *monitor) check(c *Conn) {
+	ping, err := m.observe(c)
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	c.pending.expire(m.now.Add(1), errTimeout)
+	if ping { // without room for it a write is stuck, which observe notices
+		_ = c.Send(wire.Header{Kind: wire.Ping}, Urgent, nil, nil)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.stopped {
+		m.timer.Reset(m.tick)
+	}
+}
+
+// observe compares the traffic with that of the last tick. Only the side that dialed pings:
+// the other one hears the pings.
+func (m *monitor) observe(c *Conn) (ping bool, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	in, out := c.traffic.in.Load(), c.traffic.out.Load()
+	m.silent = countUnless(in != m.in, m.silent)
+	m.stuck = countUnless(out != m.out || !c.blocked.Load(), m.stuck)
+	m.in, m.out = in, out
+	switch {
+	case m.silent >= ticksToDie:
+		return false, fmt.Errorf("nothing heard for %v", m.tick*ticksToDie)
+	case m.stuck >= ticksToDie:
+		return false, fmt.Errorf("peer takes nothing for %v", m.tick*ticksToDie)
+	}
+	return c.dialed && m.silent > 0 && m.silent%ticksToPing == 0, nil
+}
+
+func countUnless(alive bool, n int) int {
+	if alive {
+		return 0
+	}
+	return n + 1
 }

@@ -2,12 +2,14 @@ package transport
 
 import (
 	"bytes"
+	"container/list"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"sync"
 	"time"
 
 	"ursula/core/base/socket"
@@ -148,4 +150,43 @@ func demandTLS(conn io.Writer, err error) {
 		a := wire.Reply{Lowest: wire.Lowest, Highest: wire.Highest, Refused: true, Reason: "connections to this node need TLS"}
 		_, _ = a.WriteTo(conn) // it is refused in any case
 	}
+}
+
+// dialFrom returns a dialer whose connections come from the IP of local, if that has one.
+func dialFrom(local net.Addr) func(context.Context, string) (net.Conn, error) {
+	d := &net.Dialer{
+		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: time.Second, Count: 3},
+		Control:         limitUnacknowledged,
+	}
+	if tcp, ok := local.(*net.TCPAddr); ok && !tcp.IP.IsUnspecified() {
+		d.LocalAddr = &net.TCPAddr{IP: tcp.IP, Zone: tcp.Zone}
+	}
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		return d.DialContext(ctx, "tcp", address)
+	}
+}
+
+// maxUnidentified bounds the connections whose handshake is not complete.
+const maxUnidentified = 64
+
+// unidentified holds those connections. Beyond the limit it closes the oldest, so that
+// connections that say nothing keep no peer out.
+type unidentified struct {
+	mu    sync.Mutex
+	conns list.List // of net.Conn, the oldest first
+}
+
+func (u *unidentified) add(raw net.Conn) *list.Element {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.conns.Len() >= maxUnidentified {
+		_ = u.conns.Remove(u.conns.Front()).(net.Conn).Close()
+	}
+	return u.conns.PushBack(raw)
+}
+
+func (u *unidentified) remove(e *list.Element) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.conns.Remove(e)
 }

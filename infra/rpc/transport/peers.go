@@ -1,8 +1,14 @@
 package transport
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
 )
 
 // SetPeers sets the ids of the peers and the addresses to dial. It skips this node itself.
@@ -75,4 +81,180 @@ func (t *Transport) announce() {
 	defer t.mu.Unlock()
 	close(t.changed)
 	t.changed = make(chan struct{})
+}
+
+// peer is a node at one address, to which this node sends requests.
+type peer struct {
+	t       *Transport
+	id      string
+	address string
+	log     *link[*Conn]
+	call    *link[*Conn]
+	bulk    *link[*session]
+	calls   callCounts
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	done   sync.WaitGroup
+}
+
+func (t *Transport) newPeer(id, address string) *peer {
+	p := &peer{t: t, id: id, address: address}
+	p.ctx, p.cancel = context.WithCancel(t.ctx)
+	p.log = newLink(t, p.dialConn(ClassLog))
+	p.call = newLink(t, p.dialConn(ClassCall))
+	p.bulk = newLink(t, p.dialSession)
+	return p
+}
+
+func (p *peer) start() {
+	if !IsEdge(p.t.options.Identity().Node) {
+		p.done.Go(func() { p.log.run(p.ctx, p.reporter(ClassLog)) })
+	}
+	p.done.Go(func() { p.call.run(p.ctx, p.reporter(ClassCall)) })
+	p.done.Go(func() { p.bulk.run(p.ctx, p.reporter(ClassBulk)) })
+}
+
+// close ends all connections and waits for their goroutines.
+func (p *peer) close() {
+	p.cancel()
+	p.log.close()
+	p.call.close()
+	p.bulk.close()
+	p.done.Wait()
+}
+
+func (p *peer) redial() {
+	p.log.redial()
+	p.call.redial()
+	p.bulk.redial()
+}
+
+func (p *peer) dialConn(class Class) func(context.Context, *traffic) (*Conn, error) {
+	return func(ctx context.Context, count *traffic) (*Conn, error) {
+		o, err := p.t.open(ctx, p.address, p.id, class, count)
+		if err != nil {
+			return nil, err
+		}
+		return newConn(o, p.t.tick()), nil
+	}
+}
+
+func (p *peer) dialSession(ctx context.Context, count *traffic) (*session, error) {
+	o, err := p.t.open(ctx, p.address, p.id, ClassBulk, count)
+	if err != nil {
+		return nil, err
+	}
+	return p.t.newSession(o), nil
+}
+
+// reporter logs why there is no connection, once for each reason in a row.
+func (p *peer) reporter(class Class) func(error) {
+	var last string
+	return func(err error) {
+		if text := err.Error(); text != last {
+			last = text
+			p.t.options.Logger.Warn("no connection to a peer", "node", p.id, "address", p.address, "class", class, "error", err)
+		}
+	}
+}
+
+// PeerStatus is the state of a peer.
+type PeerStatus struct {
+	ID      string
+	Address string
+	Links   []LinkStatus // of this node's requests to the peer, by class
+	Calls   CallStatus
+}
+
+// LinkStatus is the state of the connection of one class.
+type LinkStatus struct {
+	Class     Class
+	Connected bool
+	LastError error  // why it is not connected
+	BytesIn   uint64 // over all connections so far
+	BytesOut  uint64
+}
+
+// CallStatus counts the calls to a peer since SetPeers has named it.
+type CallStatus struct {
+	Ended   uint64
+	Failed  uint64 // of these: there was no answer, or the answer was an error
+	Pending int64  // under way now
+}
+
+// Peers returns the state of all peers, sorted by id.
+func (t *Transport) Peers() []PeerStatus {
+	var list []PeerStatus
+	for _, p := range t.allPeers() {
+		list = append(list, PeerStatus{ID: p.id, Address: p.address, Calls: p.calls.status(), Links: []LinkStatus{
+			p.log.status(ClassLog), p.call.status(ClassCall), p.bulk.status(ClassBulk),
+		}})
+	}
+	slices.SortFunc(list, func(a, b PeerStatus) int { return cmp.Compare(a.ID, b.ID) })
+	return list
+}
+
+// PeerIDs returns the sorted ids of all peers.
+func (t *Transport) PeerIDs() []string { return slices.Sorted(maps.Keys(t.allPeers())) }
+
+// Callable reports whether a call to a peer need not wait for a connection.
+func (t *Transport) Callable(id string) bool {
+	p, err := t.peer(id)
+	return err == nil && p.call.status(ClassCall).Connected
+}
+
+func (l *link[C]) status(class Class) LinkStatus {
+	_, up, _, err := l.look()
+	return LinkStatus{
+		Class: class, Connected: up, LastError: err,
+		BytesIn: l.traffic.in.Load(), BytesOut: l.traffic.out.Load(),
+	}
+}
+
+type callCounts struct {
+	ended, failed atomic.Uint64
+	pending       atomic.Int64
+}
+
+func (c *callCounts) begin() { c.pending.Add(1) }
+
+func (c *callCounts) end(err error) {
+	c.pending.Add(-1)
+	c.ended.Add(1)
+	if err != nil {
+		c.failed.Add(1)
+	}
+}
+
+func (c *callCounts) status() CallStatus {
+	return CallStatus{Ended: c.ended.Load(), Failed: c.failed.Load(), Pending: c.pending.Load()}
+}
+
+// traffic counts the bytes between two nodes in one class, over all its connections.
+type traffic struct{ in, out atomic.Uint64 }
+
+// meter is a connection whose traffic is counted.
+type meter struct {
+	net.Conn
+	raw     net.Conn // below TLS
+	traffic *traffic
+}
+
+// Close implements net.Conn. It skips TLS's farewell, which would wait for a peer that takes
+// nothing.
+func (m meter) Close() error { return m.raw.Close() }
+
+// Read implements net.Conn.
+func (m meter) Read(b []byte) (int, error) {
+	n, err := m.Conn.Read(b)
+	m.traffic.in.Add(uint64(max(n, 0)))
+	return n, err
+}
+
+// Write implements net.Conn.
+func (m meter) Write(b []byte) (int, error) {
+	n, err := m.Conn.Write(b)
+	m.traffic.out.Add(uint64(n))
+	return n, err
 }

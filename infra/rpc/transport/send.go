@@ -2,7 +2,11 @@ package transport
 
 import (
 	"fmt"
+	"net"
+	"runtime"
+	"slices"
 
+	"ursula/core/base/socket"
 	"ursula/infra/rpc/transport/wire"
 )
 
@@ -79,4 +83,181 @@ func (c *Conn) Refuse(h wire.Header, flags wire.Flags, text string) error {
 // Text encodes a body that is text.
 func Text(text string) func([]byte) ([]byte, error) {
 	return func(b []byte) ([]byte, error) { return append(b, text...), nil }
+}
+
+// writeBytes is the most that one write takes: the monitor sees progress after each.
+const writeBytes = 256 << 10
+
+// socketOf returns the socket of a connection, which a sender can write to without blocking.
+// It is nil for a connection that encrypts.
+func socketOf(c net.Conn) *socket.Conn {
+	m, _ := c.(meter)
+	s, _ := m.Conn.(*socket.Conn)
+	return s
+}
+
+// flush writes the outbox on the goroutine of a sender, unless another goroutine writes:
+// waking the writer costs more than the write. It never blocks. What the socket does not
+// take, and what arrives meanwhile, is left to the writer.
+//
+// With yield it first lets other goroutines run, so that those that are about to send share
+// the system call.
+func (c *Conn) flush(yield bool) {
+	if c.socket == nil {
+		c.out.signal()
+		return
+	}
+	if !c.writing.CompareAndSwap(false, true) {
+		return // that goroutine looks again when it is done
+	}
+	if yield {
+		runtime.Gosched()
+	}
+	c.batch = c.out.take(c.batch)
+	sent, err := c.socket.TryWrite(c.batch[:min(len(c.batch), writeBytes)])
+	c.traffic.out.Add(uint64(sent))
+	if err != nil { // writing stays set: nobody may write after the gap
+		c.fail(fmt.Errorf("write: %w", err))
+		return
+	}
+	if sent < len(c.batch) {
+		c.rest <- c.batch[sent:] // the writer goes on, and writing stays set
+		return
+	}
+	c.written()
+}
+
+// written lets others write, and wakes the writer for what was queued meanwhile.
+func (c *Conn) written() {
+	c.writing.Store(false)
+	if c.out.waits() {
+		c.out.signal()
+	}
+}
+
+// write is the writer: it writes what senders leave to it until the connection ends.
+func (c *Conn) write() {
+	for {
+		var err error
+		select {
+		case rest := <-c.rest:
+			err = c.writeAll(rest)
+		case <-c.out.ready:
+			if !c.writing.CompareAndSwap(false, true) {
+				continue // a sender writes, and looks again when it is done
+			}
+			runtime.Gosched()
+			c.batch = c.out.take(c.batch)
+			err = c.writeAll(c.batch)
+		case <-c.ctx.Done():
+			return
+		}
+		if err != nil {
+			c.fail(fmt.Errorf("write: %w", err))
+			return
+		}
+	}
+}
+
+func (c *Conn) writeAll(b []byte) error {
+	c.blocked.Store(true)
+	defer c.blocked.Store(false)
+	for len(b) > 0 {
+		n, err := c.net.Write(b[:min(len(b), writeBytes)])
+		if err != nil {
+			return err
+		}
+		b = b[n:]
+	}
+	c.written()
+	return nil
+}
+
+// large is a message that is sent in fragments, each in a frame of its own. Frames of other
+// messages go in between.
+type large struct {
+	header wire.Header
+	mode   Mode
+	parts  [][]byte // the rest of the body
+	left   int      // bytes in parts
+}
+
+func newLarge(h wire.Header, m Mode, parts [][]byte) *large {
+	return &large{header: h, mode: m, parts: slices.Clone(parts), left: size(parts)}
+}
+
+func size(parts [][]byte) (n int) {
+	for _, p := range parts {
+		n += len(p)
+	}
+	return n
+}
+
+// next appends a frame with the next fragment.
+func (l *large) next(b []byte) []byte {
+	h := l.header
+	if l.left > wire.MaxBody {
+		h.Flags |= wire.More
+	}
+	start := len(b)
+	b = wire.Begin(b, h)
+	for room := min(l.left, wire.MaxBody); room > 0; {
+		n := min(room, len(l.parts[0]))
+		b = append(b, l.parts[0][:n]...)
+		if l.parts[0] = l.parts[0][n:]; len(l.parts[0]) == 0 {
+			l.parts = l.parts[1:]
+		}
+		room, l.left = room-n, l.left-n
+	}
+	wire.Finish(b[start:])
+	return b
+}
+
+// putLarge queues a large message, and wakes the writer.
+func (o *outbox) putLarge(l *large, stop <-chan struct{}) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	room := func() bool {
+		return len(o.large) < maxLarge && (l.mode&Ordered == 0 || !o.holdsLarge(l.header.Channel))
+	}
+	if err := o.await(room, l.mode, stop); err != nil {
+		return err
+	}
+	o.large = append(o.large, l)
+	o.signal()
+	return nil
+}
+
+// holdsLarge reports whether a large ordered message of a channel is queued.
+func (o *outbox) holdsLarge(channel uint32) bool {
+	return slices.ContainsFunc(o.large, func(l *large) bool {
+		return l.mode&Ordered != 0 && l.header.Channel == channel
+	})
+}
+
+func (o *outbox) takeFragments(b []byte) []byte {
+	for _, l := range o.large[:min(maxInterleaved, len(o.large))] {
+		b = l.next(b)
+	}
+	o.large = slices.DeleteFunc(o.large, func(l *large) bool { return l.left == 0 })
+	if len(o.large) > 0 {
+		o.signal()
+	}
+	return b
+}
+
+// drop removes a large message, of which the caller may reuse the parts afterwards. It returns
+// whether fragments were left. Then it queues notice, which tells the peer to forget the
+// others before a fragment of another message takes their place.
+func (o *outbox) drop(l *large, notice []byte) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	i := slices.Index(o.large, l)
+	if i < 0 {
+		return l.left > 0
+	}
+	o.large = slices.Delete(o.large, i, i+1)
+	o.frames = append(o.frames, notice...)
+	o.signal()
+	return true
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"ursula/core/base/rpc"
@@ -109,4 +110,126 @@ func (t *Transport) serveStream(raw net.Conn, from string) {
 		service = nil // no service has this name
 	}
 	t.services.deliver(rpc.Service(service), newStream(raw, from))
+}
+
+// services are the listeners for streams, by name.
+type services struct {
+	mu        sync.Mutex
+	closed    bool
+	listeners map[rpc.Service]*listener
+}
+
+// Service returns a listener for the streams that peers open to a name. Their RemoteAddr is
+// an Addr. While a name has a listener, others for it are closed.
+func (t *Transport) Service(name rpc.Service) net.Listener {
+	s := &t.services
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := &listener{services: s, name: name, queue: make(chan net.Conn, streamQueue), done: make(chan struct{})}
+	l.addr = Addr(t.options.Identity().Node)
+	if s.closed || s.listeners[name] != nil {
+		l.closed = true
+		close(l.done)
+		return l
+	}
+	if s.listeners == nil {
+		s.listeners = map[rpc.Service]*listener{}
+	}
+	s.listeners[name] = l
+	return l
+}
+
+func (s *services) deliver(name rpc.Service, conn net.Conn) {
+	answer := byte(streamUnknown)
+	s.mu.Lock()
+	l := s.listeners[name]
+	s.mu.Unlock()
+	if l != nil {
+		if answer = streamBusy; len(l.queue) < cap(l.queue) {
+			answer = streamAccepted
+		}
+	}
+	_, err := conn.Write([]byte{answer})
+	_ = conn.SetDeadline(time.Time{})
+	if err != nil || answer != streamAccepted || !l.put(conn) {
+		_ = conn.Close()
+	}
+}
+
+func (s *services) close() {
+	s.mu.Lock()
+	s.closed = true
+	all := s.listeners
+	s.listeners = nil
+	s.mu.Unlock()
+	for _, l := range all {
+		_ = l.Close()
+	}
+}
+
+func (s *services) forget(l *listener) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.listeners[l.name] == l {
+		delete(s.listeners, l.name)
+	}
+}
+
+// listener implements net.Listener.
+type listener struct {
+	services *services
+	name     rpc.Service
+	addr     Addr
+	queue    chan net.Conn
+	done     chan struct{} // closed when closed is set
+
+	mu     sync.Mutex
+	closed bool
+}
+
+func (l *listener) put(conn net.Conn) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return false
+	}
+	select {
+	case l.queue <- conn:
+		return true
+	default:
+		return false
+	}
+}
+
+// Accept implements net.Listener.
+func (l *listener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.queue:
+		return conn, nil
+	case <-l.done:
+		return nil, fmt.Errorf("accept streams of service %q: %w", l.name, net.ErrClosed)
+	}
+}
+
+// Addr implements net.Listener: an Addr, this node's.
+func (l *listener) Addr() net.Addr { return l.addr }
+
+// Close implements net.Listener. It closes the streams that were not accepted.
+func (l *listener) Close() error {
+	l.services.forget(l)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return nil
+	}
+	l.closed = true
+	close(l.done)
+	for len(l.queue) > 0 {
+		select {
+		case conn := <-l.queue:
+			_ = conn.Close()
+		default:
+		}
+	}
+	return nil
 }

@@ -1,16 +1,153 @@
+// Package transport carries requests, notices and streams between nodes, which have ids. It
+// does not know what they mean, who is a member, or who leads.
+//
+// Two nodes have a connection for each Class in each direction. The side that dialed sends
+// requests, and the other side answers on the same connection. This is the way of a call:
+//
+//	Call ── Expect: an id ──> outbox ── flush: one write for all that wait ──> TLS, TCP ──.
+//	                                                                                     |
+//	.── Answered <── pending: who waits for the id <── read <── TCP ── outbox <──.       |
+//	|                                                                            |       |
+//	'─> Call returns                 Prompt, Later or Handler <── callServer <── read <──'
+//
+// Package infra/rpc/rafttransport sends requests of its own the same way, on connections of
+// ClassLog: Conn.Expect and Conn.Send on one side, HandleRaw on the other. Open and Service
+// give streams, on a connection of ClassBulk.
+//
+// Invariants:
+//   - An answer goes to the waiter for its id on its connection, or to nobody. A request that
+//     was cancelled, timed out, or was sent on an earlier connection gets no answer.
+//   - The goroutine that reads a connection never blocks. It refuses with Busy what it cannot
+//     hand over at once.
+//   - All that waits to be written has a bound, and so has the share of each channel.
+//   - Ordered messages of a channel arrive in the order in which they were sent.
+//   - A connection on which nothing arrives for Options.DeadAfter ends.
+//
+// DESIGN.md gives the reasons. Package wire has the bytes.
 package transport
 
 import (
+	"cmp"
 	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"ursula/core/base/rpc"
-
 	"ursula/core/base/backoff"
+	"ursula/core/base/rpc"
 	"ursula/infra/rpc/transport/nodetls"
+	"ursula/infra/rpc/transport/wire"
 )
+
+// Identity names a node: the id of its cluster, "" until it is part of one, its own id, and
+// the id of its data directory.
+type Identity = wire.Identity
+
+// Class is what a connection is for.
+type Class uint8
+
+// Classes of connections.
+const (
+	ClassLog  Class = 1 // Conn and HandleRaw
+	ClassCall Class = 2 // Call and Tell
+	ClassBulk Class = 3 // Open
+)
+
+// String implements fmt.Stringer.
+func (c Class) String() string {
+	switch c {
+	case ClassLog:
+		return "log"
+	case ClassCall:
+		return "call"
+	case ClassBulk:
+		return "bulk"
+	}
+	return "unknown"
+}
+
+// Options configure a transport. Identity and Admit are required, and Listener unless the
+// process is an edge.
+type Options struct {
+	// Identity is called for each handshake. The cluster may change once, when the node
+	// joins it. The node's id does not change.
+	Identity func() Identity
+	// Listener is closed by Close. nil means that no node can connect to this one.
+	Listener net.Listener
+	// Dial opens a connection to an address given to SetPeers. The default is TCP from the
+	// listener's own IP, so that peers see who dials.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Admit decides whether a node may connect. Both ends of a connection call it about the
+	// other one, before the first message. The text of its error reaches the side that
+	// dialed. Nodes of different clusters never connect. It is called concurrently.
+	Admit func(peer Identity, class Class) error
+	// Edges is what edges may ask of this node. By default it refuses them.
+	Edges EdgeRights
+	// TLS secures all connections. nil means no TLS.
+	TLS    *nodetls.Files
+	Logger *slog.Logger // slog.Default() when nil
+
+	// DeadAfter is how long a connection may be silent, and how long a handshake may take.
+	// The default is 3 s.
+	DeadAfter time.Duration
+}
+
+func (o Options) withDefaults() (Options, error) {
+	if o.Identity == nil || o.Admit == nil || o.Listener == nil && !IsEdge(o.Identity().Node) {
+		return o, errors.New("transport: Identity, Listener and Admit are required")
+	}
+	if o.Dial == nil {
+		o.Dial = dialFrom(o.local())
+	}
+	if o.Logger == nil {
+		o.Logger = slog.Default()
+	}
+	o.DeadAfter = cmp.Or(o.DeadAfter, 3*time.Second)
+	return o, nil
+}
+
+// local returns the address at which peers reach this node, nil if they cannot.
+func (o *Options) local() net.Addr {
+	if o.Listener == nil {
+		return nil
+	}
+	return o.Listener.Addr()
+}
+
+// Errors of requests.
+var (
+	// ErrUnreachable: the request was certainly not carried out, and will not be.
+	ErrUnreachable = rpc.ErrUnreachable
+	// ErrBusy is wrapped beside ErrUnreachable if the peer had no room.
+	ErrBusy = errors.New("peer is busy")
+	// ErrRefused is wrapped beside ErrUnreachable, with the reason, if one of the two nodes
+	// does not admit the other.
+	ErrRefused = errors.New("connection was refused")
+	// ErrLost: the request may have been carried out, or may still be. Its connection broke,
+	// or the caller stopped waiting.
+	ErrLost = errors.New("no answer")
+	// ErrTooLarge is wrapped beside ErrUnreachable if the payload is beyond MaxCall.
+	ErrTooLarge = errors.New("message is too large")
+	// ErrClosed is wrapped if the transport was closed.
+	ErrClosed = errors.New("transport is closed")
+)
+
+// RemoteError is the error of a peer's handler.
+type RemoteError struct{ Peer, Text string }
+
+// Error implements error.
+func (e *RemoteError) Error() string { return fmt.Sprintf("node %s: %s", e.Peer, e.Text) }
+
+func unreachable(cause error) error { return fmt.Errorf("%w: %w", ErrUnreachable, cause) }
+
+func lost(cause error) error { return fmt.Errorf("%w: %w", ErrLost, cause) }
+
+func refused(reason string) error { return fmt.Errorf("%w: %s", ErrRefused, reason) }
 
 // Transport is one node's connections to all its peers. Its methods may be called
 // concurrently.
@@ -109,4 +246,12 @@ func (t *Transport) pause(err error, d time.Duration) {
 	case <-timer.C:
 	case <-t.ctx.Done():
 	}
+}
+
+// FirstToExpire returns the certificate whose end will make peers refuse this node, nil without TLS.
+func (t *Transport) FirstToExpire() *x509.Certificate {
+	if t.certificates == nil {
+		return nil
+	}
+	return t.certificates.FirstToExpire()
 }
