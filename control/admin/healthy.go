@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode"
 
+	"ursula/control/compat"
 	"ursula/control/membership"
 	"ursula/control/placement"
 )
@@ -80,7 +81,7 @@ func ailing(m placement.MemberStatus, groups int) string {
 	switch {
 	case m.State != membership.Active && m.State != membership.Draining:
 		return fmt.Sprintf("is %s", m.State)
-	case m.Unfit != "" && m.Unfit != placement.StoreUnfit: // the latter as a member of an earlier release shows it
+	case compat.Unfit(m.Unfit) != "":
 		return fmt.Sprintf("is unfit: %s", m.Unfit)
 	case m.Votes < groups:
 		return fmt.Sprintf("is a voter of %d of %d groups", m.Votes, groups)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ursula/control/compat"
 	"ursula/control/placement"
 	"ursula/control/placement/reconciler"
 	"ursula/core/base/rpc"
@@ -125,7 +126,7 @@ func serveMetadata(mux rpc.Mux, next func(context.Context, string, uint64) ([]by
 
 // serveReports describes this member to other members, and the cluster to edges.
 func serveReports(mux rpc.Mux, r *reconciler.Reconciler) {
-	mux.Handle(rpc.Report, func(context.Context, string, []byte) ([]byte, error) { return r.Report().Encode() })
+	mux.Handle(rpc.Report, func(context.Context, string, []byte) ([]byte, error) { return compat.Report(r.Report()).Encode() })
 	statusCall.Handle(mux, func(context.Context, string, rpc.None) (placement.Status, error) { return r.Status(), nil })
 }
 
@@ -138,7 +139,9 @@ func (r reporters) Report(ctx context.Context, id string) (placement.Report, err
 	if err != nil {
 		return placement.Report{}, err
 	}
-	return placement.DecodeReport(answer)
+	report, err := placement.DecodeReport(answer)
+	report.Unfit = compat.Unfit(report.Unfit)
+	return report, err
 }
 
 // handOverTimeout bounds the wait for the node that drives a subscription.

@@ -18,8 +18,9 @@
 //   - an empty node founds a cluster only together with all its peers, when all of
 //     them are empty and say the same. If it hears of a cluster, it joins or ends.
 //
-// Everything here is pure. The package does not know how nodes talk, where the
-// record is kept, or what a group is.
+// Everything here is pure, except that Hello.Exchange makes a call. The package does not know
+// where the record is kept, or what a group is. Package memberlist stores it; that is separate
+// because it also stores the placement, whose package imports this one.
 package membership
 
 import (

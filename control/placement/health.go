@@ -53,17 +53,13 @@ type Stored struct {
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
 }
 
-// StoreUnfit is what members of earlier releases are told instead of a Health that they cannot
-// read. Without it they would hand leaderships back to a member that has just given them away.
-const StoreUnfit = "its object store fails or has just recovered"
-
-// avoided reports whether a member should not get leaderships because of its store. Only a shared
+// Avoided reports whether a member should not get leaderships because of its store. Only a shared
 // store counts: without one, a leader also writes cold objects to the disks of the others.
-func avoided(c Cold, h Health) bool {
+func Avoided(c Cold, h Health) bool {
 	return c.Store != "" && (h.Store == StoreFailing || h.Store == StoreRecovering)
 }
 
-func (m Member) avoided() bool { return avoided(m.Cold, m.Health) }
+func (m Member) avoided() bool { return Avoided(m.Cold, m.Health) }
 
 func (m Member) storeFails() bool { return m.avoided() && m.Health.Store == StoreFailing }
 

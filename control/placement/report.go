@@ -89,9 +89,6 @@ type encodedReport struct {
 
 // Encode returns the report as JSON (docs/formats/control.md).
 func (r Report) Encode() ([]byte, error) {
-	if r.Unfit == "" && avoided(r.Cold, r.Health) {
-		r.Unfit = StoreUnfit
-	}
 	return json.Marshal(encodedReport{reportFormat, r})
 }
 
@@ -106,9 +103,6 @@ func DecodeReport(data []byte) (Report, error) {
 	}
 	if r.Format != reportFormat {
 		return Report{}, fmt.Errorf("%w: format %d", ErrReport, r.Format)
-	}
-	if r.Unfit == StoreUnfit {
-		r.Unfit = "" // Health says it more exactly
 	}
 	return r.Report, nil
 }

@@ -35,7 +35,6 @@ const (
 	StoreVerified   = placement.StoreVerified
 	StoreFailing    = placement.StoreFailing
 	StoreRecovering = placement.StoreRecovering
-	StoreUnfit      = placement.StoreUnfit
 	AddLearner      = placement.AddLearner
 	Promote         = placement.Promote
 	Remove          = placement.Remove

@@ -1,4 +1,4 @@
-package placement_test
+package compat
 
 import (
 	"encoding/json"
@@ -14,13 +14,13 @@ func TestEarlierReleasesSeeAnAvoidedMemberAsUnfit(t *testing.T) {
 		state       placement.StoreState
 		unfit, seen string
 	}{
-		{"s3://bucket", placement.StoreFailing, "", placement.StoreUnfit},
-		{"s3://bucket", placement.StoreRecovering, "", placement.StoreUnfit},
+		{"s3://bucket", placement.StoreFailing, "", storeUnfit},
+		{"s3://bucket", placement.StoreRecovering, "", storeUnfit},
 		{"s3://bucket", placement.StoreFailing, "disk is full", "disk is full"},
 		{"s3://bucket", placement.StoreVerified, "", ""},
 		{"", placement.StoreFailing, "", ""},
 	} {
-		data, err := placement.Report{Unfit: row.unfit, Cold: placement.Cold{Store: row.store}, Health: placement.Health{Store: row.state}}.Encode()
+		data, err := Report(placement.Report{Unfit: row.unfit, Cold: placement.Cold{Store: row.store}, Health: placement.Health{Store: row.state}}).Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -28,7 +28,7 @@ func TestEarlierReleasesSeeAnAvoidedMemberAsUnfit(t *testing.T) {
 		if err := json.Unmarshal(data, &earlier); err != nil || earlier.Unfit != row.seen {
 			t.Errorf("%+v: an earlier release reads %q, %v", row, earlier.Unfit, err)
 		}
-		if r, err := placement.DecodeReport(data); err != nil || r.Unfit != row.unfit || r.Health.Store != row.state {
+		if r, err := placement.DecodeReport(data); err != nil || Unfit(r.Unfit) != row.unfit || r.Health.Store != row.state {
 			t.Errorf("%+v: this release reads %+v, %v", row, r, err)
 		}
 	}
