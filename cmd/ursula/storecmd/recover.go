@@ -16,12 +16,14 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/core/node"
 	"ursula/core/node/restore"
-	"ursula/core/storage/vfs"
 )
 
 // NewRecover returns `recover`.
-func NewRecover() *cobra.Command {
-	var r recovery
+func NewRecover() *cobra.Command { return thisMachine().Recover() }
+
+// Recover returns `recover` for a machine.
+func (m Machine) Recover() *cobra.Command {
+	r := recovery{restoration: restoration{Machine: m}}
 	cmd := &cobra.Command{
 		Use:   "recover --data DIR [--data DIR]...",
 		Short: "Create the first node of a new cluster from surviving data directories",
@@ -61,7 +63,7 @@ func (r *recovery) run(cmd *cobra.Command) error {
 	}
 	var named []coldstore.Description
 	for _, dir := range r.old {
-		s, err := openSurvivor(cmd.Context(), dir, r.noStore)
+		s, err := r.openSurvivor(cmd.Context(), dir, r.noStore)
 		if err != nil {
 			return err
 		}
@@ -130,13 +132,13 @@ type survivor struct {
 }
 
 // openSurvivor opens a data directory. With localOnly it does not use former stores in S3.
-func openSurvivor(ctx context.Context, dir string, localOnly bool) (*survivor, error) {
-	opened, err := node.OpenSurvivor(vfs.OS{}, dir)
+func (m Machine) openSurvivor(ctx context.Context, dir string, localOnly bool) (*survivor, error) {
+	opened, err := node.OpenSurvivor(m.FS, dir)
 	if err != nil {
 		return nil, err
 	}
 	s := &survivor{Survivor: restore.Survivor{Survivor: opened}, directories: []string{dir}}
-	if err := s.openStores(ctx, localOnly); err != nil {
+	if err := s.openStores(ctx, m, localOnly); err != nil {
 		s.close()
 		return nil, err
 	}
@@ -144,8 +146,8 @@ func openSurvivor(ctx context.Context, dir string, localOnly bool) (*survivor, e
 }
 
 // openStores opens the places other than the manifest's store where the node may have cold objects.
-func (s *survivor) openStores(ctx context.Context, localOnly bool) error {
-	history, err := coldstore.OpenHistory(vfs.OS{}, filepath.Join(s.Dir, coldstore.HistoryFile))
+func (s *survivor) openStores(ctx context.Context, m Machine, localOnly bool) error {
+	history, err := coldstore.OpenHistory(m.FS, filepath.Join(s.Dir, coldstore.HistoryFile))
 	if err != nil {
 		return err
 	}
@@ -162,10 +164,10 @@ func (s *survivor) openStores(ctx context.Context, localOnly bool) error {
 	}
 	for _, d := range others {
 		dir, local := strings.CutPrefix(d.URL, "dir:")
-		if _, err := (vfs.OS{}).List(dir); d.URL == "" || !local && localOnly || local && errors.Is(err, fs.ErrNotExist) {
+		if _, err := m.FS.List(dir); d.URL == "" || !local && localOnly || local && errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		store, err := coldstore.OpenForReading(ctx, d)
+		store, err := m.OpenForReading(ctx, d)
 		if err != nil {
 			return fmt.Errorf("%s: %w", d, err)
 		}

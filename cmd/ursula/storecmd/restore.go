@@ -4,6 +4,7 @@
 package storecmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -24,9 +25,20 @@ import (
 	"ursula/core/storage/vfs"
 )
 
+// Machine is the disk and the object stores on which `restore` and `recover` work.
+type Machine struct {
+	FS                   vfs.FS
+	Open, OpenForReading func(context.Context, coldstore.Description) (coldstore.Store, error)
+}
+
+func thisMachine() Machine { return Machine{vfs.OS{}, coldstore.Open, coldstore.OpenForReading} }
+
 // NewRestore returns `restore`.
-func NewRestore() *cobra.Command {
-	r := restoration{dir: config.Default().Data, nodeID: config.Default().Cluster.NodeID}
+func NewRestore() *cobra.Command { return thisMachine().Restore() }
+
+// Restore returns `restore` for a machine.
+func (m Machine) Restore() *cobra.Command {
+	r := restoration{Machine: m, dir: config.Default().Data, nodeID: config.Default().Cluster.NodeID}
 	cmd := &cobra.Command{
 		Use:   "restore --from STORE",
 		Short: "Create the first node of a new cluster from an object store",
@@ -58,6 +70,7 @@ heartbeat. With --to, the new cluster continues in another store, and the old on
 
 // restoration is the arguments that `restore` and `recover` share.
 type restoration struct {
+	Machine
 	from, to    string
 	dir, nodeID string // of the new node
 	dryRun      bool
@@ -98,9 +111,9 @@ func (r *restoration) restore(cmd *cobra.Command, source coldstore.Description) 
 	var from objstore.Conditional
 	var store coldstore.Store // of the new node
 	if source.URL != "" {
-		open := coldstore.OpenForReading
+		open := r.OpenForReading
 		if target == source && !r.dryRun {
-			open = coldstore.Open
+			open = r.Open
 			r.options.Force = r.options.Force || !source.Shared() // the lock on a directory shows that its node has stopped
 		}
 		if store, err = open(cmd.Context(), source); err != nil {
@@ -110,9 +123,9 @@ func (r *restoration) restore(cmd *cobra.Command, source coldstore.Description) 
 		from = store
 	}
 	if target != source {
-		open := coldstore.Open
+		open := r.Open
 		if r.dryRun {
-			open = coldstore.OpenForReading
+			open = r.OpenForReading
 		}
 		if store, err = open(cmd.Context(), target); err != nil {
 			return err
@@ -195,12 +208,12 @@ func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, sou
 // without --cold finds the objects. store is nil if the objects go into the directory itself.
 func (r *restoration) newNode(target coldstore.Description, store coldstore.Store) node.Options {
 	return node.Options{
-		FS: vfs.OS{}, Dir: r.dir, NodeID: r.nodeID, Watermarks: cold.Watermarks{Flush: 1 << 40, Evict: 2 << 40, Reject: 4 << 40},
+		FS: r.FS, Dir: r.dir, NodeID: r.nodeID, Watermarks: cold.Watermarks{Flush: 1 << 40, Evict: 2 << 40, Reject: 4 << 40},
 		Objects: func() (node.Objects, error) {
 			if store == nil {
-				return dirstore.Open(dirstore.Options{FS: vfs.OS{}, Dir: filepath.Join(r.dir, coldDir)})
+				return dirstore.Open(dirstore.Options{FS: r.FS, Dir: filepath.Join(r.dir, coldDir)})
 			}
-			history, err := coldstore.OpenHistory(vfs.OS{}, filepath.Join(r.dir, coldstore.HistoryFile))
+			history, err := coldstore.OpenHistory(r.FS, filepath.Join(r.dir, coldstore.HistoryFile))
 			if err != nil {
 				return nil, err
 			}
