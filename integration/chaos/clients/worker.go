@@ -20,7 +20,7 @@ const (
 	// politeness is the mean pause after a 503, which asks for one.
 	politeness = 200 * time.Millisecond
 	// recovery is how long a cluster may take to serve everything again after its last fault.
-	recovery = 40 * time.Second
+	recovery = 30 * time.Second
 )
 
 // worker asks one thing after the other.
