@@ -97,6 +97,9 @@ func (s *Server) Start() {
 func (p *process) run(ctx context.Context, settings config.Config) {
 	s, c := p.server, p.server.cluster
 	open := func(ctx context.Context, d coldstore.Description) (coldstore.Store, error) {
+		if !d.Shared() {
+			return openDirectory(p.disk, d, false)
+		}
 		store, err := c.OpenStore(ctx, d)
 		return remoteStore{store, d.URL, p}, err
 	}

@@ -1,0 +1,109 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ursula/integration/chaos/clients"
+	"ursula/integration/wire"
+)
+
+// lie changes the answers to some requests, and names the surprise that the clients must report.
+type lie struct {
+	request  string // matches the method and the URL
+	from, to string // a pattern in the status and the body, which are joined by a space, and its replacement
+	surprise string
+}
+
+func lies() []lie {
+	return []lie{
+		{`GET .*/bootstrap/records$`, `\r\n\r\n(\d)`, "\r\n\r\n9$1", "the parts are"},
+		{`GET .*/records\?record=`, `^200 \d+\n`, "200 ", "want the records"},
+		{`GET .*/records\?record=`, `^410`, "200", "want status 410"},
+		{`POST .*/records$`, `^403`, "200", "want status 403"},
+		{`POST .*/records$`, `^412`, "204", "want status 412"},
+		{`PUT .*/records-fork/\d*[13579]$`, `^201`, "410", "during a trim"},
+		{`GET .*/account-\d+$`, `"appends_total":`, `"appends_total":1`, "the usage is"},
+		{`PUT .*/account-\d+/4$`, `^429`, "201", "reached max_streams"},
+		{`POST .*/account-\d*[02468]/0$`, `^200`, "429", "the bucket uses"},
+		{`GET .*/subscriptions/`, `"acked_offset":"0`, `"acked_offset":"1`, "the link is"},
+		{`POST .*/claim$`, `"generation":\d*[05],`, `"generation":1,`, "was claimed before"},
+		{`POST .*/release$`, `(?s)^409.*`, "204 ", "want the refusal of an old lease"},
+		{`GET .*/streams\?`, `"lasting/2"`, `"lasting/0"`, "lists"},
+		{`HEAD .*/lasting/0$`, `^200`, "503", "unavailable"},
+		{request: `GET .*/watched\?live=sse`, surprise: "stalled"},
+	}
+}
+
+// liar is a transport that tells all lies.
+type liar struct{ http.RoundTripper }
+
+func (l liar) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := l.RoundTripper.RoundTrip(request)
+	for _, lie := range lies() {
+		if matches, _ := regexp.MatchString(lie.request, request.Method+" "+request.URL.String()); err != nil || !matches {
+			continue
+		}
+		if lie.from == "" {
+			response.Body = withoutEvents{response.Body}
+			continue
+		}
+		body, _ := io.ReadAll(response.Body) // a short body is one more lie
+		response.Body.Close()
+		told := regexp.MustCompile(lie.from).ReplaceAll(fmt.Appendf(nil, "%d %s", response.StatusCode, body), []byte(lie.to))
+		_, err = fmt.Sscan(string(told[:3]), &response.StatusCode)
+		response.Body = io.NopCloser(bytes.NewReader(told[4:]))
+	}
+	return response, err
+}
+
+// withoutEvents passes the heartbeats of a live read on, and drops the events that have data.
+type withoutEvents struct{ io.ReadCloser }
+
+func (w withoutEvents) Read(p []byte) (int, error) {
+	for {
+		if n, err := w.ReadCloser.Read(p); err != nil || !bytes.Contains(p[:n], []byte("event: data")) {
+			return n, err
+		}
+	}
+}
+
+// TestWrongAnswersAreReported shows that the checks which the clients make themselves can fail. Package
+// linear tests those of the history.
+func TestWrongAnswersAreReported(t *testing.T) {
+	t.Parallel()
+	p := NewPlan(1, time.Hour)
+	p.Nodes, p.Edges, p.Config.Groups = 1, 0, 1
+	Run(t, p, func(c *Cluster) error {
+		if err := c.Start(context.Background()); err != nil {
+			return err
+		}
+		node := wire.Over(c.Nodes()[0].URL(), liar{c.Client().Transport})
+		crowd := clients.NewWith(clients.Options{Seed: 1, Nodes: []*wire.Client{node}, Quiet: time.Second})
+		if err := crowd.Prepare(context.Background()); err != nil {
+			return err
+		}
+		crowd.Healthy(true)
+		missed := lies()
+		for end := time.Now().Add(p.Length); len(missed) > 0 && time.Now().Before(end); {
+			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+			crowd.Run(ctx)
+			cancel()
+			_, surprises := crowd.History()
+			reported := strings.Join(surprises, "\n")
+			missed = slices.DeleteFunc(missed, func(l lie) bool { return strings.Contains(reported, l.surprise) })
+		}
+		if len(missed) > 0 {
+			return fmt.Errorf("not reported: %q", missed)
+		}
+		return nil
+	})
+}

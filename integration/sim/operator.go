@@ -1,0 +1,232 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"ursula/cmd/ursula/config"
+	"ursula/control/admin"
+	"ursula/control/membership"
+	"ursula/core/storage/vfs"
+	"ursula/integration/wire"
+)
+
+// operatorPatience is how long a change of the cluster may take. Faults may delay it.
+const operatorPatience = 6 * time.Minute
+
+// Wire returns a client of the server with connections of its own.
+func (s *Server) Wire() *wire.Client { return wire.Over(s.URL(), s.cluster.Client().Transport) }
+
+// Peer returns the node as the admin API names it.
+func (s *Server) Peer() membership.Peer {
+	return membership.Peer{ID: s.ID, Address: s.address(clusterPort)}
+}
+
+// SetPeers sets the nodes that the server contacts at its next start. A node without any is standalone.
+func (s *Server) SetPeers(peers ...*Server) {
+	var named, addresses []string
+	for _, p := range peers {
+		named, addresses = append(named, p.ID+"="+p.Peer().Address), append(addresses, p.Peer().Address)
+	}
+	switch cluster := &s.Config.Cluster; {
+	case s.edge:
+		s.Config.Nodes = strings.Join(addresses, ",")
+	case len(peers) == 0:
+		cluster.Listen, cluster.Peers = "", ""
+	default:
+		cluster.Listen, cluster.Peers = s.Peer().Address, config.Peers(strings.Join(named, ","))
+	}
+}
+
+// Isolate cuts the server off from the other servers until heal is called. Clients still reach it.
+func (c *Cluster) Isolate(s *Server) (heal func()) {
+	c.Logf("%s is isolated", s)
+	remove := c.network.add(rule{hold: true, match: func(from, to netip.Addr) bool {
+		return (from == s.ip || to == s.ip) && from != c.clients.ip && to != c.clients.ip
+	}})
+	return func() { remove() }
+}
+
+// secret returns the admin secret from the first of the nodes that has one on its disk.
+func secret(nodes []*Server) string {
+	for _, s := range nodes {
+		if content, err := vfs.ReadFile(s.FS(), s.Config.Data+"/admin-secret", 1<<10); err == nil {
+			return strings.TrimSpace(string(content))
+		}
+	}
+	return ""
+}
+
+// Admin returns a client of the admin API of the given nodes, or else of all.
+func (c *Cluster) Admin(nodes ...*Server) *admin.Client {
+	if len(nodes) == 0 {
+		nodes = c.Nodes()
+	}
+	var urls []string
+	for _, s := range nodes {
+		urls = append(urls, s.AdminURL())
+	}
+	client, err := admin.NewClient(secret(nodes), urls...)
+	if err != nil {
+		panic(err) // the URLs are valid
+	}
+	return client
+}
+
+// persist repeats a step until it succeeds, as an operator does during faults.
+func (c *Cluster) persist(what string, step func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), operatorPatience)
+	defer cancel()
+	for {
+		err := step(ctx)
+		if err == nil {
+			return nil
+		}
+		if c.Failed() || !sleep(ctx, time.Second) {
+			return fmt.Errorf("%s: %w", what, err)
+		}
+	}
+}
+
+// Await waits until the status of the given nodes, or else of any, shows the goal.
+func (c *Cluster) Await(goal admin.Goal, nodes ...*Server) error {
+	return c.persist("wait for the cluster", func(ctx context.Context) error {
+		status, err := c.Admin(nodes...).Status(ctx)
+		if err != nil {
+			return err
+		}
+		if reached, progress := goal(status); !reached {
+			return errors.New(progress)
+		}
+		return nil
+	})
+}
+
+// AwaitHealthy waits until every group has all its replicas, and all have caught up.
+func (c *Cluster) AwaitHealthy() error { return c.Await(admin.Healthy) }
+
+// change asks the nodes other than s for a change of the members. It returns the version of the member list.
+func (c *Cluster) change(what string, s *Server, ask func(context.Context, *admin.Client) (uint64, error)) (list uint64, err error) {
+	c.Logf("operator: %s %s", what, s)
+	err = c.persist(what+" "+s.ID, func(ctx context.Context) (err error) {
+		list, err = ask(ctx, c.Admin(c.others(s)...))
+		return err
+	})
+	return list, err
+}
+
+func (c *Cluster) others(s *Server) []*Server {
+	return slices.DeleteFunc(c.Nodes(), func(other *Server) bool { return other == s })
+}
+
+// AddMember lets a stopped node with an empty disk join, and waits until it is active.
+func (c *Cluster) AddMember(s *Server) error {
+	list, err := c.change("add", s, func(ctx context.Context, a *admin.Client) (uint64, error) { return a.Add(ctx, s.Peer()) })
+	if err != nil {
+		return err
+	}
+	s.Start()
+	return c.Await(admin.Joined(s.ID, list), c.others(s)...)
+}
+
+// RemoveMember lets a node leave, whether it runs or not, and waits until it is not a member.
+func (c *Cluster) RemoveMember(s *Server) error {
+	list, err := c.change("remove", s, func(ctx context.Context, a *admin.Client) (uint64, error) {
+		list, err := a.Remove(ctx, s.ID)
+		if err != nil && strings.Contains(err.Error(), "is not a member") { // an earlier attempt has removed it
+			err = nil
+		}
+		return list, err
+	})
+	if err != nil {
+		return err
+	}
+	return c.Await(admin.Left(s.ID, list), c.others(s)...)
+}
+
+// ReplaceDisk gives a member an empty disk, starts it, and waits until it is active again. It calls
+// started once the node runs.
+func (c *Cluster) ReplaceDisk(s *Server, started func()) error {
+	s.Wipe()
+	s.SetPeers(c.Nodes()...)
+	list, err := c.change("replace", s, func(ctx context.Context, a *admin.Client) (uint64, error) { return a.Replace(ctx, s.ID, s.Peer()) })
+	if err != nil {
+		return err
+	}
+	s.Start()
+	started()
+	return c.Await(admin.Replaced(s.ID, s.ID, list), c.others(s)...)
+}
+
+// CompareReplicas returns an error unless all running voters of each group have the same digest.
+func (c *Cluster) CompareReplicas() error {
+	var differ error
+	err := c.persist("compare the replicas", func(ctx context.Context) error {
+		status, err := c.Admin().Status(ctx)
+		for _, g := range status.Groups {
+			var voters []*admin.Client
+			for _, s := range c.Nodes() {
+				if s.Running() && slices.Contains(g.Voters, s.ID) {
+					voters = append(voters, c.Admin(s))
+				}
+			}
+			if len(voters) == 0 {
+				return fmt.Errorf("no voter of group %d is known", g.ID)
+			}
+			limited, cancel := context.WithTimeout(ctx, 10*time.Second)
+			comparison := admin.Verify(limited, g.ID, voters)
+			cancel()
+			switch comparison.Verdict {
+			case admin.Differ:
+				differ = fmt.Errorf("%v: %+v", comparison, comparison.Digests)
+			case admin.Undecided:
+				return errors.New(comparison.String())
+			}
+		}
+		return err
+	})
+	return errors.Join(differ, err)
+}
+
+// CreateBackup creates a named backup and waits until it is complete.
+func (c *Cluster) CreateBackup(name string) error {
+	request := time.Now().UTC().Format("20060102T150405Z-") + name
+	return c.changeBackup("create", name, admin.Backup.Complete, func(ctx context.Context) error {
+		return c.Admin().CreateBackup(ctx, name, request)
+	})
+}
+
+// DeleteBackup deletes a named backup and waits until it is gone.
+func (c *Cluster) DeleteBackup(name string) error {
+	return c.changeBackup("delete", name, func(b admin.Backup) bool { return b.Name == "" }, func(ctx context.Context) error {
+		err := c.Admin().DeleteBackup(ctx, name)
+		if p, ok := errors.AsType[*admin.Problem](err); ok && p.Status == 404 { // an earlier attempt has deleted it
+			return nil
+		}
+		return err
+	})
+}
+
+func (c *Cluster) changeBackup(verb, name string, reached func(admin.Backup) bool, ask func(context.Context) error) error {
+	what := verb + " the backup " + name
+	c.Logf("operator: %s", what)
+	if err := c.persist(what, ask); err != nil {
+		return err
+	}
+	return c.persist(what, func(ctx context.Context) error {
+		all, err := c.Admin().Backups(ctx)
+		var found admin.Backup
+		if i := slices.IndexFunc(all, func(b admin.Backup) bool { return b.Name == name }); i >= 0 {
+			found = all[i]
+		}
+		if err == nil && (!reached(found) || verb == "create" && found.Name == "") {
+			err = fmt.Errorf("it is %+v", found)
+		}
+		return err
+	})
+}

@@ -1,0 +1,164 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/integration/chaos/clients"
+	"ursula/integration/linear"
+	"ursula/integration/wire"
+)
+
+const (
+	// calm is longer than the clients allow for a recovery. After that, every request must be answered.
+	calm = 35 * time.Second
+	// donePrefix begins the names of the statistics that count the clients' successes.
+	donePrefix = "client: "
+	// webhookPort is on the clients' machine.
+	webhookPort = 8080
+)
+
+// simulate runs the clients, the faults and the operator on a started cluster. Then it checks the
+// replicas, the object store and a restored or recovered node, and registers the check of the history.
+func simulate(c *Cluster) error {
+	l, err := newLoad(c)
+	if err != nil {
+		return err
+	}
+	defer l.record()
+	setup, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if err := l.Prepare(setup); err != nil {
+		return err
+	}
+	op := newOperator(c, l)
+	if l.run(op); c.Failed() {
+		return nil
+	}
+	ending, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
+	defer cancel()
+	if err := l.Finish(ending); err != nil {
+		return err
+	}
+	return op.finish(ending)
+}
+
+// load is the clients of a simulation.
+type load struct {
+	*clients.Crowd
+	cluster *Cluster
+	steps   int // of a burst
+	serving atomic.Pointer[[]*Server]
+
+	mu         sync.Mutex
+	disturbers map[string]bool
+}
+
+func newLoad(c *Cluster) (*load, error) {
+	r := c.Plan.Rand("workload")
+	l := &load{cluster: c, steps: pick(r, 15, 30, 60), disturbers: map[string]bool{}}
+	l.serve(c.Servers())
+	o := clients.Options{
+		Seed: c.Plan.Seed, Skew: c.Plan.Skew, Quiet: pick(r, 15*time.Second, 30*time.Second),
+		Webhook: fmt.Sprint("http://127.0.0.1:", webhookPort),
+	}
+	for slot := range len(c.Servers()) + min(c.Plan.Nodes-1, 1) { // one node may join
+		o.Nodes = append(o.Nodes, wire.Over("http://slot", router{l, slot, c.Client().Transport.(*http.Transport)}))
+	}
+	l.Crowd = clients.NewWith(o)
+	endpoint, err := c.Listen(webhookPort)
+	if err == nil {
+		go http.Serve(endpoint, l.Receiver()) // until the cluster closes
+	}
+	return l, err
+}
+
+// serve sets the servers that the clients use.
+func (l *load) serve(servers []*Server) {
+	l.cluster.Logf("the clients' nodes 1, 2, ... are %v, and so on from the first", servers)
+	l.serving.Store(&servers)
+}
+
+// router sends requests to the server that is in one slot at the moment, so the members can change.
+type router struct {
+	load *load
+	slot int
+	*http.Transport
+}
+
+func (r router) RoundTrip(request *http.Request) (*http.Response, error) {
+	servers := *r.load.serving.Load()
+	request = request.Clone(request.Context())
+	request.URL.Host = servers[r.slot%len(servers)].address(publicPort)
+	return r.Transport.RoundTrip(request)
+}
+
+// disturb notes whether the faults or the operator disturb the cluster, and starts a burst of requests.
+func (l *load) disturb(who string, disturbing bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.disturbers[who] = true; !disturbing {
+		delete(l.disturbers, who)
+	}
+	l.Healthy(len(l.disturbers) == 0)
+	l.Burst(l.steps)
+}
+
+// run returns when the faults and the operator have ended, and the clients have used the healthy cluster.
+func (l *load) run(op *operator) {
+	c := l.cluster
+	working, stop := context.WithCancel(context.Background())
+	var work, trouble sync.WaitGroup
+	work.Go(func() { l.Run(working) })
+	faulty, cancel := context.WithTimeout(context.Background(), c.Plan.Length)
+	defer cancel()
+	trouble.Go(func() { c.InjectFaults(faulty, func(healthy bool) { l.disturb("faults", !healthy) }) })
+	trouble.Go(func() { op.run(faulty) })
+	trouble.Wait()
+	if !c.Failed() {
+		l.disturb("faults", false)
+		time.Sleep(calm)
+		l.Burst(2 * l.steps)
+		time.Sleep(calm)
+	}
+	stop()
+	work.Wait()
+}
+
+// record counts the clients' successes, and registers the check of their history.
+func (l *load) record() {
+	c := l.cluster
+	for kind, n := range l.Done() {
+		c.Count(donePrefix+kind, n)
+	}
+	h, surprises := l.History()
+	c.Count("operations in histories", len(h.Ops))
+	c.After(func() error {
+		verdict := linear.Judge(h, 20*time.Second)
+		c.Count("streams whose search timed out", len(verdict.Undecided))
+		var problems []string
+		for _, fault := range verdict.Faults {
+			problems = append(problems, fault.String())
+		}
+		if problems = slices.Concat(problems, surprises); len(problems) == 0 && !c.Failed() {
+			return nil
+		}
+		file, err := os.Create(filepath.Join(c.Dir, "history.jsonl"))
+		if err == nil {
+			err = errors.Join(h.Write(file), file.Close())
+		}
+		if len(problems) == 0 {
+			return err
+		}
+		return errors.Join(err, fmt.Errorf("%d problems in the history:\n%s", len(problems), strings.Join(problems[:min(len(problems), 20)], "\n")))
+	})
+}
