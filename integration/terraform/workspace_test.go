@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -79,20 +78,6 @@ func archive(t *testing.T, program string) string {
 func (w *workspace) copyModules() {
 	w.t.Helper()
 	w.shell(`cd "$1" && git ls-files -z --cached --others --exclude-standard terraform | xargs -0 cp --parents -t "$2"`, source(w.t), w.top)
-}
-
-// attachProvider starts the AWS provider of the mirror once, for all later commands. Otherwise each
-// command would compute the checksum of its 1.3 GB, and start it several times.
-func (w *workspace) attachProvider() {
-	w.t.Helper()
-	cmd := exec.Command(installed(w.t, "tools/plugins/*/hashicorp/aws/*/*/terraform-provider-aws*"), "-debug")
-	sockets, err := os.MkdirTemp("", "provider-") // short enough for the name of a socket
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	w.t.Cleanup(func() { os.RemoveAll(sockets) })
-	cmd.Dir, cmd.Env = w.dir, append(slices.Clone(w.env), "TMPDIR="+sockets, "TF_LOG_SDK=off", "TF_LOG_PROVIDER=off", "TF_LOG_PROVIDER_AWS=off")
-	w.env = append(w.env, "TF_REATTACH_PROVIDERS="+serve(w.t, cmd, `TF_REATTACH_PROVIDERS='(.*)'`))
 }
 
 // in returns the workspace for a subtest.
