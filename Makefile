@@ -12,17 +12,20 @@ RUST_PEER_VERSION := 0.1.5
 RUST_PEER := $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-streams-server
 PYTHON_DIR := integration/client/python_modules
 
-# Packages that start real servers. All others are unit tests.
-PROOFS := ./integration/conformance ./integration/client ./integration/crash \
-          ./integration/peers ./integration/hostile ./integration/lifecycle ./integration/earlier ./integration/cluster ./integration/chaos ./integration/front ./integration/cdn ./integration/dist \
-          ./integration/terraform ./integration/agent ./integration/lambda ./integration/recovery ./integration/matrix
-UNITS = $(filter-out $(PROOFS:./%=ursula/%),$(shell go list ./...))
+# Packages below integration that start real processes, the slowest first.
+E2E := cluster client crash agent hostile conformance chaos manual recovery lifecycle matrix lambda cdn peers earlier front
+UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist terraform sim),$(shell go list ./...))
 
-# Packages whose tests run in bubbles of virtual time. The race detector of Go 1.26
-# crashes (a nil slot in __tsan::SlotLock) when timers of one bubble fire on two threads
-# at once, because they share one race context. With one thread that cannot happen, and
-# the detector still sees every unordered access.
-BUBBLES = $(shell grep -rl --include='*_test.go' testing/synctest core control edge infra 2>/dev/null | xargs -n1 dirname | sort -u | sed 's|^|ursula/|')
+# using prints the packages of UNITS in which a file matches a pattern.
+using = $(filter $(UNITS),$(shell git grep -lE '$(1)' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|ursula/|'))
+
+# Packages that start goroutines or share memory. The race detector can find nothing in the others.
+CONCURRENT = $(call using,^\s*go |\.Go\(|"sync|synctest|net/http)
+
+# Packages whose tests use virtual time. The race detector of Go 1.26 crashes (a nil slot in
+# __tsan::SlotLock) when timers of one bubble fire on two threads at once, because they share one
+# race context. With one thread that cannot happen, and it still sees every unordered access.
+BUBBLES = $(call using,testing/synctest)
 
 # The version of the program, and of the files of a release: the git tag without its v, such
 # as 0.9.0; between two tags also the commit; `make dist VERSION=...` for another.
@@ -34,12 +37,13 @@ LINK_VERSION = -X ursula/cmd/ursula/release.version=$(VERSION)
 DIST := $(CURDIR)/dist
 DIST_PROGRAMS := $(foreach program,ursula ursula-lambda,$(foreach arch,amd64 arm64,$(CURDIR)/bin/linux-$(arch)/$(program)))
 
-FUZZ_TIME ?= 3s
-PROVE := URSULA_TEST_BINARY=$(BINARY) go test -count=1 -v
+# `make lint` runs go vet. Tests allocate much and keep little, so they collect garbage less often.
+UNIT := GOGC=400 go test -vet=off
+PROVE := URSULA_TEST_BINARY=$(BINARY) go test -vet=off -count=1
 
 .PHONY: help
 help: ## print the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9%-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## build bin/ursula
@@ -72,22 +76,52 @@ dist: $(DIST_PROGRAMS) ## build the files of a release in ./dist: programs, imag
 $(DIST_PROGRAMS): $(CURDIR)/bin/linux-%:
 	CGO_ENABLED=0 GOOS=linux GOARCH=$(*D) go build -trimpath -buildvcs=false -tags lambda.norpc -ldflags '-s -w $(LINK_VERSION)' -o $@ ./cmd/$(*F)
 
+.PHONY: check
+check: ## lint, and run the unit tests with fewer random seeds: before each commit
+	@MAKE=$(MAKE) integration/stages.sh lint test-short
+
+# The tests on real processes have deadlines, so they start when the CPU-bound stages are done.
 .PHONY: test
-test: ## run all tests, the fastest first, and print a summary
-	@MAKE=$(MAKE) integration/stages.sh build lint test-unit system-packages node-modules python-modules test-monitoring \
-	    lint-new test-terraform test-dist test-lifecycle test-lambda test-conformance test-client test-cdn test-peers test-hostile test-race \
-	    fuzz-short test-crash test-cluster test-recovery test-agent test-chaos
+test: ## install what is missing, run all tests, and print a summary
+	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' 'terraform-tools node-modules python-modules' -- \
+	    'test-terraform test-dist' 'lint lint-new test-monitoring test-unit test-sim test-race fuzz' -- \
+	    'test-e2e test-e2e-race'
+
+.PHONY: test-long
+test-long: ## the tests on real processes with all repetitions and deployments, and longer fuzzing: before a release
+	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/stages.sh 'test-e2e test-e2e-race fuzz'
 
 .PHONY: test-unit
 test-unit: s3-server ## test every package that needs no ursula process
-	go test $(UNITS)
+	$(UNIT) $(UNITS)
+
+.PHONY: test-short
+test-short: s3-server
+	$(UNIT) -short $(UNITS)
 
 .PHONY: test-race
-test-race: s3-server ## run the unit tests, and servers with simulated faults, under the race detector
-	go test -race -short -timeout 30m $(filter-out $(BUBBLES),$(UNITS))
-	go test -race -short -cpu 1 -timeout 30m $(filter $(BUBBLES),$(UNITS))
-	URSULA_TEST_BUILD_FLAGS=-race go test -count=1 -v -timeout 30m ./integration/peers
-	URSULA_TEST_BUILD_FLAGS=-race go test -count=1 -v -timeout 30m ./integration/chaos -run 'TestHistories$$' -seeds 2
+test-race: s3-server ## run the unit tests under the race detector, with fewer random seeds
+	$(UNIT) -race -short -timeout 30m $(filter-out $(BUBBLES),$(CONCURRENT))
+	$(UNIT) -race -short -cpu 1 -timeout 30m $(BUBBLES)
+
+.PHONY: test-sim
+test-sim: ## simulate an hour of faults with fixed seeds, and the named scenarios
+	go test -vet=off -count=1 -timeout 20m ./integration/sim
+
+.PHONY: test-e2e
+test-e2e: e2e-tools ## run the tests on real processes; test-NAME runs those of integration/NAME
+	$(PROVE) -p 3 -parallel 4 -timeout 60m $(E2E:%=./integration/%)
+
+.PHONY: $(E2E:%=test-%)
+$(E2E:%=test-%): test-%: e2e-tools
+	$(PROVE) -v -parallel 4 -timeout 60m ./integration/$*
+
+.PHONY: test-e2e-race
+test-e2e-race: s3-server
+	URSULA_TEST_BUILD_FLAGS=-race go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments
+
+.PHONY: e2e-tools
+e2e-tools: build s3-server node-modules python-modules system-packages
 
 .PHONY: test-monitoring
 test-monitoring: ## check dashboards and alert rules against the exported metrics
@@ -95,58 +129,7 @@ test-monitoring: ## check dashboards and alert rules against the exported metric
 
 .PHONY: test-dist
 test-dist: system-packages ## build the files of a release twice, compare them, and start what they have
-	go test -count=1 -v -timeout 20m ./integration/dist
-
-.PHONY: test-conformance
-test-conformance: build node-modules s3-server ## run the official server suite on each engine, and the matrix of features
-	$(PROVE) -timeout 10m ./integration/conformance
-	$(PROVE) -timeout 10m ./integration/matrix
-
-.PHONY: test-client
-test-client: build node-modules python-modules system-packages ## run the official clients in Node, Python and Chromium while nodes are killed
-	$(PROVE) -timeout 15m ./integration/client ./integration/front
-
-.PHONY: test-crash
-test-crash: build s3-server ## kill a server 50 times under load, and fill its disk
-	$(PROVE) -timeout 10m -parallel 5 ./integration/crash/...
-
-.PHONY: test-cdn
-test-cdn: build system-packages ## read through Varnish and nginx as caches, while streams are deleted and made again
-	$(PROVE) -timeout 5m ./integration/cdn
-
-.PHONY: test-peers
-test-peers: build ## check for faults that were found in other servers
-	$(PROVE) -timeout 5m ./integration/peers
-
-.PHONY: test-hostile
-test-hostile: build ## attack a server with idle, silent, slow and greedy clients, beside good ones
-	$(PROVE) -timeout 5m ./integration/hostile
-
-.PHONY: test-lifecycle
-test-lifecycle: build s3-server ## test the shutdown, the refusal of damaged data, and what earlier builds have left
-	$(PROVE) -timeout 5m ./integration/lifecycle ./integration/earlier
-
-.PHONY: test-lambda
-test-lambda: build s3-server ## run the Lambda function behind a load balancer and its URL, with nodes up and down
-	$(PROVE) -timeout 5m ./integration/lambda
-
-.PHONY: test-cluster
-test-cluster: build node-modules s3-server ## run the official suite and all operations on three nodes
-	$(PROVE) -timeout 30m ./integration/cluster
-
-RECOVERY_SEEDS ?= 0
-
-.PHONY: test-recovery
-test-recovery: build s3-server ## check histories of restores, recoveries and operators' mistakes: fixed ones, or RECOVERY_SEEDS random ones
-	$(PROVE) -timeout $(if $(filter 0,$(RECOVERY_SEEDS)),20m,0) -parallel 6 ./integration/recovery -seeds $(RECOVERY_SEEDS)
-
-.PHONY: test-agent
-test-agent: build s3-server system-packages ## let agents bootstrap, replace and upgrade nodes under load, and boot machines
-	$(PROVE) -timeout 15m -parallel 4 ./integration/agent
-
-.PHONY: test-chaos
-test-chaos: build s3-server ## check a few random histories of faults for linearizability and lost bytes
-	$(PROVE) -timeout 15m ./integration/chaos
+	go test -vet=off -count=1 -timeout 30m ./integration/dist
 
 TERRAFORM_TOOLS := PATH="$(CURDIR)/bin/terraform/cli/bin:$(CURDIR)/bin/terraform/tools/bin:$$PATH"
 
@@ -169,8 +152,8 @@ CHAOS_FOR ?= 0s
 CHAOS_NODES ?= 3
 
 .PHONY: chaos
-chaos: build ## the same with CHAOS_SEEDS histories of CHAOS_TIME each, or for CHAOS_FOR, on CHAOS_NODES
-	$(PROVE) -timeout 0 ./integration/chaos -run 'TestHistories$(if $(filter-out 1 2 3 4 5,$(CHAOS_NODES)),OfManyNodes)$$' -seeds $(CHAOS_SEEDS) -duration $(CHAOS_TIME) -for $(CHAOS_FOR) -nodes $(CHAOS_NODES)
+chaos: build s3-server ## check faults on real processes: CHAOS_SEEDS histories of CHAOS_TIME each, or for CHAOS_FOR, on CHAOS_NODES
+	$(PROVE) -v -timeout 0 ./integration/chaos -run 'TestHistories$$' -seeds $(CHAOS_SEEDS) -duration $(CHAOS_TIME) -for $(CHAOS_FOR) -nodes $(CHAOS_NODES)
 
 .PHONY: lint
 lint: ## check formatting, go vet and staticcheck
@@ -181,9 +164,11 @@ lint: ## check formatting, go vet and staticcheck
 	go -C infra/monitoring vet ./...
 	go run honnef.co/go/tools/cmd/staticcheck ./...
 
-.PHONY: fuzz-short
-fuzz-short: ## run each fuzz target for FUZZ_TIME (3s)
-	@integration/fuzz.sh $(FUZZ_TIME)
+FUZZ ?= 1000x
+
+.PHONY: fuzz
+fuzz: ## run each fuzz target for FUZZ: a number of inputs (1000x) or a time (1m)
+	@integration/fuzz.sh $(FUZZ)
 
 .PHONY: bench
 bench: build $(PEER_DIR)/node_modules/.package-lock.json $(if $(shell command -v cargo),$(RUST_PEER)) ## compare with other servers and a bare handler

@@ -1,36 +1,31 @@
 #!/usr/bin/env bash
-# Runs every fuzz target of the module for the time given, such as 5s.
+# fuzz.sh LIMIT runs every fuzz target of the module for a time, such as 1m, or for a number of
+# inputs, such as 1000x. It builds each package once.
 set -euo pipefail
-time=${1:?how long for each target, such as 5s}
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
-
-# fuzz runs one target. Now and then go test takes the end of the fuzzing time for a failure
-# of the target: below the line that names it there is "context deadline exceeded" and
-# nothing else. That is told in other words, and passes, unless the time ended while a
-# failing input was being made smaller.
-fuzz() {
-    go test -run '^$' -fuzz "^$2\$" -fuzztime "$time" "$1" >"$log" 2>&1 && { cat "$log"; return; }
-    if ! grep -qiE 'failing input|failure while|panic:' "$log" &&
-        [[ $(sed -n '/^--- FAIL: /,/^FAIL$/p' "$log" | sed '1d;$d;/^fuzz: elapsed/d') == '    context deadline exceeded' ]]; then
-        grep '^fuzz: elapsed' "$log"
-        echo "the time ended in the midst of an input; no input failed"
-        return
-    fi
-    cat "$log"
-    return 1
-}
+limit=${1:?a time or a number of inputs for each target, such as 1m or 1000x}
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+corpus=$(go env GOCACHE)/fuzz
 
 found=0
-while IFS=: read -r file target; do
-    found=$((found + 1))
-    printf '%s %s\n' "$(dirname "$file")" "$target"
-    fuzz "./$(dirname "$file")" "$target"
-done < <(grep -rEo --include='*_test.go' --exclude-dir=node_modules '^func Fuzz[A-Za-z0-9_]*' . |
-    sed 's/:func /:/; s/^\.\///' | sort)
+for package in $(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n1 dirname | sort -u); do
+    go test -c -vet=off -fuzz . -o "$work/test" "./$package"
+    for target in $("$work/test" -test.list '^Fuzz'); do
+        found=$((found + 1))
+        # A fixed number of inputs starts from the seeds alone; timed runs build on each other.
+        cache=$corpus/ursula/$package
+        if [[ $limit == *x ]]; then cache=$work/corpus/$package; fi
+        if ! (cd "$package" && "$work/test" -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$limit" \
+            -test.fuzzcachedir "$cache") >"$work/log" 2>&1; then
+            cat "$work/log"
+            printf 'FAIL\t%s %s\n' "$package" "$target"
+            exit 1
+        fi
+    done
+done
 
 if ((found == 0)); then
     echo "no fuzz target was found"
     exit 1
 fi
-printf '%d fuzz targets ran for %s each\n' "$found" "$time"
+printf '%d fuzz targets ran for %s each\n' "$found" "$limit"

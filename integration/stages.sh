@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Runs make targets one after the other, all of them even if one fails, and ends
-# with a table of how each went and with what the failed tests said.
+# stages.sh LANE... [-- LANE...]... runs make targets, all of them even if one fails, and ends with
+# a table of results and the output of the failed tests. A lane is a list of targets that run in
+# order. Lanes run side by side; "--" waits for those before it.
 set -uo pipefail
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
+logs=$(mktemp -d)
+trap 'rm -rf "$logs"' EXIT
 
 # complaints prints the failed tests of a log of go test, each with its own lines. With
 # -v these come before the verdict, otherwise after it.
@@ -20,25 +21,41 @@ complaints() {
     ' "$1" | tail -n 60
 }
 
-summary=()
-failures=()
-for stage in "$@"; do
-    printf '\n== %s\n' "$stage"
-    began=$SECONDS
-    if "${MAKE:-make}" --no-print-directory "$stage" 2>&1 | tee "$log"; then
-        verdict=ok
-    else
-        verdict=FAILED
-        failures+=("$(printf '== %s failed\n' "$stage"; complaints "$log")")
+# run runs one target, and prints its output in one piece.
+run() {
+    local verdict=ok TIMEFORMAT='%0R %0U %0S' wall user system
+    { time "${MAKE:-make}" --no-print-directory "$1" >"$logs/$1" 2>&1; } 2>"$logs/$1.time" || verdict=FAILED
+    read -r wall user system <"$logs/$1.time"
+    printf '\n== %s\n%s\n' "$1" "$(<"$logs/$1")"
+    printf '%-18s %-6s %4d s, CPU %4d s\n' "$1" "$verdict" "$wall" $((user + system)) >>"$logs/summary"
+    if [[ $verdict != ok ]]; then
+        printf '\n== %s failed\n%s\n' "$1" "$(complaints "$logs/$1")" >>"$logs/failures"
     fi
-    summary+=("$(printf '%-18s %-6s %4d s' "$stage" "$verdict" $((SECONDS - began)))")
+}
+
+# Background jobs of a script ignore SIGINT unless job control is on, and some tests send it.
+set -m
+interrupt() { for lane in $(jobs -p); do kill -INT -- "-$lane"; done; exit 130; }
+trap interrupt INT TERM
+
+stages=0
+for lane in "$@"; do
+    if [[ $lane == -- ]]; then
+        wait
+        continue
+    fi
+    read -ra targets <<<"$lane"
+    stages=$((stages + ${#targets[@]}))
+    (for target in "${targets[@]}"; do run "$target"; done) </dev/null &
 done
+wait
 
 printf '\n== summary\n'
-printf '%s\n' "${summary[@]}"
-if ((${#failures[@]} > 0)); then
-    printf '\n%s\n' "${failures[@]}"
-    printf '\n%d of %d stages failed, %d s\n' "${#failures[@]}" "$#" "$SECONDS"
+cat "$logs/summary"
+passed=$(grep -c ' ok ' "$logs/summary")
+if ((passed != stages)); then
+    cat "$logs/failures"
+    printf '\n%d of %d stages failed, %d s\n' $((stages - passed)) "$stages" "$SECONDS"
     exit 1
 fi
-printf 'all %d stages passed, %d s\n' "$#" "$SECONDS"
+printf 'all %d stages passed, %d s\n' "$stages" "$SECONDS"
