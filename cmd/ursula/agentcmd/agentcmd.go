@@ -41,28 +41,28 @@ func New() *cobra.Command {
 	var f flags
 	cmd := &cobra.Command{
 		Use:   "agent --cluster PLACE/cluster.json --node NAME",
-		Short: "Keep the node of this machine in its cluster",
-		Long: `Keep the node of this machine in its cluster.
+		Short: "Manage this machine's node: bootstrap, replacement and rollouts",
+		Long: `Manage this machine's node: bootstrap, replacement and rollouts.
 
-The agent runs beside the service of 'ursula serve'. It bootstraps the cluster or joins it, has lost machines replaced, and
-brings programs and settings in force that cluster.json names, on one node after the other.`,
+The agent runs next to the 'ursula serve' service. It bootstraps or joins the cluster, replaces lost members, and rolls out
+the binary and settings named in cluster.json, one node at a time.`,
 		Example: `  ursula agent --cluster s3://my-bucket/deploy/cluster.json --node a`,
 		Args:    usage.Args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	set := cmd.Flags()
-	set.StringVar(&f.cluster, "cluster", "", "`place` of cluster.json: s3://BUCKET/PREFIX/cluster.json or dir:PATH/cluster.json")
+	set.StringVar(&f.cluster, "cluster", "", "`location` of cluster.json: s3://BUCKET/PREFIX/cluster.json or dir:PATH/cluster.json")
 	set.StringVar(&f.node, "node", "", "`name` of this machine's node in cluster.json")
 	set.StringVar(&f.data, "data", "/var/lib/ursula", "data `directory` of the node")
-	set.StringVar(&f.state, "state", defaultState, "`directory` of the agent itself")
-	set.StringVar(&f.program, "program", "/usr/bin/ursula", "`file` that the service runs")
-	set.StringVar(&f.settings, "settings", "/etc/ursula/ursula.env", "`file` with the environment of the service")
-	set.StringVar(&f.service, "service", "systemctl {do} ursula.service", "shell `command` that does start, restart or stop to the service")
-	set.StringVar(&f.listen, "listen", "127.0.0.1:4439", "`address` of the agent's metrics")
-	set.StringToStringVar(&f.own, "set", map[string]string{}, "settings of this machine, which go before those in cluster.json: `KEY=VALUE`")
-	set.Var(quantity.DurationFlag(&f.interval, time.Minute), "interval", "time between two looks while there is nothing to do")
-	set.Var(quantity.DurationFlag(&f.busy, 5*time.Second), "busy-interval", "time between two looks otherwise")
-	set.Var(quantity.DurationFlag(&f.alarmAfter, 10*time.Minute), "alarm-after", "time after which something that is waited for raises an alarm")
+	set.StringVar(&f.state, "state", defaultState, "`directory` for the agent's state")
+	set.StringVar(&f.program, "program", "/usr/bin/ursula", "`path` of the binary that the service runs")
+	set.StringVar(&f.settings, "settings", "/etc/ursula/ursula.env", "environment `file` of the service")
+	set.StringVar(&f.service, "service", "systemctl {do} ursula.service", "shell `command` that controls the service; {do} is start, restart or stop")
+	set.StringVar(&f.listen, "listen", "127.0.0.1:4439", "`address` to serve the agent's metrics on")
+	set.StringToStringVar(&f.own, "set", map[string]string{}, "settings for this machine, overriding cluster.json: `KEY=VALUE`")
+	set.Var(quantity.DurationFlag(&f.interval, time.Minute), "interval", "poll interval while idle")
+	set.Var(quantity.DurationFlag(&f.busy, 5*time.Second), "busy-interval", "poll interval while a change is in progress")
+	set.Var(quantity.DurationFlag(&f.alarmAfter, 10*time.Minute), "alarm-after", "raise an alarm after waiting this long for a change")
 	config.AddStoreFlags(set)
 	cmd.AddCommand(newRecover())
 	return cmd

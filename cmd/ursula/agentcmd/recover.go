@@ -1,7 +1,11 @@
 package agentcmd
 
 import (
+	"cmp"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -34,9 +38,9 @@ func newRecover() *cobra.Command {
 		Short: "Replace a lost cluster with a new one that starts on this machine",
 		Long: `Replace a lost cluster with a new one that starts on this machine.
 
-Run it on one machine, as root: on one whose disk has survived, if there is any. It takes the node, the data directory and
-the object store from the agent of this machine, and keeps the newest state that the disk and the store have. The other
-machines then join the new cluster by themselves.
+Run it as root on one machine, preferably one whose disk has survived. It uses the node name, data directory and object
+store of that machine's agent, and keeps the newest state found on the disk or in the store. The other machines then join
+the new cluster automatically.
 
 Old data directories are never deleted: each machine moves its own into the subdirectory "previous". After an
 interruption, run the same command again.`,
@@ -46,15 +50,15 @@ interruption, run the same command again.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	set := cmd.Flags()
-	set.StringVar(&f.state, "state", defaultState, "`directory` of this machine's agent")
-	set.StringVar(&f.request.Backup, "backup", "", "`name` of a backup to go back to, instead of the newest state")
+	set.StringVar(&f.state, "state", defaultState, "state `directory` of this machine's agent")
+	set.StringVar(&f.request.Backup, "backup", "", "`name` of a backup to restore instead of the newest state")
 	set.StringVar(&f.request.From, "from", "", "another `store` to copy the streams from; the objects in the cluster's store are moved aside")
 	set.BoolVar(&f.request.Empty, "empty", false, "start again without streams; the objects in the cluster's store are moved aside")
 	set.StringArrayVar(&f.also, "also", nil, "copy of another survivor's data `directory`, taken after its node stopped; repeat it for each one")
-	set.StringSliceVar(&f.request.Without, "without", nil, "`nodes` whose data is given up although they last reported some, separated by commas")
+	set.StringSliceVar(&f.request.Without, "without", nil, "comma-separated `nodes` whose data to abandon, although they last reported having some")
 	set.StringVar(&f.prefer, "prefer", "", "`history` to continue if they have diverged: disk, store, or a directory of --also")
 	set.BoolVar(&f.partial, "partial", false, "accept the listed losses, and keep everything else")
-	set.BoolVar(&f.request.Force, "force", false, "replace a cluster that has a quorum, or whose disks have data that is not used")
+	set.BoolVar(&f.request.Force, "force", false, "replace a cluster that has a quorum, or whose disks hold data that would be left out")
 	set.BoolVar(&f.cancel, "cancel", false, "abandon an interrupted recovery, and let the nodes start again")
 	confirm.AddFlag(cmd)
 	return cmd
@@ -132,4 +136,52 @@ func (f *recoverFlags) validate(cmd *cobra.Command) error {
 	}
 	f.request.From = strings.TrimSuffix(f.request.From, "/")
 	return nil
+}
+
+// machineFile, in the agent's directory, has the arguments that the agent was last started with.
+const machineFile = "agent.json"
+
+// machine is what `agent recover` needs to know of the agent's command line and environment.
+// It has no credentials.
+type machine struct {
+	Cluster  string            `json:"cluster"`
+	Node     string            `json:"node"`
+	Data     string            `json:"data"`
+	Service  string            `json:"service"`
+	Own      map[string]string `json:"set"`
+	S3       coldstore.S3      `json:"s3"`
+	Interval time.Duration     `json:"interval"`
+	Busy     time.Duration     `json:"busy_interval"`
+}
+
+// save writes the file. It adds what a shell on the machine would not have: the region and the
+// endpoint in the agent's environment, and its working directory.
+func (m machine) save(state string) (err error) {
+	m.S3.Region = cmp.Or(m.S3.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	m.S3.Endpoint = cmp.Or(m.S3.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	if m.Data, err = filepath.Abs(m.Data); err != nil {
+		return err
+	}
+	text, err := json.MarshalIndent(m, "", "  ")
+	if err != nil {
+		return err
+	}
+	return vfs.ReplaceFile(vfs.OS{}, filepath.Join(state, machineFile), append(text, '\n'))
+}
+
+func loadMachine(state string) (m machine, err error) {
+	name := filepath.Join(state, machineFile)
+	text, err := vfs.ReadFile(vfs.OS{}, name, maxObject)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return m, fmt.Errorf("%s is missing: start an agent of this release on the machine first, or name its directory with --state", name)
+	case errors.Is(err, fs.ErrPermission):
+		return m, fmt.Errorf("%w: run the command as the agent's user, usually with sudo", err)
+	case err == nil:
+		err = json.Unmarshal(text, &m)
+	}
+	if err != nil {
+		return m, fmt.Errorf("read %s: %w", name, err)
+	}
+	return m, nil
 }

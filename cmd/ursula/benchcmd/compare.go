@@ -32,7 +32,7 @@ func newCompareCommand() *cobra.Command {
 	flags := group.PersistentFlags()
 	flags.StringArrayVar(&f.targets, "target", nil, "a server as `name=url[,url...][,pid=PID...]`, with a URL for each node; repeat for each server")
 	flags.BoolVar(&f.bare, "bare", false, "compare with a bare net/http handler, too (append only)")
-	flags.IntVar(&f.rounds, "rounds", 3, "runs on each server")
+	flags.IntVar(&f.rounds, "rounds", 3, "number of runs per server")
 	f.runFlags.add(flags)
 	f.tokenFlag.add(flags)
 	for _, w := range workloads() {

@@ -13,10 +13,12 @@
 package config
 
 import (
+	"io"
 	"log/slog"
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
+	"ursula/core/base/redact"
 	"ursula/core/feed"
 	"ursula/core/httpapi"
 	"ursula/core/node/setup"
@@ -258,5 +260,65 @@ func Default() Config {
 		Cluster: Cluster{NodeID: setup.DefaultNodeID, Replicas: 3, ReplaceAfter: 10 * time.Minute},
 		Traces:  Traces{Sample: 0.01},
 		Log:     Log{Level: slog.LevelInfo, Format: LogText},
+	}
+}
+
+// Console says at which addresses the console for browsers is.
+type Console string
+
+// The places of the console.
+const (
+	ConsoleAuto   Console = "auto"   // the admin address, and the public one if clients must authenticate
+	ConsoleAdmin  Console = "admin"  // the admin address
+	ConsolePublic Console = "public" // both
+	ConsoleOff    Console = "off"
+)
+
+// ConsoleAtAdmin reports whether the console is at the admin address. Its pages read and write streams, so
+// without authentication it is not where other hosts could do that by this address alone.
+func (c Config) ConsoleAtAdmin() bool {
+	return c.Console != ConsoleOff && (c.Access.Auth != AuthNone || c.Access.Insecure || isLoopback(c.AdminListen))
+}
+
+// ConsoleAtPublic reports whether the console is at the public address.
+func (c Config) ConsoleAtPublic() bool {
+	return c.Console == ConsolePublic || c.Console == ConsoleAuto && c.Access.Auth != AuthNone
+}
+
+// PlaceFiles changes the paths of all files that c names, for files that are elsewhere.
+func (c *Config) PlaceFiles(place func(path string) string) {
+	for _, path := range []*string{
+		&c.TLS.Cert, &c.TLS.Key, &c.Access.Tokens, &c.Access.Policy, &c.Access.URLKey,
+		&c.Cluster.TLS.Cert, &c.Cluster.TLS.Key, &c.Cluster.TLS.CA,
+	} {
+		*path = place(*path)
+	}
+}
+
+// Logger returns a logger that writes to w. It removes queries and user information from all URLs.
+func (l Log) Logger(w io.Writer) *slog.Logger {
+	opts := &slog.HandlerOptions{Level: l.Level, ReplaceAttr: redactURLs(redact.NewTexts())}
+	if l.Format == LogJSON {
+		return slog.New(slog.NewJSONHandler(w, opts))
+	}
+	return slog.New(slog.NewTextHandler(w, opts))
+}
+
+func redactURLs(texts redact.Texts) func([]string, slog.Attr) slog.Attr {
+	return func(_ []string, a slog.Attr) slog.Attr {
+		if kind := a.Value.Kind(); kind == slog.KindString || kind == slog.KindAny {
+			if text := a.Value.String(); texts.Redact(text) != text {
+				a.Value = slog.StringValue(texts.Redact(text))
+			}
+		}
+		return a
+	}
+}
+
+// Responses returns the options of the protocol that say how responses look, for nodes, edges and the Lambda alike.
+func (c Config) Responses() httpapi.Options {
+	return httpapi.Options{
+		Private: c.Cache == CachePrivate, Uncached: c.Cache == CacheOff, Uncompressed: c.Compress == CompressOff,
+		Origins: c.CORSOrigins(), Credentials: c.CORSCredentials, PublicURL: c.PublicURL,
 	}
 }

@@ -21,7 +21,7 @@ import (
 func newBackup(c *connection) *cobra.Command {
 	return usage.Group(&cobra.Command{
 		Use:   "backup",
-		Short: "Keep the state of all streams in the store of cold objects, under a name",
+		Short: "Manage named backups in the object store",
 		Example: `  ursula ctl backup create before-upgrade
   ursula ctl backup list
   ursula ctl backup list --from s3://my-bucket/ursula
@@ -35,7 +35,7 @@ func newCreateBackup(c *connection) *cobra.Command {
 	var wait waiting
 	cmd := &cobra.Command{
 		Use:   "create NAME",
-		Short: "Write everything new to the store, and keep it there",
+		Short: "Write a checkpoint and keep it as a named backup",
 		Args:  usage.Args(cobra.ExactArgs(1)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -60,7 +60,7 @@ func newDeleteBackup(c *connection) *cobra.Command {
 	var wait waiting
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
-		Short: "Delete a backup, and what only it needs",
+		Short: "Delete a backup and the objects that only it references",
 		Args:  usage.Args(cobra.ExactArgs(1)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/usage"
+	"ursula/core/base/quantity"
 	"ursula/core/client"
 )
 
@@ -26,9 +28,8 @@ func newBucket() *cobra.Command {
 	b := &buckets{}
 	group := usage.Group(&cobra.Command{
 		Use:   "bucket",
-		Short: "See and change buckets of streams",
-		Long: `See and change buckets of streams, at the public port of a server. If it asks who you are, put a token into the
-environment variable URSULA_TOKEN.`,
+		Short: "Manage buckets",
+		Long:  `Manage buckets through a server's client port. If it requires authentication, set URSULA_TOKEN.`,
 		Example: `  ursula ctl bucket create docs max_streams=1000
   ursula ctl bucket ls
   ursula ctl bucket usage docs
@@ -51,7 +52,7 @@ const (
 )
 
 func (b *buckets) create() *cobra.Command {
-	cmd := &cobra.Command{Use: "create NAME [SETTING=VALUE ...]", Short: "Make a bucket", Args: usage.Args(cobra.MinimumNArgs(1))}
+	cmd := &cobra.Command{Use: "create NAME [SETTING=VALUE ...]", Short: "Create a bucket", Args: usage.Args(cobra.MinimumNArgs(1))}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		settings, err := properties(args[1:])
 		if err != nil {
@@ -134,7 +135,7 @@ func printProperties(w io.Writer, p client.Properties) {
 }
 
 func (b *buckets) usage() *cobra.Command {
-	cmd := &cobra.Command{Use: "usage NAME", Short: "Show what a bucket has and took, and its settings", Args: usage.Args(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "usage NAME", Short: "Show a bucket's usage and settings", Args: usage.Args(cobra.ExactArgs(1))}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c, err := b.open(attempts)
 		if err != nil {
@@ -196,4 +197,34 @@ func (b *buckets) purge() *cobra.Command {
 	}
 	confirm.AddFlag(cmd)
 	return cmd
+}
+
+// settingValue converts the value of a bucket's setting to JSON. A size or duration with a unit is converted to the unit
+// that the setting's name ends with.
+func settingValue(name, value string) (json.RawMessage, error) {
+	if json.Valid([]byte(value)) {
+		return json.RawMessage(value), nil
+	}
+	var n int64
+	var err error
+	switch unit := name[strings.LastIndexByte(name, '_')+1:]; unit {
+	case "bytes":
+		n, err = quantity.ParseSize(value)
+	case "seconds":
+		n, err = wholeUnits(value, time.Second, unit)
+	case "days":
+		n, err = wholeUnits(value, 24*time.Hour, unit)
+	default:
+		err = fmt.Errorf("%q is not a number, true, false or null", value)
+	}
+	return strconv.AppendInt(nil, n, 10), err
+}
+
+// wholeUnits does not round, because these settings decide when data is deleted.
+func wholeUnits(text string, unit time.Duration, name string) (int64, error) {
+	d, err := quantity.ParseDuration(text)
+	if err == nil && d%unit != 0 {
+		err = fmt.Errorf("%q is not a whole number of %s", text, name)
+	}
+	return int64(d / unit), err
 }

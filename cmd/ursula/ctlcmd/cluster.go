@@ -2,7 +2,12 @@ package ctlcmd
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"slices"
 	"strconv"
+	"strings"
+	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -10,6 +15,7 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
 	"ursula/control/membership"
+	"ursula/control/placement"
 )
 
 func newCluster(c *connection) *cobra.Command {
@@ -57,7 +63,7 @@ func (c *connection) command(use, short string, args cobra.PositionalArgs, read 
 }
 
 func newAdd(c *connection) *cobra.Command {
-	return c.command("add ID=HOST:PORT", "Let a node join that has been started with an empty directory", cobra.ExactArgs(1),
+	return c.command("add ID=HOST:PORT", "Add a node with an empty data directory to the cluster", cobra.ExactArgs(1),
 		func(args []string) (change, error) {
 			p, err := parsePeer(args[0])
 			return change{
@@ -79,7 +85,7 @@ func (c *connection) ofMember(use, short string, ask func(*admin.Client, context
 }
 
 func newRemove(c *connection) *cobra.Command {
-	cmd := c.command("remove ID", "Let a node leave, dead or alive", cobra.ExactArgs(1), func(args []string) (change, error) {
+	cmd := c.command("remove ID", "Remove a node, whether it is running or not", cobra.ExactArgs(1), func(args []string) (change, error) {
 		return change{
 			ask:     func(ctx context.Context, a *admin.Client) (uint64, error) { return a.Remove(ctx, args[0]) },
 			goal:    func(list uint64) admin.Goal { return admin.Left(args[0], list) },
@@ -91,7 +97,7 @@ func newRemove(c *connection) *cobra.Command {
 }
 
 func newReplace(c *connection) *cobra.Command {
-	cmd := c.command("replace [ID] ID=HOST:PORT", "Put a new disk, or a new node, in the place of a node", cobra.RangeArgs(1, 2),
+	cmd := c.command("replace [ID] ID=HOST:PORT", "Replace a node, or its disk", cobra.RangeArgs(1, 2),
 		func(args []string) (change, error) {
 			p, err := parsePeer(args[len(args)-1])
 			old := p.ID
@@ -110,8 +116,8 @@ func newReplace(c *connection) *cobra.Command {
 	confirm.AddFlag(cmd)
 	cmd.Long = `Replace the disk of a node, or the node itself.
 
-replace 2=HOST:PORT lets node 2 come back with an empty directory. Stop node 2 first. replace 2 4=HOST:PORT lets
-node 4 join and node 2 leave.`
+"replace 2=HOST:PORT" lets node 2 rejoin with an empty data directory; stop node 2 first. "replace 2 4=HOST:PORT" adds
+node 4 and then removes node 2.`
 	return cmd
 }
 
@@ -120,13 +126,13 @@ func newDrain(c *connection) *cobra.Command {
 }
 
 func newUndrain(c *connection) *cobra.Command {
-	return c.ofMember("undrain ID", "Let a node lead again", (*admin.Client).Undrain, admin.Undrained)
+	return c.ofMember("undrain ID", "Allow a drained node to lead again", (*admin.Client).Undrain, admin.Undrained)
 }
 
 func newTransfer(c *connection) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "transfer GROUP ID",
-		Short: "Make a node the leader of a group, until the cluster balances its leaders again",
+		Short: "Make a node the leader of a group, until the cluster rebalances",
 		Args:  usage.Args(cobra.ExactArgs(2)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -144,4 +150,112 @@ func newTransfer(c *connection) *cobra.Command {
 		return client.Transfer(cmd.Context(), uint32(group), args[1])
 	}
 	return cmd
+}
+
+func newPlan(c *connection) *cobra.Command {
+	var add, remove []string
+	var every bool
+	cmd := &cobra.Command{
+		Use:   "plan",
+		Short: "Show which groups would split or move, and why",
+		Long: `Show which groups would split or move, and why. Nothing is changed.
+
+The cluster splits and moves groups automatically. With --add and --remove, the command shows what would happen if nodes
+joined or left, and each node's resulting load.`,
+		Args: usage.Args(cobra.NoArgs),
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		s, err := c.status(cmd.Context())
+		if err != nil {
+			return err
+		}
+		view, now := s.Input()
+		if err := suppose(&view, add, remove); err != nil {
+			return err
+		}
+		return printForecast(cmd.OutOrStdout(), view, now, every)
+	}
+	cmd.Flags().StringArrayVar(&add, "add", nil, "simulate adding node `ID`, or ID=ZONE; repeatable")
+	cmd.Flags().StringArrayVar(&remove, "remove", nil, "simulate removing node `ID`; repeatable")
+	cmd.Flags().BoolVar(&every, "groups", false, "list all changes, not only the first ones")
+	return cmd
+}
+
+// suppose changes the nodes of a view.
+func suppose(v *placement.Input, add, remove []string) error {
+	find := func(id string) int {
+		return slices.IndexFunc(v.Nodes, func(n placement.Node) bool { return n.ID == id })
+	}
+	for _, text := range add {
+		id, zone, _ := strings.Cut(text, "=")
+		if err := membership.ValidID(id); err != nil {
+			return usage.Wrap(err)
+		}
+		if find(id) >= 0 {
+			return usage.Errorf("node %s is a member already", id)
+		}
+		v.Nodes = append(v.Nodes, placement.Node{ID: id, Zone: zone, State: membership.Active, Ready: true})
+	}
+	for _, id := range remove {
+		i := find(id)
+		if i < 0 {
+			return usage.Errorf("node %s is not a member of this cluster", id)
+		}
+		v.Nodes[i].State = membership.Leaving
+	}
+	return nil
+}
+
+func printForecast(w io.Writer, v placement.Input, now placement.Placement, every bool) error {
+	later, end, changes := placement.Forecast(v, now)
+	if err := printLoads(w, v, loads(v, now), loads(later, end)); err != nil {
+		return err
+	}
+	if len(changes) == 0 {
+		_, err := fmt.Fprintln(w, "\nno group would move")
+		return err
+	}
+	fmt.Fprintln(w, "\nCHANGES")
+	for i, c := range changes {
+		if i == most && !every {
+			fmt.Fprintf(w, "and %d more: --groups lists all\n", len(changes)-i)
+			break
+		}
+		fmt.Fprintln(w, c)
+	}
+	return nil
+}
+
+// printLoads writes a row for each node, with what it has and would have.
+func printLoads(w io.Writer, v placement.Input, before, after map[string]load) error {
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "NODE\tZONE\tGROUPS\tGIB\tSTREAMS\tAPPENDS/S")
+	for _, n := range v.Nodes {
+		b, a := before[n.ID], after[n.ID]
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, or(n.Zone), trend("%.0f", b.groups, a.groups),
+			trend("%.1f", b.bytes/(1<<30), a.bytes/(1<<30)), trend("%.0f", b.streams, a.streams), trend("%.0f", b.appends, a.appends))
+	}
+	return table.Flush()
+}
+
+type load struct{ groups, bytes, streams, appends float64 }
+
+func loads(v placement.Input, p placement.Placement) map[string]load {
+	of := map[string]load{}
+	for _, g := range v.Groups {
+		for _, id := range p.Of(g.ID, g.Voters) {
+			l := of[id]
+			of[id] = load{l.groups + 1, l.bytes + float64(g.Bytes), l.streams + float64(g.Streams), l.appends + g.Appends}
+		}
+	}
+	return of
+}
+
+// trend writes a number and what becomes of it, or only the number if it stays.
+func trend(format string, before, after float64) string {
+	from, to := fmt.Sprintf(format, before), fmt.Sprintf(format, after)
+	if from == to {
+		return from
+	}
+	return from + " -> " + to
 }

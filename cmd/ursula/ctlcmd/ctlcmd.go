@@ -7,11 +7,13 @@ package ctlcmd
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/storecmd"
@@ -32,7 +34,7 @@ func newCommand(c *connection) *cobra.Command {
 		Example: `  ursula ctl cluster status
   ursula ctl cluster add 4=127.0.0.4:5437
   ursula ctl cluster verify --admin http://127.0.0.1:4438,http://127.0.0.2:4438,http://127.0.0.3:4438
-  ursula ctl cluster replace 2=127.0.0.2:5437   # an empty disk in the place of node 2's
+  ursula ctl cluster replace 2=127.0.0.2:5437   # give node 2 an empty disk
   ursula ctl rollout plan --admin http://127.0.0.1:4438,http://127.0.0.2:4438,http://127.0.0.3:4438
   ursula ctl rollout run
   ursula ctl bucket set docs max_bytes=1000000000
@@ -42,7 +44,7 @@ func newCommand(c *connection) *cobra.Command {
 	group.PersistentFlags().StringSliceVar(&c.admin, "admin", []string{"http://" + config.Default().AdminListen},
 		"admin `URLs` of nodes; the first one that answers is used")
 	group.PersistentFlags().StringVar(&c.secretFile, "secret-file", "data/admin-secret",
-		"`file` with the secret that changes need, in the data directory of any member; "+secretVar+" holds the secret itself")
+		"`file` with the admin secret, from any member's data directory; or set "+secretVar+" to the secret")
 	return group
 }
 
@@ -114,4 +116,100 @@ func (w *waiting) await(cmd *cobra.Command, client *admin.Client, goal admin.Goa
 func parsePeer(text string) (membership.Peer, error) {
 	p, err := membership.ParsePeer(text)
 	return p, usage.Wrap(err)
+}
+
+// target names the cluster that a command changes.
+func (c *connection) target() string {
+	var all []string
+	for _, address := range c.admin {
+		all = append(all, redacted(address))
+	}
+	return strings.Join(all, ", ")
+}
+
+// redacted returns a URL without its password.
+func redacted(address string) string {
+	if u, err := url.Parse(strings.TrimSpace(address)); err == nil {
+		return u.Redacted()
+	}
+	return address
+}
+
+// checkAdminFlag handles --admin, which every ctl command inherits, on the commands that take
+// their target from another flag. If that flag is absent, the command would act on a default
+// that the operator did not mean, so it is refused. Otherwise the target is clear, and scripts
+// that pass --admin to every command keep working.
+func checkAdminFlag(cmd *cobra.Command, _ []string) error {
+	if !cmd.Flags().Changed("admin") {
+		return nil
+	}
+	for _, name := range []string{"server", "from", "data"} {
+		if cmd.Flags().Changed(name) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "ursula: --admin has no effect: --%s names the target of this command\n", name)
+			return nil
+		}
+	}
+	if cmd.Flags().Lookup("server") != nil {
+		return usage.Errorf("%s uses the public port of a server, not --admin: name it with --server", cmd.CommandPath())
+	}
+	return nil
+}
+
+// checkFlags runs before every command. It refuses flags that would make the command act on the
+// wrong target, and warns about those that it does not use.
+func (c *connection) checkFlags(cmd *cobra.Command, args []string) error {
+	if err := checkAdminFlag(cmd, args); err != nil {
+		return err
+	}
+	if server := cmd.Flags().Lookup("server"); server != nil {
+		if err := usage.BaseURL("server", server.Value.String()); err != nil {
+			return err
+		}
+	}
+	usage.WarnEmpty(cmd, "backup", "to", "from", "into", "prefer", "node-id", "start")
+	if noWait, _ := cmd.Flags().GetBool("no-wait"); noWait {
+		usage.NoEffect(cmd, "with --no-wait", "timeout")
+	}
+	if asJSON, _ := cmd.Flags().GetBool("json"); asJSON {
+		usage.NoEffect(cmd, "with --json, which has all groups", "groups")
+	}
+	warnOfStoreFlags(cmd)
+	c.warnOfSecretFile(cmd)
+	return nil
+}
+
+// warnOfStoreFlags reports flags about S3 on a command that opens no store there.
+func warnOfStoreFlags(cmd *cobra.Command) {
+	for _, name := range []string{"from", "to"} {
+		if store, _ := cmd.Flags().GetString(name); strings.HasPrefix(store, "s3:") {
+			return
+		}
+	}
+	if cmd.Name() == "recover" && !cmd.Flags().Changed("from") { // the directories may name one
+		return
+	}
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if strings.HasPrefix(f.Name, "s3-") {
+			usage.NoEffect(cmd, "without a store in S3", f.Name)
+		}
+	})
+}
+
+// warnOfSecretFile reports a --secret-file that is not used. Commands that only read need no
+// secret, so this is no error.
+func (c *connection) warnOfSecretFile(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	switch {
+	case !flags.Changed("secret-file"):
+	case flags.Lookup("server") != nil:
+		usage.NoEffect(cmd, "on buckets: put a token into URSULA_TOKEN", "secret-file")
+	case flags.Changed("from") || flags.Changed("data"):
+		usage.NoEffect(cmd, "on a command that asks no node", "secret-file")
+	case os.Getenv(secretVar) != "":
+		usage.NoEffect(cmd, "while "+secretVar+" is set", "secret-file")
+	default:
+		if _, err := textfile.Read(c.secretFile); err != nil {
+			usage.Warn(cmd, "--secret-file: %v; continuing without a secret", err)
+		}
+	}
 }

@@ -54,7 +54,7 @@ func (s formerStore) String() string {
 }
 
 func newListFormer(c *connection) *cobra.Command {
-	cmd := &cobra.Command{Use: "former", Short: "List the stores that the nodes of --admin have left", Args: usage.Args(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "former", Short: "List the former object stores of the nodes in --admin", Args: usage.Args(cobra.NoArgs)}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		all, err := c.formerStores(cmd)
 		if err != nil {
@@ -78,11 +78,11 @@ func newPurgeFormer(c *connection) *cobra.Command {
 	var request admin.PurgeRequest
 	cmd := &cobra.Command{
 		Use:   "purge STORE",
-		Short: "Delete the data in a store that the nodes of --admin have left",
-		Long: `Delete the data in a store that the nodes of --admin have left.
+		Short: "Delete the data in a former object store of the nodes in --admin",
+		Long: `Delete the data in a former object store of the nodes in --admin.
 
 STORE is a name from "ursula ctl cold former": s3://BUCKET/PREFIX, dir:PATH, or local for the data directory. A node refuses
-while the store may still be needed. Files and objects that Ursula did not write stay. After an interruption, run it again.`,
+while the store may still be needed. Files and objects that Ursula did not write are kept. After an interruption, run it again.`,
 		Args: usage.Args(cobra.ExactArgs(1)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -1,9 +1,11 @@
 package ctlcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -22,8 +24,8 @@ func newRollout(c *connection) *cobra.Command {
 	r := &rolloutFlags{connection: c}
 	group := usage.Group(&cobra.Command{
 		Use:   "rollout",
-		Short: "Restart the nodes one after the other, without downtime",
-		Long: `Restart the nodes one after the other, without downtime: with a new binary or a new configuration.
+		Short: "Restart the nodes one at a time, without downtime",
+		Long: `Restart the nodes one at a time, without downtime, to apply a new binary or configuration.
 
 A rollout is a plan in a file. For each node, it checks that the cluster is healthy, drains the node, restarts its
 process, waits until the node has caught up, and undrains it. The file records each finished step, so that an
@@ -135,4 +137,66 @@ func printPlan(w io.Writer, p rollout.Plan, now string) error {
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\n", i+1, s.Node, s.Do, state)
 	}
 	return table.Flush()
+}
+
+func (r *rolloutFlags) plan() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "plan",
+		Short: "Write a plan; --admin must name every node",
+		Args:  usage.Args(cobra.NoArgs),
+		RunE:  func(cmd *cobra.Command, _ []string) error { return r.write(cmd) },
+	}
+	cmd.Flags().StringVar(&r.start, "start", "", "shell `command` that starts node {id}, such as 'systemctl start ursula@{id}'; empty: a supervisor restarts it")
+	cmd.Flags().BoolVar(&r.force, "force", false, "replace an unfinished plan")
+	return cmd
+}
+
+func (r *rolloutFlags) write(cmd *cobra.Command) error {
+	file, err := rollout.Open(vfs.OS{}, r.file)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if old, err := rollout.Read(vfs.OS{}, r.file); !errors.Is(err, fs.ErrNotExist) && !r.force && (err != nil || old.Next() >= 0) {
+		return usage.Errorf("%s holds an unfinished plan: resume it, or replace it with --force", r.file)
+	}
+	nodes, err := r.nodes(cmd.Context())
+	if err != nil {
+		return err
+	}
+	p := rollout.New(nodes, r.start)
+	if err := file.Save(p); err != nil {
+		return err
+	}
+	return printPlan(cmd.OutOrStdout(), p, "")
+}
+
+// nodes asks at each admin address which node it is. All members must be there, for
+// each has to be spoken to by itself.
+func (c *connection) nodes(ctx context.Context) (nodes []rollout.Node, err error) {
+	missing := map[string]bool{}
+	found := map[string]bool{}
+	for _, address := range c.admin {
+		client, err := c.to(address)
+		if err != nil {
+			return nil, err
+		}
+		s, err := client.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range s.Members {
+			missing[m.ID] = true
+		}
+		if !found[s.Node] {
+			nodes = append(nodes, rollout.Node{ID: s.Node, Admin: address})
+		}
+		found[s.Node] = true
+	}
+	for id := range missing {
+		if !found[id] {
+			return nil, usage.Errorf("--admin does not name node %s: give the admin URLs of all nodes", id)
+		}
+	}
+	return nodes, nil
 }

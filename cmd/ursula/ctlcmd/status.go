@@ -167,3 +167,72 @@ func or(text string) string {
 	}
 	return text
 }
+
+// judgedStatus is what cluster status prints as JSON.
+type judgedStatus struct {
+	admin.Status
+	Healthy  bool     `json:"healthy"`
+	Problems []string `json:"problems"`
+}
+
+func judge(s admin.Status) judgedStatus {
+	problems := admin.Problems(s)
+	return judgedStatus{s, len(problems) == 0, problems}
+}
+
+// printVerdict writes "healthy", or a line for each problem.
+func printVerdict(w io.Writer, s admin.Status) {
+	problems := admin.Problems(s)
+	if len(problems) == 0 {
+		fmt.Fprintln(w, "healthy")
+	}
+	for _, p := range problems {
+		fmt.Fprintf(w, "not healthy: %s\n", p)
+	}
+}
+
+// printOutlook writes the two values that are worth watching before they become a problem.
+func printOutlook(w io.Writer, s admin.Status) {
+	separator := "\n"
+	if lag, known := s.StoreLag(); known {
+		fmt.Fprintf(w, "\nage of the oldest change that is not in the object store: %v\n", lag)
+		separator = ""
+	}
+	if node, c := s.FirstCertificate(); node != "" {
+		fmt.Fprintf(w, "%sfirst certificate to expire: %q (%s) of node %s, at %s\n",
+			separator, c.Subject, c.Use, node, c.Expires.UTC().Format(time.RFC3339))
+	}
+}
+
+// printBills lists what the members have asked of an object store that charges for it, or the sum if they are many.
+func printBills(w io.Writer, s admin.Status) error {
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	listed, members := false, s.Members
+	if len(members) > most {
+		members = []place.MemberStatus{{ID: "all", Bill: total(members)}}
+	}
+	for _, m := range members {
+		b := m.Bill
+		if b == (place.Bill{}) {
+			continue
+		}
+		if !listed {
+			fmt.Fprintln(table, "\nREQUESTS TO S3 SINCE THE START\nNODE\tPUT\tLIST\tGET\tSTAT\tDELETE\tCOST")
+			listed = true
+		}
+		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%d\t$%.4f\n", m.ID, b.Puts, b.Lists, b.Gets, b.Stats, b.Deletes, b.Dollars)
+	}
+	return table.Flush()
+}
+
+func total(members []place.MemberStatus) (sum place.Bill) {
+	for _, m := range members {
+		sum.Gets += m.Bill.Gets
+		sum.Stats += m.Bill.Stats
+		sum.Puts += m.Bill.Puts
+		sum.Deletes += m.Bill.Deletes
+		sum.Lists += m.Bill.Lists
+		sum.Dollars += m.Bill.Dollars
+	}
+	return sum
+}

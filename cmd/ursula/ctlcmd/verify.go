@@ -23,9 +23,8 @@ func newVerify(c *connection) *cobra.Command {
 		Short: "Compare the replicas of every group; --admin must name every node",
 		Long: `Compare the replicas of every group; --admin must name every node.
 
-Each node sums up its own state of a group, all at the same log entry, also while writes go on. A difference means that
-nodes no longer follow the same log, and should never be seen. The command ends with an error when replicas differ, and
-when some could not be compared in time.`,
+Each node hashes its state of a group at the same log entry, while writes continue. A difference means that the replicas have
+diverged, which should never happen. The command fails if replicas differ, or if some could not be compared in time.`,
 		Args: usage.Args(cobra.NoArgs),
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -35,7 +34,7 @@ when some could not be compared in time.`,
 		}
 		return c.verify(cmd, nodes, timeout)
 	}
-	cmd.Flags().Var(quantity.DurationFlag(&timeout, 30*time.Second), "timeout", "how long to try for each group")
+	cmd.Flags().Var(quantity.DurationFlag(&timeout, 30*time.Second), "timeout", "maximum time to spend on each group")
 	return cmd
 }
 

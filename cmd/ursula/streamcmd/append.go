@@ -42,11 +42,11 @@ it skipped. It stops if the last skipped line differs from the stream. For new i
   ursula stream append $S/orders --lines --producer import-2030-01 < orders.jsonl`
 	flags := cmd.Flags()
 	flags.StringVar(&f.options.ContentType, "content-type", "", "media type; empty: the stream's")
-	flags.BoolVar(&f.lines, "lines", false, "append lines as they arrive; in a JSON stream, one message for each")
-	flags.StringVar(&f.producer, "producer", "", "producer `id` that makes --lines resumable; empty: a new one")
+	flags.BoolVar(&f.lines, "lines", false, "append lines as they arrive; in a JSON stream, each line is one message")
+	flags.StringVar(&f.producer, "producer", "", "producer `id` that makes --lines resumable; empty: a random id")
 	flags.Uint64Var(&f.epoch, "epoch", 0, "epoch of --producer; raise it to use the id for new input")
 	flags.BoolVar(&f.options.Close, "close", false, "close the stream after these bytes")
-	flags.StringVar(&f.options.Seq, "seq", "", "Stream-Seq, greater than any before; the input must fit one request")
+	flags.StringVar(&f.options.Seq, "seq", "", "Stream-Seq value, greater than all earlier ones; the input must fit one request")
 	return cmd
 }
 

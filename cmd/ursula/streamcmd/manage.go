@@ -2,15 +2,110 @@ package streamcmd
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"net/url"
+	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/confirm"
+	"ursula/cmd/ursula/usage"
+	"ursula/core/base/quantity"
+	"ursula/core/base/textfile"
 	"ursula/core/client"
 )
+
+// createFlags are the settings of a new stream.
+type createFlags struct {
+	options   client.CreateOptions
+	expiresAt string
+	data      string
+}
+
+func newCreate(c *connection) *cobra.Command {
+	var f createFlags
+	cmd := c.command("create", "Create a stream; succeeds if it exists with the same settings",
+		func(cmd *cobra.Command, s *client.Stream) error { return f.run(cmd, s) })
+	cmd.Long = `Create a stream. Its initial data is --data, or standard input if that is a pipe or a file.
+Prints the offset after that data.`
+	flags := cmd.Flags()
+	flags.StringVar(&f.options.ContentType, "content-type", "application/octet-stream", "media type of the stream")
+	flags.Var(quantity.DurationFlag(&f.options.TTL, 0), "ttl", "expire after this long without a read or write, in whole seconds")
+	flags.StringVar(&f.expiresAt, "expires-at", "", "expire at this `time`, such as 2030-01-31T12:00:00Z")
+	flags.BoolVar(&f.options.Closed, "closed", false, "create the stream closed, with only its initial data")
+	flags.StringVar(&f.data, "data", "", "initial data, instead of standard input")
+	return cmd
+}
+
+func (f *createFlags) run(cmd *cobra.Command, s *client.Stream) error {
+	if err := f.complete(cmd); err != nil {
+		return err
+	}
+	info, created, err := s.Create(cmd.Context(), f.options)
+	if err != nil {
+		return err
+	}
+	if !created && len(f.options.Body) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "the stream existed already, so the data was not appended")
+	} else if !created {
+		fmt.Fprintln(cmd.ErrOrStderr(), "the stream existed already")
+	}
+	return printOffset(cmd, info.Next)
+}
+
+// complete fills in what is not a plain flag.
+func (f *createFlags) complete(cmd *cobra.Command) (err error) {
+	if f.options.TTL%time.Second != 0 || f.options.TTL < 0 {
+		return usage.Errorf("--ttl is a number of whole seconds, not %v", f.options.TTL)
+	}
+	if f.options.TTL > 0 && f.expiresAt != "" {
+		return usage.Errorf("--ttl and --expires-at exclude each other")
+	}
+	if cmd.Flags().Changed("ttl") && f.options.TTL == 0 {
+		usage.Warn(cmd, "--ttl 0 sets no time to live")
+	}
+	if f.expiresAt != "" {
+		if f.options.ExpiresAt, err = time.Parse(time.RFC3339, f.expiresAt); err != nil {
+			return usage.Errorf("--expires-at is a time such as 2030-01-31T12:00:00Z, not %q", f.expiresAt)
+		}
+	}
+	if f.options.Body, err = f.body(cmd); err != nil || !client.IsJSON(f.options.ContentType) {
+		return err
+	}
+	text, err := textfile.Decode(f.options.Body)
+	if err != nil {
+		return err
+	}
+	f.options.Body, err = jsonBody(text)
+	return err
+}
+
+func (f *createFlags) body(cmd *cobra.Command) ([]byte, error) {
+	if cmd.Flags().Changed("data") || atTerminal(cmd.InOrStdin()) {
+		return []byte(f.data), nil
+	}
+	return readAll(cmd.Context(), cmd.InOrStdin())
+}
+
+// atTerminal says whether in is a device such as a terminal or /dev/null, from which no
+// first bytes are expected.
+func atTerminal(in io.Reader) bool {
+	file, ok := in.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	return err != nil || info.Mode()&os.ModeCharDevice != 0
+}
+
+// printOffset prints an offset for scripts to keep.
+func printOffset(cmd *cobra.Command, at client.Offset) error {
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), at)
+	return err
+}
 
 func newHead(c *connection) *cobra.Command {
 	return c.command("head", "Print a stream's tail offset and settings", func(cmd *cobra.Command, s *client.Stream) error {

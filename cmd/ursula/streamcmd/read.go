@@ -24,9 +24,9 @@ type readFlags struct {
 }
 
 func (f *readFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.from, "from", string(client.Start), "`offset` to begin at: -1 for the start, now for the tail")
-	cmd.Flags().BoolVar(&f.raw, "raw", false, "print JSON as it was sent, in arrays, instead of one message a line")
-	cmd.Flags().Var(new(quantity.Size), "page-bytes", "most bytes to ask for at once (default: 4MiB for read without --raw, otherwise the server's limit)")
+	cmd.Flags().StringVar(&f.from, "from", string(client.Start), "`offset` to start at: -1 for the start, now for the tail")
+	cmd.Flags().BoolVar(&f.raw, "raw", false, "print JSON as it was sent, in arrays, instead of one message per line")
+	cmd.Flags().Var(new(quantity.Size), "page-bytes", "maximum bytes per request (default: 4MiB for read without --raw, otherwise the server's limit)")
 }
 
 // defaultPageBytes limits the memory of a read, which holds one page at a time.

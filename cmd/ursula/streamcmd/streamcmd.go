@@ -5,12 +5,17 @@
 package streamcmd
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
 	"os"
+	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,9 +29,9 @@ func New() *cobra.Command {
 	c := &connection{}
 	group := usage.Group(&cobra.Command{
 		Use:   "stream",
-		Short: "Use a stream on any durable streams server",
-		Long: `Use a stream on any durable streams server. If it asks who you are, put a token into the environment variable
-URSULA_TOKEN, or use a signed URL, whose token takes precedence.
+		Short: "Create, write and read streams on any Durable Streams server",
+		Long: `Create, write and read streams on any Durable Streams server. If it requires authentication, set URSULA_TOKEN or use a
+signed URL, whose token takes precedence.
 
 In the URL of read and tail, offset, live and max_bytes act like --from, --mode and --page-bytes. Other read parameters are
 refused. Parameters that Ursula does not know are sent with every request.
@@ -48,7 +53,7 @@ On a terminal, control characters in the output are escaped. Pipes and files get
 		}
 		return nil
 	}
-	group.PersistentFlags().IntVar(&c.attempts, "attempts", 8, "failures in a row before giving up; -1: never. delete and a single append are sent once")
+	group.PersistentFlags().IntVar(&c.attempts, "attempts", 8, "consecutive failures before giving up; -1: never give up. Deletes and single appends are not retried")
 	return group
 }
 
@@ -120,3 +125,129 @@ func (c *connection) addReason(ctx context.Context, u *url.URL, err error) {
 
 // reasonTimeout limits the wait of addReason.
 const reasonTimeout = 5 * time.Second
+
+// applyQuery handles the query of a stream's URL, and returns the URL to open. A parameter that
+// corresponds to a flag of the command sets it. Other parameters of reads are refused. The token
+// and parameters that Ursula does not know stay in the URL, and go with every request.
+func applyQuery(cmd *cobra.Command, rawURL string) (*url.URL, error) {
+	if strings.Contains(rawURL, "#") {
+		return nil, usage.Errorf("the URL has a fragment, which no server receives; write a # in a stream's name as %%23")
+	}
+	base, rawQuery, _ := strings.Cut(rawURL, "?") // errors must not repeat a token
+	u, err := url.Parse(base)
+	if err != nil {
+		return nil, usage.Errorf("stream URL: %w", err)
+	}
+	query, err := url.ParseQuery(rawQuery)
+	if err != nil {
+		return nil, usage.Errorf("the query of the URL: %w", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if err := applyParameter(cmd, query, name); err != nil {
+			return nil, err
+		}
+	}
+	u.RawQuery = query.Encode()
+	return u, nil
+}
+
+func applyParameter(cmd *cobra.Command, query url.Values, name string) error {
+	flag, known := map[string]string{
+		"offset": "from", "live": "mode", "max_bytes": "page-bytes",
+		"token": "", "cursor": "", "record": "", "tail_records": "", "max_records": "", "record_view": "",
+	}[name]
+	value, flags := query.Get(name), cmd.Flags()
+	switch {
+	case !known:
+		return nil
+	case len(query[name]) > 1 || value == "":
+		return usage.Errorf("the URL must have one value for %s, and not an empty one", name)
+	case name == "token":
+		return nil
+	case name == "live" && cmd.Name() == "read":
+		return usage.Errorf("read does not support live in the URL: use ursula stream tail")
+	case flags.Lookup(flag) == nil:
+		return usage.Errorf("%s does not support %s in the URL: remove it, or send this request with an HTTP client", cmd.Name(), name)
+	}
+	given, before := flags.Changed(flag), flags.Lookup(flag).Value.String()
+	if err := flags.Set(flag, value); err != nil {
+		return usage.Errorf("%s in the URL: %w", name, err)
+	}
+	if given && flags.Lookup(flag).Value.String() != before {
+		return usage.Errorf("%s=%s in the URL contradicts --%s %s", name, value, flag, before)
+	}
+	query.Del(name)
+	return nil
+}
+
+// maxRecorded limits the input that is kept in memory in case the server refuses it.
+const maxRecorded = 256 << 20
+
+var errRewound = errors.New("the request has been given up")
+
+// recorder is a request body that keeps what has been read of it, so that the input can be sent again.
+type recorder struct {
+	in      io.Reader
+	reading sync.Mutex // held during Read, which the HTTP client may still call after the response
+
+	mu      sync.Mutex
+	kept    bytes.Buffer
+	lost    bool  // more than maxRecorded bytes have been read
+	err     error // that in has returned
+	rewound bool
+}
+
+func (r *recorder) Read(p []byte) (int, error) {
+	r.reading.Lock()
+	defer r.reading.Unlock()
+	r.mu.Lock()
+	over := r.rewound || r.err != nil
+	r.mu.Unlock()
+	var n int
+	var err error
+	if !over {
+		n, err = r.in.Read(p)
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err != nil {
+		r.err = err
+	}
+	if r.lost = r.lost || !r.rewound && r.kept.Len()+n > maxRecorded; r.lost {
+		r.kept = bytes.Buffer{}
+	} else {
+		r.kept.Write(p[:n])
+	}
+	if r.rewound {
+		return 0, errRewound
+	}
+	return n, r.err
+}
+
+// rewind returns the whole input, or nil if it was not kept or could not be read. Unless ended is
+// set, the request has not reached the end of its body and never will, so no server has stored it.
+func (r *recorder) rewind() (all io.Reader, ended bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.rewound, ended = true, errors.Is(r.err, io.EOF)
+	if r.lost || r.err != nil && !ended {
+		return nil, ended
+	}
+	return replay{r}, ended
+}
+
+// replay reads what a rewound recorder has kept, and then the rest of its input.
+type replay struct{ *recorder }
+
+func (r replay) Read(p []byte) (int, error) {
+	r.reading.Lock() // waits for a read that the request has left behind
+	defer r.reading.Unlock()
+	switch {
+	case r.kept.Len() > 0:
+		return r.kept.Read(p)
+	case r.err != nil:
+		return 0, r.err
+	}
+	return r.in.Read(p)
+}

@@ -4,22 +4,120 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"strings"
 	"sync"
+	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
 	"ursula/core/client"
 	"ursula/core/subscription/wake"
 )
+
+// bucketFlags say which bucket a command is about.
+type bucketFlags struct{ server, bucket string }
+
+func (f *bucketFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.server, "server", "http://"+config.Default().Listen, "`URL` of an Ursula server")
+	cmd.Flags().StringVar(&f.bucket, "bucket", client.BuiltIn, "bucket of the streams")
+}
+
+func (c *connection) openBucket(f bucketFlags) (*client.Bucket, error) {
+	if err := usage.BaseURL("server", f.server); err != nil {
+		return nil, err
+	}
+	b, err := client.OpenBucket(f.server, f.bucket, c.options())
+	return b, usage.Wrap(err)
+}
+
+// checkNames refuses a prefix or pattern that no name can match, such as a URL: other commands take one.
+func checkNames(names string) error {
+	if strings.HasPrefix(names, "/") || strings.Contains(names, "//") {
+		return usage.Errorf("no stream has such a name: %q. Give the part of the URL after /v1/stream/, and the server with --server", names)
+	}
+	return nil
+}
+
+func newList(c *connection) *cobra.Command {
+	var from bucketFlags
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "ls [PREFIX]",
+		Short: "List the streams of an Ursula server whose names begin with PREFIX",
+		Args:  usage.Args(cobra.MaximumNArgs(1)),
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		b, err := c.openBucket(from)
+		if err != nil {
+			return err
+		}
+		prefix := ""
+		if len(args) > 0 {
+			prefix = args[0]
+		}
+		if err := checkNames(prefix); err != nil {
+			return err
+		}
+		if strings.Contains(prefix, "*") {
+			usage.Warn(cmd, "ls takes a prefix, not a pattern: * matches only itself")
+		}
+		write := writeTable
+		if asJSON {
+			write = writeJSON
+		}
+		return write(cmd.OutOrStdout(), b.Streams(cmd.Context(), prefix))
+	}
+	from.add(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object for each stream")
+	return cmd
+}
+
+func writeJSON(w io.Writer, streams iter.Seq2[client.Listed, error]) error {
+	encoder := json.NewEncoder(w)
+	for s, err := range streams {
+		if err != nil {
+			return err
+		}
+		if err := encoder.Encode(s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// perTable is how many rows are aligned with each other. A list of a million streams begins at once.
+const perTable = 1000
+
+func writeTable(w io.Writer, streams iter.Seq2[client.Listed, error]) error {
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	rows := 0
+	for s, err := range streams {
+		if err != nil {
+			return err
+		}
+		if rows == 0 {
+			fmt.Fprintln(table, "NAME\tTYPE\tBYTES\tSTATE\tCREATED")
+		}
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\n", s.Name, s.ContentType, s.Size, s.Status, s.Created().UTC().Format(time.DateTime))
+		if rows++; rows%perTable == 0 {
+			if err := table.Flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return table.Flush()
+}
 
 // readsAtOnce bounds the streams that are read at a time.
 const readsAtOnce = 16
@@ -44,9 +142,9 @@ func newWatch(c *connection) *cobra.Command {
 	var pause time.Duration
 	cmd := &cobra.Command{
 		Use:   "watch PATTERN",
-		Short: "Print what is appended to all streams of an Ursula server that match, also to new ones",
-		Long: `Print what is appended to all streams that match, also to new ones: the stream's name, a tab, and a message or line.
-In PATTERN, * stands for one segment of a name and ** for any number of them. Quote it, so that the shell leaves it alone.`,
+		Short: "Follow all streams on an Ursula server that match a pattern",
+		Long: `Follow all matching streams, including new ones. Each output line has the stream's name, a tab, and a message or line.
+In PATTERN, * matches one segment of a name and ** any number of them. Quote it to protect it from the shell.`,
 		Example: `  ursula stream watch 'chat/*'
   ursula stream watch '**' --all | grep error`,
 		Args: usage.Args(cobra.ExactArgs(1)),
@@ -74,8 +172,8 @@ In PATTERN, * stands for one segment of a name and ** for any number of them. Qu
 		return err
 	}
 	in.add(cmd)
-	cmd.Flags().BoolVar(&all, "all", false, "begin with what the streams have already")
-	cmd.Flags().Var(quantity.DurationFlag(&pause, time.Second), "interval", "pause between two looks at the streams")
+	cmd.Flags().BoolVar(&all, "all", false, "start with the existing data")
+	cmd.Flags().Var(quantity.DurationFlag(&pause, time.Second), "interval", "poll interval")
 	return cmd
 }
 

@@ -3,18 +3,177 @@
 package tokencmd
 
 import (
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
+	"ursula/core/base/quantity"
+	"ursula/core/base/textfile"
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/access/signedurl"
+	"ursula/core/httpapi/access/tokenfile"
+	"ursula/core/stream"
 )
 
 // New returns the command with its subcommands.
 func New() *cobra.Command {
 	return usage.Group(&cobra.Command{
 		Use:   "token",
-		Short: "Make tokens and signed URLs for clients",
+		Short: "Create tokens and signed URLs for clients",
 		Example: `  ursula token new --file tokens.toml --subject backend
   ursula token mint --url-key url.key --may read --for 10m http://127.0.0.1:4437/v1/stream/chat/42
   ursula token mint --url-key url.key --may read,append http://127.0.0.1:4437/docs/a`,
 	}, newNew(), newMint())
+}
+
+// newFlags describe a new token.
+type newFlags struct {
+	file, subject string
+	groups        []string
+	lifetime      time.Duration
+}
+
+func newNew() *cobra.Command {
+	var f newFlags
+	cmd := &cobra.Command{
+		Use:   "new",
+		Short: "Print a new token, and add its hash to the file of --auth-tokens",
+		Long: `Print a new random token, and add an entry with its hash to the file of --auth-tokens. Servers reload the
+file when it changes. The token itself is not stored. To revoke it, delete its entry.`,
+		Args: usage.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.file, "file", "", "`file` with the hashes of tokens; created if it does not exist")
+	flags.StringVar(&f.subject, "subject", "", "name of the client, for the policy file and the log")
+	flags.StringSliceVar(&f.groups, "groups", nil, "groups of the client, for the policy file")
+	flags.Var(quantity.DurationFlag(&f.lifetime, 0), "for", "how long the token is valid; 0: until its entry is deleted")
+	return cmd
+}
+
+func (f *newFlags) run(cmd *cobra.Command) error {
+	if f.file == "" || f.subject == "" || f.lifetime < 0 {
+		return usage.Errorf("--file and --subject are needed, and --for is no negative time")
+	}
+	entry := tokenfile.Entry{Subject: f.subject, Groups: f.groups}
+	if f.lifetime > 0 {
+		entry.Expires = time.Now().Add(f.lifetime)
+	}
+	token, hash := tokenfile.New()
+	entry.SHA256 = hash
+	text, err := entry.TOML()
+	if err != nil {
+		return usage.Wrap(err)
+	}
+	if err := appendTo(f.file, text); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), token)
+	return err
+}
+
+// appendTo adds text to a file in one write, so that a server reads all or nothing of it.
+// It keeps the encoding of the file, and refuses a file that servers would not load.
+func appendTo(path string, text []byte) error {
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() > 0 { // /dev/stdout cannot be read
+		existing, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		text = textfile.EncodeLike(existing, text)
+		if _, err := tokenfile.Parse(slices.Concat(existing, text)); err != nil {
+			return fmt.Errorf("no token was added to %s: %w", path, err)
+		}
+	}
+	file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(text)
+	return errors.Join(err, file.Close())
+}
+
+// mintFlags describe a signed URL.
+type mintFlags struct {
+	key, subject string
+	may          []string
+	lifetime     time.Duration
+}
+
+func newMint() *cobra.Command {
+	var f mintFlags
+	cmd := &cobra.Command{
+		Use:   "mint URL",
+		Short: "Print a signed URL, which grants temporary access to one stream",
+		Long: `Print a signed URL of a stream. Until it expires, its holder has the permissions of --may for this stream, and no
+others. The stream is below /v1/stream/ or in a bucket. The token is also valid for the stream's extensions, such as its
+bootstrap, and URL may name one of them. A backend can sign such URLs with any JWT library; see docs/access.md.`,
+		Args: usage.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) },
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.key, "url-key", "", "`file` with the secrets of signed URLs, the same as for the servers; the first one signs")
+	flags.StringSliceVar(&f.may, "may", []string{"read"}, "permissions to grant: read, append, create, delete")
+	flags.Var(quantity.DurationFlag(&f.lifetime, 10*time.Minute), "for", "how long the URL is valid")
+	flags.StringVar(&f.subject, "subject", "", "name of the holder, for the log and for limits")
+	return cmd
+}
+
+func (f *mintFlags) run(cmd *cobra.Command, rawURL string) error {
+	u, name, err := parseURL(rawURL)
+	if err != nil {
+		return err
+	}
+	if f.key == "" || f.lifetime <= 0 {
+		return usage.Errorf("--url-key is needed, and --for is a positive time")
+	}
+	text, err := os.ReadFile(f.key)
+	if err != nil {
+		return err
+	}
+	keys, err := signedurl.ParseKeys(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.key, err)
+	}
+	permission := signedurl.Permission{May: f.may, Subject: f.subject}
+	if name.Bucket() == stream.DefaultBucket {
+		permission.Stream = name.Path()
+	} else {
+		permission.Bucket, permission.Path = name.Bucket(), name.Path()
+	}
+	token, err := keys.Sign(permission, time.Now().Add(f.lifetime))
+	if err != nil {
+		return usage.Wrap(err)
+	}
+	query := u.Query()
+	query.Set("token", token)
+	u.RawQuery = query.Encode()
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), u)
+	return err
+}
+
+// parseURL returns the URL of a stream or of one of its extensions, and the stream's name as servers compare it.
+func parseURL(rawURL string) (*url.URL, stream.Name, error) {
+	const examples = "such as https://streams.example.com/v1/stream/chat/42 or https://streams.example.com/BUCKET/STREAM"
+	u, err := url.Parse(rawURL)
+	if err != nil {
+		return nil, "", usage.Wrap(err)
+	}
+	if u.Host == "" {
+		return nil, "", usage.Errorf("%q is not the URL of a stream, %s", rawURL, examples)
+	}
+	if _, err := url.ParseQuery(u.RawQuery); err != nil {
+		return nil, "", usage.Errorf("the query of the URL: %w", err)
+	}
+	name, err := httpapi.StreamOf(u)
+	if err != nil {
+		return nil, "", usage.Errorf("%v: give the URL of a stream, %s", err, examples)
+	}
+	return u, name, nil
 }

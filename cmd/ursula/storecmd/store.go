@@ -1,0 +1,176 @@
+package storecmd
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"ursula/cmd/ursula/coldstore"
+	"ursula/cmd/ursula/config"
+	"ursula/cmd/ursula/usage"
+	"ursula/core/node/restore"
+)
+
+// NewCold returns `cold`.
+func NewCold() *cobra.Command {
+	return usage.Group(&cobra.Command{
+		Use:     "cold",
+		Short:   "Verify the object store, and manage former stores",
+		Example: `  ursula ctl cold verify --from s3://my-bucket/ursula`,
+	}, newVerify())
+}
+
+func newVerify() *cobra.Command {
+	var from string
+	cmd := &cobra.Command{
+		Use:   "verify --from STORE",
+		Short: "Read all objects in a store, and check that it can be restored",
+		Long: `Read all objects in a store, and check that it can be restored.
+
+It changes nothing, and nodes may use the store meanwhile. Every checksum must match, and every stream must have all of its
+bytes, now and in the named backups. Unreferenced objects are reported if their deletion is overdue. The command
+fails if it finds a problem.`,
+		Args: usage.Args(cobra.NoArgs),
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		source, err := storeOf(cmd, "from", from)
+		if err != nil {
+			return err
+		}
+		store, err := coldstore.OpenForReading(cmd.Context(), source)
+		if err != nil {
+			return err
+		}
+		defer store.Close()
+		found, err := restore.Verify(cmd.Context(), store)
+		if err != nil {
+			return fmt.Errorf("verify %s: %w", source, err)
+		}
+		if err := printFindings(cmd.OutOrStdout(), found); err != nil {
+			return err
+		}
+		return found.Summary()
+	}
+	cmd.Flags().StringVar(&from, "from", "", "`store` to read: s3://BUCKET/PREFIX or dir:PATH")
+	config.AddStoreFlags(cmd.Flags())
+	return cmd
+}
+
+func printFindings(w io.Writer, f *restore.Findings) error {
+	if err := printGroups(w, f.Groups); err != nil {
+		return err
+	}
+	for _, err := range f.Damage {
+		fmt.Fprintln(w, "damaged:", err)
+	}
+	for _, key := range f.Unknown {
+		fmt.Fprintln(w, "not needed:", key)
+	}
+	printLost(w, f.Lost)
+	for _, id := range f.Backups {
+		fmt.Fprintf(w, "backup: %s (%.16s)\n", printableKey(id.Name), printableKey(id.Request))
+	}
+	_, err := fmt.Fprintf(w, "\nread %d objects with %d bytes; %d of them wait to be deleted; %d named backups\n",
+		f.Objects, f.Bytes, f.Leaving, len(f.Backups))
+	return err
+}
+
+// NewCopyBackup returns `backup copy`.
+func NewCopyBackup() *cobra.Command {
+	var from, to string
+	cmd := &cobra.Command{
+		Use:   "copy NAME --from STORE --to STORE",
+		Short: "Copy a backup to another store, from which it can be restored",
+		Long: `Copy a backup to another store, from which it can be restored.
+
+No node needs to run. Backups of one cluster can share a destination, which stores each object once. No cluster can use
+that store until one is restored there.`,
+		Args: usage.Args(cobra.ExactArgs(1)),
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		source, err := storeOf(cmd, "from", from)
+		if err != nil {
+			return err
+		}
+		target, err := storeOf(cmd, "to", to)
+		if err != nil {
+			return err
+		}
+		return copyBackup(cmd, source, target, args[0])
+	}
+	cmd.Flags().StringVar(&from, "from", "", "`store` that has the backup: s3://BUCKET/PREFIX or dir:PATH")
+	cmd.Flags().StringVar(&to, "to", "", "`store` that gets the copy")
+	config.AddStoreFlags(cmd.Flags())
+	return cmd
+}
+
+func copyBackup(cmd *cobra.Command, source, target coldstore.Description, name string) error {
+	from, err := coldstore.OpenForReading(cmd.Context(), source)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	to, err := coldstore.Open(cmd.Context(), target)
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	copied, err := restore.CopyBackup(cmd.Context(), from, to, name)
+	if err != nil {
+		return fmt.Errorf("copy backup %s to %s: %w", name, target, err)
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "backup %s is in %s; %d bytes were not there yet\n", name, target, copied)
+	return err
+}
+
+// ListBackups carries out `backup list --from`. The command must have the flags of config.AddStoreFlags.
+func ListBackups(cmd *cobra.Command, from string) error {
+	source, err := storeOf(cmd, "from", from)
+	if err != nil {
+		return err
+	}
+	store, err := coldstore.OpenForReading(cmd.Context(), source)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	all, err := restore.ListBackups(cmd.Context(), store)
+	if err != nil {
+		return fmt.Errorf("list the backups in %s: %w", source, err)
+	}
+	table := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "NAME\tASKED FOR\tSTATE")
+	for _, b := range all {
+		fmt.Fprintf(table, "%s\t%.16s\t%s\n", printableKey(b.Name), printableKey(b.Request), backupState(b))
+	}
+	return table.Flush()
+}
+
+func backupState(b restore.StoredBackup) string {
+	switch {
+	case b.Unreadable != nil:
+		return "damaged: " + printableKey(b.Unreadable.Error())
+	case b.Partial:
+		return "incomplete: some groups have no part"
+	case len(b.Missing) > 0:
+		return DescribeDamage(len(b.Missing), b.Missing[0])
+	}
+	return "complete"
+}
+
+// DescribeDamage is the state of a backup that lacks objects.
+func DescribeDamage(missing int, first string) string {
+	if missing == 1 {
+		return "damaged: the object " + first + " is missing"
+	}
+	return fmt.Sprintf("damaged: %d objects are missing, such as %s", missing, first)
+}
+
+// printableKey escapes control characters. Anybody who can write to a store chooses its keys.
+func printableKey(s string) string {
+	quoted := strconv.Quote(s)
+	return quoted[1 : len(quoted)-1]
+}
