@@ -112,12 +112,12 @@ func TestAlerts(t *testing.T) {
 	if len(errs) > 0 {
 		t.Fatal(errs)
 	}
-	series, sections := exported(t), sections(read(t, "../../docs/operations.md"))
+	series := exported(t)
 	for _, group := range groups.Groups {
 		for _, rule := range group.Rules {
 			check(t, series, rule.Alert, rule.Expr)
-			section, found := strings.CutPrefix(rule.Annotations["runbook"], "docs/operations.md#")
-			if !found || !slices.Contains(sections, section) {
+			page, section, _ := strings.Cut(rule.Annotations["runbook"], "#")
+			if !slices.Contains(sections(read(t, "../../"+page)), section) {
 				t.Errorf("%s: there is no section %q", rule.Alert, rule.Annotations["runbook"])
 			}
 			if severity := rule.Labels["severity"]; severity != "page" && severity != "ticket" || rule.Annotations["summary"] == "" {

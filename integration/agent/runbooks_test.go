@@ -12,16 +12,17 @@ import (
 	"sync"
 	"testing"
 
+	"ursula/integration/manual"
 	"ursula/integration/wire"
 )
 
 // runbook returns the shell blocks of a section of docs/aws-runbooks.md.
 func runbook(t *testing.T, heading string, blocks int) (scripts []string) {
 	t.Helper()
-	_, section, _ := strings.Cut(source(t, "docs/aws-runbooks.md"), "# "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n##")
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
-		scripts = append(scripts, block[1])
+	for _, block := range manual.Read(t, "docs/aws-runbooks.md").Section(heading) {
+		if block.Shell() {
+			scripts = append(scripts, block.Text)
+		}
 	}
 	if len(scripts) != blocks {
 		t.Fatalf("the runbook %q has %d blocks of commands, and the test runs %d", heading, len(scripts), blocks)

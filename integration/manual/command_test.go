@@ -1,0 +1,109 @@
+package manual
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// command is one command of an example.
+type command struct {
+	origin  string // file and line, for failures
+	host    string
+	script  string
+	output  string // as the page shows it
+	checked bool   // the page shows the output; "sh" blocks and scenario steps do not
+}
+
+const defaultHost = "node1"
+
+// commands splits a block. An "sh" block is one script, and a "console" block has a prompt
+// before each command: "$ ", or "node2$ " for another host.
+func commands(origin string, block Block) (list []command) {
+	if block.Language != "console" {
+		return []command{{origin: origin, host: defaultHost, script: strings.TrimSpace(block.Text)}}
+	}
+	prompt := regexp.MustCompile(`^(\w*)\$ (.*)`)
+	for line := range strings.Lines(block.Text) {
+		line = strings.TrimSuffix(line, "\n")
+		if m := prompt.FindStringSubmatch(line); m != nil {
+			if m[1] == "" {
+				m[1] = defaultHost
+			}
+			list = append(list, command{origin: origin, host: m[1], script: m[2], checked: true})
+		} else if last := &list[len(list)-1]; strings.HasSuffix(last.script, `\`) {
+			last.script += "\n" + line
+		} else if !strings.HasPrefix(line, "Continue? [y/N]") { // asked only on a terminal
+			last.output += line + "\n"
+		}
+	}
+	return list
+}
+
+// server reports whether the command stays in the foreground until its service is stopped.
+func (c command) server() bool {
+	return strings.HasPrefix(c.script, "ursula serve") || strings.HasPrefix(c.script, "ursula edge")
+}
+
+// interrupted reports whether the reader ends the command with Ctrl-C.
+func (c command) interrupted() bool { return strings.HasSuffix(strings.TrimSpace(c.output), "^C") }
+
+// polls reports whether the command observes a state that settles by itself, so that a reader
+// would repeat it until it shows the documented result.
+func (c command) polls() bool {
+	return regexp.MustCompile(`cluster status|/readyz|# after `).MatchString(c.script)
+}
+
+// matches compares actual output with the page. "..." matches any text, white space may differ,
+// and so may the values that change from run to run. A page may omit and reorder HTTP headers.
+func (c command) matches(actual string) bool {
+	if !c.checked {
+		return true
+	}
+	want := normalize(strings.TrimSuffix(strings.TrimSpace(c.output), "^C"))
+	actual = regexp.MustCompile(`(?m)^[\w-]+: .*\r\n`).ReplaceAllStringFunc(actual, func(header string) string {
+		want = strings.Replace(want, " "+normalize(header), "", 1)
+		return ""
+	})
+	pattern := regexp.MustCompile(` ?\\\.\\\.\\\. ?`).ReplaceAllString(regexp.QuoteMeta(want), ".*")
+	return regexp.MustCompile("^" + pattern + "$").MatchString(normalize(actual))
+}
+
+func normalize(text string) string {
+	for _, varying := range [][2]string{
+		{`(\d{16})_\d{16}`, "${1}_INCARNATION"},
+		{"not healthy", "UNHEALTHY"}, // so that "... healthy" does not match it
+		{`"streamCursor":"\d+"`, "CURSOR"},
+		{`\d{4}-?\d\d-?\d\d[ T]\d\d:?\d\d:?\d\dZ?`, "TIME"},
+		{`\b([0-9a-f]{16}|[0-9a-f]{32})\b`, "HASH"},
+		{`(?m)  \d+( |$)`, " COUNT "}, // in tables
+		{`\s+`, " "},
+	} {
+		text = regexp.MustCompile(varying[0]).ReplaceAllString(text, varying[1])
+	}
+	return strings.TrimSpace(text)
+}
+
+func TestOutputIsCompared(t *testing.T) {
+	for _, c := range []struct {
+		page, actual string
+		want         bool
+	}{
+		{"", "", true},
+		{"", `{"code":"stream-not-found"}`, false},
+		{"a\n...\nc", "a\nb\nc\n", true},
+		{"a\n...\nc", "a\nc\n", true},
+		{"...\nhealthy\n...", "not healthy: node 1", false},
+		{"a\nc", "a\nb\nc\n", false},
+		{"HTTP/1.1 200 OK\nB: 2\nA: 1", "HTTP/1.1 200 OK\r\nA: 1\r\nB: 2\r\n\r\n", true},
+		{"0000000000000014_0000000000081940", "0000000000000014_0000000000040970", true},
+		{"0000000000000014_0000000000081940", "0000000000000015_0000000000081940", false},
+		{"HTTP/1.1 200 OK\nA: 1\n\nbody", "HTTP/1.1 200 OK\r\nA: 1\r\nB: 2\r\n\r\nbody", true},
+		{"HTTP/1.1 200 OK\nA: 1", "HTTP/1.1 200 OK\r\nA: 2\r\n\r\n", false},
+		{"HTTP/1.1 200 OK", "HTTP/1.1 410 Gone\r\n\r\n", false},
+	} {
+		if got := (command{output: c.page, checked: true}).matches(c.actual); got != c.want {
+			t.Errorf("page %q, actual %q: match is %v", c.page, c.actual, got)
+		}
+	}
+}

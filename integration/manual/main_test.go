@@ -1,0 +1,9 @@
+package manual
+
+import (
+	"testing"
+
+	"ursula/integration/harness"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }

@@ -1,0 +1,112 @@
+// Package manual tests the documentation. It runs the shell examples of the manual against real
+// processes, checks every documented ursula command against the program's flags, and checks
+// the links in all Markdown files. Other tests use its Markdown reader to run their own pages.
+//
+// The scenarios in testdata decide the order in which sections run, and supply the steps that
+// a page describes only in prose. To add an example, write it into the page and name its section
+// in a scenario. Every command must succeed, and in a "console" block its output must match the
+// page, where "..." stands for any text. A last line "^C" marks a command that runs until it is
+// interrupted, and a comment "# after ..." one that is repeated until its output matches. A block
+// that cannot run here needs "<!-- not run: REASON -->" on the line above it.
+//
+// The examples need Linux with user namespaces, and unshare, nsenter, ip, curl, jq and openssl.
+package manual
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"ursula/integration/harness"
+)
+
+// Page is a parsed Markdown file.
+type Page struct {
+	Path    string   // relative to the repository root
+	Prose   string   // the text outside code blocks
+	Anchors []string // of headings, as GitHub derives them, and of <a id> elements
+	Blocks  []Block
+}
+
+// Block is a fenced code block.
+type Block struct {
+	Line     int    // of the opening fence
+	Section  string // anchor of the heading above it
+	Language string
+	Text     string
+	NotRun   string // the reason in a comment "<!-- not run: REASON -->" directly above it
+}
+
+// Shell reports whether the block contains commands.
+func (b Block) Shell() bool {
+	return slices.Contains([]string{"sh", "bash", "shell", "console"}, b.Language)
+}
+
+// Read parses a file whose path is relative to the repository root.
+func Read(t testing.TB, path string) Page {
+	t.Helper()
+	root, err := harness.Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(filepath.Join(root, path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return parse(path, string(text))
+}
+
+// Section returns the blocks between a heading, given by its text or anchor, and the next one.
+func (p Page) Section(heading string) []Block {
+	return slices.DeleteFunc(slices.Clone(p.Blocks), func(b Block) bool { return b.Section != anchor(heading) })
+}
+
+func parse(path, text string) Page {
+	var (
+		heading = regexp.MustCompile(`^#+ (.*)`)
+		marker  = regexp.MustCompile(`^<!-- not run: (.+) -->$`)
+		page    = Page{Path: path}
+		prose   strings.Builder
+		open    *Block
+		next    Block
+		seen    = map[string]int{}
+	)
+	for i, line := range strings.Split(text, "\n") {
+		language, fence := strings.CutPrefix(strings.TrimSpace(line), "```")
+		switch {
+		case fence && open == nil:
+			open = &Block{Line: i + 1, Section: next.Section, Language: language, NotRun: next.NotRun}
+			next.NotRun = ""
+		case fence:
+			page.Blocks, open = append(page.Blocks, *open), nil
+		case open != nil:
+			open.Text += line + "\n"
+		default:
+			prose.WriteString(line + "\n")
+			next.NotRun = ""
+			if m := marker.FindStringSubmatch(line); m != nil {
+				next.NotRun = m[1]
+			} else if m := heading.FindStringSubmatch(line); m != nil {
+				next.Section = anchor(m[1])
+				if seen[next.Section]++; seen[next.Section] > 1 {
+					next.Section += fmt.Sprint("-", seen[next.Section]-1)
+				}
+				page.Anchors = append(page.Anchors, next.Section)
+			}
+		}
+	}
+	page.Prose = prose.String()
+	for _, m := range regexp.MustCompile(`<a id="([^"]+)">`).FindAllStringSubmatch(page.Prose, -1) {
+		page.Anchors = append(page.Anchors, m[1])
+	}
+	return page
+}
+
+func anchor(heading string) string {
+	text := regexp.MustCompile(`\]\([^)]*\)|[^\pL\pN _-]`).ReplaceAllString(strings.ToLower(heading), "")
+	return strings.ReplaceAll(text, " ", "-")
+}

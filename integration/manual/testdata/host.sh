@@ -1,0 +1,91 @@
+#!/usr/bin/env bash
+# Usage: host.sh NAME ADDRESS, started by site.sh in new network and mount namespaces.
+# The shell of one host, with its own /etc, /var, /srv and /mnt. Variables persist between commands.
+# shellcheck disable=SC2317,SC2329 # the examples and scenarios call the functions
+set -euo pipefail
+host=$1 disk=$HOSTS/$1 log=$DIR/$1.log
+
+exec 3<"$disk/input"
+read -r -u 3 # the first request: the network interface is here
+ip -batch - <<END
+link set lo up
+address add $2/24 dev $host-eth
+link set $host-eth up
+END
+cp -a /etc/alternatives "$disk/etc"
+cp --parents /etc/ssl/openssl.cnf "$disk"
+for directory in etc var srv mnt; do
+    mount --no-mtab --bind "$disk/$directory" "/$directory"
+done
+export HOME=$disk/home TMPDIR=$disk/tmp
+cd
+echo no-progress-meter >.curlrc # as on a terminal
+
+sudo() { "$@"; }
+
+# start_server COMMAND makes COMMAND the host's service. It returns when the server serves or waits
+# for its peers. Like a supervisor, it restarts a server that a rollout has stopped.
+start_server() {
+    service=$1
+    rm -f "$disk/stopping"
+    local start=$(($(touch "$log" && wc -c <"$log") + 1))
+    until [[ -e $disk/stopping ]]; do
+        eval "exec $service" &
+        echo $! >"$disk/pid"
+        wait $! || break
+    done >>"$log" 2>&1 &
+    supervisor=$!
+    until grep -qE 'msg(=|":")serving|decision=wait' < <(tail -c "+$start" "$log"); do
+        kill -0 "$supervisor" || return
+        sleep 0.05
+    done
+}
+
+stop_server() { # [SIGNAL]
+    touch "$disk/stopping"
+    kill "-${1:-TERM}" "$(<"$disk/pid")"
+    wait "$supervisor"
+}
+
+systemctl() {
+    [[ $1 == start ]] || stop_server
+    [[ $1 == stop ]] || start_server "$service"
+}
+
+# follow COMMAND starts a command that runs until Ctrl-C, and followed prints its output so far.
+follow() {
+    eval "exec $1" >"$disk/followed" 2>&1 &
+    follower=$!
+}
+followed() { cat "$disk/followed"; }
+interrupt() { kill "$follower"; }
+
+# install_everywhere NAME copies its input to /etc/ursula/NAME on all hosts.
+install_everywhere() {
+    local etc files=()
+    for etc in "$HOSTS"/*/etc; do files+=("$etc/ursula/$1"); done
+    tee "${files[@]}" >/dev/null
+}
+
+# start_s3 BUCKET... starts an S3 server at AWS_ENDPOINT_URL_S3, in the network namespace of site.sh.
+start_s3() {
+    mkdir -p "$HOSTS/metadata" "${@/#/$HOSTS/s3/}"
+    nsenter --net=/proc/1/ns/net versitygw --port 10.0.0.254:9000 --access "$AWS_ACCESS_KEY_ID" --secret "$AWS_SECRET_ACCESS_KEY" \
+        --region "$AWS_REGION" --keep-alive --quiet posix --sidecar "$HOSTS/metadata" "$HOSTS/s3" >"$DIR/s3.log" 2>&1 &
+    until curl --silent "$AWS_ENDPOINT_URL_S3"; do
+        kill -0 $! || return
+        sleep 0.05
+    done
+}
+
+# A script fails if any of its commands does.
+set +eu
+while :; do
+    status=0
+    trap 'status=$?' ERR
+    # shellcheck source=/dev/null
+    source "$DIR/script" >"$DIR/output" 2>&1 </dev/null
+    trap - ERR
+    echo "$status"
+    read -r -u 3 || exit
+done
