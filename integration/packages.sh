@@ -5,9 +5,10 @@ set -euo pipefail
 PATH=$PATH:/usr/sbin
 
 missing=()
-for program in chromium nginx haproxy caddy; do
+for program in chromium nginx haproxy caddy curl jq openssl; do
     command -v "$program" >/dev/null || missing+=("$program")
 done
+command -v ip >/dev/null || missing+=(iproute2)
 command -v varnishd >/dev/null || missing+=(varnish)
 command -v qemu-aarch64 >/dev/null || missing+=(qemu-user)
 command -v systemctl >/dev/null || missing+=(systemd)

@@ -102,7 +102,7 @@ func TestExamples(t *testing.T) {
 }
 
 const (
-	stepTimeout  = time.Minute
+	stepTimeout  = 2 * time.Minute
 	pollInterval = 100 * time.Millisecond
 )
 

@@ -63,7 +63,7 @@ func TestLinks(t *testing.T) {
 		}
 	}
 
-	mention := regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
+	mention := regexp.MustCompile(`(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 	for _, name := range files(t, ".go", ".yaml", ".tf", ".sh", ".service") {
 		text, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
