@@ -15,10 +15,10 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/control/stores/moving"
 	"ursula/core/base/iolock"
 	"ursula/core/cold/manifest"
 	"ursula/core/httpapi/problem"
-	"ursula/core/objstore/moving"
 )
 
 // Cluster is what the API administers. Methods may be called concurrently, and

@@ -34,6 +34,8 @@ import (
 	"ursula/control/placement/reconciler"
 	"ursula/core/base/rpc"
 	"ursula/core/base/trace"
+	"ursula/core/cold/fence"
+	"ursula/core/cold/manifest"
 	"ursula/core/node"
 	"ursula/core/replication/raftgroup"
 	"ursula/infra/rpc/rafttransport"
@@ -84,6 +86,7 @@ type Member struct {
 	bootstrap  *bootstrap.Bootstrap
 	failover   *failover
 	reconciler atomic.Pointer[reconciler.Reconciler] // nil until Start
+	store      atomic.Pointer[fence.Identity]        // the same
 
 	ctx     context.Context // of the loops
 	stop    context.CancelFunc
@@ -141,7 +144,7 @@ func (m *Member) listen() error {
 	m.Raft = rafttransport.New(m.Links, rafttransport.Options{Node: self})
 	m.failover.connect(m.Links, m.Raft)
 	m.bootstrap = &bootstrap.Bootstrap{
-		Directory: directory{o.Directory}, Members: m.Members, Peers: m.Links,
+		Directory: directory{o.Directory, &m.store}, Members: m.Members, Peers: m.Links,
 		Address: o.Address, Traits: o.Traits(), Groups: o.Groups, Step: o.Step, Log: o.Log,
 	}
 	for id, address := range o.Peers {
@@ -157,11 +160,17 @@ func (m *Member) listen() error {
 }
 
 // directory implements bootstrap.Directory.
-type directory struct{ *node.Directory }
+type directory struct {
+	*node.Directory
+	store *atomic.Pointer[fence.Identity]
+}
 
 // Describe implements bootstrap.Directory.
 func (d directory) Describe() membership.Hello {
-	id, store := d.Identity(), d.Store()
+	id, store := d.Identity(), manifest.Identity{}
+	if identity := d.store.Load(); identity != nil {
+		store = identity.Known()
+	}
 	return membership.Hello{
 		Node: id.NodeID, Disk: id.Disk, Cluster: id.Cluster, Groups: id.Groups, Empty: !id.Begun,
 		Origin: membership.Origin{Store: store.Store, Epoch: store.Epoch, Parent: store.Parent},
@@ -230,6 +239,7 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 		PerGroup: reportPerGroup, Outage: outage, Log: o.Log,
 	})
 	m.reconciler.Store(r)
+	m.store.Store(n.Cold().Identity)
 
 	m.Links.Handle(rpc.Join, func(ctx context.Context, _ string, hello []byte) ([]byte, error) {
 		return m.bootstrap.AnswerJoin(ctx, hello, shared.Update)
@@ -238,7 +248,7 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 	serveNode(m.Links, n, o.EdgeKeys, o.Tracer)
 
 	m.Go(r.Run)
-	m.Go(n.LearnIdentity)
+	m.Go(n.Cold().Identity.Learn)
 	m.Go(func(ctx context.Context) { shared.Follow(ctx, o.Log) })
 	m.Go(func(ctx context.Context) { m.Secret.Learn(ctx, n.ClusterMetadata(admin.RecordKey)) })
 	m.Go(func(ctx context.Context) { m.failover.run(ctx, n, reconnected, o.Fail) })

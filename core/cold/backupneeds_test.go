@@ -8,11 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/control/stores/moving"
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
-	"ursula/core/objstore/moving"
 	"ursula/core/storage/vfs/faultfs"
 )
 

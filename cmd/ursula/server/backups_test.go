@@ -21,7 +21,7 @@ func TestAllMembersMakeABackup(t *testing.T) {
 		k.Groups, k.Cold.Store, k.Cold.Interval = 6, store, 24*time.Hour
 		return k
 	})...)
-	port := backupsPort{servers[1].node, servers[1].cluster}
+	port := servers[1].node.Cold().Backups
 	if err := port.CreateBackup(t.Context(), "b", "r1"); err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestABackupMovesWithItsObjects(t *testing.T) {
 	k.Cold.Store.URL = "dir:" + t.TempDir()
 	s := run(t, k)[0]
 	all.appendTo(t, clientOf(s))
-	port := backupsPort{node: s.node}
+	port := s.node.Cold().Backups
 	if err := port.CreateBackup(t.Context(), "b", "r1"); err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestABackupMovesWithItsObjects(t *testing.T) {
 	}
 }
 
-func awaitBackup(t *testing.T, port backupsPort, reached func([]admin.Backup) bool) {
+func awaitBackup(t *testing.T, port admin.Backups, reached func([]admin.Backup) bool) {
 	t.Helper()
 	for look := time.Tick(10 * time.Millisecond); ; <-look {
 		all, err := port.Backups(t.Context())

@@ -11,7 +11,7 @@ import (
 
 // TestCertificateExpiryIsReported uses a certificate that is valid for one more day of two.
 func TestCertificateExpiryIsReported(t *testing.T) {
-	if got := run(t, plain(t))[0].monitor.metrics(); got.CertificateRemaining != otel.Absent || got.Problems != 0 {
+	if got := run(t, plain(t))[0].monitor.Metrics(); got.CertificateRemaining != otel.Absent || got.Problems != 0 {
 		t.Errorf("without TLS: %+v", got)
 	}
 	file, _ := certificate.Write(t, t.TempDir())
@@ -24,7 +24,7 @@ func TestCertificateExpiryIsReported(t *testing.T) {
 	})
 	for use, configs := range map[string][]config.Config{"clients": {forClients}, "cluster": forPeers} {
 		s := run(t, configs...)[0]
-		if got := s.monitor.metrics(); got.CertificateRemaining <= 0 || got.CertificateRemaining > 24*60*60 || got.Problems != 0 {
+		if got := s.monitor.Metrics(); got.CertificateRemaining <= 0 || got.CertificateRemaining > 24*60*60 || got.Problems != 0 {
 			t.Errorf("%s: %+v", use, got)
 		}
 		if c := s.urgentCertificate(time.Now().Add(20 * time.Hour)); !c.Expiring || c.Use != use {

@@ -14,6 +14,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/infra/aws/s3/s3test"
@@ -183,7 +184,7 @@ func coldObjects(t *testing.T, d coldstore.Description) (n int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if isColdObject(object.Key) {
+		if _, ok := coldobject.ParseKey(object.Key); ok {
 			n++
 		}
 	}
@@ -198,10 +199,10 @@ func (w written) moveTo(t *testing.T, k config.Config) {
 	node := clientOf(s)
 	w.check(t, "started with "+k.Cold.Store.String(), node)
 	w.appendTo(t, node)
-	s.stores.running.Wait()
+	s.stores.Wait()
 	purgeFormer(t, s)
 	w.check(t, "moved to "+k.Cold.Store.String(), node)
-	if former := s.stores.history.Former(); len(former) > 0 {
+	if former := s.stores.History.Former(); len(former) > 0 {
 		t.Errorf("%v are remembered", former)
 	}
 }

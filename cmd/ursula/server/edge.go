@@ -7,6 +7,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/control/cluster"
+	"ursula/control/scrub"
 	"ursula/core/base/rpc"
 	"ursula/core/node"
 	"ursula/core/node/buckets/remote"
@@ -40,6 +41,7 @@ func (s *Server) openEdge(ctx context.Context) error {
 		return err
 	}
 	c.Hot.Bytes = 2 * c.Limits.InflightBytes // only requests in progress use it
+	s.stores = s.newStores()
 	options := s.nodeOptions()
 	options.Groups, options.CheckpointEvery = e.View.List().Groups, 0
 	options.Objects, options.PieceBytes = s.openEdgeObjects, edgeserver.PieceBytes
@@ -59,7 +61,10 @@ func (s *Server) openEdge(ctx context.Context) error {
 	if err := e.Start(edgeserver.Sources{Nodes: s.node, Archive: e.archive, Whole: whole}, s.fail); err != nil {
 		return err
 	}
-	s.scrubEdge()
+	s.startMonitor(nil)
+	if cache := s.stores.Cache; cache != nil {
+		e.Go(func(ctx context.Context) { scrub.Edge(ctx, cache, s.node.ClusterMetadata(scrub.RecordKey), s.log) })
+	}
 	return s.openTails(e.openBus(s.hub, s.node, s.tuneEdge))
 }
 

@@ -2,7 +2,6 @@ package server
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -12,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
@@ -20,7 +18,7 @@ import (
 	"ursula/cmd/ursula/confirm/confirmtest"
 	"ursula/cmd/ursula/ctlcmd"
 	"ursula/control/admin"
-	"ursula/control/placement/place"
+	"ursula/control/stores"
 	"ursula/core/cold/manifest/manifesttest"
 	"ursula/core/node/restore"
 	"ursula/core/objstore"
@@ -40,10 +38,8 @@ func mockStore(t *testing.T, q s3test.Quirks) (coldstore.Description, *s3test.Mo
 // ctlCold runs `ursula ctl cold` against a server. typed is the answer on a terminal, if any.
 func ctlCold(t *testing.T, s running, typed string, args ...string) (string, error) {
 	t.Helper()
-	if s.secret != nil {
-		if err := s.secret.Await(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+	if err := s.secret.Await(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 	port := httptest.NewServer(s.admin.Handler)
 	defer port.Close()
@@ -65,7 +61,7 @@ func ctlCold(t *testing.T, s running, typed string, args ...string) (string, err
 // purgeFormer purges every former store of a server.
 func purgeFormer(t *testing.T, s running) {
 	t.Helper()
-	for _, k := range s.stores.history.Kept() {
+	for _, k := range s.stores.History.Kept() {
 		out, err := ctlCold(t, s, "", "purge", k.Name())
 		for poll := time.Tick(50 * time.Millisecond); s.cluster != nil && err != nil && strings.Contains(err.Error(), "still needed"); <-poll {
 			out, err = ctlCold(t, s, "", "purge", k.Name()) // members still exchange their newest objects
@@ -74,7 +70,7 @@ func purgeFormer(t *testing.T, s running) {
 			t.Fatalf("purge %s: %v\n%s", k, err, out)
 		}
 	}
-	if kept := s.stores.history.Kept(); len(kept) > 0 {
+	if kept := s.stores.History.Kept(); len(kept) > 0 {
 		t.Errorf("%v are remembered after the purge", kept)
 	}
 }
@@ -95,7 +91,7 @@ func (w written) moveAndKeep(t *testing.T, k config.Config) running {
 	t.Helper()
 	s := run(t, k)[0]
 	w.appendTo(t, clientOf(s))
-	s.stores.running.Wait()
+	s.stores.Wait()
 	w.check(t, "moved to "+k.Cold.Store.String(), clientOf(s))
 	return s
 }
@@ -109,7 +105,7 @@ func TestForgottenColdIsRefused(t *testing.T) {
 		forgotten := k
 		forgotten.Cold.Store.URL = ""
 		for range 2 {
-			if err := refusedStart(t, forgotten); !errors.Is(err, errColdMissing) || !strings.Contains(err.Error(), "--cold "+store.URL) {
+			if err := refusedStart(t, forgotten); !errors.Is(err, stores.ErrColdMissing) || !strings.Contains(err.Error(), "--cold "+store.URL) {
 				t.Errorf("the server stops with %v", err)
 			}
 		}
@@ -188,7 +184,7 @@ func TestAnotherNameOfTheStoreIsNotOfferedForPurge(t *testing.T) {
 	k.Cold.Store, _ = mockStore(t, s3test.Quirks{})
 	all.moveTo(t, k)
 	k.Cold.Store.URL += "/"
-	if kept := all.moveAndKeep(t, k).stores.history.Kept(); len(kept) > 0 {
+	if kept := all.moveAndKeep(t, k).stores.History.Kept(); len(kept) > 0 {
 		t.Errorf("%v can be purged", kept)
 	}
 }
@@ -240,7 +236,7 @@ func TestServerFlushesToAStoreWithEveryTolerableQuirk(t *testing.T) {
 	k, all := smallHot(plain(t)), make(written)
 	k.Cold.Store, _ = mockStore(t, s3test.Quirks{RejectsQuotedETag: true, RejectsSignedAccept: true, ThrottlesKeys: 429})
 	s := all.moveAndKeep(t, k)
-	port := backupsPort{node: s.node}
+	port := s.node.Cold().Backups
 	if err := port.CreateBackup(t.Context(), "b", "r1"); err != nil {
 		t.Fatal(err)
 	}
@@ -248,22 +244,5 @@ func TestServerFlushesToAStoreWithEveryTolerableQuirk(t *testing.T) {
 	s.end()
 	if found, err := restore.Verify(t.Context(), openStore(t, k.Cold.Store)); err != nil || found.Damage != nil || found.Objects == 0 {
 		t.Errorf("the store: %v, %+v", err, found)
-	}
-}
-
-func TestMemberWithoutTheStoreOfTheOthersWarns(t *testing.T) {
-	for own, warnings := range map[string]int{"": 2, "s3://bucket/typo": 2, "s3://bucket/p": 0} {
-		synctest.Test(t, func(t *testing.T) {
-			var other place.MemberStatus
-			other.ID, other.Reachable, other.Cold.Store = "2", true, "s3://bucket/p"
-			ctx, cancel := context.WithTimeout(t.Context(), 2*warnOfStoresEvery)
-			defer cancel()
-			var log bytes.Buffer
-			warnOfOtherStores(ctx, coldstore.Description{URL: own}, func() []place.MemberStatus { return []place.MemberStatus{other} },
-				slog.New(slog.NewTextHandler(&log, nil)))
-			if got := strings.Count(log.String(), "member_store=s3://bucket/p"); got != warnings {
-				t.Errorf("with %q: %d warnings, want %d", own, got, warnings)
-			}
-		})
 	}
 }

@@ -8,14 +8,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
 	"ursula/control/cluster"
+	"ursula/control/health"
 	"ursula/control/membership"
+	"ursula/control/placement"
+	"ursula/control/scrub"
+	"ursula/control/stores"
 	"ursula/core/base/dirty"
 	"ursula/core/base/rpc"
 	"ursula/core/cold"
+	"ursula/core/cold/heartbeat"
 	"ursula/core/feed/changes"
 	"ursula/core/node"
 	"ursula/core/stream"
@@ -28,6 +32,7 @@ func (s *Server) openNode(ctx context.Context) (err error) {
 	if err := s.fitVolume(); err != nil {
 		return err
 	}
+	s.stores = s.newStores()
 	options := s.nodeOptions()
 	if s.config.Cluster.Enabled() {
 		if err := s.joinCluster(ctx, &options); err != nil {
@@ -37,10 +42,7 @@ func (s *Server) openNode(ctx context.Context) (err error) {
 	if s.node, err = node.Open(ctx, options); err != nil {
 		return err
 	}
-	if err := errors.Join(s.openBackups(), s.openScrub()); err != nil {
-		return err
-	}
-	if err := s.stores.run(s); err != nil {
+	if err := s.startStores(); err != nil {
 		return err
 	}
 	if s.cluster != nil {
@@ -61,7 +63,7 @@ func (s *Server) nodeOptions() node.Options {
 		Watermarks: cold.Watermarks{
 			Flush: s.hotMark(c.Hot.FlushAt), Evict: s.hotMark(c.Hot.Evict()), Reject: s.hotMark(c.Hot.RejectAt),
 		},
-		Objects: s.openObjects, CheckpointEvery: c.Cold.Interval, CheckpointGrace: c.Cold.Grace, HeartbeatEvery: s.heartbeat, Claimed: s.claimed,
+		Objects: s.stores.Open, CheckpointEvery: c.Cold.Interval, CheckpointGrace: c.Cold.Grace, HeartbeatEvery: s.heartbeat, Claimed: s.stores.Claimed,
 		Room:    c.Room,
 		Publish: s.publish, Changed: s.changed,
 		Led: s.led, Restored: s.restored, Succeeded: s.succeeded,
@@ -89,7 +91,7 @@ func (s *Server) closeNode(requested bool) error {
 	return s.node.Shutdown(ctx)
 }
 
-// member is a cluster member with its parts of the object store and the change feed.
+// member is a cluster member with its parts of the change feed.
 type member struct {
 	*cluster.Member
 	env       Environment
@@ -97,11 +99,6 @@ type member struct {
 	log       *slog.Logger
 	directory *node.Directory
 	node      *node.Node
-
-	monitor *healthMonitor
-	store   coldstore.Description // for cold objects
-	stores  *coldStores
-	objects objects
 
 	bus           atomic.Pointer[natsd.Node]           // nil until there is one
 	subscriptions atomic.Pointer[subscription.Manager] // the same
@@ -118,19 +115,20 @@ func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	if err != nil {
 		return err
 	}
-	m := &member{env: s.env, config: c.Cluster, log: s.log, directory: o.Directory, store: c.Cold.Store, stores: &s.stores}
+	m := &member{env: s.env, config: c.Cluster, log: s.log, directory: o.Directory}
 	m.teller, m.resync = changes.NewTeller(m.tellChanges), dirty.NewSet[uint32]()
 	m.Member, err = cluster.Open(ctx, cluster.Options{
 		Directory: o.Directory, Address: c.Cluster.Listen, Peers: c.Cluster.Peers.Addresses(), Groups: cmp.Or(c.Groups, node.DefaultGroups()),
 		Listen: s.env.Listen, Dial: s.env.Dial, TLS: tlsFiles(c.Cluster.TLS),
-		Traits: s.traits, SharedStore: c.Cold.Store.Shared(), ReplaceAfter: c.Cluster.ReplaceAfter, EdgeKeys: []string{scrubbedKey},
+		Traits: s.traits, SharedStore: c.Cold.Store.Shared(), ReplaceAfter: c.Cluster.ReplaceAfter, EdgeKeys: []string{scrub.RecordKey},
 		Changed: m.reachBus, Step: s.state.At, Fail: s.fail, Tracer: s.telemetry.Tracer(), Log: s.log,
 	})
 	if err != nil {
 		return errors.Join(err, o.Directory.Close())
 	}
 	s.cluster, o.Cluster = m, m.Connect()
-	o.Cluster.Flushed, o.Cluster.Statuses = m.flushed, m.statuses
+	s.stores.Join(stores.Cluster{Self: c.Cluster.NodeID, Members: m.Members, Links: m.Links, Status: m.Status})
+	o.Cluster.Flushed, o.Cluster.Statuses = s.stores.Peers.Flushed, heartbeat.Asker(m.Links)
 	o.Cluster.Elected, o.Cluster.Tails, o.Cluster.Deleted = m.resync.Mark, m.tails, m.deleted
 	return nil
 }
@@ -138,27 +136,20 @@ func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 // traits are what this node says of itself in the member list.
 func (s *Server) traits() membership.Traits {
 	c := &s.config
-	t := membership.Traits{Zone: c.Cluster.Zone, Replicas: c.Cluster.Replicas, Splits: true, Extensions: true, Settings: true, Level: stream.Level}
-	if c.Cold.Store.Shared() && s.stores.moved() { // until then it has objects that no other member has
-		t.Store = c.Cold.Store.URL
+	return membership.Traits{
+		Zone: c.Cluster.Zone, Store: s.stores.SharedURL(), Replicas: c.Cluster.Replicas, Splits: true, Extensions: true, Settings: true, Level: stream.Level,
 	}
-	return t
 }
 
 func (s *Server) reports() cluster.Reports {
-	return cluster.Reports{Bill: s.bill, Volume: s.volume, Health: s.monitor.health}
+	return cluster.Reports{Bill: s.stores.Bill, Health: s.monitor.Health, Volume: func() placement.Volume { return health.Volume(s.env.FS, s.config.Data) }}
 }
 
 // startMember starts the member's loops and its admin API, once its node is open.
 func (s *Server) startMember() error {
 	m, reports := s.cluster, s.reports()
-	m.node, reports.Cold = s.node, m.cold
-	m.mirrorObjects(s.node)
-	m.Start(s.node, reports, m.objects.mirror.Load().Retry)
-
-	m.Go(m.objects.mirror.Load().Run)
-	m.Links.Handle(rpc.Backups, m.answerBackups)
-	m.Links.Handle(rpc.Statuses, m.answerStatuses)
+	m.node, reports.Cold = s.node, s.stores.Peers.Report
+	m.Start(s.node, reports, s.stores.Peers.Mirror().Retry)
 
 	m.Go(m.teller.Run)
 	m.Go(m.tellResync)
@@ -173,10 +164,9 @@ func (s *Server) startMember() error {
 }
 
 // close stops the member's background work. The node is closed next, and then the connections.
-func (m *member) close() error {
+func (m *member) close() {
 	m.Stop()
 	if bus := m.bus.Swap(nil); bus != nil {
 		bus.Close()
 	}
-	return m.objects.close()
 }

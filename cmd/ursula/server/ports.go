@@ -43,11 +43,11 @@ func (s *Server) openAdmin() (err error) {
 		handle("/v1/", refuseWithoutCluster)
 	}
 	if !s.config.Edge() {
-		handle("/v1/scrub", s.serveScrub)
-		handle("/v1/backups", s.serveBackups)
-		handle("/v1/backups/", s.serveBackups)
-		handle("/v1/node/former-stores", s.stores.serveAdmin)
-		handle("/v1/node/former-stores/", s.stores.serveAdmin)
+		handle("/v1/scrub", s.storeAdmin.scrub.ServeHTTP)
+		handle("/v1/backups", s.storeAdmin.backups.ServeHTTP)
+		handle("/v1/backups/", s.storeAdmin.backups.ServeHTTP)
+		handle("/v1/node/former-stores", s.storeAdmin.former.ServeHTTP)
+		handle("/v1/node/former-stores/", s.storeAdmin.former.ServeHTTP)
 	}
 	if s.config.Pprof {
 		mux.HandleFunc("/debug/pprof/", pprof.Index)
@@ -90,7 +90,7 @@ func (s *Server) openPublic() error {
 
 	o := console.Options{Streams: s.telemetry.Middleware(s.handler), Access: s.access, URL: s.urlFor, Status: s.status}
 	if s.edge != nil {
-		o.EdgeHealth = s.monitor.health
+		o.EdgeHealth = s.monitor.Health
 	} else if s.cluster == nil {
 		s.clusterAdmin.Set(admin.NewStandalone(s.standaloneStatus, s.adminOptions()))
 	}

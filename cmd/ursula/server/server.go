@@ -23,14 +23,15 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
+	"ursula/control/health"
 	"ursula/control/membership"
+	"ursula/control/scrub"
+	"ursula/control/stores"
 	"ursula/core/feed"
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/ports"
 	"ursula/core/node"
-	"ursula/core/objstore/blockcache"
-	"ursula/core/objstore/observed"
 	"ursula/core/replication/group"
 	"ursula/core/subscription"
 	"ursula/core/subscription/webhook"
@@ -52,10 +53,8 @@ type Server struct {
 
 	hub           *feed.Hub
 	tails         atomic.Pointer[remoteTails] // nil on a standalone node, and until the cluster is found
-	stores        coldStores
+	stores        *stores.Manager
 	node          *node.Node
-	store         *observed.Store   // of the cold objects
-	copies        *blockcache.Cache // of those in S3; nil when they are elsewhere
 	cluster       *member           // nil on a standalone node
 	edge          *edge             // nil on a node
 	origin        membership.Origin // of the restored cluster that an edge follows; zero at first
@@ -63,13 +62,14 @@ type Server struct {
 	webhooks      *webhook.Client
 	handler       *httpapi.Handler
 	telemetry     *otel.Telemetry
-	monitor       *healthMonitor
+	monitor       *health.Monitor
+	scrub         *scrub.Service // nil at an edge
 
 	clusterAdmin ports.Late
-	backups      atomic.Pointer[http.Handler] // nil until the node is open, and without a store that has any
-	scrub        atomic.Pointer[clusterScrub] // nil until the node is open, and at an edge
+	storeAdmin   struct{ backups, scrub, former ports.Late }
 	consoles     struct{ admin, public ports.Late }
-	secret       *admin.Secret // of a standalone node
+	secret       *admin.Secret // the cluster's, or a standalone node's own
+	stopSecret   func()        // stops the lookup of a standalone node's secret
 	quit         func()        // begins an orderly end
 
 	connections int         // that clients may have at a time
@@ -136,7 +136,6 @@ func newServer(c config.Config, log *slog.Logger) *Server {
 		env: System(), config: c, log: log, access: access.AllowAll{},
 		failed: make(chan error, 8), reload: make(chan struct{}, 1),
 	}
-	s.monitor = &healthMonitor{server: s}
 	s.state = ports.State{Log: log, Unserved: s.unserved, Degraded: s.degraded}
 	return s
 }
@@ -154,7 +153,6 @@ func (s *Server) run(ctx context.Context, out io.Writer) (err error) {
 	if err := s.open(ctx); err != nil {
 		return err
 	}
-	s.monitor.start()
 	if s.cluster == nil { // a member needs its peers for this, and holds back writes meanwhile
 		if err := s.awaitStore(ctx); err != nil {
 			return err
@@ -238,7 +236,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.awaitNewStore(ctx)
+	s.stores.AwaitNewStore(ctx, s.state.At)
 	return s.awaitStore(ctx)
 }
 
@@ -246,7 +244,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 // server is asked to stop meanwhile.
 func (s *Server) awaitStore(ctx context.Context) error {
 	s.state.At("comparing the data directory with the object store")
-	if err := s.node.AwaitStore(ctx); ctx.Err() == nil {
+	if err := s.node.Cold().Gate.Wait(ctx); ctx.Err() == nil {
 		return err
 	}
 	return nil
@@ -314,14 +312,10 @@ func (s *Server) close() error {
 	if s.webhooks != nil {
 		s.webhooks.Close()
 	}
-	if scrub := s.scrub.Load(); scrub != nil {
-		scrub.local.close()
-	}
 	if s.cluster != nil {
-		errs = append(errs, s.cluster.close())
+		s.cluster.close()
 	}
-	s.monitor.close()
-	s.stores.end()
+	errs = append(errs, s.stopStores())
 	if s.node != nil {
 		errs = append(errs, s.closeNode(s.drained))
 	}

@@ -12,7 +12,7 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
 	"ursula/control/placement/place"
-	"ursula/infra/aws/s3/s3test"
+	"ursula/control/stores"
 	"ursula/integration/harness"
 )
 
@@ -34,7 +34,7 @@ func TestClusterMovesToS3AndComesBack(t *testing.T) {
 			all.checkOn(t, fmt.Sprintf("node %d uses %s, and there is more", i+1, store), servers)
 		}
 		for _, s := range servers {
-			s.stores.running.Wait()
+			s.stores.Wait()
 		}
 		if coldObjects(t, inS3) == 0 || coldFiles(t, filepath.Join(configs[0].Data, "cold")) == 0 {
 			t.Errorf("all is in %s: the former store was emptied without a purge", store)
@@ -71,7 +71,7 @@ func TestDirectoryOfAnotherNodeIsRefused(t *testing.T) {
 	ours.Cluster.Peers = config.Peers("1=" + ours.Cluster.Listen)
 	ours.Cold.Store.URL = "dir:" + filepath.Join(theirs.Data, "cold")
 	for range 2 {
-		if err := newServer(ours, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard); !errors.Is(err, errOthers) {
+		if err := newServer(ours, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard); !errors.Is(err, stores.ErrNotEmpty) {
 			t.Errorf("the server ends with %v", err)
 		}
 	}
@@ -88,7 +88,7 @@ func TestMemberWithoutItsStoreIsNotWhole(t *testing.T) {
 		k.Cold.Store = coldstore.Description{URL: "s3://bucket/prefix", S3: coldstore.S3{Endpoint: nowhere, PathStyle: true}}
 		return k
 	})...) {
-		if cold := s.cluster.cold(); cold.Whole() {
+		if cold := s.stores.Peers.Report(); cold.Whole() {
 			t.Errorf("node %d says %+v", i+1, cold)
 		}
 	}
@@ -103,50 +103,20 @@ func TestMembersInS3BringEachOtherNothing(t *testing.T) {
 		return k
 	})...), make(written)
 	for _, s := range servers {
-		for look := time.Tick(10 * time.Millisecond); !s.cluster.shares(); <-look {
+		for look := time.Tick(10 * time.Millisecond); !s.stores.Peers.Shares(); <-look {
 		}
 	}
 	all.appendTo(t, clientOf(servers[0]))
 	all.checkOn(t, "in S3", servers)
 	for i, s := range servers {
-		if cold := s.cluster.cold(); cold != (place.Cold{Store: inS3.URL}) {
+		if cold := s.stores.Peers.Report(); cold != (place.Cold{Store: inS3.URL}) {
 			t.Errorf("node %d says %+v", i+1, cold)
 		}
-		if others := s.cluster.holders("g00000/0000000100000000.cold"); others != nil {
+		if others := s.stores.Peers.Holders("g00000/0000000100000000.cold"); others != nil {
 			t.Errorf("node %d brings objects to %v", i+1, others)
 		}
 	}
 	if coldObjects(t, inS3) == 0 {
 		t.Error("there are no objects")
-	}
-}
-
-// TestPushesFromTheDisksOfOthers are to a store that has a manifest of which they know nothing.
-func TestPushesFromTheDisksOfOthers(t *testing.T) {
-	store, err := coldstore.Open(t.Context(), coldstore.Description{URL: "dir:" + t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer store.Close()
-	p := pushed{store}
-	err = errors.Join(p.Put(t.Context(), "g1/a.cold", []byte("first")), p.Put(t.Context(), "g1/a.cold", []byte("again")),
-		p.Delete(t.Context(), "g1/a.cold"))
-	content := make([]byte, 5)
-	if _, read := store.Get(t.Context(), "g1/a.cold", content, 0); err != nil || read != nil || string(content) != "first" {
-		t.Errorf("the store has %q (%v, %v)", content, err, read)
-	}
-}
-
-// A leader without the shared store forgets objects that its roots and backups need.
-func TestMirrorCannotDeleteFromASharedStore(t *testing.T) {
-	inS3, mock := mockStore(t, s3test.Quirks{})
-	c := &member{store: inS3}
-	c.objects.local = openStore(t, inS3)
-	const key = "g00000/0000000100000000.cold"
-	if err := errors.Join(c.ownCopies().Put(t.Context(), key, []byte("needed")), c.ownCopies().Delete(t.Context(), key)); err != nil {
-		t.Fatal(err)
-	}
-	if keys := mock.Keys(); len(keys) != 1 {
-		t.Errorf("the store has %v, want %s", keys, key)
 	}
 }

@@ -33,16 +33,16 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 		return otel.Snapshot{}, false
 	}
 	told := tell(s.node.Stats())
-	told.Store = tellStore(s.store.Stats())
-	told.Health = s.monitor.metrics()
-	if s.copies != nil {
-		told.Copies, told.Store.S3 = tellCopies(s.copies.Stats()), 1
+	told.Store = tellStore(s.stores.Calls.Stats())
+	told.Health = s.monitor.Metrics()
+	if s.stores.Cache != nil {
+		told.Copies, told.Store.S3 = tellCopies(s.stores.Cache.Stats()), 1
 	}
 	if s.state.Unready() == "" {
 		told.Ready = 1
 	}
 	told.StreamLimit = int64(s.config.Limits.Streams)
-	told.Cold.Moving = s.stores.moving()
+	told.Cold.Moving = s.stores.Remaining()
 	told.Memory.Limit = s.hotMark(s.config.Hot.RejectAt)
 	told.Readers = otel.Readers{
 		Live:    int64(s.handler.LiveReaders()),
@@ -165,6 +165,7 @@ func (s *Server) clusterSnapshot() (otel.Cluster, bool) {
 		return otel.Cluster{}, false
 	}
 	told := s.cluster.tell()
+	told.Mirror = tellMirror(s.stores.Peers.Mirror().Stats())
 	told.Tails.Used = int64(s.hub.Hints())
 	return told, true
 }
@@ -185,7 +186,6 @@ func (c *member) tell() otel.Cluster {
 	}
 	snapshots := c.Raft.Snapshots()
 	told.SnapshotsSent, told.SnapshotsReceived = int64(snapshots.Sent), int64(snapshots.Received)
-	told.Mirror = tellMirror(c.objects.mirror.Load().Stats())
 	if bus := c.bus.Load(); bus != nil {
 		told.Tails = tellTails(bus.Stats())
 	}
@@ -248,7 +248,7 @@ func tellPeer(p transport.PeerStatus) otel.Peer {
 
 // deprecatedCounts implements otel.Options' Deprecated.
 func (s *Server) deprecatedCounts() otel.Deprecated {
-	reads, calls := s.node.Stats().Reads, s.store.Stats()
+	reads, calls := s.node.Stats().Reads, s.stores.Calls.Stats()
 	return otel.Deprecated{
 		ColdReads: reads.Reads, ColdReadBytes: reads.Bytes, IndexReads: reads.Indexes, ReadFailures: reads.Failures,
 		PutFailures: calls[observed.Put].Failures, SweepFailures: calls[observed.Delete].Failures + calls[observed.List].Failures,

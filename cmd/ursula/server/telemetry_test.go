@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/control/placement/place"
 	"ursula/core/cold"
 	"ursula/core/httpapi/access"
 	"ursula/core/node"
@@ -98,7 +97,7 @@ func TestMetricsOfARunningServer(t *testing.T) {
 			t.Errorf("%s is %s, want %s", metric, got, want)
 		}
 	}
-	if err := s.store.Put(t.Context(), "g1/a.x", []byte("hello")); err != nil {
+	if err := s.stores.Calls.Put(t.Context(), "g1/a.x", []byte("hello")); err != nil {
 		t.Fatal(err)
 	}
 	if got := scrape(t, s, `ursula_store_request_duration_seconds_count{operation="put",outcome="done"}`); got != "1" {
@@ -142,10 +141,6 @@ func TestTellStore(t *testing.T) {
 	want := otel.Store{Reads: 22, ReadBytes: 23, Puts: 24, PutBytes: 26, Deletes: 27, Lists: 28, Failures: 1239}
 	if got := tellStore(calls); got != want {
 		t.Errorf("told %+v, want %+v", got, want)
-	}
-	bill := place.Bill{Gets: 20, Stats: 2, Puts: 24, Deletes: 27, Lists: 28, Dollars: calls.Dollars()}
-	if got := tellBill(calls); got != bill {
-		t.Errorf("billed %+v, want %+v", got, bill)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/usage"
+	"ursula/control/stores"
 	"ursula/core/node"
 	"ursula/core/node/restore"
 )
@@ -147,14 +148,14 @@ func (m Machine) openSurvivor(ctx context.Context, dir string, localOnly bool) (
 
 // openStores opens the places other than the manifest's store where the node may have cold objects.
 func (s *survivor) openStores(ctx context.Context, m Machine, localOnly bool) error {
-	history, err := coldstore.OpenHistory(m.FS, filepath.Join(s.Dir, coldstore.HistoryFile))
+	history, err := stores.OpenHistory(m.FS, filepath.Join(s.Dir, stores.HistoryFile))
 	if err != nil {
 		return err
 	}
 	others := append(history.Former(), withinData(s.Dir))
 	for _, kept := range history.Kept() {
 		if !kept.Shared() { // one in S3 may be gone, or closed to this machine
-			others = append(others, kept.Description)
+			others = append(others, kept.Location)
 		}
 	}
 	if present := history.Present(); present.Shared() || s.Identity.Cluster == "" { // the directories of members have no manifest

@@ -13,6 +13,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/confirm/confirmtest"
+	"ursula/control/stores"
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
@@ -34,7 +35,7 @@ func startWithStore(t *testing.T) (n *node.Node, dir string, store coldstore.Des
 		t.Fatal(err)
 	}
 	time.Sleep(time.Second) // of the test's own time, for the first checkpoint
-	history, err := coldstore.OpenHistory(vfs.OS{}, filepath.Join(dir, coldstore.HistoryFile))
+	history, err := stores.OpenHistory(vfs.OS{}, filepath.Join(dir, stores.HistoryFile))
 	if err == nil {
 		err = history.Use(store, time.Now())
 	}

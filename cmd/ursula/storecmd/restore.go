@@ -17,6 +17,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/usage"
+	"ursula/control/stores"
 	"ursula/core/cold"
 	"ursula/core/node"
 	"ursula/core/node/restore"
@@ -213,7 +214,7 @@ func (r *restoration) newNode(target coldstore.Description, store coldstore.Stor
 			if store == nil {
 				return dirstore.Open(dirstore.Options{FS: r.FS, Dir: filepath.Join(r.dir, coldDir)})
 			}
-			history, err := coldstore.OpenHistory(r.FS, filepath.Join(r.dir, coldstore.HistoryFile))
+			history, err := stores.OpenHistory(r.FS, filepath.Join(r.dir, stores.HistoryFile))
 			if err != nil {
 				return nil, err
 			}

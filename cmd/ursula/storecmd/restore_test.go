@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/coldstore"
+	"ursula/control/stores"
 	"ursula/core/cold"
 	"ursula/core/node"
 	"ursula/core/storage/vfs"
@@ -66,7 +67,7 @@ func TestRestore(t *testing.T) {
 					t.Errorf("no %q in:\n%s", want, out)
 				}
 			}
-			history, err := coldstore.OpenHistory(vfs.OS{}, filepath.Join(dir, coldstore.HistoryFile))
+			history, err := stores.OpenHistory(vfs.OS{}, filepath.Join(dir, stores.HistoryFile))
 			if err != nil || len(history.Former()) > 0 {
 				t.Errorf("former stores: %v, %v", history.Former(), err)
 			}

@@ -14,7 +14,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"ursula/core/base/ask"
+	"ursula/core/base/rpc"
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
 	"ursula/core/replication/forward"
@@ -53,10 +56,26 @@ type Groups interface {
 // Manager manages the backups of one cluster. Its methods may be called concurrently.
 type Manager struct {
 	Groups Groups
-	// Kick makes this node's flusher act on the notes now. Call it when another node has changed them.
-	Kick func()
-	// Notify asks the other members to call Kick. It is nil on a standalone node.
-	Notify func(context.Context)
+	Kick   func() // makes this node's flusher act on the notes now
+
+	links rpc.Caller
+	peers func() []string // nil on a standalone node
+}
+
+const (
+	kickCall = rpc.JSON[rpc.None, rpc.None](rpc.Backups)
+	// kickTimeout bounds the wait for members that may be dead. They act at their next checkpoint.
+	kickTimeout = time.Second
+)
+
+// Join connects the Manager to those of the other members, which peers names. Call it before
+// any other method.
+func (m *Manager) Join(links rpc.Caller, mux rpc.Mux, peers func() []string) {
+	m.links, m.peers = links, peers
+	kickCall.Handle(mux, func(context.Context, string, rpc.None) (rpc.None, error) {
+		m.Kick()
+		return rpc.None{}, nil
+	})
 }
 
 // Backups lists the named backups.
@@ -164,8 +183,10 @@ func (m *Manager) update(ctx context.Context, name string, apply change) error {
 		}
 	})
 	m.Kick() // also after an error: some groups may have the new note
-	if m.Notify != nil {
-		m.Notify(ctx)
+	if m.peers != nil {
+		ask.All(ctx, kickTimeout, m.peers(), func(ctx context.Context, peer string) (rpc.None, error) {
+			return kickCall.Ask(ctx, m.links, peer, rpc.None{})
+		})
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ursula/core/base/ask"
+	"ursula/core/base/rpc"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -65,6 +66,20 @@ type Reporter struct {
 	Fence Fence
 	Every time.Duration
 	Log   *slog.Logger
+}
+
+const statusesCall = rpc.JSON[rpc.None, Statuses](rpc.Statuses)
+
+// Asker returns a function for Reporter.Ask that calls members through c.
+func Asker(c rpc.Caller) func(context.Context, string) (Statuses, error) {
+	return func(ctx context.Context, member string) (Statuses, error) {
+		return statusesCall.Ask(ctx, c, member, rpc.None{})
+	}
+}
+
+// Serve answers the calls of other members' Askers.
+func (r *Reporter) Serve(mux rpc.Mux) {
+	statusesCall.Handle(mux, func(ctx context.Context, _ string, _ rpc.None) (Statuses, error) { return r.Statuses(ctx), nil })
 }
 
 // Run writes the heartbeat whenever this node leads group 0, until ctx is done. The first write

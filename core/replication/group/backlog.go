@@ -137,3 +137,9 @@ func (r *Replica) Stored() StorePosition {
 	}
 	return s
 }
+
+// Flushed reports whether all bytes of the replica's streams are in cold objects.
+func (r *Replica) Flushed() (all bool) {
+	r.View(func(m *stream.Machine) { all = m.Unflushed() == 0 })
+	return all
+}

@@ -1,4 +1,4 @@
-package coldstore
+package stores
 
 import (
 	"encoding/json"
@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/objstore"
 	"ursula/core/storage/vfs"
 )
 
@@ -24,28 +25,28 @@ const (
 // ErrDamaged says that the file of a History cannot be trusted.
 var ErrDamaged = errors.New("record of the stores of cold objects is damaged")
 
-// History is what a data directory remembers of its stores (docs/formats/node.md), so that
-// objects are found where they were put. A Description without URL is the directory within
+// History is what a data directory remembers of its known (docs/formats/node.md), so that
+// objects are found where they were put. A Location without URL is the directory within
 // the data directory. Methods may be called concurrently.
 type History struct {
 	files vfs.FS
 	file  string
 
 	mu     sync.Mutex
-	stores stores
+	stores known
 }
 
-// stores is what the file holds. A URL is in it once.
-type stores struct {
-	Present Description   `json:"present"`
-	Former  []Description `json:"former"` // newest first; they may still have objects
+// known is what the file holds. A URL is in it once.
+type known struct {
+	Present objstore.Location   `json:"present"`
+	Former  []objstore.Location `json:"former"` // newest first; they may still have objects
 	// Returned is when the present store came back from among the former ones.
 	Returned time.Time `json:"returned,omitzero"`
 	// Kept are former stores whose objects are all copied, newest first. They await a purge.
 	Kept []Kept `json:"kept,omitempty"`
 }
 
-// document frames stores. The checksum covers the bytes of the content as they stand.
+// document frames known. The checksum covers the bytes of the content as they stand.
 type document struct {
 	Version  int             `json:"version"`
 	Checksum uint32          `json:"checksum"`
@@ -71,7 +72,7 @@ func OpenHistory(files vfs.FS, file string) (*History, error) {
 
 // Use makes a store the present one, durably. The one before it becomes a former one. Call it
 // before the first object is put there, and not for a store that may be somebody else's.
-func (h *History) Use(d Description, now time.Time) error {
+func (h *History) Use(d objstore.Location, now time.Time) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.save(h.stores.with(d, now))
@@ -79,7 +80,7 @@ func (h *History) Use(d Description, now time.Time) error {
 
 // Before lists the stores that may have objects if d is the present one, and when d came back
 // from among them, zero if it did not.
-func (h *History) Before(d Description, now time.Time) (former []Description, returned time.Time) {
+func (h *History) Before(d objstore.Location, now time.Time) (former []objstore.Location, returned time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	next := h.stores.with(d, now)
@@ -95,8 +96,8 @@ func (h *History) Knows(url string) bool {
 
 // with returns what the file is to hold once d is the present store. What a directory is given
 // for S3 is for the former stores there.
-func (s *stores) with(d Description, now time.Time) stores {
-	next := stores{Present: d, Former: s.without(d.URL), Returned: s.Returned, Kept: s.keptWithout(d.URL)}
+func (s *known) with(d objstore.Location, now time.Time) known {
+	next := known{Present: d, Former: s.without(d.URL), Returned: s.Returned, Kept: s.keptWithout(d.URL)}
 	if s.Present.URL != d.URL {
 		next.Returned = time.Time{}
 		if k := s.kept(d.URL); len(next.Former) < len(s.Former) || k != nil && k.Purging {
@@ -104,15 +105,15 @@ func (s *stores) with(d Description, now time.Time) stores {
 		}
 		next.Former = slices.Insert(next.Former, 0, s.Present)
 	}
-	if !d.Shared() && d.S3 != (S3{}) {
-		next.Present.S3 = S3{}
+	if !d.Shared() && d.S3 != (objstore.S3{}) {
+		next.Present.S3 = objstore.S3{}
 		next.reach(d.S3)
 	}
 	return next
 }
 
 // reach changes how the former stores in S3 are reached.
-func (s *stores) reach(how S3) {
+func (s *known) reach(how objstore.S3) {
 	for i, d := range s.Former {
 		if d.Shared() {
 			s.Former[i].S3 = how
@@ -126,14 +127,14 @@ func (s *stores) reach(how S3) {
 }
 
 // Present returns the store that gets new objects.
-func (h *History) Present() Description {
+func (h *History) Present() objstore.Location {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.stores.Present
 }
 
 // Former lists the stores that may still have objects, the newest first.
-func (h *History) Former() []Description {
+func (h *History) Former() []objstore.Location {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.stores.Former)
@@ -148,12 +149,12 @@ func (h *History) Forget(url string) error {
 	return h.save(next)
 }
 
-func (s *stores) without(url string) []Description {
-	return slices.DeleteFunc(slices.Clone(s.Former), func(d Description) bool { return d.URL == url })
+func (s *known) without(url string) []objstore.Location {
+	return slices.DeleteFunc(slices.Clone(s.Former), func(d objstore.Location) bool { return d.URL == url })
 }
 
 // save writes only what is new. The caller holds mu.
-func (h *History) save(next stores) error {
+func (h *History) save(next known) error {
 	if next.Present == h.stores.Present && slices.Equal(next.Former, h.stores.Former) && next.Returned.Equal(h.stores.Returned) &&
 		slices.Equal(next.Kept, h.stores.Kept) {
 		return nil
@@ -165,19 +166,19 @@ func (h *History) save(next stores) error {
 	return nil
 }
 
-func encode(s stores) []byte {
+func encode(s known) []byte {
 	content, err := json.Marshal(s)
 	if err != nil {
-		panic("coldstore: a history has strings and booleans only: " + err.Error())
+		panic("stores: a history has strings and booleans only: " + err.Error())
 	}
 	framed, err := json.Marshal(document{historyVersion, checksum(content), content})
 	if err != nil {
-		panic("coldstore: a document has JSON only: " + err.Error())
+		panic("stores: a document has JSON only: " + err.Error())
 	}
 	return append(framed, '\n')
 }
 
-func decode(encoded []byte) (s stores, err error) {
+func decode(encoded []byte) (s known, err error) {
 	var d document
 	if err := json.Unmarshal(encoded, &d); err != nil {
 		return s, fmt.Errorf("%w: %w: restore it from a backup", ErrDamaged, err)
@@ -193,4 +194,47 @@ func decode(encoded []byte) (s stores, err error) {
 
 func checksum(content []byte) uint32 {
 	return crc32.Checksum(content, crc32.MakeTable(crc32.Castagnoli))
+}
+
+// maxKept is how many kept stores a History remembers. Older ones are forgotten, not deleted.
+const maxKept = 32
+
+// Kept is a former store that the node no longer reads, and that still holds its data.
+type Kept struct {
+	objstore.Location
+	// Purging says that a purge has begun, whose deletions may still be in flight.
+	Purging bool `json:"purging,omitempty"`
+}
+
+// Kept lists the kept stores, the newest first.
+func (h *History) Kept() []Kept {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.stores.Kept)
+}
+
+// Keep records durably that the present store has every needed object of a former one. It
+// fails unless that store is listed as a former or a kept one.
+func (h *History) Keep(k Kept) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	next := h.stores
+	next.Former, next.Kept = next.without(k.URL), next.keptWithout(k.URL)
+	if len(next.Former) == len(h.stores.Former) && len(next.Kept) == len(h.stores.Kept) {
+		return fmt.Errorf("%s is not a former store", k)
+	}
+	next.Kept = slices.Insert(next.Kept[:min(len(next.Kept), maxKept-1)], 0, k)
+	return h.save(next)
+}
+
+// kept returns the kept store with a URL, or nil.
+func (s *known) kept(url string) *Kept {
+	if i := slices.IndexFunc(s.Kept, func(k Kept) bool { return k.URL == url }); i >= 0 {
+		return &s.Kept[i]
+	}
+	return nil
+}
+
+func (s *known) keptWithout(url string) []Kept {
+	return slices.DeleteFunc(slices.Clone(s.Kept), func(k Kept) bool { return k.URL == url })
 }

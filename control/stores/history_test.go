@@ -1,14 +1,16 @@
-package coldstore
+package stores
 
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
 
+	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
 )
 
@@ -27,7 +29,7 @@ func history(t *testing.T, disk *faultfs.FS) *History {
 
 func use(t *testing.T, h *History, url string) {
 	t.Helper()
-	if err := h.Use(Description{URL: url}, noon); err != nil {
+	if err := h.Use(objstore.Location{URL: url}, noon); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -40,16 +42,16 @@ func TestStoresAreRemembered(t *testing.T) {
 	}
 	for _, step := range []struct {
 		url  string
-		want []Description
+		want []objstore.Location
 	}{
-		{"dir:/a", []Description{{URL: ""}}},
-		{"dir:/a", []Description{{URL: ""}}},
-		{"dir:/b", []Description{{URL: "dir:/a"}, {URL: ""}}},
-		{"", []Description{{URL: "dir:/b"}, {URL: "dir:/a"}}},
+		{"dir:/a", []objstore.Location{{URL: ""}}},
+		{"dir:/a", []objstore.Location{{URL: ""}}},
+		{"dir:/b", []objstore.Location{{URL: "dir:/a"}, {URL: ""}}},
+		{"", []objstore.Location{{URL: "dir:/b"}, {URL: "dir:/a"}}},
 	} {
 		use(t, history(t, disk), step.url)
 		if h := history(t, disk); !h.Knows(step.url) || !h.Knows("") || h.Knows("dir:/c") {
-			t.Errorf("with %q: it does not know its stores", step.url)
+			t.Errorf("with %q: it does not know its known", step.url)
 		}
 		if got := history(t, disk).Former(); !reflect.DeepEqual(got, step.want) {
 			t.Errorf("with %q: former stores are %v, want %v", step.url, got, step.want)
@@ -66,12 +68,12 @@ func TestStoresAreRemembered(t *testing.T) {
 // TestWayToAFormerStore begins in S3, goes back to a directory, and finds that the endpoint has
 // another name since.
 func TestWayToAFormerStore(t *testing.T) {
-	h, inS3 := history(t, faultfs.New()), Description{URL: "s3://b/x", S3: S3{Endpoint: "https://a", PathStyle: true}}
-	for _, step := range []struct{ use, former Description }{
-		{inS3, Description{}},
-		{Description{URL: "dir:/a"}, inS3},
-		{Description{URL: "dir:/a", S3: S3{Endpoint: "https://b"}}, Description{URL: "s3://b/x", S3: S3{Endpoint: "https://b"}}},
-		{Description{URL: "dir:/a"}, Description{URL: "s3://b/x", S3: S3{Endpoint: "https://b"}}},
+	h, inS3 := history(t, faultfs.New()), objstore.Location{URL: "s3://b/x", S3: objstore.S3{Endpoint: "https://a", PathStyle: true}}
+	for _, step := range []struct{ use, former objstore.Location }{
+		{inS3, objstore.Location{}},
+		{objstore.Location{URL: "dir:/a"}, inS3},
+		{objstore.Location{URL: "dir:/a", S3: objstore.S3{Endpoint: "https://b"}}, objstore.Location{URL: "s3://b/x", S3: objstore.S3{Endpoint: "https://b"}}},
+		{objstore.Location{URL: "dir:/a"}, objstore.Location{URL: "s3://b/x", S3: objstore.S3{Endpoint: "https://b"}}},
 	} {
 		if err := h.Use(step.use, noon); err != nil {
 			t.Fatal(err)
@@ -90,7 +92,7 @@ func TestStoreThatReturns(t *testing.T) {
 		want time.Time
 	}{{"dir:/a", time.Time{}}, {"dir:/b", time.Time{}}, {"dir:/a", noon}, {"dir:/a", noon}, {"dir:/c", time.Time{}}} {
 		use(t, history(t, disk), step.url)
-		if _, got := history(t, disk).Before(Description{URL: step.url}, noon.Add(time.Hour)); !got.Equal(step.want) {
+		if _, got := history(t, disk).Before(objstore.Location{URL: step.url}, noon.Add(time.Hour)); !got.Equal(step.want) {
 			t.Errorf("with %s: returned at %v, want %v", step.url, got, step.want)
 		}
 	}
@@ -98,7 +100,7 @@ func TestStoreThatReturns(t *testing.T) {
 	if err := h.Forget("dir:/a"); err != nil {
 		t.Fatal(err)
 	}
-	if former, returned := h.Before(Description{URL: "dir:/a"}, noon); !returned.IsZero() || len(former) != 3 {
+	if former, returned := h.Before(objstore.Location{URL: "dir:/a"}, noon); !returned.IsZero() || len(former) != 3 {
 		t.Errorf("a store that was forgotten returns at %v, after %v", returned, former)
 	}
 	if got := history(t, disk).Former(); len(got) != 2 {
@@ -110,7 +112,7 @@ func TestStoreThatCannotBeNotedIsNotUsed(t *testing.T) {
 	disk := faultfs.New()
 	h, broken := history(t, disk), errors.New("broken")
 	disk.Inject(faultfs.Rule{Op: faultfs.OpRename, Err: broken})
-	if err := h.Use(Description{URL: "dir:/a"}, noon); !errors.Is(err, broken) {
+	if err := h.Use(objstore.Location{URL: "dir:/a"}, noon); !errors.Is(err, broken) {
 		t.Fatalf("Use: %v", err)
 	}
 	if h.Former() != nil {
@@ -119,7 +121,7 @@ func TestStoreThatCannotBeNotedIsNotUsed(t *testing.T) {
 }
 
 func TestDamagedHistoryIsRefused(t *testing.T) {
-	good := string(encode(stores{Present: Description{URL: "dir:/a"}, Former: []Description{{}}}))
+	good := string(encode(known{Present: objstore.Location{URL: "dir:/a"}, Former: []objstore.Location{{}}}))
 	for _, bad := range []string{"", good[:20], strings.Replace(good, "dir:/a", "dir:/b", 1)} {
 		if _, err := decode([]byte(bad)); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%q: %v", bad, err)
@@ -134,9 +136,9 @@ func TestDamagedHistoryIsRefused(t *testing.T) {
 // TestGoldenHistory pins the file as version 1 has it.
 func TestGoldenHistory(t *testing.T) {
 	const golden = "testdata/cold.v1.json"
-	want := stores{
-		Present: Description{URL: "s3://bucket/prefix", S3: S3{Endpoint: "https://s3.example.com", Region: "eu-1", KMSKey: "key", PathStyle: true}},
-		Former:  []Description{{URL: "dir:/mnt/old"}, {}}, Returned: noon,
+	want := known{
+		Present: objstore.Location{URL: "s3://bucket/prefix", S3: objstore.S3{Endpoint: "https://s3.example.com", Region: "eu-1", KMSKey: "key", PathStyle: true}},
+		Former:  []objstore.Location{{URL: "dir:/mnt/old"}, {}}, Returned: noon,
 	}
 	if *rewrite {
 		if err := os.WriteFile(golden, encode(want), 0o600); err != nil {
@@ -152,5 +154,44 @@ func TestGoldenHistory(t *testing.T) {
 	}
 	if got := string(encode(want)); got != string(text) {
 		t.Errorf("written:\n%swant:\n%s", got, text)
+	}
+}
+
+func TestKeptStoresAreRememberedUntilTheyReturn(t *testing.T) {
+	for _, purging := range []bool{false, true} {
+		disk, a := faultfs.New(), Kept{objstore.Location{URL: "dir:/a"}, purging}
+		use(t, history(t, disk), "dir:/a")
+		if err := history(t, disk).Keep(a); err == nil {
+			t.Error("the present store is kept")
+		}
+		use(t, history(t, disk), "dir:/b")
+		if err := history(t, disk).Keep(a); err != nil {
+			t.Fatal(err)
+		}
+		h := history(t, disk)
+		if kept := h.Kept(); len(kept) != 1 || kept[0] != a || !h.Knows(a.URL) || len(h.Former()) != 1 {
+			t.Errorf("kept %v, former %v", kept, h.Former())
+		}
+		// Only after a purge can deletions still be in flight.
+		if _, returned := h.Before(a.Location, noon); returned.IsZero() == purging {
+			t.Errorf("purging %v: returned at %v", purging, returned)
+		}
+		if use(t, h, a.URL); len(history(t, disk).Kept()) > 0 {
+			t.Error("the present store can be purged")
+		}
+	}
+}
+
+func TestKeptStoresAreLimited(t *testing.T) {
+	h := history(t, faultfs.New())
+	for i := range maxKept + 2 {
+		before := h.Present()
+		use(t, h, fmt.Sprint("dir:/", i))
+		if err := h.Keep(Kept{Location: before}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if kept := h.Kept(); len(kept) != maxKept || kept[0].URL != fmt.Sprint("dir:/", maxKept) {
+		t.Errorf("kept %v", kept)
 	}
 }

@@ -1,4 +1,4 @@
-package fallback
+package stores
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 
 // source answers reads with one byte or an error, after a delay.
 type source struct {
-	objstore.Copies
+	objstore.Store
 	content byte
 	delay   time.Duration
 	err     error
@@ -48,7 +48,7 @@ func TestWhoAnswers(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			row.store.content, row.peers.content = 's', 'p'
-			b := Store{Copies: row.store, Peers: row.peers, Usable: func() bool { return !row.unusable }}
+			b := fallback{Store: row.store, peers: row.peers, usable: func() bool { return !row.unusable }}
 			got := make([]byte, 1)
 			if _, err := b.Get(t.Context(), "a.x", got, 0); !errors.Is(err, row.err) || got[0] != row.want {
 				t.Errorf("%s: %q, %v", name, got, err)
@@ -59,7 +59,7 @@ func TestWhoAnswers(t *testing.T) {
 
 func TestASlowStoreIsSkippedForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := Store{Copies: source{delay: time.Hour}, Peers: source{content: 'p'}, Usable: func() bool { return true }}
+		b := fallback{Store: source{delay: time.Hour}, peers: source{content: 'p'}, usable: func() bool { return true }}
 		got := make([]byte, 1)
 		for _, step := range []struct {
 			after time.Duration
@@ -69,7 +69,7 @@ func TestASlowStoreIsSkippedForAWhile(t *testing.T) {
 			if _, err := b.Get(t.Context(), "a.x", got, 0); err != nil || got[0] != step.want {
 				t.Errorf("%+v: %q, %v", step, got, err)
 			}
-			b.Copies = source{content: 's'}
+			b.Store = source{content: 's'}
 		}
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/control/stores/moving"
 	"ursula/core/objstore"
-	"ursula/core/objstore/moving"
 	"ursula/core/storage/vfs/faultfs"
 )
 

@@ -1,4 +1,4 @@
-package claimed_test
+package stores
 
 import (
 	"context"
@@ -8,21 +8,14 @@ import (
 	"time"
 
 	"ursula/core/objstore"
-	"ursula/core/objstore/claimed"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/objstore/objstoretest"
 	"ursula/core/storage/vfs/faultfs"
 )
 
-type noCopies struct{ objstore.Store }
-
-func (noCopies) Forget(string) {}
-
-func (noCopies) Ahead(context.Context, string, int64, int64) {}
-
 // reading notes that a read was told ahead.
 type reading struct {
-	noCopies
+	objstore.Copies
 	told bool
 }
 
@@ -31,30 +24,30 @@ func (r *reading) Ahead(context.Context, string, int64, int64) { r.told = true }
 // TestOnlyTheOwnerReadsAhead also wants nobody to wait for that.
 func TestOnlyTheOwnerReadsAhead(t *testing.T) {
 	var of reading
-	b := claimed.New(&of)
+	b := newClaimedStore(&of)
 	if b.Ahead(t.Context(), "a.x", 0, 1); of.told {
 		t.Error("a store that may be others' is read ahead")
 	}
-	b.Answer(true)
+	b.answer(true)
 	if b.Ahead(t.Context(), "a.x", 0, 1); !of.told {
 		t.Error("nothing is read ahead")
 	}
 }
 
-func open(t *testing.T) (*claimed.Store, objstore.Store) {
+func openClaimed(t *testing.T) (*claimedStore, objstore.Store) {
 	t.Helper()
 	b, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "objects"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(b.Close)
-	return claimed.New(noCopies{b}), b
+	return newClaimedStore(b), b
 }
 
-func TestAcceptance(t *testing.T) {
+func TestClaimedStoreAcceptance(t *testing.T) {
 	objstoretest.Run(t, func(t *testing.T) objstore.Store {
-		b, _ := open(t)
-		b.Answer(true)
+		b, _ := openClaimed(t)
+		b.answer(true)
 		return b
 	})
 }
@@ -71,11 +64,11 @@ func calls(ctx context.Context, b objstore.Store) map[string]error {
 }
 
 func TestNothingReachesAStoreOfOthers(t *testing.T) {
-	b, of := open(t)
+	b, of := openClaimed(t)
 	if err := of.Put(t.Context(), "a.x", []byte("theirs")); err != nil {
 		t.Fatal(err)
 	}
-	b.Answer(false)
+	b.answer(false)
 	errs := calls(t.Context(), b)
 	for call, err := range errs {
 		if !errors.Is(err, objstore.ErrUnavailable) {
@@ -86,7 +79,7 @@ func TestNothingReachesAStoreOfOthers(t *testing.T) {
 	if _, err := of.Stat(t.Context(), "b.x"); len(errs) != 5 || stays != nil || !errors.Is(err, objstore.ErrNotFound) {
 		t.Errorf("%d calls failed; theirs: %v, ours: %v", len(errs), stays, err)
 	}
-	b.Answer(true)
+	b.answer(true)
 	if _, err := b.Stat(t.Context(), "a.x"); err != nil {
 		t.Errorf("after the answer has changed: %v", err)
 	}
@@ -94,7 +87,7 @@ func TestNothingReachesAStoreOfOthers(t *testing.T) {
 
 func TestCallsWaitForTheFirstAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, _ := open(t)
+		b, _ := openClaimed(t)
 		done := false
 		go func() {
 			if err := b.Put(t.Context(), "a.x"); err != nil {
@@ -107,7 +100,7 @@ func TestCallsWaitForTheFirstAnswer(t *testing.T) {
 		if done {
 			t.Error("a call does not wait")
 		}
-		b.Answer(true)
+		b.answer(true)
 		synctest.Wait()
 		if !done {
 			t.Error("a call waits after the answer")

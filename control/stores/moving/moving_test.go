@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"ursula/control/stores/moving"
 	"ursula/core/objstore"
-	"ursula/core/objstore/moving"
 	"ursula/core/objstore/objstoretest"
 	"ursula/core/storage/vfs/faultfs"
 )

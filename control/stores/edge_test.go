@@ -1,4 +1,4 @@
-package server
+package stores
 
 import (
 	"context"
@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"testing"
 
+	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/objstore/blockcache"
+	"ursula/core/storage/vfs"
 )
 
-// answering is a bucket whose reads all end in the same way.
+// answering is a store whose reads all end in the same way.
 type answering struct {
 	noObjects
 	err   error
@@ -22,9 +24,6 @@ func (a answering) Get(_ context.Context, _ string, dst []byte, _ int64) (int, e
 	*a.reads++
 	return len(dst), a.err
 }
-
-// Close implements node.Objects.
-func (answering) Close() {}
 
 // TestAnEdgeSparesTheMembers reads from a store that has an object, lacks it, or fails.
 func TestAnEdgeSparesTheMembers(t *testing.T) {
@@ -41,7 +40,7 @@ func TestAnEdgeSparesTheMembers(t *testing.T) {
 // TestCopiesLeaveNothingBehind keeps copies in a file that no directory has.
 func TestCopiesLeaveNothingBehind(t *testing.T) {
 	dir := t.TempDir()
-	files, err := newUnnamed(System().FS, dir)
+	files, err := newUnnamed(vfs.OS{}, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,5 +54,19 @@ func TestCopiesLeaveNothingBehind(t *testing.T) {
 	}
 	if _, err := files.file.WriteAt([]byte("copy"), 0); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestEdgesReadColdObjectsOnly keeps the admin secret, which is in other objects, from edges.
+func TestEdgesReadColdObjectsOnly(t *testing.T) {
+	objects := readOnly{answering{reads: new(int)}}
+	id := coldobject.ID{Group: 1, Object: 2}
+	for key, allowed := range map[string]bool{id.Key(): true, id.PrivateKey(): false, "g00001/root.json": false} {
+		if _, err := objects.Get(t.Context(), key, make([]byte, 1), 0); (err == nil) != allowed {
+			t.Errorf("read %s: %v", key, err)
+		}
+		if _, err := objects.Stat(t.Context(), key); errors.Is(err, errPrivate) == allowed {
+			t.Errorf("look at %s: %v", key, err)
+		}
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/control/stores/moving"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
-	"ursula/core/objstore/moving"
 	"ursula/core/storage/vfs/faultfs"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/control/stores/moving"
 	"ursula/core/objstore"
-	"ursula/core/objstore/moving"
 	"ursula/core/objstore/objstoretest"
 	"ursula/core/storage/vfs/faultfs"
 )

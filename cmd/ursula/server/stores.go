@@ -1,0 +1,129 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"time"
+
+	"ursula/cmd/ursula/config"
+	"ursula/control/admin"
+	"ursula/control/health"
+	"ursula/control/placement"
+	"ursula/control/scrub"
+	"ursula/control/stores"
+	"ursula/core/cold/manifest"
+	"ursula/core/httpapi/problem"
+	"ursula/core/node"
+	"ursula/core/objstore/observed"
+	"ursula/edge/archive"
+	edgeserver "ursula/edge/server"
+)
+
+// fitVolume reduces the configured sizes if the data directory's volume is small.
+func (s *Server) fitVolume() error {
+	c := &s.config
+	if c.Engine != node.RaftWAL {
+		return nil
+	}
+	fitted, err := health.FitVolume(s.env.FS, c.Data, health.Sizes{SegmentBytes: c.SegmentBytes, HotBytes: c.Hot.Bytes, Shards: s.env.Shards})
+	if err != nil {
+		return err
+	}
+	if fitted.SegmentBytes != c.SegmentBytes || fitted.HotBytes != c.Hot.Bytes {
+		s.log.Info("segment-bytes and hot-bytes are smaller than configured, because the volume is small",
+			"volume_mib", health.Volume(s.env.FS, c.Data).Size>>20, "segment_bytes", fitted.SegmentBytes, "hot_bytes", fitted.HotBytes)
+	}
+	c.SegmentBytes, c.Hot.Bytes, s.shards = fitted.SegmentBytes, fitted.HotBytes, fitted.Shards
+	return nil
+}
+
+// newStores returns the manager of the configured object store. The node opens it.
+func (s *Server) newStores() *stores.Manager {
+	c, open := &s.config, s.env.OpenStore
+	if c.Edge() {
+		open = s.env.OpenStoreForReading
+	}
+	return stores.New(stores.Options{
+		FS: s.env.FS, Data: c.Data, Store: c.Cold.Store, Local: c.Cold.Local, Volatile: !c.Engine.Durable(),
+		CacheBytes: c.Cold.CacheBytes, KeepFree: c.Room.OrDefault(c.SegmentBytes, s.hotMark(c.Hot.FlushAt)).High,
+		Open: open, Fail: s.fail, Log: s.log,
+		Observe: observed.Options{
+			Tracer: s.telemetry.Tracer(),
+			Called: func(op observed.Operation, took time.Duration, done bool) { s.telemetry.Asked(op.String(), took, done) },
+		},
+	})
+}
+
+// startStores starts store migration, health monitoring and scrubs on an open node, and their admin API.
+func (s *Server) startStores() (err error) {
+	n, parts := s.node, s.node.Cold()
+	scrubbing := scrub.Options{Self: s.config.Cluster.NodeID, Scrubber: node.NewScrubber(n), Groups: n.Groups, Stores: s.stores}
+	if m := s.cluster; m != nil {
+		s.secret = m.Secret
+		scrubbing.Cluster = &scrub.Cluster{Members: m.Members.List, Record: n.ClusterMetadata(scrub.RecordKey), Links: m.Links}
+		parts.Heartbeat.Serve(m.Links)
+		if parts.Backups != nil {
+			parts.Backups.Join(m.Links, m.Links, m.Links.PeerIDs)
+		}
+	} else if s.secret, err = admin.OpenSecret(n.Directory(), s.log); err != nil {
+		return err
+	} else {
+		ctx, cancel := context.WithCancel(context.Background())
+		var learning sync.WaitGroup
+		learning.Go(func() { s.secret.Learn(ctx, n.ClusterMetadata(admin.RecordKey)) })
+		s.stopSecret = func() { cancel(); learning.Wait() }
+	}
+	s.stores.Start(stores.Node{Catalog: n, Leads: n.Leads, Groups: n.Groups, Identity: parts.Identity.Read})
+	s.startMonitor(&health.Node{Replicas: n, Leaders: n, Directory: n.Directory(), Audit: parts.Audit, Interval: s.config.Cold.Interval})
+	s.scrub = scrub.Start(scrubbing)
+
+	s.storeAdmin.scrub.Set(admin.NewScrub(s.scrub, s.secret.Get, s.log))
+	s.storeAdmin.former.Set(admin.NewFormerStores(s.stores, s.secret.Get, s.log))
+	if parts.Backups != nil {
+		s.storeAdmin.backups.Set(admin.NewBackups(parts.Backups, s.secret.Get, s.log))
+	} else {
+		s.storeAdmin.backups.Set(http.HandlerFunc(refuseWithoutManifest))
+	}
+	return nil
+}
+
+func refuseWithoutManifest(w http.ResponseWriter, _ *http.Request) {
+	problem.Write(w, problem.Problem{Status: http.StatusConflict, Code: "no-manifest", Detail: manifest.ErrNone.Error()})
+}
+
+func (s *Server) startMonitor(n *health.Node) {
+	status := func() placement.Status { return placement.Status{} }
+	if s.cluster != nil {
+		status = s.cluster.Status
+	}
+	s.monitor = health.Start(health.Options{Stores: s.stores, Node: n, Status: status, Certificate: s.urgentCertificate, Now: s.now, Log: s.log})
+}
+
+// openEdgeObjects implements node.Options.Objects at an edge.
+func (s *Server) openEdgeObjects() (node.Objects, error) {
+	e := s.edge
+	objects, shared, err := s.stores.OpenEdge(stores.Members{Remote: e.Objects, IDs: e.View.IDs, Reachable: func() bool { return e.Reachable() != "" }})
+	e.archive = archive.Options{Roots: shared.Roots, Objects: shared.Objects, HeartbeatEvery: s.heartbeat, PieceBytes: edgeserver.PieceBytes}
+	if shared.Roots != nil && s.config.Stale == config.StaleServe {
+		e.archive.StaleReads = archive.Serve
+	}
+	return objects, err
+}
+
+// stopStores stops what startStores and startMonitor have started. The node is closed next.
+func (s *Server) stopStores() error {
+	if s.stopSecret != nil {
+		s.stopSecret()
+	}
+	if s.scrub != nil {
+		s.scrub.Close()
+	}
+	if s.monitor != nil {
+		s.monitor.Close()
+	}
+	if s.stores == nil {
+		return nil
+	}
+	return s.stores.Stop()
+}

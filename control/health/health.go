@@ -1,0 +1,150 @@
+// Package health finds out what is wrong with a server's object store and certificates, and how
+// much room its data directory has. Reports never wait for the store or for other members.
+package health
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"ursula/control/admin"
+	"ursula/control/placement"
+	"ursula/control/stores"
+	"ursula/core/cold/audit"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore/monitored"
+	"ursula/infra/otel"
+)
+
+const (
+	// Samples of the store follow --cold-interval within these bounds.
+	minAuditPause = 5 * time.Second
+	maxAuditPause = 30 * time.Second
+	// maxStoreError bounds the error text in a report, in bytes.
+	maxStoreError = 500
+)
+
+// Options configure a Monitor.
+type Options struct {
+	Stores *stores.Manager // open
+	Node   *Node           // nil at an edge
+
+	// Status returns a member's latest view of its cluster. It is zero on other servers.
+	Status func() placement.Status
+	// Certificate returns the certificate that needs attention first.
+	Certificate func(now time.Time) placement.Certificate
+	Now         func() time.Time
+	Log         *slog.Logger
+}
+
+// Node is what a Monitor watches on a server that has replicas.
+type Node struct {
+	Replicas  Replicas
+	Leaders   Leaders
+	Directory Directory
+	Audit     audit.Options // without Every and Log
+	Interval  time.Duration // between checkpoints
+}
+
+// Monitor reports the health of one server. Its methods may be called concurrently.
+type Monitor struct {
+	options Options
+	lag     *storeLag // nil without checkpoints
+
+	stop    context.CancelFunc
+	running sync.WaitGroup
+}
+
+// Start returns a Monitor that probes and audits the store in the background.
+func Start(o Options) *Monitor {
+	ctx, stop := context.WithCancel(context.Background())
+	m, s, n := &Monitor{options: o, stop: stop}, o.Stores, o.Node
+	if s.Monitor == nil {
+		return m
+	}
+	m.running.Go(func() {
+		s.Monitor.Probe(ctx, monitored.Probes{
+			Wanted:   func() bool { return s.Location().Shared() && o.Status().WantsProof() },
+			Writable: func() bool { return n != nil && s.Writable() },
+			ReadKey:  manifest.IdentityKey,
+		})
+	})
+	if n == nil {
+		return m
+	}
+	audited := n.Audit
+	audited.Every, audited.Log = min(max(n.Interval, minAuditPause), maxAuditPause), o.Log
+	if audited.Roots != nil {
+		m.lag = &storeLag{replicas: n.Replicas, leaders: n.Leaders, limit: max(lagIntervals*n.Interval, minLagLimit), status: o.Status}
+	}
+	file := &healthFile{directory: n.Directory, lag: m.lag, auditor: &s.Auditor, log: o.Log}
+	file.load()
+	m.running.Go(func() { s.Auditor.Run(ctx, audited) })
+	m.running.Go(func() { file.run(ctx) })
+	s.OnClose(file.save)
+	return m
+}
+
+// Close stops the background work. Call it before the node is closed.
+func (m *Monitor) Close() {
+	m.stop()
+	m.running.Wait()
+}
+
+// Health describes the server now.
+func (m *Monitor) Health() placement.Health {
+	s := m.options.Stores
+	h := placement.Health{Store: placement.StoreOK, Certificate: m.options.Certificate(time.Now())}
+	if s.Monitor != nil {
+		describeStore(&h, s.Monitor.Status())
+	}
+	if m.lag != nil {
+		h.Lag, h.LagLimit = int64(m.lag.age(m.options.Now()).Seconds()), int64(m.lag.limit.Seconds())
+	}
+	if lost := s.Auditor.Objects(); len(lost) > 0 {
+		h.MissingObjects = placement.Damage{Count: int64(len(lost)), First: lost[0].Key}
+	}
+	if s.Peers != nil && !s.Peers.Shares() {
+		h.MissingObjects.Count = max(h.MissingObjects.Count, s.Peers.Mirror().Stats().Lost)
+	}
+	if groups := s.Auditor.Roots(); len(groups) > 0 {
+		h.DamagedRoots = placement.Damage{Count: int64(len(groups)), First: coldobject.Prefix(groups[0]) + "root.json"}
+	}
+	return h
+}
+
+func describeStore(h *placement.Health, s monitored.Status) {
+	switch {
+	case s.Failure != nil:
+		text := s.Failure.Error()
+		h.Store, h.FailingSince = placement.StoreFailing, s.Since.UTC().Truncate(time.Second)
+		h.StoreError = strings.ToValidUTF8(text[:min(len(text), maxStoreError)], "")
+	case s.Recovering:
+		h.Store = placement.StoreRecovering
+	case s.Verified:
+		h.Store = placement.StoreVerified
+	}
+}
+
+// Metrics returns Health as metrics.
+func (m *Monitor) Metrics() otel.Health {
+	h := m.Health()
+	metrics := otel.Health{
+		Problems: int64(len(admin.HealthProblems(h))), Lag: h.Lag, LagLimit: h.LagLimit,
+		MissingObjects: h.MissingObjects.Count, DamagedRoots: h.DamagedRoots.Count,
+		CertificateRemaining: otel.Absent,
+	}
+	if expires := h.Certificate.Expires; !expires.IsZero() {
+		metrics.CertificateRemaining = expires.Unix() - time.Now().Unix()
+	}
+	if h.Store == placement.StoreFailing {
+		metrics.StoreFailing = 1
+	}
+	if h.Certificate.Expiring {
+		metrics.CertificateExpiring = 1
+	}
+	return metrics
+}

@@ -1,0 +1,183 @@
+package health
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"log/slog"
+	"time"
+
+	"ursula/control/placement"
+	"ursula/core/cold"
+	"ursula/core/cold/audit"
+	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
+)
+
+// Checkpoints are overdue after three intervals, but not within a minute.
+const (
+	lagIntervals = 3
+	minLagLimit  = time.Minute
+)
+
+// Replicas are a node's Raft replicas.
+type Replicas interface {
+	Replicas() []*raftgroup.Engine
+	// Replica returns nil if the node has no replica of the group.
+	Replica(group uint32) *raftgroup.Engine
+}
+
+// Leaders tells who leads a group.
+type Leaders interface {
+	Leads(group uint32) bool
+	// Leader returns "" if no leader is known.
+	Leader(group uint32) string
+}
+
+// storeLag measures how far the object store is behind the node's groups. Only a leader sees its
+// checkpoints complete. Followers learn of them from its reports, and a new process from the
+// healthFile.
+type storeLag struct {
+	replicas Replicas
+	leaders  Leaders
+	limit    time.Duration
+	status   func() placement.Status
+}
+
+// age is that of the oldest change that is not in the store, in the groups that no other node leads.
+// It is reported in whole seconds, and is at least one, so that 0 means that the store has everything.
+func (l *storeLag) age(now time.Time) (age time.Duration) {
+	for _, e := range l.replicas.Replicas() {
+		if !l.leaders.Leads(e.Group()) && l.leaders.Leader(e.Group()) != "" {
+			continue
+		}
+		if oldest := e.Replica().Stored().Oldest; oldest != 0 {
+			age = max(age, now.Sub(time.UnixMilli(oldest)), time.Second)
+		}
+	}
+	return age
+}
+
+// followLeaders tells the followers on this node what their leaders have stored. A leader that
+// does not report it, such as one of an earlier release, flushes all bytes with each checkpoint.
+func (l *storeLag) followLeaders() {
+	status := l.status()
+	for _, g := range status.Groups {
+		e := l.replicas.Replica(g.ID)
+		leader, _ := status.Member(g.Leader)
+		if e == nil || l.leaders.Leads(g.ID) || !leader.Reachable {
+			continue
+		}
+		stored := group.StorePosition(g.Stored)
+		if leader.Health.LagLimit == 0 {
+			applied := e.Applied()
+			stored = group.StorePosition{}
+			if e.Replica().Flushed() {
+				stored.Index = applied
+			}
+		}
+		e.Replica().Backlog().Learn(stored)
+	}
+}
+
+// groups returns what each replica knows.
+func (l *storeLag) groups() map[uint32]group.StorePosition {
+	all := make(map[uint32]group.StorePosition)
+	for _, e := range l.replicas.Replicas() {
+		all[e.Group()] = e.Replica().Stored()
+	}
+	return all
+}
+
+// resume takes over what groups returned in an earlier process.
+func (l *storeLag) resume(all map[uint32]group.StorePosition) {
+	for id, stored := range all {
+		if e := l.replicas.Replica(id); e != nil {
+			e.Replica().Backlog().Learn(stored)
+		}
+	}
+}
+
+const (
+	healthFileName = "health.json"
+	// saveHealthEvery is the time between two comparisons of the file with what is known.
+	saveHealthEvery = 2 * time.Second
+)
+
+// Directory keeps small files in the data directory.
+type Directory interface {
+	Save(file string, content []byte) error
+	// Load returns nil if there is no such file.
+	Load(file string) ([]byte, error)
+}
+
+// healthFile keeps the age of unstored changes and the list of lost objects over a restart. Only
+// reports depend on it, so a file that cannot be read or written is no reason to stop.
+type healthFile struct {
+	directory Directory
+	lag       *storeLag // nil without checkpoints
+	auditor   *audit.Auditor
+	log       *slog.Logger
+
+	saved  []byte
+	failed bool // the last write
+}
+
+// savedHealth is the content of the file (docs/formats/node.md).
+type savedHealth struct {
+	Groups  map[uint32]group.StorePosition `json:"groups,omitempty"`
+	Objects []cold.Damage                  `json:"objects,omitempty"`
+}
+
+func (f *healthFile) load() {
+	f.saved = []byte("{}")
+	content, err := f.directory.Load(healthFileName)
+	var h savedHealth
+	if err == nil && content != nil {
+		f.saved, err = content, json.Unmarshal(content, &h)
+	}
+	if err != nil {
+		f.log.Warn("ignoring "+healthFileName, "error", err)
+		return
+	}
+	f.auditor.Resume(h.Objects)
+	if f.lag != nil {
+		f.lag.resume(h.Groups)
+	}
+}
+
+// run keeps the file current until ctx ends.
+func (f *healthFile) run(ctx context.Context) {
+	tick := time.NewTicker(saveHealthEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+		case <-tick.C:
+		}
+		if f.lag != nil {
+			f.lag.followLeaders()
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		f.save()
+	}
+}
+
+func (f *healthFile) save() {
+	h := savedHealth{Objects: f.auditor.Objects()}
+	if f.lag != nil {
+		h.Groups = f.lag.groups()
+	}
+	content, err := json.Marshal(h)
+	if err == nil && !bytes.Equal(content, f.saved) {
+		err = f.directory.Save(healthFileName, content)
+	}
+	if err == nil {
+		f.saved = content
+	} else if !f.failed {
+		f.log.Warn("failed to save "+healthFileName, "error", err)
+	}
+	f.failed = err != nil
+}

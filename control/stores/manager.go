@@ -1,0 +1,302 @@
+package stores
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/control/stores/moving"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/node"
+	"ursula/core/objstore"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/peerstore"
+)
+
+// signatureLife is how long S3 accepts a request after it was signed.
+const signatureLife = 15 * time.Minute
+
+// Node is what a Manager needs from the open node.
+type Node struct {
+	Catalog peerstore.Catalog
+	Leads   func(group uint32) bool
+	Groups  func() int
+	// Identity returns the identity with which the cluster claims stores.
+	Identity func(context.Context) (manifest.Identity, error)
+}
+
+// Manager owns the object stores of a node: the present one, which gets all new objects, and the
+// former ones, from which it migrates objects there. Call Join (in a cluster), Open, Start and
+// Stop in this order. Closing the result of Open comes last.
+//
+// Invariant: a store is in the History before it has objects, and never if it is another cluster's.
+type Manager struct {
+	Stack
+	History *History // set by Open; it stays empty for a volatile store
+	Peers   *Peers   // set by Join; nil on a standalone node
+
+	present objstore.Store
+	records objstore.Conditional // the present store without its cache; nil for the data directory
+	claim   *claimedStore        // the present store until it is known to be ours; nil without a manifest
+	moves   []move
+	opened  atomic.Bool // moves is complete
+
+	node      Node
+	purging   chan struct{} // has an element during a purge
+	stop      context.CancelFunc
+	migrating sync.WaitGroup
+}
+
+// move is the migration from one former store.
+type move struct {
+	*moving.Store
+	from    objstore.Location
+	objects objstore.Store       // the former store, including what the move has hidden
+	records objstore.Conditional // the same without its cache; nil for the data directory
+}
+
+// New returns a Manager that has opened nothing yet.
+func New(o Options) *Manager {
+	return &Manager{Stack: Stack{options: o}, History: new(History), purging: make(chan struct{}, 1), stop: func() {}}
+}
+
+// Open opens the configured store and the former ones that may still have objects. The data
+// directory must be locked. The result is an objstore.Conditional if the store has a manifest.
+func (m *Manager) Open() (node.Objects, error) {
+	local, err := m.openLocal()
+	if err == nil && (m.Cache == nil || m.options.CacheBytes == 0) { // no scrub would clear an earlier cache
+		err = blockcache.RemoveFile(m.options.FS, filepath.Join(m.options.Data, cacheDir))
+	}
+	if err != nil {
+		m.close()
+		return nil, err
+	}
+	m.opened.Store(true)
+	objects := local
+	if m.Peers != nil {
+		shared := m.Peers.open(local)
+		m.closers = slices.Insert(m.closers, 0, shared.Close)
+		objects = shared
+	}
+	if m.claim != nil {
+		return withManifest{m.top(objects, local), m.records}, nil
+	}
+	return m.top(objects, local), nil
+}
+
+// openLocal opens this node's own stores, and chains the former ones behind the present one.
+func (m *Manager) openLocal() (objects objstore.Store, err error) {
+	o := &m.options
+	if o.Volatile {
+		store, err := dirstore.Open(dirstore.Options{FS: o.FS, Dir: filepath.Join(o.Data, volatileDir), Volatile: true})
+		if err == nil {
+			m.OnClose(store.Close)
+		}
+		return store, err
+	}
+	if m.History, err = OpenHistory(o.FS, filepath.Join(o.Data, HistoryFile)); err != nil {
+		return nil, err
+	}
+	if err := checkChange(m.History.Present(), o); err != nil {
+		return nil, err
+	}
+	former, returned := m.History.Before(o.Store, time.Now())
+	if m.neverLocal() {
+		former = slices.DeleteFunc(former, func(l objstore.Location) bool { return l.URL == "" })
+	}
+	cache := blockcache.Options{FS: o.FS, Dir: filepath.Join(o.Data, cacheDir), Disk: o.CacheBytes}
+	if m.present, m.records, err = m.open(o.Store, cache); err != nil {
+		return nil, err
+	}
+	if m.records != nil && (m.Peers == nil || o.Store.Shared()) { // one store has all objects, so it can have a manifest
+		m.records = requireIdentity(m.records, m.History, o.Store)
+		m.claim = newClaimedStore(m.present)
+		m.present = m.claim
+	} else if err := m.useDirectory(); err != nil {
+		return nil, err
+	}
+	objects, cache.Disk = m.present, 0
+	for _, l := range former {
+		from, records, err := m.open(l, cache)
+		if err != nil {
+			return nil, err
+		}
+		options := m.moveOptions(l, moving.Preserve(from), objects)
+		if o.Store.Shared() && !returned.IsZero() { // deletions of a process that was leaving the store may still arrive
+			options.Settle = min(max(signatureLife-time.Since(returned), 0), signatureLife)
+		}
+		mover := moving.New(options)
+		m.moves, objects = append(m.moves, move{mover, l, from, records}), mover
+	}
+	return objects, nil
+}
+
+// ErrNotEmpty refuses a new directory that has objects. Without a manifest, nothing says whose they are.
+var ErrNotEmpty = errors.New("it has cold objects that are not this node's: choose an empty directory")
+
+// useDirectory records a directory without a manifest as the present store. A new one must be
+// empty, because its objects would count as copies of this node's.
+func (m *Manager) useDirectory() error {
+	if l := m.options.Store; !m.History.Knows(l.URL) {
+		for object, err := range m.present.List(context.Background(), "") {
+			if err != nil || isColdObject(object.Key) {
+				return fmt.Errorf("%s: %w", l, cmp.Or(err, ErrNotEmpty))
+			}
+		}
+	}
+	return m.use()
+}
+
+// use records the configured store as the present one.
+func (m *Manager) use() error {
+	err := m.History.Use(m.options.Store, time.Now())
+	if err == nil && m.neverLocal() {
+		return m.History.Forget("")
+	}
+	return err
+}
+
+// neverLocal reports whether the data directory has never held cold objects.
+func (m *Manager) neverLocal() bool {
+	_, err := m.options.FS.List(filepath.Join(m.options.Data, localDir))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// Claimed implements fence.Options.Claimed. Once the store is known to be ours it may get objects,
+// so it enters the History. A store in S3 that is new or has other settings is tested first.
+func (m *Manager) Claimed(ctx context.Context, own bool) error {
+	if own {
+		if l := m.options.Store; l.Shared() && m.History.Present() != l {
+			if err := objstore.CheckConditions(ctx, m.records); err != nil {
+				return fmt.Errorf("%s: %w", l, err)
+			}
+		}
+		if err := m.use(); err != nil {
+			m.options.Fail(err)
+			return nil
+		}
+	}
+	m.claim.answer(own)
+	return nil
+}
+
+// Writable reports whether the present store is known to be this node's.
+func (m *Manager) Writable() bool { return m.claim == nil || m.claim.own.Load() }
+
+// AwaitNewStore waits for the first answer, or failure, of a store that the node did not use last
+// time. It may be another cluster's, which stops the server. step is told if there is a wait.
+func (m *Manager) AwaitNewStore(ctx context.Context, step func(string)) {
+	if m.claim == nil || m.History.Present() == m.options.Store {
+		return
+	}
+	step("asking whose " + m.options.Store.String() + " is")
+	select {
+	case <-ctx.Done():
+	case <-m.claim.answered:
+	}
+}
+
+// Start begins the migration from former stores, and the exchange with other members.
+func (m *Manager) Start(n Node) {
+	ctx, stop := context.WithCancel(context.Background())
+	m.node, m.stop = n, stop
+	for _, k := range m.History.Kept() {
+		m.remindOfPurge(k.Location)
+	}
+	if m.Peers != nil {
+		m.Peers.start(ctx, n)
+	}
+	for _, mv := range m.moves {
+		m.migrating.Go(func() {
+			if !mv.Run(ctx, n.Catalog) {
+				return
+			}
+			if err := m.retire(ctx, mv); err != nil {
+				m.options.Log.Warn("failed to record the completed store migration; the next start checks it again", "error", err)
+			}
+		})
+	}
+}
+
+// Wait returns when all migrations are complete and recorded, or stopped.
+func (m *Manager) Wait() { m.migrating.Wait() }
+
+// Stop stops the background work. Call it before the node is closed, even if Open or Start failed.
+func (m *Manager) Stop() error {
+	m.stop()
+	m.Wait()
+	if m.Peers == nil {
+		return nil
+	}
+	return m.Peers.close()
+}
+
+func (m *Manager) moveOptions(from objstore.Location, former, present objstore.Store) moving.Options {
+	o := moving.Options{
+		Present: present, Former: former, FormerFirst: !from.Shared(), MaxObject: peerstore.DefaultMaxObject,
+		Owns: manifest.IsStoreKey, Moves: isColdObject, Backups: manifest.BackupsPrefix,
+		Records: func(key string) bool {
+			return manifest.IsStoreKey(key) && !isColdObject(key) && !manifest.IsBackupKey(key)
+		},
+		First: func(key string) bool { // each member starts with the groups that it leads
+			id, _ := coldobject.ParseKey(key)
+			return m.node.Leads(id.Group)
+		},
+		Logger: m.options.Log.With("from", from.String(), "to", m.options.Store.String()),
+	}
+	if m.claim != nil {
+		o.Along = []string{coldobject.PrivatePrefix, manifest.BackupsPrefix}
+	}
+	if from.Shared() && m.Peers != nil {
+		o.Needed = func() bool { return !m.Peers.abandoned(from.URL) }
+	}
+	return o
+}
+
+// ownCopies returns the part of the local stores that counts as this member's copies. A shared
+// store that the member is leaving does not.
+func (m *Manager) ownCopies(local objstore.Store) objstore.Store {
+	switch {
+	case m.options.Store.Shared():
+		return unlisted{local}
+	case slices.ContainsFunc(m.moves, func(mv move) bool { return mv.from.Shared() }):
+		return m.present
+	}
+	return local
+}
+
+func isColdObject(key string) bool {
+	_, ok := coldobject.ParseKey(key)
+	return ok
+}
+
+// migrated reports whether the present store has every object.
+func (m *Manager) migrated() bool {
+	return !m.opened.Load() || !slices.ContainsFunc(m.moves, func(mv move) bool { return !mv.Stats().Over })
+}
+
+// Remaining counts the objects that are still to come from former stores.
+func (m *Manager) Remaining() (n int64) {
+	for _, mv := range m.moves {
+		n += mv.Stats().Left
+	}
+	return n
+}
+
+// SharedURL returns the URL of the present store if other members can find all of this node's
+// objects there, and "" otherwise. It may be called at any time.
+func (m *Manager) SharedURL() string {
+	if m.options.Store.Shared() && m.migrated() {
+		return m.options.Store.URL
+	}
+	return ""
+}

@@ -1,0 +1,286 @@
+package stores
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/control/membership"
+	"ursula/control/placement"
+	"ursula/core/base/rpc"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
+	"ursula/core/objstore/peerstore"
+	"ursula/infra/rpc/objecthttp"
+)
+
+const (
+	// compareStoresEvery is the time between two comparisons with the stores of other members.
+	compareStoresEvery = 5 * time.Second
+	// warnOfStoresEvery is the time between two warnings that they differ.
+	warnOfStoresEvery = 10 * time.Minute
+)
+
+// Cluster is what Peers needs to know about the cluster. Only Links.Open may block.
+type Cluster struct {
+	Self    string
+	Members interface {
+		List() membership.List
+		Founders() []membership.Founder
+		Placement() placement.Placement
+	}
+	Links interface {
+		Open(ctx context.Context, peer string, service rpc.Service) (net.Conn, error)
+		Service(rpc.Service) net.Listener
+	}
+	// Status returns the latest reports of all members. It is zero before the first.
+	Status func() placement.Status
+}
+
+// Peers serves a member's objects to the other members and to edges, and fetches those that it lacks.
+//
+// Members keep objects on their own disks or in a store that they share, and during a migration
+// some do one and some the other. A member that uses S3 then counts what is there as its own copy,
+// accepts copies like any member, and serves those that do not know the store. So every member can
+// read every object, and no object is less safe than before. Once all members share a store that
+// has everything, there is nothing to exchange.
+type Peers struct {
+	cluster  Cluster
+	stores   *Manager
+	location objstore.Location // of the present store
+	log      *slog.Logger
+
+	own     objstore.Store // where this member's copies are
+	client  *objecthttp.Client
+	servers []*objecthttp.Server
+	node    Node
+	mirror  atomic.Pointer[peerstore.Mirror] // nil until start
+	wasIdle atomic.Bool                      // at the last report
+	running sync.WaitGroup
+}
+
+// Join makes the node a member of a cluster. Call it before Open.
+func (m *Manager) Join(c Cluster) {
+	m.Peers = &Peers{cluster: c, stores: m, location: m.options.Store, log: m.options.Log}
+}
+
+// open begins to serve the local stores, and returns a store that also uses the other members.
+func (p *Peers) open(local objstore.Store) *peerstore.Store {
+	p.client = objecthttp.NewClient(objecthttp.ClientOptions{
+		Dial: func(ctx context.Context, peer string) (net.Conn, error) {
+			return p.cluster.Links.Open(ctx, peer, rpc.ServiceObjects)
+		},
+	})
+	served, read := local, local
+	if p.location.Shared() {
+		served, read = pushed{local}, p.withPeerReads(local)
+	}
+	p.own = p.stores.ownCopies(local)
+	p.serve(rpc.ServiceObjects, served)
+	p.serve(rpc.ServiceReads, readOnly{served})
+	return peerstore.New(peerstore.Options{Local: read, Remote: p.client, Peers: p.Holders, Logger: p.log})
+}
+
+func (p *Peers) serve(service rpc.Service, store objstore.Store) {
+	server := objecthttp.NewServer(objecthttp.ServerOptions{Bucket: store, Logger: p.log})
+	p.servers = append(p.servers, server)
+	go func() {
+		if err := server.Serve(p.cluster.Links.Service(service)); err != nil && !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
+			p.log.Error("cluster: objects are not served to others any more", "service", service, "error", err)
+		}
+	}()
+}
+
+// withPeerReads lets a member whose shared store fails read through the others. What it serves
+// to them must not be wrapped like this, or requests could circle.
+func (p *Peers) withPeerReads(local objstore.Store) objstore.Store {
+	readers := func(string) (ids []string) {
+		for _, m := range p.others() {
+			if m.Cold.Store == p.location.URL && m.Health.Store != placement.StoreFailing {
+				ids = append(ids, m.ID)
+			}
+		}
+		return ids
+	}
+	return &fallback{
+		Store:  local,
+		peers:  peerstore.New(peerstore.Options{Local: noObjects{}, Remote: p.client, Peers: readers, Logger: p.log}),
+		usable: func() bool { return p.stores.Monitor.Status().Failure != nil && len(readers("")) > 0 },
+	}
+}
+
+func (p *Peers) start(ctx context.Context, n Node) {
+	p.node = n
+	mirror := peerstore.NewMirror(peerstore.MirrorOptions{
+		Local: p.own, Remote: p.client, Peers: p.Holders, Catalog: mirrored{n.Catalog, p}, Logger: p.log,
+		Pushed: func() bool { return !p.joining() },
+	})
+	p.mirror.Store(mirror)
+	p.running.Go(func() { mirror.Run(ctx) })
+	p.running.Go(func() { p.warnOfOtherStores(ctx) })
+}
+
+func (p *Peers) close() (err error) {
+	p.running.Wait()
+	if p.client != nil {
+		p.client.Close()
+	}
+	for _, server := range p.servers {
+		err = errors.Join(err, server.Close())
+	}
+	return err
+}
+
+// Mirror returns what fetches the missing copies. It is nil before Manager.Start.
+func (p *Peers) Mirror() *peerstore.Mirror { return p.mirror.Load() }
+
+// others returns the latest reports of the other members that answer.
+func (p *Peers) others() []placement.MemberStatus {
+	return slices.DeleteFunc(slices.Clone(p.cluster.Status().Members), func(m placement.MemberStatus) bool {
+		return m.ID == p.cluster.Self || !m.Reachable
+	})
+}
+
+// Shares reports whether all members share a store that has every object. Members that do not
+// answer do not count: the store has what this node's state names, and whoever adds to it answers.
+func (p *Peers) Shares() bool {
+	if p.stores.SharedURL() == "" {
+		return false
+	}
+	members := p.cluster.Status().Members
+	return len(members) > 0 && !slices.ContainsFunc(members, func(m placement.MemberStatus) bool {
+		return m.ID != p.cluster.Self && m.Reachable && (m.Cold.Store != p.location.URL || m.Cold.Moving)
+	})
+}
+
+// abandoned reports whether no member needs a formerly shared store: each uses another one, or has
+// all objects on its own disk.
+func (p *Peers) abandoned(url string) bool {
+	members := p.cluster.Status().Members
+	return len(members) > 0 && !slices.ContainsFunc(members, func(m placement.MemberStatus) bool {
+		incomplete := m.Cold.Store == "" && m.Cold != (placement.Cold{})
+		return !m.Reachable || incomplete || strings.TrimSuffix(m.Cold.Store, "/") == strings.TrimSuffix(url, "/")
+	})
+}
+
+// idle reports whether the mirror has nothing to do, as far as is known yet.
+func (p *Peers) idle() bool {
+	return p.location.Shared() && (len(p.cluster.Status().Members) == 0 || p.Shares())
+}
+
+// joining reports whether this node is still joining, so that the others push no objects to it.
+func (p *Peers) joining() bool {
+	m, _ := p.cluster.Members.List().Find(p.cluster.Self)
+	return m.State == membership.Joining
+}
+
+// Holders names the other members that must have an object: the replicas of its group, unless all
+// find it in the store that they share.
+func (p *Peers) Holders(key string) []string {
+	if p.Shares() {
+		return nil
+	}
+	var voters []string // they have every group unless there is a placement
+	if list := p.cluster.Members.List(); list.Version > 0 {
+		for _, m := range list.Members {
+			if m.State != membership.Joining {
+				voters = append(voters, m.ID)
+			}
+		}
+	} else {
+		for _, f := range p.cluster.Members.Founders() {
+			voters = append(voters, f.ID)
+		}
+	}
+	id, _ := coldobject.ParseKey(key)
+	holders := slices.Clone(p.cluster.Members.Placement().Of(id.Group, voters))
+	return slices.DeleteFunc(holders, func(id string) bool { return id == p.cluster.Self })
+}
+
+// Flushed tells the mirror that a group has new objects. Calls before Manager.Start are not needed,
+// because the mirror begins by checking everything.
+func (p *Peers) Flushed(prefix string) {
+	if m := p.Mirror(); m != nil && !p.idle() {
+		m.Kick(prefix)
+	}
+}
+
+// Report describes this member's copies to the others, and wakes the mirror when it is no longer
+// idle. Call it after Manager.Start. A joining member does not count until it has checked every
+// object that its state names. On others, a change that is not checked yet means nothing.
+func (p *Peers) Report() (cold placement.Cold) {
+	if idle := p.idle(); p.wasIdle.Swap(idle) && !idle {
+		for _, prefix := range p.node.Catalog.Prefixes() {
+			p.Mirror().Kick(prefix)
+		}
+	}
+	if s := p.Mirror().Stats(); !p.Shares() {
+		cold = placement.Cold{Unseen: s.Unseen, Missing: s.Missing, Lost: s.Lost}
+		if p.joining() {
+			cold.Unseen = max(s.Unseen, s.Due)
+		}
+	}
+	if p.location.Shared() {
+		cold.Store, cold.Moving = p.location.URL, !p.stores.migrated()
+		if !p.stores.Writable() { // for example with wrong credentials: a rollout must not go on to the next node
+			cold.Unseen = int64(p.node.Groups())
+		}
+	}
+	return cold
+}
+
+// RemoveForgotten deletes this member's copies of objects that their groups have deleted. The
+// mirror does the same within an hour, for a member that missed a deletion.
+func (p *Peers) RemoveForgotten(ctx context.Context) error {
+	for object, err := range p.own.List(ctx, "") {
+		if err == nil && p.node.Catalog.Forgotten(object.Key) {
+			err = p.own.Delete(ctx, object.Key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// warnOfOtherStores warns while another member uses a shared store that this one does not use.
+// A new member has no history by which a forgotten --cold could be refused.
+func (p *Peers) warnOfOtherStores(ctx context.Context) {
+	for pause := compareStoresEvery; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		pause = compareStoresEvery
+		for _, m := range p.others() {
+			if m.Cold.Store != "" && m.Cold.Store != p.location.URL {
+				p.log.Warn("members use different stores: the groups that this node leads are not written to the other one; "+
+					"give all members the same --cold", "store", p.location.Name(), "member", m.ID, "member_store", m.Cold.Store)
+				pause = warnOfStoresEvery
+				break
+			}
+		}
+	}
+}
+
+// mirrored is the mirror's catalog. It has no groups while the mirror is idle.
+type mirrored struct {
+	peerstore.Catalog
+	peers *Peers
+}
+
+// Prefixes implements peerstore.Catalog. A mirror under construction counts all groups.
+func (m mirrored) Prefixes() []string {
+	if m.peers.Mirror() != nil && m.peers.idle() {
+		return nil
+	}
+	return m.Catalog.Prefixes()
+}

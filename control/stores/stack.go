@@ -1,0 +1,165 @@
+// Package stores opens the object stores of a server, and migrates objects when --cold changes.
+//
+// A Stack wraps each store in its layers: statistics, circuit breaker, failure monitor and block
+// cache. A Manager adds what a node needs: the History of its stores, the claim of the present
+// one, the migration from former ones, and their purge. In a cluster, Peers copies objects
+// between the members' disks until all of them share one store. DESIGN.md has the reasons.
+package stores
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+
+	"ursula/control/placement"
+	"ursula/core/cold/audit"
+	"ursula/core/objstore"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/objstore/breaker"
+	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/monitored"
+	"ursula/core/objstore/observed"
+	"ursula/core/storage/vfs"
+)
+
+// Directories inside the data directory.
+const (
+	localDir    = "cold"     // cold objects, when no store is configured
+	volatileDir = "volatile" // the same, for an engine that is not durable
+	cacheDir    = "cache"    // the block cache
+)
+
+// Options configure the stores of one server.
+type Options struct {
+	FS   vfs.FS
+	Data string // the data directory; an edge has none
+
+	Store    objstore.Location // the present store
+	Local    bool              // the data directory was chosen explicitly, so it may replace another store
+	Volatile bool              // nothing outlives the process
+
+	CacheBytes int64 // size of the block cache on disk
+	KeepFree   int64 // free space that the cache leaves on its disk
+
+	// Open opens a store outside the data directory.
+	Open    func(context.Context, objstore.Location) (objstore.Opened, error)
+	Observe observed.Options
+	Fail    func(error) // stops the server
+	Log     *slog.Logger
+}
+
+// Stack holds the open stores of a server. Its fields describe the present store, and are set
+// when that is opened.
+type Stack struct {
+	Calls   *observed.Store   // counts requests
+	Cache   *blockcache.Cache // nil unless the store is in S3
+	Monitor *monitored.Store  // nil for a volatile store, and at an edge without one
+	Auditor audit.Auditor     // is told of missing objects and lost conditional writes
+
+	options Options
+	closers []func()
+}
+
+// Location returns where the present store is.
+func (s *Stack) Location() objstore.Location { return s.options.Store }
+
+// Bill returns what the requests to the present store have cost. Only S3 costs anything.
+func (s *Stack) Bill() placement.Bill {
+	if !s.options.Store.Shared() {
+		return placement.Bill{}
+	}
+	return billOf(s.Calls.Stats())
+}
+
+func billOf(c observed.Stats) placement.Bill {
+	return placement.Bill{
+		Gets: c[observed.Get].Count, Stats: c[observed.Stat].Count, Puts: c[observed.Put].Count,
+		Deletes: c[observed.Delete].Count, Lists: c[observed.List].Count, Dollars: c.Dollars(),
+	}
+}
+
+// OnClose registers a function to run when the stores are closed. A node does that after its
+// final checkpoint, while it still holds the data directory.
+func (s *Stack) OnClose(f func()) { s.closers = append(s.closers, f) }
+
+func (s *Stack) close() {
+	for _, f := range s.closers {
+		f()
+	}
+	s.closers = nil
+}
+
+// open opens a store. Objects are read through the cache and records past it. The directory
+// inside the data directory has no records, and needs no lock of its own.
+func (s *Stack) open(l objstore.Location, cache blockcache.Options) (objects objstore.Store, records objstore.Conditional, err error) {
+	var store objstore.Opened
+	if l.URL == "" {
+		store, err = dirstore.Open(dirstore.Options{FS: s.options.FS, Dir: filepath.Join(s.options.Data, localDir)})
+	} else {
+		store, err = s.options.Open(context.Background(), l)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	defer s.OnClose(store.Close) // after the cache
+	present := l.URL == s.options.Store.URL
+	records = store
+	if l.Shared() {
+		counted := observed.NewConditional(store, s.options.Observe)
+		if records = breaker.New(counted, s.options.Log); present {
+			s.Calls = counted.Store
+		}
+	}
+	if present {
+		s.Monitor = monitored.New(records, monitored.Options{NotFound: s.Auditor.NotFound, Conflict: s.Auditor.Conflict})
+		records = s.Monitor
+	}
+	switch {
+	case l.URL == "":
+		return records, nil, nil
+	case !l.Shared():
+		return records, records, nil
+	}
+	cache.KeepFree = s.options.KeepFree
+	cached, err := blockcache.Open(records, cache)
+	if err != nil {
+		return nil, nil, err
+	}
+	if s.OnClose(cached.Close); present {
+		s.Cache = cached
+	}
+	return cached, records, nil
+}
+
+// top returns the store as a node uses it. It reads and writes through store, and sends cache hints to cached.
+// Requests are counted here unless the present store counts them behind its cache.
+func (s *Stack) top(store, cached objstore.Store) top {
+	if s.Calls == nil {
+		s.Calls = observed.New(store, s.options.Observe)
+		store = s.Calls
+	}
+	return top{store, cached, s}
+}
+
+type top struct {
+	objstore.Store
+	cached objstore.Store
+	stack  *Stack
+}
+
+// Close implements node.Objects.
+func (t top) Close() { t.stack.close() }
+
+// Forget implements objstore.Copies.
+func (t top) Forget(key string) { objstore.Forget(t.cached, key) }
+
+// Ahead implements objstore.Copies.
+func (t top) Ahead(ctx context.Context, key string, offset, length int64) {
+	objstore.Ahead(ctx, t.cached, key, offset, length)
+}
+
+// withManifest is the top of a stack whose store has a manifest. It is an objstore.Conditional.
+type withManifest struct {
+	top
+	objstore.Versioned
+}

@@ -1,0 +1,248 @@
+package stores
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/objstore"
+)
+
+// unlisted is a shared store as the mirror sees it. The mirror deletes objects that the state has
+// forgotten, which is right only on a member's own disk: a root or a named backup in a shared store
+// may still need them.
+type unlisted struct{ objstore.Store }
+
+// List implements objstore.Store.
+func (unlisted) List(context.Context, string) iter.Seq2[objstore.Object, error] {
+	return func(func(objstore.Object, error) bool) {}
+}
+
+// Delete implements objstore.Store. It does nothing, because a leader that does not use the store
+// forgets objects without regard to its manifest. The next leader that does collects them as orphans.
+func (unlisted) Delete(context.Context, string) error { return nil }
+
+// pushed is a shared store as other members see it when they push copies to this one.
+type pushed struct{ objstore.Store }
+
+// Put implements objstore.Store. An object that exists is not written again.
+func (p pushed) Put(ctx context.Context, key string, parts ...[]byte) error {
+	if _, err := p.Stat(ctx, key); err == nil {
+		return nil
+	}
+	return p.Store.Put(ctx, key, parts...)
+}
+
+// Delete implements objstore.Store. It does nothing, for the same reason as unlisted.Delete.
+func (pushed) Delete(context.Context, string) error { return nil }
+
+// readOnly is a member's store as edges see it. They may read only cold objects: other objects
+// contain metadata entries, among them the admin secret.
+type readOnly struct{ objstore.Store }
+
+var (
+	errReadOnly = fmt.Errorf("%w: edges must not change objects", objstore.ErrKey)
+	errPrivate  = fmt.Errorf("%w: edges read cold objects only", objstore.ErrKey)
+)
+
+// Get implements objstore.Store.
+func (r readOnly) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if !isColdObject(key) {
+		return 0, errPrivate
+	}
+	return r.Store.Get(ctx, key, dst, offset)
+}
+
+// Stat implements objstore.Store.
+func (r readOnly) Stat(ctx context.Context, key string) (objstore.Object, error) {
+	if !isColdObject(key) {
+		return objstore.Object{}, errPrivate
+	}
+	return r.Store.Stat(ctx, key)
+}
+
+// Put implements objstore.Store.
+func (readOnly) Put(context.Context, string, ...[]byte) error { return errReadOnly }
+
+// Delete implements objstore.Store.
+func (readOnly) Delete(context.Context, string) error { return errReadOnly }
+
+// noObjects is an empty store that accepts no writes.
+type noObjects struct{ readOnly }
+
+// Get implements objstore.Store.
+func (noObjects) Get(context.Context, string, []byte, int64) (int, error) {
+	return 0, objstore.ErrNotFound
+}
+
+// Stat implements objstore.Store.
+func (noObjects) Stat(context.Context, string) (objstore.Object, error) {
+	return objstore.Object{}, objstore.ErrNotFound
+}
+
+// List implements objstore.Store.
+func (noObjects) List(context.Context, string) iter.Seq2[objstore.Object, error] {
+	return func(func(objstore.Object, error) bool) {}
+}
+
+var errUnclaimed = fmt.Errorf("%w: it was not reached yet to check whose it is", objstore.ErrUnavailable)
+
+// claimedStore keeps a store closed until it is known to be this node's: another cluster may have
+// other objects under the same keys there. Calls wait for the first answer. Unless that is yes,
+// they fail with objstore.ErrUnavailable until a later answer is.
+type claimedStore struct {
+	of       objstore.Store
+	own      atomic.Bool
+	answered chan struct{} // closed with the first answer
+	once     sync.Once
+}
+
+func newClaimedStore(of objstore.Store) *claimedStore {
+	return &claimedStore{of: of, answered: make(chan struct{})}
+}
+
+// answer says whether the store is known to be this node's. It may be called at any time.
+func (c *claimedStore) answer(own bool) {
+	c.own.Store(own)
+	c.once.Do(func() { close(c.answered) })
+}
+
+// check returns nil once the store is known to be this node's.
+func (c *claimedStore) check(ctx context.Context) error {
+	if c.own.Load() {
+		return nil
+	}
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-c.answered:
+	}
+	if !c.own.Load() {
+		return errUnclaimed
+	}
+	return nil
+}
+
+// Put implements objstore.Store.
+func (c *claimedStore) Put(ctx context.Context, key string, parts ...[]byte) error {
+	if err := c.check(ctx); err != nil {
+		return err
+	}
+	return c.of.Put(ctx, key, parts...)
+}
+
+// Get implements objstore.Store.
+func (c *claimedStore) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if err := c.check(ctx); err != nil {
+		return 0, err
+	}
+	return c.of.Get(ctx, key, dst, offset)
+}
+
+// Stat implements objstore.Store.
+func (c *claimedStore) Stat(ctx context.Context, key string) (objstore.Object, error) {
+	if err := c.check(ctx); err != nil {
+		return objstore.Object{}, err
+	}
+	return c.of.Stat(ctx, key)
+}
+
+// Delete implements objstore.Store.
+func (c *claimedStore) Delete(ctx context.Context, key string) error {
+	if err := c.check(ctx); err != nil {
+		return err
+	}
+	return c.of.Delete(ctx, key)
+}
+
+// List implements objstore.Store.
+func (c *claimedStore) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		if err := c.check(ctx); err != nil {
+			yield(objstore.Object{}, err)
+			return
+		}
+		c.of.List(ctx, prefix)(yield)
+	}
+}
+
+// Forget implements objstore.Copies.
+func (c *claimedStore) Forget(key string) { objstore.Forget(c.of, key) }
+
+// Ahead implements objstore.Copies. It does not wait for the answer.
+func (c *claimedStore) Ahead(ctx context.Context, key string, offset, length int64) {
+	if c.own.Load() {
+		objstore.Ahead(ctx, c.of, key, offset, length)
+	}
+}
+
+const (
+	// storeTimeout is how long a read waits for the store before it asks other servers.
+	storeTimeout = 2 * time.Second
+	// skipFor is how long later reads ask them first, so that a long response does not wait for each piece.
+	skipFor = 10 * time.Second
+)
+
+// fallback reads objects through other servers when this one's store fails or is slow. The fault
+// may be this server's alone, such as its credentials or its network. An object that the store
+// does not have is not looked for elsewhere.
+type fallback struct {
+	objstore.Store
+
+	peers  objstore.Store // reads the same objects through other servers
+	usable func() bool    // reports whether peers is worth asking now; it does not block
+
+	slowUntil atomic.Pointer[time.Time]
+}
+
+// Get implements objstore.Store.
+func (f *fallback) Get(ctx context.Context, key string, dst []byte, offset int64) (n int, err error) {
+	err = f.ask(ctx, func(ctx context.Context, from objstore.Store) error {
+		n, err = from.Get(ctx, key, dst, offset)
+		return err
+	})
+	return n, err
+}
+
+// Stat implements objstore.Store.
+func (f *fallback) Stat(ctx context.Context, key string) (o objstore.Object, err error) {
+	err = f.ask(ctx, func(ctx context.Context, from objstore.Store) error {
+		o, err = from.Stat(ctx, key)
+		return err
+	})
+	return o, err
+}
+
+// ask tries the store and then the peers; a store that was slow a moment ago is skipped. If the
+// peers fail, too, a store that was only slow gets all the time that it needs.
+func (f *fallback) ask(ctx context.Context, read func(context.Context, objstore.Store) error) (err error) {
+	if !f.usable() {
+		return read(ctx, f.Store)
+	}
+	until := f.slowUntil.Load()
+	slow := until != nil && time.Now().Before(*until)
+	if !slow {
+		limited, cancel := context.WithTimeout(ctx, storeTimeout)
+		defer cancel()
+		if err = read(limited, f.Store); answered(err) || errors.Is(err, objstore.ErrNotFound) || ctx.Err() != nil {
+			return err
+		}
+		if slow = limited.Err() != nil; slow {
+			f.slowUntil.Store(new(time.Now().Add(skipFor)))
+		}
+	}
+	if other := read(ctx, f.peers); answered(other) {
+		return other
+	}
+	if slow {
+		return read(ctx, f.Store)
+	}
+	return err
+}
+
+func answered(err error) bool { return err == nil || err == io.EOF }
