@@ -1,15 +1,14 @@
 package recovery
 
 import (
+	"bytes"
 	"context"
 	"fmt"
-	"net/http"
-	"path/filepath"
 	"slices"
+	"strings"
+	"time"
 
-	"ursula/integration/cluster"
-	"ursula/integration/rebuild"
-	"ursula/integration/s3proxy"
+	"ursula/integration/sim"
 )
 
 // action is a failure or a mistake, and what the operator does about it. It starts and ends with a
@@ -47,7 +46,7 @@ func (h *history) recoverFromOne() {
 		h.isolate(w, survivor)
 	}
 	old := h.crash(w)
-	h.recoverFrom(old.of(survivor), h.survived(old.of(survivor)), h.force()...)
+	h.recoverFrom(old.of(survivor), h.onDisks(old.of(survivor)), h.force()...)
 	h.grow(old)
 }
 
@@ -55,7 +54,7 @@ func (h *history) recoverFromOne() {
 // copy of the third. Two of three directories have every acknowledged write between them.
 func (h *history) recoverFromSeveral() {
 	nodes := h.shuffled()
-	var dirs []string
+	var dirs []*sim.Disk
 	if h.coin() {
 		dirs = append(dirs, h.copyDisk(nodes[2]))
 	}
@@ -71,22 +70,24 @@ func (h *history) recoverFromSeveral() {
 
 // isolate cuts a node off under load. It stays behind as a follower, and as a leader it keeps entries
 // that are never committed. The store may get ahead of it.
-func (h *history) isolate(w *workload, node *cluster.Node) {
-	others := slices.DeleteFunc(h.living(), func(n *cluster.Node) bool { return n == node })
+func (h *history) isolate(w *workload, node *sim.Server) {
+	others := slices.DeleteFunc(h.living(), func(n *sim.Server) bool { return n == node })
 	w.begin(5)
-	h.cluster.Network.Isolate(node.ID)
-	w.use(cluster.URLs(others))
+	h.faults = append(h.faults, h.cluster.Isolate(node))
+	w.use(clientsOf(others))
 	w.perform(10)
 	if h.s3 && h.coin() {
-		h.checkpoint(others[0])
+		h.checkpoint()
 	}
-	h.tally.add(cutOff, 1)
+	h.count(cutOff, 1)
 }
 
 // crash kills all nodes under load, after a time without checkpoints, and returns their directories.
 func (h *history) crash(w *workload) disks {
 	if h.s3 {
-		h.cluster.Store.Proxy.Set(s3proxy.Rule{Op: s3proxy.Put, Key: "root.json", Fault: s3proxy.Refuse(http.StatusServiceUnavailable, "SlowDown")})
+		h.faults = append(h.faults, h.cluster.AddStoreFault(func(r sim.StoreRequest) sim.StoreFault {
+			return sim.StoreFault{Refuse: r.Write && strings.Contains(r.Key, "root.json")}
+		}))
 	}
 	w.begin(20 + h.random.IntN(20))
 	for _, node := range h.shuffled() {
@@ -107,7 +108,7 @@ func (h *history) force() []string {
 func (h *history) restoreAfterKill() {
 	w := h.load()
 	w.perform(20)
-	h.checkpoint(h.shuffled()[0])
+	h.checkpoint()
 	old := h.crash(w)
 	h.restore(h.model.outcomes(), h.force()...)
 	h.grow(old)
@@ -123,7 +124,7 @@ func (h *history) restoreAfterStop() {
 
 func (h *history) createBackup() {
 	b := backup{name: fmt.Sprint("backup-", h.model.serial.Add(1)), has: h.acknowledged()}
-	h.admin("backup", "create", b.name)
+	h.must(h.cluster.CreateBackup(b.name))
 	h.backups = append(h.backups, b)
 }
 
@@ -135,8 +136,10 @@ func (h *history) restoreBackup() {
 	h.work(30)
 	h.stopAll()
 	old, b := h.takeDisks(), h.backups[h.random.IntN(len(h.backups))]
-	h.ctlRefused("no-such-backup", append(h.storeDirs(), h.cluster.Node(1).Dir()),
-		h.restoreArgs(h.cluster.Node(1).Dir(), "--backup", "no-such-backup")...)
+	h.requireStoreUnchanged(func() {
+		_, _, err := h.cluster.Restore(h.first, h.store, "--backup", "no-such-backup")
+		h.refused("no-such-backup", err)
+	})
 	if h.coin() {
 		h.restore(b.has, "--backup", b.name)
 	} else {
@@ -146,13 +149,14 @@ func (h *history) restoreBackup() {
 }
 
 func (h *history) restoreElsewhere(b backup) {
-	var report string
-	to := h.server.NewStore(h.t, h.cluster.Store.Proxy.URL)
-	requireUnchanged(h.t, h.storeDirs(), func() {
-		report = h.ctl(h.restoreArgs(h.cluster.Node(1).Dir(), "--backup", b.name, "--to", to.URL)...)
+	h.stores++
+	to := fmt.Sprint("s3://simulation/store-", h.stores)
+	h.requireStoreUnchanged(func() {
+		disk, report, err := h.cluster.Restore(h.first, h.store, "--backup", b.name, "--to", to)
+		h.must(err)
+		h.store, h.backups = to, nil
+		h.startFirst(disk, b.has, report)
 	})
-	h.cluster.Store.Bucket, h.backups = to, nil
-	h.startFirst(b.has, report)
 }
 
 // rotateBackups keeps the two newest backups. The older one must still restore after the store has
@@ -162,24 +166,24 @@ func (h *history) rotateBackups() {
 		h.createBackup()
 		h.work(20)
 		for ; len(h.backups) > 2; h.backups = h.backups[1:] {
-			h.admin("backup", "delete", h.backups[0].name)
+			h.must(h.cluster.DeleteBackup(h.backups[0].name))
 		}
 	}
-	h.checkpoint(h.shuffled()[0])
+	h.checkpoint()
 	h.verifyIntact()
 	h.stopAll()
-	rebuild.Verify(h.t, h.store())
+	h.must(h.cluster.VerifyStore(h.store))
 	old := h.takeDisks()
 	h.restore(h.backups[0].has, "--backup", h.backups[0].name)
 	h.grow(old)
 }
 
-// copyDisk copies the directory of a node between a kill and a restart.
-func (h *history) copyDisk(node *cluster.Node) string {
+// copyDisk copies the disk of a node between a kill and a restart.
+func (h *history) copyDisk(node *sim.Server) *sim.Disk {
 	node.Kill()
-	dir := copyOf(h.t, node.Dir())
-	node.Restart()
-	return dir
+	copied := node.FS().KillClone()
+	h.start(node)
+	return copied
 }
 
 // putOldDiskBack replaces a directory with an earlier copy of it.
@@ -190,14 +194,13 @@ func (h *history) putOldDiskBack() {
 	h.verifyIntact()
 	switch {
 	case h.nodes > 1: // the peers know better, and the node is replaced
-		node.Kill()
-		move(h.t, copied, node.Dir())
+		node.SetFS(copied)
 		h.startRefused(node, "data directory")
 		h.replace(node)
 	case h.s3: // the store knows better, and has the newest state
 		h.stopAll()
-		move(h.t, copied, node.Dir())
-		requireUnchanged(h.t, h.storeDirs(), func() {
+		node.SetFS(copied)
+		h.requireStoreUnchanged(func() {
 			h.startRefused(node, "must not serve")
 			h.startRefused(node, "must not serve")
 		})
@@ -205,7 +208,7 @@ func (h *history) putOldDiskBack() {
 		h.grow(nil)
 	default: // nobody knows, so the operator recovers from the copy as the manual says
 		h.takeDisks()
-		h.recoverFrom([]string{copied}, atCopy)
+		h.recoverFrom([]*sim.Disk{copied}, atCopy)
 		h.grow(nil)
 	}
 }
@@ -215,20 +218,19 @@ func (h *history) putAllOldDisksBack() {
 	nodes, copies := h.cluster.Nodes(), disks{}
 	h.killAll()
 	for _, node := range nodes {
-		copies[node.ID] = copyOf(h.t, node.Dir())
-		node.Relaunch()
+		copies[node] = node.FS().KillClone()
 	}
-	h.cluster.AwaitReady()
+	h.startAll()
 	h.work(30)
 	h.stopAll()
-	requireUnchanged(h.t, h.storeDirs(), func() {
+	h.requireStoreUnchanged(func() {
 		for _, node := range nodes {
-			move(h.t, copies[node.ID], node.Dir())
-			node.RelaunchRefused()
+			node.SetFS(copies[node])
+			node.Start()
 		}
 		h.await("a majority has refused to serve", func() bool {
-			if slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return n.Ready(h.t.Context()) }) {
-				h.t.Fatal("a node serves from an old disk")
+			if slices.ContainsFunc(nodes, serves) {
+				h.t.Fatalf("a node serves from an old disk")
 			}
 			return len(h.living()) <= 1
 		})
@@ -239,14 +241,18 @@ func (h *history) putAllOldDisksBack() {
 	h.grow(old)
 }
 
+func serves(node *sim.Server) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
+	defer cancel()
+	return node.AwaitReady(ctx) == nil
+}
+
 // replace gives a member an empty disk.
-func (h *history) replace(node *cluster.Node) {
-	if err := node.Erase(); err != nil {
-		h.t.Fatal(err)
-	}
-	h.within("remove the node", func(ctx context.Context) error { return h.cluster.Remove(ctx, node) })
-	h.within("add the node", func(ctx context.Context) error { return h.cluster.Add(ctx, node) })
-	h.within("spread the groups", h.cluster.AwaitSpread)
+func (h *history) replace(node *sim.Server) {
+	node.Wipe()
+	h.must(h.cluster.RemoveMember(node))
+	h.must(h.cluster.AddMember(node))
+	h.must(h.cluster.AwaitHealthy())
 	h.work(20)
 	h.verifyIntact()
 }
@@ -255,41 +261,51 @@ func (h *history) replace(node *cluster.Node) {
 func (h *history) forgetCold() {
 	h.work(20)
 	h.stopAll()
-	requireUnchanged(h.t, h.storeDirs(), func() {
+	h.requireStoreUnchanged(func() {
 		for _, node := range h.cluster.Nodes() {
-			h.cluster.ConfigureWithoutStore(node.ID)
+			node.Config.Cold.Store.URL = ""
 			h.startRefused(node, "start with --cold")
 		}
 	})
 	for _, node := range h.cluster.Nodes() {
-		h.configure(node.ID)
-		node.Relaunch()
+		h.configure(node, h.peers()...)
 	}
-	h.cluster.AwaitReady()
+	h.startAll()
 	h.work(20)
 	h.verifyIntact()
 }
 
 // restartWithDefaultGrace lets a restore read the store beside the cluster. With the short grace period
-// of serveFlags, objects would be deleted under a slow reader.
+// of the plan, objects would be deleted under a slow reader.
 func (h *history) restartWithDefaultGrace() {
 	h.stopAll()
 	for _, node := range h.cluster.Nodes() {
-		h.configure(node.ID, "--cold-grace", "1h")
-		node.Relaunch()
-		h.configure(node.ID)
+		node.Config.Cold.Grace = time.Hour
+		node.Start()
+		h.configure(node, h.peers()...)
 	}
-	h.cluster.AwaitReady()
+	h.startAll()
 }
 
 // restoreLiveStore aims restore and recover at a cluster that runs.
 func (h *history) restoreLiveStore() {
 	h.restartWithDefaultGrace()
-	w, dir := h.load(), filepath.Join(h.t.TempDir(), "data")
-	untouched := []string{dir, filepath.Join(h.store().Dir, "identity.json")}
+	identity := func() []byte {
+		objects, err := h.cluster.Objects(h.store)
+		h.must(err)
+		return objects["identity.json"]
+	}
+	w, before, live := h.load(), identity(), h.shuffled()[0].FS()
 	w.begin(5)
-	h.ctlRefused("a running cluster uses the store", untouched, h.restoreArgs(dir)...)
-	h.ctlRefused("stop its node first", untouched, "recover", "--data", h.shuffled()[0].Dir(), "--into", dir)
+	_, _, err := h.cluster.Restore(h.first, h.store)
+	h.refused("a running cluster uses the store", err)
+	_, err = live.Create("/data/LOCK") // a simulated lock has no file, and the command looks for that first
+	h.must(err)
+	_, err = h.cluster.Ctl(live, "recover", "--data", "/data", "--into", "/new")
+	h.refused("stop its node first", err)
+	if len(sim.Files(live, "/new")) > 0 || before == nil || !bytes.Equal(before, identity()) {
+		h.t.Fatalf("a refused command has created a directory, or changed the store's identity")
+	}
 	w.perform(20)
 	w.abort()
 	h.verifyIntact()
@@ -299,19 +315,14 @@ func (h *history) restoreLiveStore() {
 // directories have everything that they acknowledged, also if the other cluster has served meanwhile.
 func (h *history) forceTakeover() {
 	h.restartWithDefaultGrace()
-	w, usurper := h.load(), filepath.Join(h.t.TempDir(), "data")
+	w := h.load()
 	w.perform(10)
-	h.checkpoint(h.shuffled()[0])
+	h.checkpoint()
 	w.begin(5)
-	for _, node := range h.cluster.Nodes() {
-		node.Lend(true) // it will exit by itself
-	}
-	report := h.ctl(h.restoreArgs(usurper, "--force")...)
+	usurper, report, err := h.cluster.Restore(h.first, h.store, "--force")
+	h.must(err)
 	w.allow(20)
-	for _, node := range h.cluster.Nodes() {
-		h.awaitExit(node)
-		node.Lend(false)
-	}
+	h.await("the nodes stop by themselves", func() bool { return len(h.living()) == 0 })
 	w.abort()
 	h.startRefused(h.shuffled()[0], "must not serve")
 	fenced, inStore := h.takeDisks(), h.model.outcomes()
@@ -319,19 +330,21 @@ func (h *history) forceTakeover() {
 	onDisks := h.acknowledged()
 	if h.coin() {
 		h.diverge(usurper, inStore, report)
-		h.ctlRefused("diverged", slices.Concat(dirs, h.storeDirs(), []string{h.cluster.Node(1).Dir()}), h.recoverArgs(dirs)...)
-		flags = []string{"--prefer", dirs[0]}
+		h.requireStoreUnchanged(func() {
+			_, _, err := h.cluster.Recover(h.first, dirs)
+			h.refused("diverged", err)
+		})
+		flags = []string{"--prefer", sim.OldDir(0)}
 	}
 	h.recoverFrom(dirs, onDisks, flags...)
 	h.grow(fenced)
 }
 
 // diverge lets the cluster of a takeover acknowledge writes, and stops it.
-func (h *history) diverge(dir string, allowed outcomes, report string) {
-	move(h.t, dir, h.cluster.Node(1).Dir())
-	h.startFirst(allowed, report)
+func (h *history) diverge(disk *sim.Disk, allowed outcomes, report string) {
+	h.startFirst(disk, allowed, report)
 	h.work(20)
 	h.stopAll()
 	h.takeDisks()
-	h.tally.add(diverged, 1)
+	h.count(diverged, 1)
 }

@@ -15,9 +15,8 @@ import (
 
 // audit compares a server that has no writers with the model.
 type audit struct {
-	url    string
 	client wire.Patient
-	tally  *tally
+	count  func(event string, n int)
 }
 
 // settle finds the state of a stream among those that are allowed, and continues the model from it.
@@ -38,7 +37,7 @@ func (a audit) settle(ctx context.Context, s *stream, allowed []*state, report s
 		return err
 	}
 	if found.life != s.current().life || found.last != s.current().last {
-		a.tally.add(changedStreams, 1)
+		a.count(changedStreams, 1)
 	}
 	s.states, s.pending, s.retried = []*state{found}, false, false
 	for kept := found; kept != nil; kept = kept.source() {
@@ -87,7 +86,7 @@ func (a audit) removeTrimmedFork(ctx context.Context, s *stream, allowed []*stat
 	if reply, err := a.client.Delete(ctx, s.name); err != nil || !reply.OK() {
 		return fmt.Errorf("delete: %v, %v", reply, err)
 	}
-	a.tally.add(trimmedForks, 1)
+	a.count(trimmedForks, 1)
 	return nil
 }
 
@@ -96,8 +95,7 @@ func (a audit) repeatLastAppend(ctx context.Context, s *stream) error {
 	if now.appends == 0 {
 		return nil
 	}
-	reply, err := a.send(ctx, http.MethodPost, s.name, now.last.body(),
-		append(wire.Producer(now.life.producer, 0, now.appends-1), wire.Type(wire.ContentType))...)
+	reply, err := a.client.Do(ctx, http.MethodPost, s.name, now.last.body(), wire.Producer(now.life.producer, 0, now.appends-1)...)
 	if err != nil || reply.Status != http.StatusNoContent {
 		return fmt.Errorf("%s: the repeated append of %s is not recognized as a duplicate: %v, %v", s.name, now.last.marker, reply, err)
 	}
@@ -117,7 +115,7 @@ func (a audit) checkTokens(ctx context.Context, s *stream) error {
 		if now.life == nil || was.last.end != now.last.end {
 			continue // only a page that ends at the tail can have this tag
 		}
-		reply, err := a.send(ctx, http.MethodGet, s.name+"?offset="+was.from, nil, wire.Field{Name: "If-None-Match", Value: etag})
+		reply, err := a.client.Do(ctx, http.MethodGet, s.name+"?offset="+was.from, nil, wire.Field{Name: "If-None-Match", Value: etag})
 		if err != nil || reply.Unsure() || reply.Status == http.StatusNotModified && was.last != now.last {
 			return fmt.Errorf("%s (%v): ETag %s of %s: %v, %v", s.name, now, etag, was.last.marker, reply, err)
 		}
@@ -145,7 +143,7 @@ func (a audit) checkOffset(ctx context.Context, s *stream, content []byte, offse
 		return err
 	}
 	if was.life == now.life {
-		a.tally.add(lostOffsets, 1)
+		a.count(lostOffsets, 1)
 	}
 	position, _ := wire.Position(reply.Next()) // checkResume has parsed it
 	resumed, err := a.client.Read(ctx, s.name, reply.Next())
@@ -180,16 +178,4 @@ func checkPage(reply wire.Reply, content []byte, from int) error {
 		return fmt.Errorf("the page at %d has %d bytes with %s", from, len(reply.Body), markers().FindAll(reply.Body, -1))
 	}
 	return nil
-}
-
-func (a audit) send(ctx context.Context, method, target string, body []byte, fields ...wire.Field) (wire.Reply, error) {
-	request, err := http.NewRequestWithContext(ctx, method, a.url+wire.Root+target, bytes.NewReader(body))
-	if err != nil {
-		return wire.Reply{}, err
-	}
-	request.Close = true // the default client outlives the server
-	for _, f := range fields {
-		request.Header.Set(f.Name, f.Value)
-	}
-	return wire.Send(request)
 }

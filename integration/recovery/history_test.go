@@ -1,21 +1,19 @@
 package recovery
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
-	"math/rand/v2"
-	"os"
-	"path/filepath"
+	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"ursula/integration/cluster"
-	"ursula/integration/harness"
-	"ursula/integration/rebuild"
-	"ursula/integration/s3server"
+	"ursula/integration/sim"
 	"ursula/integration/wire"
 )
 
@@ -32,18 +30,35 @@ func (s shape) String() string {
 	return fmt.Sprintf("%d-without-store", s.nodes)
 }
 
-// history is a cluster, its clients and its operator. Each recovered cluster gets the addresses of
-// the one before it.
+// plan makes a small workload reach cold objects, Raft snapshots and the deletion of objects.
+func (s shape) plan(seed uint64) sim.Plan {
+	p := sim.NewPlan(seed, 0)
+	p.Nodes, p.Edges, p.Skew = s.nodes, 0, 0
+	c := &p.Config
+	c.Groups, c.SegmentBytes, c.Cluster.ReplaceAfter = 3, 1<<20, 10*time.Minute
+	c.Hot.Bytes, c.Hot.FlushAt, c.Hot.EvictAt = 16<<20, 0.01, 0.02
+	c.Cold.Store.URL, c.Cold.Interval, c.Cold.Grace = "", time.Second, 2*time.Second
+	if s.s3 {
+		c.Cold.Store.URL = sim.StoreURL
+	}
+	if s.nodes > 3 {
+		c.Groups = 1 // it splits until each node has several
+	}
+	return p
+}
+
+// history is a simulated cluster, its clients and its operator. Each recovered cluster gets the
+// machines of the one before it.
 type history struct {
 	shape
-	t       *testing.T
-	random  *rand.Rand
-	server  *s3server.Server // nil without a store
-	cluster *cluster.Cluster
-	model   *model
-	tally   *tally
+	ledger
+	cluster *sim.Cluster
+	first   *sim.Server // on which recovered clusters begin
 
+	store   string   // URL of the current store
+	stores  int      // used so far
 	backups []backup // in the current store, oldest first
+	faults  []func() // each ends a fault of the network or the store
 }
 
 // backup is a named backup, and what it has.
@@ -52,111 +67,72 @@ type backup struct {
 	has  outcomes
 }
 
-// serveFlags make a small workload reach cold objects, Raft snapshots and the deletion of objects.
-func (s shape) serveFlags() []string {
-	groups := "3"
-	if s.nodes > 3 {
-		groups = "1" // it splits until each node has several
-	}
-	return []string{
-		"--groups", groups, "--segment-bytes", "1MiB", "--hot-bytes", "16MiB", "--flush-at", "0.01", "--evict-at", "0.02",
-		"--cold-interval", "1s", "--cold-grace", "2s",
-	}
+// simulate runs steps on a cluster that has some data, and returns how often each event happened.
+func simulate(t *testing.T, s shape, p sim.Plan, steps func(*history)) map[string]int {
+	return sim.Run(t, p, func(c *sim.Cluster) error {
+		h := &history{shape: s, cluster: c, first: c.Nodes()[0], store: p.Config.Cold.Store.URL}
+		h.ledger = ledger{t: failures{c}, random: p.Rand("history"), model: newModel(), count: c.Count}
+		h.clients = func() []*wire.Client { return clientsOf(h.living()) }
+		var running sync.WaitGroup
+		running.Go(func() {
+			h.startAll()
+			h.work(60)
+			h.verifyIntact()
+			steps(h)
+			c.Count(histories, 1)
+		})
+		running.Wait()
+		h.close()
+		return nil
+	}).Counts
 }
 
-func newHistory(t *testing.T, s shape, seed uint64, tally *tally, flags ...string) *history {
-	h := &history{shape: s, t: t, random: rand.New(rand.NewPCG(seed, 1)), model: newModel(), tally: tally}
-	if s.s3 {
-		h.server = s3server.Start(t)
+// failures is the reporter of a simulation.
+type failures struct{ *sim.Cluster }
+
+func (f failures) Error(args ...any) { f.Fail(errors.New(fmt.Sprint(args...))) }
+
+func (f failures) Fatalf(format string, args ...any) {
+	f.Fail(fmt.Errorf(format, args...))
+	runtime.Goexit()
+}
+
+func (h *history) must(err error) {
+	if err != nil {
+		h.t.Fatalf("%v", err)
 	}
-	flags = append(s.serveFlags(), flags...)
-	h.cluster = cluster.Start(t, cluster.Config{Nodes: s.nodes, Alone: s.nodes == 1, S3: h.server, Args: flags, Seed: seed})
-	h.work(60)
-	h.verifyIntact()
-	return h
 }
 
 func (h *history) coin() bool { return h.random.IntN(2) == 0 }
 
 // shuffled returns the nodes in random order.
-func (h *history) shuffled() []*cluster.Node {
-	nodes := slices.Clone(h.cluster.Nodes())
+func (h *history) shuffled() []*sim.Server {
+	nodes := h.cluster.Nodes()
 	h.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	return nodes
 }
 
-func (h *history) living() []*cluster.Node {
-	return slices.DeleteFunc(slices.Clone(h.cluster.Nodes()), func(n *cluster.Node) bool { return !n.Alive() })
+func (h *history) living() []*sim.Server {
+	return slices.DeleteFunc(h.cluster.Nodes(), func(n *sim.Server) bool { return !n.Running() })
 }
 
-// load starts a workload on the running nodes.
-func (h *history) load() *workload {
-	return startWorkload(h.t, h.model, h.random, cluster.URLs(h.living()))
-}
-
-// work performs operations, and leaves none open.
-func (h *history) work(operations int) {
-	h.t.Helper()
-	w := h.load()
-	w.perform(operations)
-	w.abort()
-}
-
-// verify checks that each stream is in one of the allowed states, and continues the model from there.
-func (h *history) verify(allowed outcomes, report string) {
-	h.t.Helper()
-	h.audit(func(a audit, s *stream) error { return a.settle(h.t.Context(), s, allowed[s.name], report) })
-	h.audit(func(a audit, s *stream) error { return a.checkTokens(h.t.Context(), s) })
+func clientsOf(nodes []*sim.Server) (clients []*wire.Client) {
+	for _, node := range nodes {
+		clients = append(clients, node.Wire())
+	}
+	return clients
 }
 
 // verifyIntact checks that nothing acknowledged is lost. It returns when all running nodes have it.
 func (h *history) verifyIntact() {
-	h.t.Helper()
 	h.verify(h.acknowledged(), "")
 	if len(h.living()) > 1 {
-		h.within("compare the replicas", h.cluster.CompareReplicas)
-	}
-}
-
-// acknowledged returns the outcomes in which nothing acknowledged is lost.
-func (h *history) acknowledged() outcomes {
-	h.model.secureAcknowledged()
-	return h.model.outcomes()
-}
-
-// audit runs a check of each stream, through all running nodes.
-func (h *history) audit(check func(audit, *stream) error) {
-	h.t.Helper()
-	var all sync.WaitGroup
-	nodes := h.living()
-	for i, s := range h.model.streams {
-		url := nodes[i%len(nodes)].URL()
-		all.Go(func() {
-			a := audit{url: url, client: wire.NewPatient(url), tally: h.tally}
-			defer a.client.Forget()
-			if err := check(a, s); err != nil {
-				h.t.Error(err)
-			}
-		})
-	}
-	if all.Wait(); h.t.Failed() {
-		h.t.FailNow()
-	}
-}
-
-// within runs a step with the time limit, and ends the test if it fails.
-func (h *history) within(what string, step func(context.Context) error) {
-	h.t.Helper()
-	ctx, cancel := context.WithTimeout(h.t.Context(), timeout)
-	defer cancel()
-	if err := step(ctx); err != nil {
-		h.t.Fatalf("%s: %v", what, err)
+		h.must(h.cluster.CompareReplicas())
 	}
 }
 
 // await returns when a condition holds.
 func (h *history) await(what string, holds func() bool) {
-	h.t.Helper()
 	for end := time.Now().Add(timeout); !holds(); time.Sleep(pause) {
 		if time.Now().After(end) {
 			h.t.Fatalf("timed out waiting until %s", what)
@@ -164,63 +140,64 @@ func (h *history) await(what string, holds func() bool) {
 	}
 }
 
-// checkpoint returns when the store has everything that is acknowledged. No request may be open.
-func (h *history) checkpoint(through *cluster.Node) {
-	h.t.Helper()
-	client := wire.New(through.URL())
-	defer client.Forget()
-	rebuild.AwaitCheckpoints(h.t, client, h.store())
+// checkpoint waits until the store must have everything that is acknowledged: for an election, and for
+// several checkpoint intervals. No request may be open.
+func (h *history) checkpoint() {
+	time.Sleep(15 * time.Second)
 	h.model.secureAcknowledged()
 }
 
-func (h *history) store() s3server.Store { return h.cluster.Store.Bucket }
+// requireStoreUnchanged fails if do creates, changes or deletes an object.
+func (h *history) requireStoreUnchanged(do func()) {
+	objects := func(url string) map[string][]byte {
+		if !h.s3 {
+			return nil
+		}
+		all, err := h.cluster.Objects(url)
+		h.must(err)
+		return all
+	}
+	time.Sleep(time.Second) // requests of stopped nodes may still arrive
+	url := h.store
+	before := objects(url)
+	if do(); !maps.EqualFunc(before, objects(url), bytes.Equal) {
+		h.t.Fatalf("an object in %s was created, changed or deleted", url)
+	}
+}
 
-// storeDirs has the directory with the store's objects, if there is a store.
-func (h *history) storeDirs() []string {
-	if !h.s3 {
+// refused checks the result of a command that must fail for a reason.
+func (h *history) refused(reason string, err error) {
+	if err == nil || !strings.Contains(err.Error(), reason) {
+		h.t.Fatalf("got %v, want a refusal with %q", err, reason)
+	}
+}
+
+// configure gives a node the usual settings for its next start. Without peers it is standalone.
+func (h *history) configure(node *sim.Server, peers ...*sim.Server) {
+	node.Config.Cold = h.cluster.Plan.Config.Cold
+	node.Config.Cold.Store.URL = h.store
+	node.SetPeers(peers...)
+}
+
+// peers returns the peers of a node of the whole cluster.
+func (h *history) peers() []*sim.Server {
+	if h.nodes == 1 {
 		return nil
 	}
-	return []string{h.store().Dir}
+	return h.cluster.Nodes()
 }
 
-// tryCtl runs "ursula ctl" with the store's credentials.
-func (h *history) tryCtl(args ...string) (string, error) {
-	h.t.Helper()
-	var env []string
-	if h.s3 {
-		env = h.store().Env
-	}
-	ctx, cancel := context.WithTimeout(h.t.Context(), timeout)
-	defer cancel()
-	said, err := harness.TryCommand(ctx, env, append([]string{"ctl"}, args...)...)
-	h.t.Logf("ursula ctl %s\n%s", strings.Join(args, " "), said)
-	return said, err
+func (h *history) start(node *sim.Server) {
+	node.Start()
+	h.must(node.AwaitReady(context.Background()))
 }
 
-func (h *history) ctl(args ...string) string {
-	h.t.Helper()
-	said, err := h.tryCtl(args...)
-	if err != nil {
-		h.t.Fatalf("ursula ctl %s: %v", args[0], err)
-	}
-	return said
-}
+func (h *history) startAll() { h.must(h.cluster.Start(context.Background())) }
 
-// ctlRefused runs a command that must fail for a reason, and leave the directories as they are.
-func (h *history) ctlRefused(reason string, dirs []string, args ...string) {
-	h.t.Helper()
-	requireUnchanged(h.t, dirs, func() {
-		if said, err := h.tryCtl(args...); err == nil || !strings.Contains(said, reason) {
-			h.t.Fatalf("ursula ctl %s: got %v, want a refusal with %q", args[0], err, reason)
-		}
-	})
-}
-
-// admin runs a command against a running node.
-func (h *history) admin(args ...string) {
-	h.t.Helper()
-	node := h.living()[0]
-	h.ctl(append(args, "--admin", node.AdminURL(), "--secret-file", node.AdminSecret())...)
+// startRefused starts a node that must exit for a reason, without ever being ready.
+func (h *history) startRefused(node *sim.Server, reason string) {
+	node.Start()
+	h.refused(reason, node.AwaitReady(context.Background()))
 }
 
 func (h *history) killAll() {
@@ -231,81 +208,146 @@ func (h *history) killAll() {
 
 // stopAll stops the running nodes cleanly, all at once or one after the other.
 func (h *history) stopAll() {
-	h.t.Helper()
 	nodes, together := h.living(), h.coin()
+	var stopping sync.WaitGroup
 	for _, node := range nodes {
-		if node.Terminate(); !together {
-			h.awaitExit(node)
+		if stopping.Go(node.Stop); !together {
+			stopping.Wait()
 		}
 	}
+	stopping.Wait()
 	for _, node := range nodes {
-		if code := h.awaitExit(node); code != 0 {
-			h.t.Fatalf("node %d exited with %d after SIGTERM", node.ID, code)
-		}
+		h.must(node.Err())
 	}
 }
 
-func (h *history) awaitExit(node *cluster.Node) (code int) {
-	h.t.Helper()
-	ctx, cancel := context.WithTimeout(h.t.Context(), timeout)
-	defer cancel()
-	return node.Wait(ctx)
-}
+// disks has the disks of a stopped cluster.
+type disks map[*sim.Server]*sim.Disk
 
-// startRefused starts a node that must exit for a reason, without ever being ready.
-func (h *history) startRefused(node *cluster.Node, reason string) {
-	h.t.Helper()
-	node.RelaunchRefused()
-	h.await("the node exits", func() bool {
-		if node.Ready(h.t.Context()) {
-			h.t.Fatalf("node %d serves, want a refusal with %q", node.ID, reason)
-		}
-		return !node.Alive()
-	})
-	if code := h.awaitExit(node); code <= 0 || !strings.Contains(node.LastOutput(), reason) {
-		h.t.Fatalf("node %d exited with %d, want a refusal with %q", node.ID, code, reason)
-	}
-}
-
-// configure sets the usual flags, and some more, for the next start of a node.
-func (h *history) configure(id int, extra ...string) {
-	var peers []int
-	for peer := 1; h.nodes > 1 && peer <= h.nodes; peer++ {
-		peers = append(peers, peer)
-	}
-	h.cluster.Configure(id, peers, extra...)
-}
-
-// disks has the data directories of a stopped cluster, by node id.
-type disks map[int]string
-
-// of returns the directories of some nodes.
-func (d disks) of(nodes ...*cluster.Node) (dirs []string) {
+// of returns the disks of some nodes.
+func (d disks) of(nodes ...*sim.Server) (chosen []*sim.Disk) {
 	for _, node := range nodes {
-		dirs = append(dirs, d[node.ID])
+		chosen = append(chosen, d[node])
 	}
-	return dirs
+	return chosen
 }
 
-// takeDisks kills all nodes and takes their directories away. Faults of the network and the store end.
+// takeDisks kills all nodes and gives them empty disks. Faults of the network and the store end.
 func (h *history) takeDisks() disks {
-	h.t.Helper()
 	h.killAll()
-	taken, shelf := disks{}, h.t.TempDir()
+	taken := disks{}
 	for _, node := range h.cluster.Nodes() {
-		if _, err := os.Stat(node.Dir()); err == nil {
-			taken[node.ID] = filepath.Join(shelf, fmt.Sprint("node", node.ID))
-			move(h.t, node.Dir(), taken[node.ID])
+		taken[node] = node.FS()
+		node.Wipe()
+	}
+	for _, end := range h.faults {
+		end()
+	}
+	h.faults = nil
+	return taken
+}
+
+// onDisks returns the outcomes in which nothing is lost that the journals on some disks have.
+func (h *history) onDisks(survivors []*sim.Disk) outcomes {
+	var segments [][]byte
+	for _, disk := range survivors {
+		for name, content := range sim.Files(disk, "/data/journal") {
+			if strings.HasSuffix(name, ".seg") {
+				segments = append(segments, content)
+			}
 		}
-		if h.nodes > 1 {
-			h.cluster.Network.Reset(node.ID)
-		}
+	}
+	return h.survived(segments)
+}
+
+// recoverFrom runs "ctl recover", after a dry run, and starts the new node.
+func (h *history) recoverFrom(survivors []*sim.Disk, allowed outcomes, flags ...string) {
+	_, _, err := h.cluster.Recover(h.first, survivors, append(flags, "--dry-run")...)
+	h.must(err)
+	disk, report, err := h.cluster.Recover(h.first, survivors, flags...)
+	h.must(err)
+	h.startFirst(disk, allowed.renew(), report)
+}
+
+// restore runs "ctl restore" and starts the new node.
+func (h *history) restore(allowed outcomes, flags ...string) {
+	disk, report, err := h.cluster.Restore(h.first, h.store, flags...)
+	h.must(err)
+	h.startFirst(disk, allowed, report)
+}
+
+// startFirst starts the first node of a new cluster as a standalone server, and verifies it. As with the
+// default settings, it neither writes a checkpoint nor deletes an object soon.
+func (h *history) startFirst(disk *sim.Disk, allowed outcomes, report string) {
+	h.model.generation++
+	h.configure(h.first)
+	h.first.Config.Groups, h.first.Config.Cold.Interval, h.first.Config.Cold.Grace = 0, time.Hour, time.Hour
+	h.first.SetFS(disk)
+	h.start(h.first)
+	h.verify(allowed, report)
+}
+
+// grow turns the recovered node into a cluster of the former size. Before that, the streams grow past
+// what was lost, and the node may crash and be recovered once more.
+func (h *history) grow(old disks) {
+	if h.random.IntN(3) == 0 {
+		survivors := h.crash(h.load()).of(h.first)
+		h.recoverFrom(survivors, h.acknowledged(), h.force()...)
+		h.count(recoveredAgain, 1)
+	}
+	h.work(30)
+	if h.coin() {
+		h.stopAll()
+	} else {
+		h.killAll()
 	}
 	if h.nodes > 1 {
-		h.cluster.Network.Heal()
+		h.addMembers(old)
+	} else {
+		h.configure(h.first)
+		h.start(h.first)
 	}
-	if h.s3 {
-		h.cluster.Store.Proxy.Set()
+	h.work(30)
+	h.verifyIntact()
+}
+
+// addMembers starts the first node as a member and adds the others. An old member tries to join first.
+func (h *history) addMembers(old disks) {
+	others := h.cluster.Nodes()[1:]
+	h.configure(h.first, h.first)
+	h.start(h.first)
+	h.requireExcluded(others[0], old[others[0]])
+	for _, node := range others {
+		h.configure(node, h.first, node)
+		h.must(h.cluster.AddMember(node))
 	}
-	return taken
+	h.must(h.cluster.AwaitHealthy())
+	for _, node := range h.cluster.Nodes() {
+		h.configure(node, h.peers()...)
+	}
+}
+
+// requireExcluded starts a copy of an old member's disk at its old address, where the new cluster
+// expects a node with its id.
+func (h *history) requireExcluded(node *sim.Server, disk *sim.Disk) {
+	_, err := h.cluster.Admin(h.first).Add(context.Background(), node.Peer())
+	h.must(err)
+	node.SetFS(disk.KillClone())
+	h.configure(node, h.peers()...)
+	node.Start()
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	err = node.AwaitReady(ctx)
+	if said := fmt.Sprint(err, node.Log()); err == nil || !strings.Contains(said, " is of cluster ") && !strings.Contains(said, "must not serve") {
+		h.t.Fatalf("old member %s is not turned away: %v", node, err)
+	}
+	status, err := h.cluster.Admin(h.first).Status(context.Background())
+	h.must(err)
+	for _, member := range status.Members {
+		if member.ID != h.first.ID && (member.State != "joining" || member.Votes > 0) {
+			h.t.Fatalf("an old member has joined: %+v", member)
+		}
+	}
+	node.Wipe()
+	h.count(turnedAway, 1)
 }

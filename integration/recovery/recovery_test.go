@@ -9,22 +9,13 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"ursula/integration/harness"
 )
 
-// options are the flags of this package's tests.
-type options struct {
-	seed  *uint64
-	seeds *int
-}
-
-var flags = options{
-	seed:  flag.Uint64("seed", 0, "first of the seeds that -seeds asks for; 0 draws one"),
-	seeds: flag.Int("seeds", 0, "number of histories to run in place of the fixed ones"),
-}
-
-func TestMain(m *testing.M) { harness.Main(m) }
+// The simulation passes flags with this prefix to its processes.
+var (
+	firstSeed = flag.Uint64("sim.seed", 0, "first of the seeds that -sim.seeds asks for")
+	seedCount = flag.Int("sim.seeds", 0, "number of histories to run in place of the fixed ones")
+)
 
 // fixedSeeds are the histories of "make test".
 func fixedSeeds() []uint64 { return []uint64{6, 9, 116, 4, 1, 104, 17, 2} }
@@ -47,19 +38,15 @@ func plan(seed uint64) (shape, []action) {
 func TestHistories(t *testing.T) {
 	t.Parallel()
 	seeds, counts := fixedSeeds(), new(tally)
-	if *flags.seeds > 0 {
+	if *seedCount > 0 {
 		seeds = nil
-		first := *flags.seed
-		if first == 0 {
-			first = rand.Uint64N(1 << 32)
-		}
-		for i := range uint64(*flags.seeds) {
-			seeds = append(seeds, first+i)
+		for i := range uint64(*seedCount) {
+			seeds = append(seeds, *firstSeed+i)
 		}
 	}
 	t.Cleanup(func() {
 		t.Log(counts.counts)
-		if *flags.seeds == 0 && counts.counts["histories"] == len(seeds) {
+		if *seedCount == 0 && counts.counts[histories] == len(seeds) {
 			counts.require(t, foundInJournal, changedStreams, lostOffsets, cutOff, turnedAway, recoveredAgain, diverged)
 		}
 	})
@@ -67,12 +54,12 @@ func TestHistories(t *testing.T) {
 		s, steps := plan(seed)
 		t.Run(fmt.Sprintf("seed=%d,%v", seed, s), func(t *testing.T) {
 			t.Parallel()
-			h := newHistory(t, s, seed, counts)
-			for _, step := range steps {
-				t.Log(time.Now().Format(time.TimeOnly), step.name)
-				step.run(h)
-			}
-			counts.add("histories", 1)
+			counts.addAll(simulate(t, s, s.plan(seed), func(h *history) {
+				for _, step := range steps {
+					h.cluster.Logf("action: %s", step.name)
+					step.run(h)
+				}
+			}))
 		})
 	}
 }
@@ -100,17 +87,20 @@ func TestTwoOfThreeNodesAreLostUnderLoad(t *testing.T) {
 	for _, s := range []shape{{3, true}, {3, false}} {
 		t.Run(s.String(), func(t *testing.T) {
 			t.Parallel()
-			h := newHistory(t, s, *flags.seed, new(tally), "--cold-interval", "1h")
-			w, survivor := h.load(), h.cluster.Node(3)
-			w.begin(300)
-			h.cluster.Node(1).Kill()
-			h.cluster.Node(2).Kill()
-			h.stopAll()
-			w.abort()
-			old := h.takeDisks()
-			h.recoverFrom(old.of(survivor), h.survived(old.of(survivor)))
-			h.grow(old)
-			h.tally.require(t, foundInJournal)
+			p, counts := s.plan(*firstSeed), new(tally)
+			p.Config.Cold.Interval = time.Hour
+			counts.addAll(simulate(t, s, p, func(h *history) {
+				w, nodes := h.load(), h.cluster.Nodes()
+				w.begin(300)
+				nodes[0].Kill()
+				nodes[1].Kill()
+				h.stopAll()
+				w.abort()
+				old := h.takeDisks()
+				h.recoverFrom(old.of(nodes[2]), h.onDisks(old.of(nodes[2])))
+				h.grow(old)
+			}))
+			counts.require(t, foundInJournal)
 		})
 	}
 }
@@ -119,25 +109,30 @@ func TestTwoOfThreeNodesAreLostUnderLoad(t *testing.T) {
 // one was cut off while groups split and moved.
 func TestNodesAreLostWhileGroupsSplit(t *testing.T) {
 	t.Parallel()
-	h := newHistory(t, shape{4, true}, *flags.seed, new(tally))
+	s := shape{4, true}
+	simulate(t, s, s.plan(*firstSeed), (*history).loseNodesWhileGroupsSplit)
+}
+
+func (h *history) loseNodesWhileGroupsSplit() {
 	w, survivors, splits := h.load(), h.shuffled()[:2], 4+h.random.IntN(16)
 	h.await("groups split", func() bool {
 		w.perform(2)
 		logged := 0
 		for _, node := range h.cluster.Nodes() {
-			logged += strings.Count(node.Output(), `msg="group splits"`)
+			logged += strings.Count(node.Log(), `msg="group splits"`)
 		}
 		return logged >= splits
 	})
 	h.isolate(w, survivors[0])
 	dirs := h.crash(w).of(survivors...)
-	h.recoverFrom(dirs, h.survived(dirs), h.force()...)
+	h.recoverFrom(dirs, h.onDisks(dirs), h.force()...)
 	h.work(60)
 	h.verifyIntact()
 }
 
 // What must happen in the fixed histories for their checks to mean anything.
 const (
+	histories      = "completed histories"
 	foundInJournal = "operations that were found in a surviving journal"
 	changedStreams = "streams that changed in a recovery"
 	lostOffsets    = "offsets of lost appends"
@@ -163,6 +158,12 @@ func (c *tally) add(event string, n int) {
 		c.counts = map[string]int{}
 	}
 	c.counts[event] += n
+}
+
+func (c *tally) addAll(counts map[string]int) {
+	for event, n := range counts {
+		c.add(event, n)
+	}
 }
 
 // require is for the time when all histories have ended.

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"ursula/integration/wire"
@@ -33,7 +32,7 @@ func newModel() *model {
 
 // workload creates, appends to, forks and deletes the streams of a model until it is stopped.
 type workload struct {
-	t       *testing.T
+	t       reporter
 	model   *model
 	clients atomic.Pointer[[]*wire.Client]
 	tokens  chan struct{} // each operation takes one, which keeps a history small on a fast machine
@@ -43,11 +42,10 @@ type workload struct {
 	running sync.WaitGroup
 }
 
-func startWorkload(t *testing.T, m *model, random *rand.Rand, urls []string) *workload {
-	ctx, cancel := context.WithCancel(t.Context())
+func startWorkload(t reporter, m *model, random *rand.Rand, clients []*wire.Client) *workload {
+	ctx, cancel := context.WithCancel(context.Background())
 	w := &workload{t: t, model: m, cancel: cancel, tokens: make(chan struct{}, 1<<16)}
-	t.Cleanup(w.abort)
-	w.use(urls)
+	w.use(clients)
 	for i := range workers {
 		one := &worker{w, m.streams[i*streamsPerWorker:][:streamsPerWorker], rand.New(rand.NewPCG(random.Uint64(), 0))}
 		w.running.Go(func() { one.run(ctx) })
@@ -56,13 +54,7 @@ func startWorkload(t *testing.T, m *model, random *rand.Rand, urls []string) *wo
 }
 
 // use sends all further requests to other nodes.
-func (w *workload) use(urls []string) {
-	var clients []*wire.Client
-	for _, url := range urls {
-		clients = append(clients, wire.New(url))
-	}
-	w.clients.Store(&clients)
-}
+func (w *workload) use(clients []*wire.Client) { w.clients.Store(&clients) }
 
 // allow lets the workers start more operations.
 func (w *workload) allow(operations int) {
@@ -74,21 +66,18 @@ func (w *workload) allow(operations int) {
 
 // perform returns when so many more operations are acknowledged, and the workers are idle.
 func (w *workload) perform(operations int) {
-	w.t.Helper()
 	w.allow(operations)
 	w.await(w.granted)
 }
 
 // begin returns when so many more operations are acknowledged, and the workers are still busy.
 func (w *workload) begin(operations int) {
-	w.t.Helper()
 	goal := w.granted + int64(operations)
 	w.allow(operations + 40)
 	w.await(goal)
 }
 
 func (w *workload) await(done int64) {
-	w.t.Helper()
 	for end := time.Now().Add(timeout); w.done.Load() < done; time.Sleep(time.Millisecond) {
 		if w.t.Failed() || time.Now().After(end) {
 			w.t.Fatalf("only %d of %d operations were acknowledged", w.done.Load(), done)
