@@ -80,7 +80,7 @@ func (w withoutEvents) Read(p []byte) (int, error) {
 // linear tests those of the history.
 func TestWrongAnswersAreReported(t *testing.T) {
 	t.Parallel()
-	p := NewPlan(1, time.Hour)
+	p := NewPlan(1, 20*time.Minute)
 	p.Nodes, p.Edges, p.Config.Groups = 1, 0, 1
 	Run(t, p, func(c *Cluster) error {
 		if err := c.Start(context.Background()); err != nil {
@@ -94,7 +94,7 @@ func TestWrongAnswersAreReported(t *testing.T) {
 		crowd.Healthy(true)
 		missed := lies()
 		for end := time.Now().Add(p.Length); len(missed) > 0 && time.Now().Before(end); {
-			ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			crowd.Run(ctx)
 			cancel()
 			_, surprises := crowd.History()

@@ -29,7 +29,7 @@ func (w *watcher) step(ctx context.Context) {
 		w.created = present(o)
 		return
 	}
-	waiting, cancel := context.WithTimeout(ctx, 2*recovery)
+	waiting, cancel := context.WithTimeout(ctx, recovery+10*time.Second) // the server ends a live read after a minute
 	defer cancel()
 	node := w.anyNode()
 	live, err := w.world.nodes[node-1].Follow(waiting, watchedStream, "now")
