@@ -40,7 +40,7 @@ func TestCommandsOnRealProcesses(t *testing.T) {
 	survivor, dir := c.Node(3).Dir(), filepath.Join(t.TempDir(), "data")
 	allowed := l.survived(readSegments(t, survivor)).renew()
 	counts.require(t, foundInJournal)
-	report := harness.Command(t, store.Env, "ctl", "recover", "--data", survivor, "--into", dir, "--force")
+	report := harness.Command(t, store.Env, "ctl", "recover", "--data", survivor, "--into", dir, "--node-id", "1", "--force")
 	server := harness.Start(t, harness.Config{Dir: dir, Args: store.Serve(flags...), Env: store.Env})
 	urls, l.model.generation = []string{server.URL()}, 1
 	l.verify(allowed, report)
