@@ -43,11 +43,11 @@ func clientFigures() []figure {
 			func(s *Snapshot) int64 { return s.Connections.Open }},
 		{"ursula.connections.limit", "{connection}", false, "Maximum number of open client connections.",
 			func(s *Snapshot) int64 { return s.Connections.Limit }},
-		{"ursula.connections.evicted", "{connection}", true, "Idle connections that were closed to make room for new ones.",
+		{"ursula.connections.evicted", "{connection}", true, "Idle connections closed to make room for new ones.",
 			func(s *Snapshot) int64 { return s.Connections.Evicted }},
 		{"ursula.connections.refused", "{connection}", true, "Connections above the limit that were answered 503.",
 			func(s *Snapshot) int64 { return s.Connections.Refused }},
-		{"ursula.access.refused", "{request}", true, "Requests that the rules of access refused: 401, 403, 404 for hidden streams, and 429.",
+		{"ursula.access.refused", "{request}", true, "Requests denied by access control: 401, 403, 404 for hidden streams, and 429.",
 			func(s *Snapshot) int64 { return s.Refused }},
 		{"ursula.issuer.keys_missing", "", false, "1 while the server has no keys of the identity provider and refuses all of its tokens, else 0.",
 			func(s *Snapshot) int64 { return s.KeysMissing }},
@@ -72,7 +72,7 @@ func stateFigures() []figure {
 			func(s *Snapshot) int64 { return s.Memory.Hot }},
 		{"ursula.hot.limit", bytes, false, "Hot bytes at which appends get 503.",
 			func(s *Snapshot) int64 { return s.Memory.Limit }},
-		{"ursula.unflushed", bytes, false, "Hot bytes that are not in the cold store yet.",
+		{"ursula.unflushed", bytes, false, "Hot bytes not yet flushed to the object store.",
 			func(s *Snapshot) int64 { return s.Memory.Unflushed }},
 	}
 }
@@ -92,36 +92,36 @@ func journalFigures() []figure {
 
 func flushFigures() []figure {
 	return []figure{
-		{"ursula.flush.objects", "{object}", true, "Objects that flushes put into the cold store.",
+		{"ursula.flush.objects", "{object}", true, "Objects written by flushes.",
 			func(s *Snapshot) int64 { return s.Cold.FlushedObjects }},
-		{"ursula.flush.object", bytes, true, "Size of the objects that flushes put.",
+		{"ursula.flush.object", bytes, true, "Size of the objects written by flushes.",
 			func(s *Snapshot) int64 { return s.Cold.FlushedBytes }},
-		{"ursula.flush.stream", bytes, true, "Stream bytes in the objects that flushes put.",
+		{"ursula.flush.stream", bytes, true, "Stream bytes written by flushes.",
 			func(s *Snapshot) int64 { return s.Cold.FlushedStream }},
-		{"ursula.compaction.objects", "{object}", true, "Objects that took the place of others in the cold store.",
+		{"ursula.compaction.objects", "{object}", true, "Objects written by compaction.",
 			func(s *Snapshot) int64 { return s.Cold.CompactedObjects }},
-		{"ursula.compaction.stream", bytes, true, "Stream bytes that were copied to these objects.",
+		{"ursula.compaction.stream", bytes, true, "Stream bytes copied by compaction.",
 			func(s *Snapshot) int64 { return s.Cold.CompactedStream }},
 		{"ursula.flush.commit.failures", "{failure}", true, "Flushes and sweeps whose commit failed or has an unknown outcome.",
 			func(s *Snapshot) int64 { return s.Cold.CommitFailures }},
-		{"ursula.evicted", bytes, true, "Hot bytes dropped from memory because the cold store has them.",
+		{"ursula.evicted", bytes, true, "Hot bytes evicted from memory after they were flushed.",
 			func(s *Snapshot) int64 { return s.Cold.Evicted }},
 	}
 }
 
 func coldFigures() []figure {
 	return []figure{
-		{"ursula.cold.objects", "{object}", false, "Objects in the cold store that groups here refer to.",
+		{"ursula.cold.objects", "{object}", false, "Cold objects referenced by this server's groups.",
 			func(s *Snapshot) int64 { return s.Cold.Objects }},
-		{"ursula.cold", bytes, false, "Size of the objects that groups here refer to.",
+		{"ursula.cold", bytes, false, "Size of the cold objects referenced by this server's groups.",
 			func(s *Snapshot) int64 { return s.Cold.Bytes }},
 		{"ursula.cold.damaged", "{read}", true, "Reads that found a cold object damaged or missing.",
 			func(s *Snapshot) int64 { return s.Cold.Damaged }},
-		{"ursula.cold.moving", "{object}", false, "Objects that still have to move here from a former cold store.",
+		{"ursula.cold.moving", "{object}", false, "Objects still to be copied from a former object store.",
 			func(s *Snapshot) int64 { return s.Cold.Moving }},
-		{"ursula.sweep.deleted", "{object}", true, "Objects deleted because no stream needs their bytes any more.",
+		{"ursula.sweep.deleted", "{object}", true, "Unreferenced objects that were deleted.",
 			func(s *Snapshot) int64 { return s.Cold.Deleted }},
-		{"ursula.sweep.orphans", "{object}", true, "Deleted objects to which no group ever referred.",
+		{"ursula.sweep.orphans", "{object}", true, "Deleted objects that no group had ever referenced.",
 			func(s *Snapshot) int64 { return s.Cold.Orphans }},
 	}
 }
@@ -149,9 +149,9 @@ func storeFigures() []figure {
 
 func copiesFigures() []figure {
 	return []figure{
-		{"ursula.cold.cache.memory", bytes, false, "Memory that holds copies of cold objects from S3.",
+		{"ursula.cold.cache.memory", bytes, false, "Memory used to cache cold objects from S3.",
 			func(s *Snapshot) int64 { return s.Copies.Memory }},
-		{"ursula.cold.cache.disk", bytes, false, "Disk space that holds copies of cold objects from S3.",
+		{"ursula.cold.cache.disk", bytes, false, "Disk space used to cache cold objects from S3.",
 			func(s *Snapshot) int64 { return s.Copies.Disk }},
 		{"ursula.cold.cache.memory.reads", "{read}", true, "Reads of cold objects answered from memory.",
 			func(s *Snapshot) int64 { return s.Copies.FromMemory }},
@@ -161,9 +161,9 @@ func copiesFigures() []figure {
 			func(s *Snapshot) int64 { return s.Copies.Missed }},
 		{"ursula.cold.cache.read", bytes, true, "Bytes answered from memory and the disk.",
 			func(s *Snapshot) int64 { return s.Copies.ReadBytes }},
-		{"ursula.cold.cache.hedges", "{request}", true, "Requests sent to S3 a second time, because the first took long.",
+		{"ursula.cold.cache.hedges", "{request}", true, "Hedged requests to S3, sent because the first was slow.",
 			func(s *Snapshot) int64 { return s.Copies.Hedges }},
-		{"ursula.cold.cache.disk.failures", "{failure}", true, "Failed writes and reads of copies on the disk.",
+		{"ursula.cold.cache.disk.failures", "{failure}", true, "Failed reads and writes of the disk cache.",
 			func(s *Snapshot) int64 { return s.Copies.DiskFailures }},
 	}
 }

@@ -84,7 +84,7 @@ func (q *requests) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
 		Scope: instrumentation.Scope{Name: scope},
 		Metrics: []metricdata.Metrics{{
 			Name: "ursula.http.request.duration", Unit: "s", Data: histogram,
-			Description: "Time from a request's head to the end of its answer, or to the hand-over of its connection.",
+			Description: "Time from a request's headers to the end of its response, or until its connection is hijacked.",
 		}},
 	}}, nil
 }

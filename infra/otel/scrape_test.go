@@ -83,11 +83,11 @@ func TestNames(t *testing.T) {
 	}{
 		{"ursula_streams", dto.MetricType_GAUGE, "Streams in the groups on this server."},
 		{"ursula_hot_bytes", dto.MetricType_GAUGE, "Memory that holds recent bytes of streams."},
-		{"ursula_evicted_bytes_total", dto.MetricType_COUNTER, "Hot bytes dropped from memory because the cold store has them."},
+		{"ursula_evicted_bytes_total", dto.MetricType_COUNTER, "Hot bytes evicted from memory after they were flushed."},
 		{"ursula_journal_records_total", dto.MetricType_COUNTER, "Records written to the journal."},
 		{"ursula_journal_sync_size_bytes", dto.MetricType_HISTOGRAM, "Bytes that one sync made durable."},
 		{"ursula_http_request_duration_seconds", dto.MetricType_HISTOGRAM,
-			"Time from a request's head to the end of its answer, or to the hand-over of its connection."},
+			"Time from a request's headers to the end of its response, or until its connection is hijacked."},
 	} {
 		family := families[row.name]
 		if family.GetType() != row.kind || family.GetHelp() != row.help {

@@ -20,6 +20,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode"
 
 	"ursula/integration/harness"
 )
@@ -107,6 +108,13 @@ func parse(path, text string) Page {
 }
 
 func anchor(heading string) string {
-	text := regexp.MustCompile(`\]\([^)]*\)|[^\pL\pN _-]`).ReplaceAllString(strings.ToLower(heading), "")
-	return strings.ReplaceAll(text, " ", "-")
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r == ' ':
+			return '-'
+		case r == '-' || r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r):
+			return unicode.ToLower(r)
+		}
+		return -1
+	}, heading)
 }
