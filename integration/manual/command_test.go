@@ -72,7 +72,8 @@ func (c command) matches(actual string) bool {
 func normalize(text string) string {
 	for _, varying := range [][2]string{
 		{`(\d{16})_\d{16}`, "${1}_INCARNATION"},
-		{"not healthy", "UNHEALTHY"}, // so that "... healthy" does not match it
+		{"not healthy", "UNHEALTHY"},                            // so that "... healthy" does not match it
+		{`(?m)^.*: line \d+: +\d+ (Killed|Terminated) .*$`, ""}, // the shell reports a background job
 		{`"streamCursor":"\d+"`, "CURSOR"},
 		{`\d{4}-?\d\d-?\d\d[ T]\d\d:?\d\d:?\d\dZ?`, "TIME"},
 		{`\b([0-9a-f]{16}|[0-9a-f]{32})\b`, "HASH"},
