@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/integration/chaos/clients"
 	"ursula/integration/cluster"
 	"ursula/integration/linear"
 )
@@ -48,7 +49,7 @@ func (c *census) look(h *linear.History, nodes *cluster.Cluster, over time.Durat
 		if h.Ops[i].Returned > over {
 			continue
 		}
-		for _, work := range worksOf(&h.Ops[i]) {
+		for _, work := range clients.KindsOf(&h.Ops[i]) {
 			c.during[work]++
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/integration/chaos/clients"
 	"ursula/integration/chaos/nemesis"
 	"ursula/integration/linear"
 )
@@ -60,7 +61,7 @@ func TestIdleHistoriesAreFound(t *testing.T) {
 	for _, work := range works() {
 		h := &linear.History{Tails: tails}
 		for i := range whole {
-			if of := worksOf(&whole[i]); of[0] != work && of[len(of)-1] != work {
+			if of := clients.KindsOf(&whole[i]); of[0] != work && of[len(of)-1] != work {
 				h.Ops = append(h.Ops, whole[i])
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/integration/chaos/clients"
 	"ursula/integration/linear"
 )
 
@@ -34,46 +35,11 @@ func successes(ops []linear.Op) map[string]int {
 	done := map[string]int{}
 	for i := range ops {
 		o := &ops[i]
-		for _, work := range worksOf(o) {
+		for _, work := range clients.KindsOf(o) {
 			done[work]++
 		}
 	}
 	return done
-}
-
-func worksOf(o *linear.Op) (works []string) {
-	switch {
-	case o.Outcome == linear.Absent && strings.HasPrefix(o.Stream, "mayfly/"):
-		return []string{expiry}
-	case o.Outcome == linear.Absent && o.Kind == linear.Delete && strings.HasPrefix(o.Stream, "left/"):
-		return []string{forkedDelete} // the first answer was lost
-	case o.Outcome == linear.Repeated && forks(o):
-		return []string{"fork"} // likewise
-	case o.Outcome != linear.OK:
-		return nil
-	case o.OnBucket():
-		return []string{string(o.Kind) + " of a bucket"}
-	}
-	works = append(works, string(o.Kind))
-	if o.Kind == linear.Append && strings.HasPrefix(o.Stream, "pair/") {
-		works = append(works, transaction)
-	}
-	if o.Kind == linear.Append && strings.HasPrefix(o.Stream, "document/") {
-		works = append(works, publication)
-	}
-	switch {
-	case o.Producer > 0:
-		works = append(works, "append of a producer")
-	case forks(o):
-		works = append(works, "fork")
-	case o.Kind == linear.Delete && strings.HasPrefix(o.Stream, "left/"):
-		works = append(works, forkedDelete)
-	}
-	return works
-}
-
-func forks(o *linear.Op) bool {
-	return o.Kind == linear.Create && (strings.HasPrefix(o.Stream, "fork/") || strings.HasPrefix(o.Stream, "heir/"))
 }
 
 // requireWork refuses a history in which some kind of operation never succeeded, or a

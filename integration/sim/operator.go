@@ -96,7 +96,7 @@ func (c *Cluster) persist(what string, step func(context.Context) error) error {
 // Await waits until the status of the given nodes, or else of any, shows the goal.
 func (c *Cluster) Await(goal admin.Goal, nodes ...*Server) error {
 	return c.persist("wait for the cluster", func(ctx context.Context) error {
-		status, err := c.Admin(nodes...).Status(ctx)
+		status, err := c.Admin(nodes...).AnyStatus(ctx)
 		if err != nil {
 			return err
 		}

@@ -270,7 +270,7 @@ func (o *operator) finish(ctx context.Context) error {
 	if err := o.AwaitHealthy(); err != nil {
 		return err
 	}
-	status, err := o.Admin().Status(ctx)
+	status, err := o.Admin().AnyStatus(ctx)
 	if err == nil && len(o.Nodes()) > 1 {
 		err = o.CompareReplicas()
 	}

@@ -52,8 +52,8 @@ func Kinds() []string {
 	}
 }
 
-// kindsOf returns the kinds of which an operation is a success.
-func kindsOf(o *linear.Op) (kinds []string) {
+// KindsOf returns the kinds of which an operation is a success.
+func KindsOf(o *linear.Op) (kinds []string) {
 	ok := o.Outcome == linear.OK
 	named := func(prefix string) bool { return strings.HasPrefix(o.Stream, prefix) }
 	appended, created := ok && o.Kind == linear.Append, present(o) && o.Kind == linear.Create

@@ -54,7 +54,7 @@ type request func(ctx context.Context, node *wire.Client) (wire.Reply, error)
 func (p *person) ask(ctx context.Context, o *linear.Op, send request) wire.Reply {
 	reply := p.try(ctx, p.anyNode(), o, send)
 	p.world.notes.add(*o)
-	p.world.notes.count(kindsOf(o)...)
+	p.world.notes.count(KindsOf(o)...)
 	if reply.Unsure() {
 		p.pause(ctx, politeness)
 	}
