@@ -8,6 +8,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/backoff"
 )
 
 // ErrNoCandidate says that the member list has nobody else who may lead.
@@ -19,8 +20,8 @@ var ErrNoCandidate = errors.New("no other member may lead")
 // must be running.
 func (k *Reconciler) StepDown(ctx context.Context) error {
 	k.stopLeading()
-	pace := time.NewTicker(stepDownPace)
-	defer pace.Stop()
+	// Without a pause, rounds would use a whole core while nobody can take over.
+	pause := backoff.Backoff{Schedule: backoff.Schedule{First: 2 * time.Millisecond, Longest: 250 * time.Millisecond}}
 	for k.leadsAny() {
 		if !k.hasCandidate() {
 			return ErrNoCandidate
@@ -33,15 +34,11 @@ func (k *Reconciler) StepDown(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		if k.leadsAny() {
-			<-pace.C
+			time.Sleep(pause.Next())
 		}
 	}
 	return nil
 }
-
-// stepDownPace is the least time between two rounds of StepDown. A round takes no time if
-// no peer is reachable.
-const stepDownPace = 10 * time.Millisecond
 
 func (k *Reconciler) leadsAny() bool {
 	return slices.ContainsFunc(k.Groups.View(), func(r placement.Replica) bool { return r.Leads })
