@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"ursula/core/base/iolock"
-	"ursula/core/storage/journal"
 
 	"github.com/hashicorp/raft"
 )
@@ -108,14 +107,17 @@ type atomicStore interface {
 //   - A replica that has forgotten entries votes only for candidates that have them (Engine.mayVote).
 //   - The stored term never decreases, and no vote is given for an earlier one. Raft handles heartbeats outside its main loop,
 //     and one that coincides with the start of a campaign writes the leader's term over the new one.
+//   - Raft panics if it cannot store a term, so that error is withheld, and the replica refuses votes and entries until the
+//     term is stored. A crash meanwhile is as if it had never heard of the term.
 //
 // Raft stores a vote before it grants it, and grants none after an error.
 type voteStore struct {
 	raft.StableStore
 	engine *Engine
 
-	termWrite iolock.Mutex // orders writes of the current term
-	voteTerm  uint64       // of the vote that Raft is storing, else 0; only for Raft's main loop
+	termWrite iolock.Mutex  // orders writes of the current term
+	unstored  atomic.Uint64 // the newest term if its write has failed, else 0
+	voteTerm  uint64        // of the vote that Raft is storing, else 0; only for Raft's main loop
 }
 
 var (
@@ -127,13 +129,7 @@ var (
 func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	switch string(key) {
 	case termKey:
-		s.termWrite.Lock()
-		defer s.termWrite.Unlock()
-		// Raft panics on an error. A failed journal has told the server to exit and takes no
-		// more votes or entries, so nothing can come to depend on the term that was not stored.
-		if err := leastTerm(s.StableStore, value); !errors.Is(err, journal.ErrFailed) {
-			return err
-		}
+		_ = s.storeTerm(value) // repeated before anything depends on it
 		return nil
 	case voteTermKey:
 		return s.beginVote(value)
@@ -141,8 +137,52 @@ func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
+// storeTerm raises the stored term to term, or to a later one whose write has failed.
+func (s *voteStore) storeTerm(term uint64) error {
+	s.termWrite.Lock()
+	defer s.termWrite.Unlock()
+	term = max(term, s.unstored.Load())
+	err := leastTerm(s.StableStore, term)
+	if err == nil {
+		term = 0
+	}
+	s.unstored.Store(term)
+	return err
+}
+
+// requireTerm returns an error unless Raft's current term is stored.
+func (s *voteStore) requireTerm() error {
+	if s.unstored.Load() == 0 {
+		return nil
+	}
+	return s.storeTerm(0)
+}
+
+// termLog takes entries only while Raft's current term is stored.
+type termLog struct {
+	raft.LogStore
+	votes *voteStore
+}
+
+// IsMonotonic implements raft.MonotonicLogStore for the log beneath.
+func (l termLog) IsMonotonic() bool { return monotonic(l.LogStore) }
+
+// StoreLog implements raft.LogStore.
+func (l termLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs implements raft.LogStore.
+func (l termLog) StoreLogs(entries []*raft.Log) error {
+	if err := l.votes.requireTerm(); err != nil {
+		return err
+	}
+	return l.LogStore.StoreLogs(entries)
+}
+
 // beginVote keeps the term of a vote until Raft names the candidate.
 func (s *voteStore) beginVote(term uint64) error {
+	if err := s.requireTerm(); err != nil {
+		return err
+	}
 	current, err := number(s.StableStore, termKey)
 	if err != nil {
 		return err

@@ -41,6 +41,7 @@ type Engine struct {
 	forged     forged
 	elections  elections
 	tail       *tailLog
+	votes      *voteStore
 	released   atomic.Pointer[End]     // see releasedEnd
 	ready      atomic.Bool             // Ready has returned nil
 	candidate  raft.RequestVoteRequest // the newest one; only for Raft's main loop
@@ -272,18 +273,17 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	if err != nil {
 		return err
 	}
-	stable, err := e.remember()
-	if err != nil {
+	if e.votes, err = e.remember(); err != nil {
 		return err
 	}
-	logs := e.logs(base)
+	logs := termLog{e.logs(base), e.votes}
 	m := &machine{engine: e}
 	if first != nil {
 		m.arrived.Store(first)
 	}
 	snapshots := &snapshotStore{SnapshotStore: o.Snapshots, tail: e.tail, arrived: &m.arrived}
 	transport := newCheckedTransport(o.Transport, config)
-	if e.raft, err = raft.NewRaft(config, m, logs, stable, snapshots, transport); err != nil {
+	if e.raft, err = raft.NewRaft(config, m, logs, e.votes, snapshots, transport); err != nil {
 		return fmt.Errorf("start: %w", errors.Join(err, snapshots.cause(), m.broken))
 	}
 	transport.sender.Store(e.raft)

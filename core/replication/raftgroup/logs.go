@@ -134,13 +134,14 @@ func (e *Engine) begins(index uint64) {
 	if len(newest) > 0 {
 		return
 	}
+	unstored := e.votes.requireTerm()
 	term, unknown := e.options.Stable.GetUint64([]byte(termKey))
-	if err = errors.Join(err, failed, unknown); err == nil {
+	if err = errors.Join(err, failed, unstored, unknown); err == nil {
 		at := e.releasedEnd().since(End{term, index})
 		err = setReleased(e.options.Stable, at)
 		e.released.Store(&at) // only now: other members remember what LogEnd says
 	}
-	if err != nil { // as if Raft could not store its term
+	if err != nil {
 		e.options.OnFatal(fmt.Errorf("group %d: an empty replica cannot note where its leader's log ends: %w", e.options.Group, err))
 	}
 }

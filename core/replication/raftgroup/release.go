@@ -127,7 +127,7 @@ func (e *Engine) releasedEnd() (at End) {
 }
 
 // remember has a new replica respect what a released one has promised. It returns the stable store for Raft.
-func (e *Engine) remember() (raft.StableStore, error) {
+func (e *Engine) remember() (*voteStore, error) {
 	stable := e.options.Stable
 	at, err := releasedAt(stable)
 	if err != nil || at == (End{}) {

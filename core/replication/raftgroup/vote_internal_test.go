@@ -24,3 +24,41 @@ func TestStoredTermNeverDecreases(t *testing.T) {
 		t.Errorf("the candidate of the refused vote: %v", err)
 	}
 }
+
+// fullStore refuses to store numbers while full is set.
+type fullStore struct {
+	*raft.InmemStore
+	full bool
+}
+
+var errFull = errors.New("no space")
+
+func (s *fullStore) SetUint64(key []byte, value uint64) error {
+	if s.full {
+		return errFull
+	}
+	return s.InmemStore.SetUint64(key, value)
+}
+
+func TestNothingDependsOnATermThatIsNotStored(t *testing.T) {
+	disk := &fullStore{raft.NewInmemStore(), true}
+	s := &voteStore{StableStore: disk, engine: &Engine{}}
+	s.engine.ready.Store(true)
+	log, entry := termLog{disk, s}, &raft.Log{Index: 1, Term: 5}
+	if err := s.SetUint64([]byte(termKey), 5); err != nil {
+		t.Fatalf("Raft would panic: %v", err)
+	}
+	if err := s.SetUint64([]byte(voteTermKey), 5); !errors.Is(err, errFull) {
+		t.Errorf("a vote: %v", err)
+	}
+	if err := log.StoreLog(entry); !errors.Is(err, errFull) {
+		t.Errorf("an entry: %v", err)
+	}
+	disk.full = false
+	if err := log.StoreLog(entry); err != nil {
+		t.Errorf("an entry when there is space again: %v", err)
+	}
+	if got, err := disk.GetUint64([]byte(termKey)); got != 5 || err != nil {
+		t.Errorf("the stored term is %d, %v", got, err)
+	}
+}

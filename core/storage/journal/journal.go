@@ -159,7 +159,7 @@ func (j *Journal) closeFiles() error {
 
 // fail makes the journal refuse everything from now on.
 func (j *Journal) fail(err error) error {
-	err = fmt.Errorf("%w: %w", ErrFailed, err)
+	err = fmt.Errorf("journal: disk failed: %w", err)
 	j.failure.CompareAndSwap(nil, &err)
 	j.fatal.Do(func() {
 		for _, w := range j.writers {
@@ -265,8 +265,6 @@ var (
 	ErrTooLarge = errors.New("journal: records do not fit into a segment")
 	// ErrClosed says that the journal was closed.
 	ErrClosed = errors.New("journal: closed")
-	// ErrFailed says that the disk has failed. The journal accepts no record from then on.
-	ErrFailed = errors.New("journal: disk failed")
 	// ErrReleased says that a record's segment is not there any more.
 	ErrReleased = errors.New("journal: record was released")
 
