@@ -211,11 +211,9 @@ func (c *Cluster) draw(usual time.Duration) time.Duration {
 // close stops everything. The clock of a bubble stops when its first goroutine returns, so
 // it waits for the timers of whatever is still ending.
 func (c *Cluster) close() {
-	var stopping sync.WaitGroup
 	for _, s := range c.Servers() {
-		stopping.Go(s.Stop)
+		s.Kill()
 	}
-	stopping.Wait()
 	c.clients.kill(false)
 	c.running.Wait()
 	time.Sleep(patience)

@@ -256,7 +256,7 @@ func (in *incident) crashAtVote() bool {
 
 // crashAtSnapshot stops a node, which makes it take snapshots, and cuts its power meanwhile.
 func (in *incident) crashAtSnapshot(s *Server) bool {
-	return in.withTraps([]*Server{s}, inFile("snap"), 12, s.Stop)
+	return in.withTraps([]*Server{s}, inFile("/groups/"), 12, s.Stop)
 }
 
 // crashInRecovery cuts the power of a node, and again while it starts.
@@ -280,11 +280,11 @@ func (in *incident) slowDisk(s *Server) bool {
 func (in *incident) fillDisk(s *Server) bool {
 	d, free := s.last().disk, pick[int64](in.random, 0, 0, 8<<10, 100<<10)
 	in.cluster.Logf("%s has %d bytes free", s, free)
-	before := d.Faults()
+	before, served := d.Faults(), s.last().serves()
 	d.SetFree(free)
 	time.Sleep(in.length)
 	d.SetFree(-1)
-	if !s.Running() {
+	if served && !s.Running() { // a start may fail
 		in.cluster.Fail(fmt.Errorf("%s exited on a full disk: %w", s, s.Err()))
 	}
 	return d.Faults() > before

@@ -33,7 +33,7 @@ const StoreURL = "s3://simulation/first"
 func NewPlan(seed uint64, length time.Duration) Plan {
 	p := Plan{Seed: seed, Length: length, Config: config.Default()}
 	r, c := p.Rand("plan"), &p.Config
-	p.Nodes = pick(r, 1, 3, 3, 3, 3, 3, 4, 5, 5, 6)
+	p.Nodes = pick(r, 1, 1, 3, 3, 3, 3, 3, 3, 4, 5)
 	if p.Nodes > 3 || r.IntN(2) == 0 {
 		c.Cold.Store.URL = StoreURL
 	}
@@ -47,8 +47,8 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	p.StoreLatency = pick(r, time.Millisecond, 15*time.Millisecond)
 
 	c.Groups = pick(r, 1, 2, 2, 3)
-	c.SegmentBytes = pick[int64](r, 16<<10, 64<<10, 256<<10)
-	c.Hot.Bytes = pick[int64](r, 256<<10, 1<<20, 8<<20)
+	c.SegmentBytes = pick[int64](r, 32<<10, 64<<10, 128<<10)
+	c.Hot.Bytes = pick[int64](r, 256<<10, 512<<10, 4<<20)
 	c.Cold.Interval = pick(r, 3*time.Second, 10*time.Second, time.Minute)
 	c.Cold.Grace = pick(r, time.Minute, 5*time.Minute)
 	c.Cold.CacheBytes = pick[int64](r, 0, 4<<20)

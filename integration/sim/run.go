@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -57,12 +58,18 @@ func Run(t *testing.T, p Plan, simulate func(*Cluster) error) (r Result) {
 		}
 	})
 	child := exec.CommandContext(t.Context(), os.Args[0], args...)
-	child.Env = append(os.Environ(), dirVariable+"="+dir, "GOMAXPROCS=1", "GOGC=400", "GOTRACEBACK=all")
-	output, err := child.CombinedOutput()
-	report, missing := os.ReadFile(filepath.Join(dir, "result.json"))
-	if missing = errors.Join(missing, json.Unmarshal(report, &r)); err == nil {
-		err = missing
+	child.Env = append(os.Environ(), dirVariable+"="+dir, "GOMAXPROCS=1", "GOGC=600", "GODEBUG=gcshrinkstackoff=1", "GOTRACEBACK=all")
+	summary := fmt.Sprintf("%v\nfiles: %s\nrerun: go test ./integration/sim -count=10 '%s'\n", p, dir, strings.Join(args, "' '"))
+	output, err := os.Create(filepath.Join(dir, "output.txt"))
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer output.Close()
+	fmt.Fprint(output, summary)
+	child.Stdout, child.Stderr = output, output
+	err = child.Run()
+	report, missing := os.ReadFile(filepath.Join(dir, "result.json"))
+	err = cmp.Or(err, missing, json.Unmarshal(report, &r))
 	if state := child.ProcessState; state != nil {
 		r.CPU = state.UserTime() + state.SystemTime()
 	}
@@ -70,9 +77,9 @@ func Run(t *testing.T, p Plan, simulate func(*Cluster) error) (r Result) {
 		os.RemoveAll(dir)
 		return r
 	}
-	summary := fmt.Sprintf("%v\nfiles: %s\nrerun: go test ./integration/sim -count=10 '%s'\n", p, dir, strings.Join(args, "' '"))
-	err = errors.Join(err, os.WriteFile(filepath.Join(dir, "output.txt"), append([]byte(summary), output...), 0o644))
-	t.Errorf("%v\n%s%s", err, summary, output[:min(len(output), 3000)])
+	beginning := make([]byte, 3000)
+	n, _ := output.ReadAt(beginning, 0) // the file may be shorter
+	t.Errorf("%v\n%s", err, beginning[:n])
 	return r
 }
 

@@ -173,6 +173,16 @@ func (p *process) end(err error, how string, powerLoss bool) {
 	go p.await(p.done)
 }
 
+// serves reports whether the process has become ready.
+func (p *process) serves() bool {
+	select {
+	case <-p.ready:
+		return true
+	default:
+		return false
+	}
+}
+
 // await fails the simulation if a process that was told to stop does not.
 func (p *process) await(stopped <-chan struct{}) {
 	timer := time.NewTimer(patience)

@@ -69,7 +69,7 @@ func newLoad(c *Cluster) (*load, error) {
 	l.serve(c.Servers())
 	o := clients.Options{
 		Seed: c.Plan.Seed, Skew: c.Plan.Skew, Quiet: pick(r, 15*time.Second, 30*time.Second),
-		Webhook: fmt.Sprint("http://127.0.0.1:", webhookPort),
+		Bulk: int(c.Plan.Config.SegmentBytes / 16), Webhook: fmt.Sprint("http://127.0.0.1:", webhookPort),
 	}
 	for slot := range len(c.Servers()) + min(c.Plan.Nodes-1, 1) { // one node may join
 		o.Nodes = append(o.Nodes, wire.Over("http://slot", router{l, slot, c.Client().Transport.(*http.Transport)}))

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,8 @@ type Options struct {
 	// Quiet is the mean pause of a client between two steps, except during a Burst. The seed then
 	// also chooses which clients are less active. With 0, all clients work at full speed.
 	Quiet time.Duration
+	// Bulk is the mean size of the large appends. The default is 60,000 bytes.
+	Bulk int
 	// Webhook is the URL at which the caller serves Receiver. If it is empty, no webhook is created.
 	Webhook string
 }
@@ -49,6 +52,7 @@ func New(seed uint64, urls []string, skew time.Duration) *Crowd {
 
 // NewWith returns clients whose choices follow from the seed.
 func NewWith(o Options) *Crowd {
+	bulk := cmp.Or(o.Bulk, defaultBulk)
 	c := &Crowd{world: newWorld(o.Nodes, &notebook{begin: time.Now(), skew: o.Skew, done: map[string]int{}})}
 	c.world.pace.quiet, c.world.pace.wake = o.Quiet, make(chan struct{})
 	ids := 0
@@ -65,7 +69,7 @@ func NewWith(o Options) *Crowd {
 	}
 	ttl := outlasting(o.Skew + 2*o.Quiet)
 	c.workers = append(c.workers, &closer{person: hire()}, &phoenix{person: hire()},
-		&forker{person: hire()}, &testator{person: hire()}, &hauler{person: hire()}, &hauler{person: hire()},
+		&forker{person: hire()}, &testator{person: hire()}, &hauler{person: hire(), bulk: bulk}, &hauler{person: hire(), bulk: bulk},
 		&mayfly{person: hire(), ttl: time.Second}, &mayfly{person: hire(), ttl: ttl},
 		&mayfly{person: hire(), ttl: ttl, shared: true}, &tenant{person: hire()}, &tenant{person: hire()},
 		&publisher{hire()}, &publisher{hire()}, &watcher{person: hire()},

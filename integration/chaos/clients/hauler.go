@@ -12,14 +12,15 @@ import (
 // before one does not fit into an answer any more.
 type hauler struct {
 	person
+	bulk   int // see Options
 	stream string
 	made   bool
 	sent   int
 }
 
 const (
-	haul = 600_000 // bytes of one stream
-	load = 60_000  // the mean of an append
+	defaultBulk = 60_000
+	hauls       = 10 // appends to one stream, on average
 )
 
 func (h *hauler) step(ctx context.Context) {
@@ -37,11 +38,11 @@ func (h *hauler) step(ctx context.Context) {
 }
 
 func (h *hauler) write(ctx context.Context) {
-	o := &linear.Op{Stream: h.stream, Kind: linear.Append, Token: h.token(), Size: load/2 + h.random.IntN(load)}
+	o := &linear.Op{Stream: h.stream, Kind: linear.Append, Token: h.token(), Size: h.bulk/2 + h.random.IntN(h.bulk)}
 	h.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
 		return node.Append(ctx, o.Stream, linear.Payload(o.Token, o.Size))
 	})
-	if h.sent += o.Size; h.sent > haul {
+	if h.sent += o.Size; h.sent > hauls*h.bulk {
 		h.stream, h.made, h.sent = "", false, 0
 	}
 }

@@ -66,12 +66,14 @@ func (m *FS) FlipBit(name string, offset int64, bit uint) error {
 	if err != nil {
 		return err
 	}
-	if offset >= int64(len(n.data)) {
+	if offset >= n.data.size {
 		return fmt.Errorf("faultfs: flip bit at %d of %s: beyond the end", offset, name)
 	}
-	n.data[offset] ^= 1 << bit
-	if offset < int64(len(n.synced)) {
-		n.synced[offset] ^= 1 << bit
+	for _, c := range []content{n.data, n.synced} {
+		if b := []byte{0}; offset < c.size {
+			c.read(b, offset)
+			c.write([]byte{b[0] ^ 1<<bit}, offset)
+		}
 	}
 	return nil
 }
@@ -124,7 +126,7 @@ func (m *FS) KillClone() *FS {
 	copies := map[*node]*node{nil: nil}
 	clone := func(n *node) *node {
 		if _, done := copies[n]; !done {
-			copies[n] = &node{data: slices.Clone(n.data), changed: n.changed, synced: slices.Clone(n.synced), dirty: maps.Clone(n.dirty)}
+			copies[n] = &node{data: n.data.clone(), synced: n.synced.clone(), changed: n.changed, dirty: maps.Clone(n.dirty)}
 		}
 		return copies[n]
 	}
@@ -187,17 +189,18 @@ func (d *directory) crash(rng *rand.Rand, crashed map[*node]*node) *directory {
 // crash keeps the synced bytes, and of each page written since all, nothing,
 // the beginning or the end. The new size may or may not have reached the disk.
 func (n *node) crash(rng *rand.Rand) *node {
-	size := len(n.synced)
-	if len(n.data) != size && rng.IntN(2) == 0 {
-		size = len(n.data)
+	data := n.synced.clone()
+	if n.data.size != data.size && rng.IntN(2) == 0 {
+		data.resize(n.data.size)
 	}
-	data := resize(slices.Clone(n.synced), size)
+	end := min(data.size, n.data.size)
 	for _, page := range slices.Sorted(maps.Keys(n.dirty)) {
-		from, to := pageBounds(page, min(size, len(n.data)))
-		from, to = torn(rng, from, to)
-		copy(data[from:to], n.data[from:to])
+		from, to := torn(rng, int(min(page*PageSize, end)), int(min((page+1)*PageSize, end)))
+		part := make([]byte, to-from)
+		n.data.read(part, int64(from))
+		data.write(part, int64(from))
 	}
-	return &node{data: data, changed: n.changed, synced: slices.Clone(data)}
+	return &node{data: data, synced: data.clone(), changed: n.changed}
 }
 
 // torn picks the part of a written page that reached the disk.

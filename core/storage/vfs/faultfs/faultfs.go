@@ -174,7 +174,7 @@ func (m *FS) Stat(name string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return int64(len(n.data)), nil
+	return n.data.size, nil
 }
 
 // Age implements vfs.FS.

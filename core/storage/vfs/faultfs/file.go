@@ -1,10 +1,12 @@
 package faultfs
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"io/fs"
 	"maps"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -26,10 +28,10 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.fs.enter(OpRead, f.name); err != nil {
 		return 0, err
 	}
-	if off >= int64(len(f.node.data)) {
+	if off >= f.node.data.size {
 		return 0, io.EOF
 	}
-	n := copy(p, f.node.data[off:])
+	n := f.node.data.read(p, off)
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -84,7 +86,7 @@ func (f *file) Truncate(size int64) error {
 func (f *file) Size() (int64, error) {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	return int64(len(f.node.data)), nil
+	return f.node.data.size, nil
 }
 
 // Close implements vfs.File.
@@ -104,38 +106,82 @@ func (f *file) grow(do func()) {
 	f.fs.used += f.node.pages() - before
 }
 
-// node is a file's content, now and as last synced.
-type node struct {
-	data    []byte
-	changed time.Time
-	synced  []byte
-	dirty   map[int64]struct{} // pages written since the last sync
+// content is the bytes of a file. Its pages never change, so copies share them. A nil page
+// and everything beyond size are zeros.
+type content struct {
+	pages []*[PageSize]byte
+	size  int64
 }
 
-func (n *node) pages() int64 { return roundUp(int64(len(n.data))) }
+func (c content) clone() content { return content{slices.Clone(c.pages), c.size} }
+
+// read fills p from off, which is inside the content, and returns the number of bytes.
+func (c content) read(p []byte, off int64) int {
+	p = p[:min(int64(len(p)), c.size-off)]
+	for rest := p; len(rest) > 0; {
+		n := min(len(rest), int(PageSize-off%PageSize))
+		if page := c.pages[off/PageSize]; page != nil {
+			copy(rest, page[off%PageSize:])
+		} else {
+			clear(rest[:n])
+		}
+		rest, off = rest[n:], off+int64(n)
+	}
+	return len(p)
+}
+
+// write puts p at off. It must end inside the last page.
+func (c content) write(p []byte, off int64) {
+	for len(p) > 0 {
+		n := min(len(p), int(PageSize-off%PageSize))
+		if old := c.pages[off/PageSize]; old != nil || bytes.Count(p[:n], []byte{0}) < n {
+			page := new([PageSize]byte)
+			if old != nil {
+				*page = *old
+			}
+			copy(page[off%PageSize:], p)
+			c.pages[off/PageSize] = page
+		}
+		p, off = p[n:], off+int64(n)
+	}
+}
+
+// resize truncates the content or extends it with zeros.
+func (c *content) resize(size int64) {
+	count := int(roundUp(size) / PageSize)
+	c.pages = append(c.pages[:min(count, len(c.pages))], make([]*[PageSize]byte, max(count-len(c.pages), 0))...)
+	if size < c.size {
+		c.write(make([]byte, roundUp(size)-size), size)
+	}
+	c.size = size
+}
+
+// node is a file's content, now and as last synced.
+type node struct {
+	data, synced content
+	changed      time.Time
+	dirty        map[int64]struct{} // pages written since the last sync
+}
+
+func (n *node) pages() int64 { return roundUp(n.data.size) }
 
 // write puts p at off and marks the pages that it touches.
 func (n *node) write(p []byte, off int64) {
 	if len(p) == 0 {
 		return
 	}
-	if end := off + int64(len(p)); end > int64(len(n.data)) {
-		n.data = append(n.data, make([]byte, end-int64(len(n.data)))...)
-	}
-	copy(n.data[off:], p)
+	end := off + int64(len(p))
+	n.data.resize(max(end, n.data.size))
+	n.data.write(p, off)
 	n.changed = time.Now()
-	n.mark(off, off+int64(len(p)))
+	n.mark(off, end)
 }
 
 func (n *node) truncate(size int64) {
-	old := int64(len(n.data))
-	if size <= old {
-		clear(n.data[size:])
-		n.data = n.data[:size]
-		return
+	if size > n.data.size {
+		n.mark(n.data.size, size)
 	}
-	n.data = append(n.data, make([]byte, size-old)...)
-	n.mark(old, size)
+	n.data.resize(size)
 }
 
 func (n *node) mark(from, to int64) {
@@ -147,29 +193,15 @@ func (n *node) mark(from, to int64) {
 	}
 }
 
-// sync copies the dirty pages only, which keeps long workloads linear.
+// sync takes over the dirty pages only, which keeps long workloads linear.
 func (n *node) sync() {
-	n.synced = resize(n.synced, len(n.data))
+	n.synced.resize(n.data.size)
 	for page := range n.dirty {
-		from, to := pageBounds(page, len(n.data))
-		copy(n.synced[from:to], n.data[from:to])
+		if page < int64(len(n.data.pages)) {
+			n.synced.pages[page] = n.data.pages[page]
+		}
 	}
-	clear(n.dirty)
-}
-
-// resize cuts b or extends it with zeros.
-func resize(b []byte, size int) []byte {
-	if size <= len(b) {
-		clear(b[size:])
-		return b[:size]
-	}
-	return append(b, make([]byte, size-len(b))...)
-}
-
-// pageBounds returns the byte range of a page inside a file of a size.
-func pageBounds(page int64, size int) (from, to int) {
-	from = min(int(page*PageSize), size)
-	return from, min(from+PageSize, size)
+	n.dirty = nil
 }
 
 func roundUp(size int64) int64 { return (size + PageSize - 1) / PageSize * PageSize }
