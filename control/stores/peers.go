@@ -182,12 +182,13 @@ func (p *Peers) joining() bool {
 }
 
 // Holders names the other members that must have an object: the replicas of its group, unless all
-// find it in the store that they share.
+// find it in the store that they share. For a group that the placement does not list, such as the
+// child of a recent split, it names all members that have joined.
 func (p *Peers) Holders(key string) []string {
 	if p.Shares() {
 		return nil
 	}
-	var voters []string // they have every group unless there is a placement
+	var voters []string
 	if list := p.cluster.Members.List(); list.Version > 0 {
 		for _, m := range list.Members {
 			if m.State != membership.Joining {
@@ -200,8 +201,11 @@ func (p *Peers) Holders(key string) []string {
 		}
 	}
 	id, _ := coldobject.ParseKey(key)
-	holders := slices.Clone(p.cluster.Members.Placement().Of(id.Group, voters))
-	return slices.DeleteFunc(holders, func(id string) bool { return id == p.cluster.Self })
+	holders := p.cluster.Members.Placement().Of(id.Group, voters)
+	if len(holders) == 0 {
+		holders = voters
+	}
+	return slices.DeleteFunc(slices.Clone(holders), func(id string) bool { return id == p.cluster.Self })
 }
 
 // Flushed tells the mirror that a group has new objects. Calls before Manager.Start are not needed,

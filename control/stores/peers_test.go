@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 )
 
@@ -54,5 +57,33 @@ func TestMemberWithoutTheStoreOfTheOthersWarns(t *testing.T) {
 				t.Errorf("with %q: %d warnings, want %d", own, got, warnings)
 			}
 		})
+	}
+}
+
+// roster has four members and a joining one, and places only group 0.
+type roster struct{}
+
+func (roster) Founders() []membership.Founder { return nil }
+
+func (roster) List() membership.List {
+	l := membership.List{Version: 1, Members: []membership.Member{{ID: "5", State: membership.Joining}}}
+	for _, id := range []string{"1", "2", "3", "4"} {
+		l.Members = append(l.Members, membership.Member{ID: id, State: membership.Active})
+	}
+	return l
+}
+
+func (roster) Placement() placement.Placement {
+	return placement.Placement{Version: 1, Groups: [][]string{{"1", "2", "3"}}}
+}
+
+// A split that completes during a store migration leaves a group that the placement does not list.
+func TestHoldersOfAGroupWithoutAPlacement(t *testing.T) {
+	m := New(Options{Store: objstore.Location{URL: "s3://shared/new"}})
+	m.Join(Cluster{Self: "1", Members: roster{}, Status: func() placement.Status { return placement.Status{} }})
+	for group, want := range [][]string{{"2", "3"}, {"2", "3", "4"}} {
+		if got := m.Peers.Holders(coldobject.ID{Group: uint32(group), Object: 1}.Key()); !slices.Equal(got, want) {
+			t.Errorf("group %d: %v, want %v", group, got, want)
+		}
 	}
 }
