@@ -151,6 +151,13 @@ CHAOS_SEEDS ?= 40
 CHAOS_FOR ?= 0s
 CHAOS_NODES ?= 3
 
+SIM_TIME ?= 10h
+SIM_SEED ?= $(shell date +%s)000
+
+.PHONY: sim
+sim: ## explore new seeds in the simulation: SIM_TIME of simulated faults, from SIM_SEED on
+	go test -vet=off -count=1 -v -timeout 0 ./integration/sim -run TestSeeds -sim.time $(SIM_TIME) -sim.seed $(SIM_SEED)
+
 .PHONY: chaos
 chaos: build s3-server ## check faults on real processes: CHAOS_SEEDS histories of CHAOS_TIME each, or for CHAOS_FOR, on CHAOS_NODES
 	$(PROVE) -v -timeout 0 ./integration/chaos -run 'TestHistories$$' -seeds $(CHAOS_SEEDS) -duration $(CHAOS_TIME) -for $(CHAOS_FOR) -nodes $(CHAOS_NODES)
