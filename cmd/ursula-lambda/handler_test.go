@@ -38,7 +38,6 @@ func TestStaleReads(t *testing.T) {
 
 func testStaleReads(t *testing.T, forward string) {
 	streams := httpapitest.New()
-	t.Cleanup(streams.Close)
 	command := &stream.Command{Op: stream.OpCreate, Name: "v1/s", ContentType: "text/plain", Data: []byte("history"), Expiry: stream.Forever()}
 	if _, err := streams.Create(t.Context(), command); err != nil {
 		t.Fatal(err)
@@ -165,7 +164,6 @@ func (missing) Read(context.Context, stream.Name, store.ReadRequest) (*store.Pag
 // TestTheWayOnIsInTheBucket reads what an open stream does not retain any more.
 func TestTheWayOnIsInTheBucket(t *testing.T) {
 	streams := httpapitest.New()
-	t.Cleanup(streams.Close)
 	r, err := streams.Create(t.Context(), &stream.Command{Op: stream.OpCreate, Name: "v1/s", ContentType: "text/plain", Data: []byte("history"), Expiry: stream.Forever()})
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/membership"
+	"ursula/core/feed"
 	"ursula/core/routing"
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
@@ -40,7 +41,7 @@ func (p *peer) Call(ctx context.Context, id string, m rpc.Method, payload ...[]b
 // lead, one that does, and finds nobody to ask.
 func TestAHandoverSucceedsOnlyWithTheDriver(t *testing.T) {
 	metadata := subscriptiontest.NewMetadata()
-	m, err := subscription.Open(metadata, subscriptiontest.NewStreams(), subscription.Options{Sender: subscriptiontest.NewEndpoint()})
+	m, err := subscription.Open(metadata, subscriptiontest.NewStreams(), subscription.Options{Sender: subscriptiontest.NewEndpoint(), Feed: feed.New(feed.Options{})})
 	if err != nil {
 		t.Fatal(err)
 	}

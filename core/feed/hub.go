@@ -27,15 +27,6 @@ type Options struct {
 	// Linger is how long the hub goes on following a stream after its last watch: readers that
 	// poll come back at once. Default: not at all.
 	Linger time.Duration
-
-	// Watched, if not nil, is called when a stream gets its first watch, and when it has lost its
-	// last one and does not linger any more. Calls about one stream are serial. The last one has the
-	// current state; earlier changes may be left out. It must not wait, and may call the hub.
-	Watched func(name stream.Name, watched bool)
-
-	// Missed, if not nil, is called by Hint about a watched stream of which it cannot use an event,
-	// because an earlier one or the data is missing. It must not wait.
-	Missed func(stream.Name)
 }
 
 // DefaultWatches is the default of Options.Watches.
@@ -61,28 +52,29 @@ type Hub struct {
 	topics  atomic.Int64
 	bytes   atomic.Int64
 	hints   atomic.Uint64 // published
-	waker   *waker
 
 	lingering atomic.Int64 // topics with a timer
+
+	// onWatch is called, with the shard's lock held, when a stream gets its first watch, and when it
+	// has lost its last one and no longer lingers.
+	onWatch func(name stream.Name, watched bool)
+	// onMiss is called for a hint that is new, but lacks its data or its predecessor.
+	onMiss func(stream.Name)
 }
 
 type shard struct {
-	mu       sync.Mutex
-	topics   map[stream.Name]*topic
-	notifier notifier
+	mu     sync.Mutex
+	topics map[stream.Name]*topic
 }
 
-// NewHub returns a hub. The caller closes it.
+// NewHub returns a hub that knows only the events that are passed to it.
 func NewHub(opts Options) *Hub {
-	h := &Hub{opts: opts.withDefaults(), seed: maphash.MakeSeed(), waker: newWaker()}
+	h := &Hub{opts: opts.withDefaults(), seed: maphash.MakeSeed(), onWatch: func(stream.Name, bool) {}, onMiss: func(stream.Name) {}}
 	for i := range h.shards {
 		h.shards[i].topics = make(map[stream.Name]*topic)
 	}
 	return h
 }
-
-// Close stops the hub's goroutine. Later events may not wake their watches.
-func (h *Hub) Close() { h.waker.close() }
 
 // Publish distributes events. Reads must show the changes already. Events of one stream
 // must come in order, from one goroutine at a time. Publish keeps the events' Data,
@@ -98,6 +90,33 @@ func (h *Hub) Publish(events []stream.Event) {
 		}
 	}
 }
+
+// Hint publishes an event of another node before this node's replica does, to save
+// time. It drops an event whose predecessor is missing, or that has no data; the
+// replica will publish it, or the feed reads it.
+// So hints may be late, lost, repeated and out of order.
+//
+// The change must be committed, and linearizable reads that begin after the call must
+// show it. Hint keeps e.Data, which must not change. It neither blocks nor runs a
+// watcher's code.
+func (h *Hub) Hint(e *stream.Event) {
+	if h.topics.Load() == 0 {
+		return
+	}
+	t := h.lookup(e.Name)
+	if t == nil {
+		return
+	}
+	switch used, newer := t.hint(e); {
+	case used:
+		h.hints.Add(1)
+	case newer:
+		h.onMiss(e.Name)
+	}
+}
+
+// Hints returns the number of published hints since the start.
+func (h *Hub) Hints() uint64 { return h.hints.Load() }
 
 // WakeAll makes all watches Stale, because events may be missing. Call it after a
 // group's state was replaced as a whole.
@@ -136,14 +155,27 @@ func (h *Hub) Newest(name stream.Name) (at stream.Offset, ok bool) {
 // IsWatched reports whether a stream has a watch, or lingers.
 func (h *Hub) IsWatched(name stream.Name) bool { return h.topics.Load() > 0 && h.lookup(name) != nil }
 
-// Watched returns the names of the streams that have watches, or linger.
-func (h *Hub) Watched() (names []stream.Name) {
+// eachWatched visits the streams that have watches, or linger, under the same lock as onWatch.
+func (h *Hub) eachWatched(visit func(stream.Name)) {
 	for i := range h.shards {
-		for _, t := range h.shards[i].list() {
-			names = append(names, t.name)
+		s := &h.shards[i]
+		s.mu.Lock()
+		for name := range s.topics {
+			visit(name)
 		}
+		s.mu.Unlock()
 	}
-	return names
+}
+
+// lacks reports whether a stream is watched, and e is newer than its newest event.
+func (h *Hub) lacks(e *stream.Event) bool {
+	t := h.lookup(e.Name)
+	if t == nil {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.last.before(e)
 }
 
 // Watches is the number of open watches.
@@ -156,28 +188,25 @@ func (h *Hub) Watch(name stream.Name) (*Watch, error) {
 		h.watches.Add(-1)
 		return nil, fmt.Errorf("%w: --max-waiters allows %d on this server, and all are in use", ErrTooManyWaiters, h.opts.Watches)
 	}
-	s := h.shard(name)
-	t, first := s.join(h, name)
-	w := &Watch{topic: t, began: time.Now()}
+	w := &Watch{topic: h.join(name), began: time.Now()}
 	w.Mark()
-	if first {
-		h.tell(s, name)
-	}
 	return w, nil
 }
 
 // join adds a watch to the stream's topic. The first one creates it.
-func (s *shard) join(h *Hub, name stream.Name) (t *topic, first bool) {
+func (h *Hub) join(name stream.Name) *topic {
+	s := h.shard(name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t = s.topics[name]
+	t := s.topics[name]
 	if t == nil {
-		t, first = &topic{hub: h, name: name}, true
+		t = &topic{hub: h, name: name}
 		s.topics[name] = t
 		h.topics.Add(1)
+		h.onWatch(name, true)
 	}
 	t.watches.Add(1)
-	return t, first
+	return t
 }
 
 func (h *Hub) shard(name stream.Name) *shard {
@@ -195,4 +224,62 @@ func (s *shard) list() []*topic {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.topics))
+}
+
+// maxLingering bounds the topics without watches. Beyond it a topic ends with its last watch.
+const maxLingering = 4096
+
+// leave ends a watch of t. After the last one the topic lingers, or ends.
+func (h *Hub) leave(t *topic) {
+	s := h.shard(t.name)
+	s.mu.Lock()
+	last := t.watches.Add(-1) == 0
+	if last {
+		t.left = time.Now()
+	}
+	if last && !t.lingers {
+		h.retire(s, t)
+	}
+	s.mu.Unlock()
+	h.watches.Add(-1)
+	if last {
+		t.empty()
+	}
+}
+
+// retire removes a topic without watches, or sets a timer that looks again; s.mu is held.
+func (h *Hub) retire(s *shard, t *topic) {
+	wait := h.opts.Linger - time.Since(t.left)
+	if wait > 0 && h.lingering.Load() < maxLingering {
+		t.lingers = true
+		h.lingering.Add(1)
+		time.AfterFunc(wait, func() { h.lingered(s, t) })
+		return
+	}
+	delete(s.topics, t.name)
+	h.topics.Add(-1)
+	h.onWatch(t.name, false)
+}
+
+// lingered ends a topic whose time is over, unless it has had watches in between.
+func (h *Hub) lingered(s *shard, t *topic) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.lingers = false
+	h.lingering.Add(-1)
+	if t.watches.Load() == 0 {
+		h.retire(s, t)
+	}
+}
+
+// IsTail reports whether the newest event of a stream left it open with this tail. It is false when
+// events may be missing, and when none came since the stream has been watched or lingers.
+func (h *Hub) IsTail(name stream.Name, at stream.Offset) bool {
+	t := h.lookup(name)
+	if t == nil {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.version > t.resynced && t.last == last{id: at.Incarnation, end: at.Position, stage: open}
 }

@@ -15,12 +15,12 @@ import (
 func lingering(t *testing.T, test func(h *feed.Hub, told func(want ...bool))) {
 	synctest.Test(t, func(t *testing.T) {
 		var changes []bool
-		h := feed.NewHub(feed.Options{Linger: time.Second, Watched: func(n stream.Name, watched bool) {
+		h := feed.NewHub(feed.Options{Linger: time.Second})
+		h.OnWatch(func(n stream.Name, watched bool) {
 			if n == name {
 				changes = append(changes, watched)
 			}
-		}})
-		defer h.Close()
+		})
 		test(h, func(want ...bool) {
 			t.Helper()
 			synctest.Wait()

@@ -188,7 +188,6 @@ func TestHintsAndReplica(t *testing.T) {
 			TotalBytes:   rapid.SampledFrom([]int{0, 8}).Draw(t, "total"),
 		}
 		c := &cluster{hub: feed.NewHub(opts)}
-		defer c.hub.Close()
 		t.Repeat(map[string]func(*rapid.T){
 			"commit": c.commit, "hint": c.hint, "apply": c.apply, "join": c.join, "step": c.step,
 			"wake": func(*rapid.T) { c.hub.WakeAll() },

@@ -10,7 +10,6 @@ import (
 
 func BenchmarkPublishUnwatched(b *testing.B) {
 	h := feed.NewHub(feed.Options{})
-	defer h.Close()
 	events := []stream.Event{{Name: name, ID: 1, To: 1}}
 	for b.Loop() {
 		h.Publish(events)
@@ -27,7 +26,6 @@ func BenchmarkWake(b *testing.B) {
 
 func benchmarkWake(b *testing.B, readers int) {
 	h := feed.NewHub(feed.Options{})
-	defer h.Close()
 	got := make(chan struct{}, readers)
 	for range readers {
 		w, err := h.Watch(name)

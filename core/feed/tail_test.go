@@ -14,7 +14,6 @@ const name = stream.Name("v1/s")
 func newHub(t *testing.T, opts feed.Options) *feed.Hub {
 	t.Helper()
 	h := feed.NewHub(opts)
-	t.Cleanup(h.Close)
 	return h
 }
 

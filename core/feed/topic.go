@@ -26,7 +26,7 @@ type topic struct {
 	changed  chan struct{}
 	sleepers []*Watch
 	night    uint64 // counts how often all sleepers were woken
-	queued   bool   // in the waker's queue
+	queued   bool   // a goroutine is about to wake the watches
 }
 
 func (t *topic) publish(e *stream.Event) {
@@ -127,8 +127,8 @@ func (t *topic) find(id, offset uint64) []*Entry {
 	return nil
 }
 
-// inlineWakes is the highest number of watches that Publish wakes itself. The waker
-// does it for more, so that the cost of Publish does not grow with their number.
+// inlineWakes is the highest number of watches that Publish wakes itself. Another
+// goroutine does it for more, so that the cost of Publish does not grow with their number.
 const inlineWakes = 8
 
 func (t *topic) wake() {
@@ -138,8 +138,15 @@ func (t *topic) wake() {
 		t.release()
 	default:
 		t.queued = true
-		t.hub.waker.add(t)
+		go t.wakeQueued()
 	}
+}
+
+func (t *topic) wakeQueued() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.queued = false
+	t.release()
 }
 
 func (t *topic) release() {
@@ -150,4 +157,92 @@ func (t *topic) release() {
 	if len(t.sleepers) > 0 {
 		t.wakeSleepers()
 	}
+}
+
+func (t *topic) hint(e *stream.Event) (used, newer bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	newer = t.last.before(e)
+	used = newer && t.last.joins(e)
+	if used {
+		t.add(e)
+	}
+	return used, newer
+}
+
+// last is the state of the stream after the newest event; zero before the first.
+type last struct {
+	id    uint64
+	end   uint64
+	stage stage
+}
+
+// stage is the state of an incarnation.
+type stage uint8
+
+const (
+	open stage = iota
+	ended
+	gone
+)
+
+func stageOf(e *stream.Event) stage {
+	switch {
+	case e.Gone:
+		return gone
+	case e.Closed:
+		return ended
+	}
+	return open
+}
+
+// before reports whether e is newer. The states of a name are ordered, and in the same
+// way on all nodes: the numbers of incarnations rise, and a stream grows, is closed
+// once, and is deleted last.
+func (l last) before(e *stream.Event) bool {
+	switch {
+	case l.id != e.ID:
+		return l.id < e.ID
+	case l.end != e.To:
+		return l.end < e.To
+	}
+	return l.stage < stageOf(e)
+}
+
+// Supersedes reports whether e leaves its stream in a later state than old does.
+func Supersedes(e, old *stream.Event) bool { return last{old.ID, old.To, stageOf(old)}.before(e) }
+
+// joins reports whether e follows without a gap. The first event of an incarnation may
+// begin anywhere, because its readers compare offsets.
+func (l last) joins(e *stream.Event) bool {
+	return e.Gone || whole(e) && (l.id != e.ID || l.end == e.From)
+}
+
+// whole reports whether e has all bytes of its range.
+func whole(e *stream.Event) bool { return uint64(len(e.Data)) == e.To-e.From }
+
+// Entry is an event in a topic's window, with an encoding that its readers share. It
+// may be used concurrently, and stays valid after the window has dropped it.
+type Entry struct {
+	stream.Event
+
+	mu     sync.Mutex
+	shared atomic.Value
+}
+
+// Shared returns the result of encode for the event. It calls the encode of the first
+// caller, once, and returns the same value to all. The results of all encodes must have
+// the same type.
+func (e *Entry) Shared(encode func(*stream.Event) any) any {
+	if v := e.shared.Load(); v != nil {
+		return v
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if v := e.shared.Load(); v != nil {
+		return v
+	}
+	v := encode(&e.Event)
+	e.shared.Store(v)
+	return v
 }

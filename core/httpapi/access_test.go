@@ -37,7 +37,6 @@ func (u untouched) Read([]byte) (int, error) {
 func refused(t *testing.T, refuse string, r *http.Request) (answer *httptest.ResponseRecorder, asked []string) {
 	t.Helper()
 	st := httpapitest.New()
-	defer st.Close()
 	st.Before = func(op string, name stream.Name) error {
 		t.Errorf("%s of %s", op, name)
 		return nil
@@ -84,7 +83,6 @@ func TestEveryRouteAsks(t *testing.T) {
 // stream to look like one that does not exist.
 func TestRefusalsOfAPolicy(t *testing.T) {
 	st := httpapitest.New()
-	defer st.Close()
 	answer := func(refusal error, method, query string) *httptest.ResponseRecorder {
 		h := newHandler(st, func(o *Options) { o.Access = policy(func(string) error { return refusal }) })
 		w := httptest.NewRecorder()

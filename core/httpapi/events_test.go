@@ -194,7 +194,6 @@ func TestEventsBetweenReadAndWait(t *testing.T) {
 
 func TestEventsOverHTTP2(t *testing.T) {
 	st := httpapitest.New()
-	defer st.Close()
 	h := newHandler(st, nil)
 	ts := httptest.NewUnstartedServer(h)
 	ts.EnableHTTP2 = true

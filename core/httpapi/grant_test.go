@@ -44,7 +44,6 @@ func (g *granting) ask(st *httpapitest.Store, method, target string, headers ...
 func TestLiveReadsEndWithTheCredential(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := httpapitest.New()
-		defer st.Close()
 		createIn(t, st, "text/plain")
 		for mode, status := range map[string]int{"sse": http.StatusOK, "long-poll": http.StatusNoContent} {
 			const left = 20 * time.Second
@@ -64,7 +63,6 @@ func TestLiveReadsEndWithTheCredential(t *testing.T) {
 // TestEveryGrantEnds also sends requests that fail before or after the policy is asked.
 func TestEveryGrantEnds(t *testing.T) {
 	st := httpapitest.New()
-	defer st.Close()
 	g := new(granting)
 	for _, c := range []struct {
 		method, target string
@@ -110,7 +108,6 @@ func (f grantFunc) Allow(*http.Request, access.Operation, string) (access.Grant,
 
 func TestPrivateResponses(t *testing.T) {
 	st := httpapitest.New()
-	defer st.Close()
 	createIn(t, st, "text/plain")
 	push(t, st, "s", "text/plain", "x", true)
 	public := new(granting).ask(st, "GET", "s").Header().Get("Etag")

@@ -118,7 +118,6 @@ func TestProducerErrorsExplain(t *testing.T) {
 
 func TestTooManyWaiters(t *testing.T) {
 	hub := feed.NewHub(feed.Options{Watches: 1})
-	defer hub.Close()
 	s := serve(t, func(o *Options) { o.Tails = hub })
 	s.create("s", "text/plain", "")
 	w, err := hub.Watch("v1/other")

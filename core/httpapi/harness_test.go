@@ -61,7 +61,6 @@ func serveVersion(t *testing.T, version int, change func(*Options)) *server {
 				t.Errorf("memory of %s is not released", m.kind)
 			}
 		}
-		s.store.Close()
 	})
 	return s
 }

@@ -46,7 +46,6 @@ func routeSamples() map[routes]sample {
 // send sends the request to a new site, with a parameter that replaces the one of the same name, and headers.
 func (s sample) send(t *testing.T, parameter string, header http.Header) *httptest.ResponseRecorder {
 	st := httpapitest.New()
-	defer st.Close()
 	st.Now = func() time.Time { return time.Unix(1e9, 0) }
 	h := newHandler(st, func(o *Options) { o.LongPoll, o.Now = time.Millisecond, st.Now })
 	do := func(s sample, header http.Header) *httptest.ResponseRecorder {

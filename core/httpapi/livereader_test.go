@@ -93,7 +93,6 @@ func createIn(t *testing.T, st *httpapitest.Store, contentType string) {
 func TestHeartbeatAndRotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := httpapitest.New()
-		defer st.Close()
 		h := newHandler(st, func(o *Options) { o.Random = func(int) int { return 0 } })
 		createIn(t, st, "text/plain")
 		var w recorder
@@ -122,7 +121,6 @@ func TestHeartbeatAndRotation(t *testing.T) {
 func TestDataAndControlLeaveTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := httpapitest.New()
-		defer st.Close()
 		h := newHandler(st, nil)
 		createIn(t, st, "text/plain")
 		push(t, st, "s", "text/plain", "page", false)
@@ -153,7 +151,6 @@ func TestDataAndControlLeaveTogether(t *testing.T) {
 func TestFollowerEndsWithItsWire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := httpapitest.New()
-		defer st.Close()
 		createIn(t, st, "text/plain")
 		start := time.Now()
 		<-startLiveReader(t, newHandler(st, nil), st, &recorder{fail: errors.New("gone")})
@@ -221,7 +218,6 @@ func (s *server) readAll(path string) string {
 func TestUnsentPagesAreReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := httpapitest.New()
-		defer st.Close()
 		createIn(t, st, "text/plain")
 		done := startLiveReader(t, newHandler(st, nil), st, &recorder{})
 		synctest.Wait()

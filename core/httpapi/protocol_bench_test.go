@@ -78,7 +78,6 @@ func BenchmarkAppendBatch(b *testing.B) {
 	}{{"single", Root + "a", record, 1}, {"batch", Root + reserved + "/" + partBatch + "/a", framed(records...), len(records)}} {
 		b.Run(row.name, func(b *testing.B) {
 			st := httpapitest.New()
-			defer st.Close()
 			h := newHandler(st, nil)
 			send := func(method, path, body string) {
 				r := httptest.NewRequest(method, path, strings.NewReader(body))
@@ -112,7 +111,6 @@ func (nowhere) end()               {}
 
 func benchmarkFanOut(b *testing.B, own bool) {
 	st := httpapitest.New()
-	defer st.Close()
 	f := &liveReader{h: newHandler(st, nil), wire: nowhere{}, info: stream.Info{ID: 1}, encoding: sse.Text}
 	if own {
 		f.cursor = 1 << 60

@@ -110,6 +110,5 @@ func serveCrowd(t *testing.T, size int) (h *Handler, l pipes, end func()) {
 	return h, l, func() {
 		server.Close()
 		h.stopLive()
-		st.Close()
 	}
 }

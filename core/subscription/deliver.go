@@ -2,9 +2,16 @@ package subscription
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"net/url"
+	"time"
 
+	"ursula/core/stream"
+	"ursula/core/subscription/keys"
 	"ursula/core/subscription/wake"
+	"ursula/core/subscription/webhook"
 )
 
 // delivery is a wake under way, or a written wake event.
@@ -59,4 +66,179 @@ func (s *scheduler) delivered(d *delivery, written bool) {
 		d.entry.delivery = nil
 	}
 	s.enqueue(d.entry)
+}
+
+// carry delivers a wake and records the outcome. It returns true if a wake event was
+// written, which must not be repeated.
+func (m *Manager) carry(ctx context.Context, d *delivery) (written bool) {
+	head := d.head
+	sent, err := m.send(ctx, d)
+	if err != nil && ctx.Err() != nil {
+		return false // it was stopped
+	}
+	if err != nil && !errors.Is(err, errSuperseded) {
+		m.options.Log.Warn("wake was not delivered", "id", head.ID, "generation", head.Generation, "error", err)
+	}
+	if err := m.conclude(m.ctx, head, sent, err); err != nil && !errors.Is(err, errSuperseded) {
+		m.options.Log.Warn("outcome of a wake was not recorded", "id", head.ID, "error", err)
+		return false
+	}
+	return err == nil && head.Config.Type == wake.PullWake
+}
+
+// errSuperseded says that a wake has moved on while it was delivered.
+var errSuperseded = errors.New("wake has moved on")
+
+// sent is a delivered wake with its reply.
+type sent struct {
+	views []wake.View
+	done  bool
+}
+
+// send records the attempt, then delivers the wake.
+func (m *Manager) send(ctx context.Context, d *delivery) (sent, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.options.DeliveryTimeout)
+	defer cancel()
+	current, err := m.attempt(ctx, d.head)
+	if err != nil {
+		return sent{}, err
+	}
+	m.tell(func(s *scheduler) {
+		d.begun = true
+		s.enqueueAt(d.entry, current.head.Deadline)
+	})
+	if d.head.Config.Type == wake.PullWake {
+		return sent{}, m.announce(ctx, current.head)
+	}
+	return m.request(ctx, current)
+}
+
+// attempt records the beginning of a delivery. It also links new streams, because the
+// wake may have waited for a slot or a retry.
+func (m *Manager) attempt(ctx context.Context, head wake.Subscription) (current *draft, err error) {
+	err = m.change(ctx, head.ID, func(d *draft) error {
+		if current = d; d.head.Phase != wake.Waking || d.head.WakeID != head.WakeID {
+			return errSuperseded
+		}
+		if d.head.Late(now()) {
+			d.set(d.head.Attempt(now()))
+		}
+		if head.Config.Type == wake.PullWake {
+			return nil // the worker's claim finds them
+		}
+		return m.discover(ctx, d, m.unjudged(head.ID))
+	})
+	return current, err
+}
+
+// conclude records the outcome of a delivery, if its wake is still the current one.
+func (m *Manager) conclude(ctx context.Context, head wake.Subscription, sent sent, failure error) error {
+	return m.change(ctx, head.ID, func(d *draft) error {
+		if d.head.Fence(head.Generation, head.WakeID) != nil {
+			return errSuperseded
+		}
+		switch {
+		case failure == nil && sent.done:
+			return acknowledge(ctx, d, sent.views)
+		case d.head.Phase == wake.Leased:
+			return errSuperseded // a callback or a claim was faster
+		case failure != nil:
+			d.set(d.head.Failed(now(), draw()))
+		case head.Config.Type == wake.Webhook || d.head.Failing():
+			d.set(d.head.Accepted())
+		}
+		return nil
+	})
+}
+
+// acknowledge moves the cursors to the tails that the wake has shown, and ends the wake.
+func acknowledge(ctx context.Context, d *draft, shown []wake.View) error {
+	if err := d.readAll(ctx); err != nil {
+		return err
+	}
+	for _, view := range shown {
+		link, ok, err := d.link(ctx, view.Path)
+		if err != nil {
+			return fmt.Errorf("acknowledge: %w", err)
+		}
+		if ok && view.Later(link) {
+			link.Stream, link.Acked = view.Stream, view.Tail()
+			d.put(link)
+		}
+	}
+	return finish(ctx, d)
+}
+
+// finish ends the current wake, and issues the next one when work is pending.
+func finish(ctx context.Context, d *draft) error {
+	d.set(d.head.Done())
+	return wakeIfPending(ctx, d, dirty{scope: linked})
+}
+
+// wakeEvent is the message in a wake stream (PROTOCOL.md 7.2).
+type wakeEvent struct {
+	Type           string `json:"type"`
+	SubscriptionID string `json:"subscription_id"`
+	Stream         string `json:"stream"`
+	Generation     uint64 `json:"generation"`
+	Time           int64  `json:"ts"`
+}
+
+func (m *Manager) announce(ctx context.Context, head wake.Subscription) error {
+	message, err := json.Marshal(wakeEvent{"wake", head.ID, head.Trigger, head.Generation, now()})
+	if err != nil {
+		return wrap("encode wake event", err)
+	}
+	name, err := stream.MakeName(stream.DefaultBucket, head.Config.WakeStream)
+	if err != nil {
+		return err
+	}
+	return wrap("append wake event", m.streams.Append(ctx, name, message))
+}
+
+// notification is the body of a webhook request (PROTOCOL.md 7.1).
+type notification struct {
+	SubscriptionID string       `json:"subscription_id"`
+	WakeID         string       `json:"wake_id"`
+	Generation     uint64       `json:"generation"`
+	Streams        []StreamView `json:"streams"`
+	CallbackURL    string       `json:"callback_url"`
+	CallbackToken  string       `json:"callback_token"`
+}
+
+// request sends a webhook's request, with the tails as they are now.
+func (m *Manager) request(ctx context.Context, d *draft) (sent, error) {
+	views, err := d.views(ctx, dirty{scope: linked})
+	if err != nil {
+		return sent{}, err
+	}
+	request, err := m.compose(ctx, d.head, views)
+	if err != nil {
+		return sent{}, err
+	}
+	reply, err := m.options.Sender.Send(ctx, request)
+	return sent{views, reply.Done}, err
+}
+
+func (m *Manager) compose(ctx context.Context, head wake.Subscription, views []wake.View) (webhook.Request, error) {
+	token, err := m.token(ctx, head)
+	if err != nil {
+		return webhook.Request{}, err
+	}
+	body, err := json.Marshal(notification{
+		SubscriptionID: head.ID, WakeID: head.WakeID, Generation: head.Generation,
+		Streams:       present(views),
+		CallbackURL:   head.Base + "/subscriptions/" + url.PathEscape(head.ID) + "/callback",
+		CallbackToken: token,
+	})
+	if err != nil {
+		return webhook.Request{}, wrap("encode notification", err)
+	}
+	signature, err := m.keys.Signature(ctx, time.Now(), body)
+	return webhook.Request{URL: head.Config.WebhookURL, Signature: signature, Body: body}, err
+}
+
+func (m *Manager) token(ctx context.Context, head wake.Subscription) (string, error) {
+	grant := keys.Grant{Subscription: head.ID, Generation: head.Generation, WakeID: head.WakeID}
+	return m.keys.Issue(ctx, grant, time.Now().Add(m.options.TokenTTL))
 }

@@ -1,9 +1,12 @@
 package subscription
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"ursula/core/stream"
 	"ursula/core/subscription/wake"
@@ -90,4 +93,255 @@ func wrap(operation string, err error) error {
 		return nil
 	}
 	return fmt.Errorf("subscription: %s: %w", operation, err)
+}
+
+// maxConflicts bounds the retries of a change after conflicts. Each conflict means that
+// another change succeeded.
+const maxConflicts = 64
+
+// load reads a subscription. It returns ErrNotFound if there is none.
+func (m *Manager) load(ctx context.Context, id string) (*draft, error) {
+	d := m.blank()
+	value, version, err := m.metadata.Get(ctx, Home(id), headKey(id))
+	if err != nil {
+		return nil, wrap("read", err)
+	}
+	if version == 0 {
+		return nil, ErrNotFound
+	}
+	d.version = version
+	d.head, err = wake.DecodeSubscription(value)
+	return d, err
+}
+
+// blank returns a draft of a subscription that does not exist yet.
+func (m *Manager) blank() *draft {
+	return &draft{
+		staged: make(map[string]*wake.Link), tails: make(map[string]stream.Info),
+		metadata: m.metadata, streams: m.streams,
+		maxLinks: m.options.Limits.Links,
+	}
+}
+
+// change reads a subscription, calls stage to change the draft, and commits that; after
+// a conflict it begins again. Then it schedules a reconciliation. If stage returns an
+// error, nothing is committed.
+func (m *Manager) change(ctx context.Context, id string, stage func(*draft) error) error {
+	committed, err := m.update(ctx, id, stage)
+	if committed {
+		m.changed(id)
+	}
+	return err
+}
+
+// update is change without the reconciliation. With an error, committed means that the
+// outcome is unknown.
+func (m *Manager) update(ctx context.Context, id string, stage func(*draft) error) (committed bool, err error) {
+	for range maxConflicts {
+		d, err := m.load(ctx, id)
+		if err != nil {
+			return false, err
+		}
+		if err := stage(d); err != nil || !d.changed {
+			return false, err
+		}
+		if err = m.commit(ctx, d); !errors.Is(err, stream.ErrMetadataConflict) {
+			return true, err
+		}
+	}
+	return false, fmt.Errorf("%w: %q", ErrContended, id)
+}
+
+func (m *Manager) commit(ctx context.Context, d *draft) error {
+	batch, err := d.batch()
+	if err != nil {
+		return wrap("encode", err)
+	}
+	return wrap("commit", m.metadata.Commit(ctx, Home(d.head.ID), batch))
+}
+
+// link returns one link with its staged change.
+func (d *draft) link(ctx context.Context, path string) (link wake.Link, ok bool, err error) {
+	if staged, is := d.staged[path]; is {
+		if staged == nil {
+			return wake.Link{}, false, nil
+		}
+		return *staged, true, nil
+	}
+	if d.read {
+		i, ok := slices.BinarySearchFunc(d.stored, wake.Link{Path: path}, byPath)
+		if ok {
+			link = d.stored[i]
+		}
+		return link, ok, nil
+	}
+	value, version, err := d.metadata.Get(ctx, Home(d.head.ID), linkKey(d.head.ID, path))
+	if err != nil || version == 0 {
+		return wake.Link{}, false, wrap("read link", err)
+	}
+	link, err = wake.DecodeLink(path, value)
+	return link, err == nil, err
+}
+
+// all returns all links with their staged changes, sorted by path.
+func (d *draft) all(ctx context.Context) ([]wake.Link, error) {
+	if err := d.readAll(ctx); err != nil {
+		return nil, err
+	}
+	if len(d.staged) == 0 {
+		return d.stored, nil
+	}
+	links := slices.DeleteFunc(slices.Clone(d.stored), func(link wake.Link) bool {
+		_, is := d.staged[link.Path]
+		return is
+	})
+	for _, staged := range d.staged {
+		if staged != nil {
+			links = append(links, *staged)
+		}
+	}
+	slices.SortFunc(links, byPath)
+	return links, nil
+}
+
+func byPath(a, b wake.Link) int { return strings.Compare(a.Path, b.Path) }
+
+// named returns the existing links of paths.
+func (d *draft) named(ctx context.Context, paths []string) (links []wake.Link, err error) {
+	if err := d.readLinks(ctx, len(paths)); err != nil {
+		return nil, err
+	}
+	for _, path := range paths {
+		link, ok, err := d.link(ctx, path)
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			links = append(links, link)
+		}
+	}
+	return links, nil
+}
+
+// fewLinks is the highest number of links that are read one by one. For more, all links
+// are read.
+const fewLinks = 4
+
+// readLinks prepares the draft for reading count links.
+func (d *draft) readLinks(ctx context.Context, count int) error {
+	if count <= fewLinks {
+		return nil
+	}
+	return d.readAll(ctx)
+}
+
+// readAll reads all stored links, once.
+func (d *draft) readAll(ctx context.Context) error {
+	if d.read {
+		return nil
+	}
+	prefix := linksKey(d.head.ID)
+	var damage error
+	err := d.metadata.List(ctx, Home(d.head.ID), prefix, func(key string, value []byte, _ uint64) bool {
+		link, err := wake.DecodeLink(strings.TrimPrefix(key, prefix), value)
+		d.stored, damage = append(d.stored, link), err
+		return damage == nil
+	})
+	d.read = errors.Join(err, damage) == nil
+	return wrap("list links", errors.Join(err, damage))
+}
+
+// tail returns the stream at path; exists is false if clients cannot read it.
+func (d *draft) tail(ctx context.Context, path string) (info stream.Info, exists bool, err error) {
+	err = d.readTails(ctx, []string{path})
+	info = d.tails[path]
+	return info, info.Name != "", err
+}
+
+// readTails reads the tails of streams in one call, because each call may ask other
+// nodes. The draft keeps the result; later appends are reported.
+func (d *draft) readTails(ctx context.Context, paths []string) error {
+	var names []stream.Name
+	for _, path := range paths {
+		if _, known := d.tails[path]; known {
+			continue
+		}
+		name, err := stream.MakeName(stream.DefaultBucket, path)
+		if err != nil {
+			return err
+		}
+		names = append(names, name)
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	infos, err := d.streams.Tails(ctx, names)
+	for i, info := range infos {
+		d.tails[names[i].Path()] = info
+	}
+	return wrap("read tails", err)
+}
+
+// views returns the links in the set with their streams. It stages the changes of links
+// whose streams were deleted or replaced.
+func (d *draft) views(ctx context.Context, in dirty) ([]wake.View, error) {
+	links, err := d.known(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	views := make([]wake.View, 0, len(links))
+	for _, link := range links {
+		info, exists, err := d.tail(ctx, link.Path)
+		if err != nil {
+			return nil, err
+		}
+		if view, ok := d.view(link, info, exists); ok {
+			views = append(views, view)
+		}
+	}
+	return views, nil
+}
+
+// known returns the links in the set, and reads the tails of their streams.
+func (d *draft) known(ctx context.Context, in dirty) (links []wake.Link, err error) {
+	if in.scope >= linked {
+		links, err = d.all(ctx)
+	} else {
+		links, err = d.named(ctx, slices.Sorted(maps.Keys(in.paths)))
+	}
+	paths := make([]string, 0, len(links))
+	for _, link := range links {
+		paths = append(paths, link.Path)
+	}
+	return links, errors.Join(err, d.readTails(ctx, paths))
+}
+
+// view does the same for one link; ok is false if it was dropped.
+func (d *draft) view(link wake.Link, info stream.Info, exists bool) (view wake.View, ok bool) {
+	next, keep := link.Follow(info, exists, d.head.Config.Selects(link.Path))
+	if !keep {
+		d.drop(link.Path)
+		return view, false
+	}
+	if next != link {
+		d.put(next)
+	}
+	if !exists { // show a stream that ends at the cursor
+		info = stream.Info{ID: next.Acked.Incarnation, Tail: next.Acked.Position}
+	}
+	return wake.View{Link: next, Info: info}, true
+}
+
+// patterns returns the subscription's pattern and the paths of its explicit links.
+func (d *draft) patterns(ctx context.Context) (all []string, err error) {
+	if d.head.Config.Pattern != "" {
+		all = append(all, d.head.Config.Pattern)
+	}
+	links, err := d.all(ctx)
+	for _, link := range links {
+		if link.Explicit {
+			all = append(all, link.Path)
+		}
+	}
+	return all, err
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/feed"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
@@ -25,6 +26,7 @@ type world struct {
 	metadata *subscriptiontest.Metadata
 	streams  *subscriptiontest.Streams
 	endpoint *subscriptiontest.Endpoint
+	feed     *feed.Feed
 	limits   subscription.Limits
 	deaf     bool // appends are not reported
 
@@ -37,13 +39,14 @@ func inWorld(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{
 			t:        t,
+			feed:     feed.New(feed.Options{}),
 			metadata: subscriptiontest.NewMetadata(),
 			streams:  subscriptiontest.NewStreams(),
 			endpoint: subscriptiontest.NewEndpoint(),
 		}
 		w.streams.Listen(func(events []stream.Event) {
 			if !w.deaf {
-				w.Appended(events)
+				w.feed.Publish(events)
 			}
 		})
 		w.start()
@@ -55,7 +58,7 @@ func inWorld(t *testing.T, test func(*world)) {
 func (w *world) start() {
 	w.t.Helper()
 	m, err := subscription.Open(w.metadata, w.streams, subscription.Options{
-		Sender: w.endpoint, Limits: w.limits, Log: testLog(w.t),
+		Sender: w.endpoint, Feed: w.feed, Limits: w.limits, Log: testLog(w.t),
 		HandOver: func(ctx context.Context, id string) error {
 			if w.handedOver == nil {
 				return errors.New("there is nobody else")

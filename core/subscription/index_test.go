@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/core/feed"
+	"ursula/core/stream"
 	"ursula/core/subscription/wake"
 )
 
@@ -57,4 +59,19 @@ func TestIndexHasNoSlowPatterns(t *testing.T) {
 	var x index
 	x.add(strings.Repeat("**/a/", 200)+"b", new(entry))
 	x.find(strings.Repeat("a/", 500)+"c", func(*entry) { t.Error("found") })
+}
+
+func TestKeysCoverWhatAPatternSelects(t *testing.T) {
+	paths := []string{"a", "b", "a/b", "a/b/c", "a/c", "ab", "b/a", "a/*"}
+	for _, pattern := range []string{"a", "*", "**", "a/*", "a/**", "a/b/**", "a/*/c", "**/c", "a/b"} {
+		f, queue := feed.New(feed.Options{}), feed.NewQueue(len(paths))
+		f.Follow(queue).Add(keysOf([]string{pattern})...)
+		for _, path := range paths {
+			f.Publish([]stream.Event{{Name: stream.Name("v1/" + path), ID: 1}, {Name: stream.Name("other/" + path), ID: 1}})
+			changes, _ := queue.Take()
+			if wake.Match(pattern, path) && len(changes) != 1 || len(changes) > 1 || len(changes) > 0 && pattern[0] == 'a' && path[0] == 'b' {
+				t.Errorf("%s, %s: %v", pattern, path, changes)
+			}
+		}
+	}
 }

@@ -1,15 +1,40 @@
+// Package subscription wakes workers when subscribed streams have unacknowledged bytes:
+// by a webhook, or by an event in a wake stream that workers read before they claim the
+// wake.
+//
+// The state is in replicated metadata entries: one for the configuration, wake and lease of a
+// subscription, and one for each of its cursors. Every change is one compare-and-set
+// that checks and writes the subscription's record. So its changes are serial,
+// whichever node or request makes them, and an outdated lease changes nothing. The
+// Manager keeps in memory only which streams changed, the timers, and the deliveries
+// under way. One goroutine owns that. After a crash the next process reads the metadata entries
+// and continues.
+//
+// Invariants:
+//   - no wake is lost: a stream that changed is dirty until it was checked, and all
+//     streams are after reports may have been lost;
+//   - a lease has one holder; acks, callbacks and releases are fenced by generation,
+//     wake id and record version;
+//   - a subscription has one delivery under way at a time;
+//   - the streams' actual tails decide whether work is pending, never reports;
+//   - an endpoint that hangs does not delay others for long.
+//
+// Package wake has the rules, keys the secrets, and webhook the HTTP client. Reports of
+// changed streams come from core/feed. The package does not know HTTP handlers, Raft or nodes.
 package subscription
 
 import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"ursula/core/feed/changes"
-	"ursula/core/stream"
+	"github.com/go-jose/go-jose/v4"
+
+	"ursula/core/feed"
 	"ursula/core/subscription/keys"
 )
 
@@ -21,9 +46,10 @@ type Manager struct {
 	keys     *keys.Ring
 	options  Options
 
-	hints  *changes.Queue
-	orders chan func(*scheduler)
-	driven atomic.Int64 // number of the scheduler's entries
+	follower *feed.Follower // of the streams in the index
+	hints    *feed.Queue
+	orders   chan func(*scheduler)
+	driven   atomic.Int64 // number of the scheduler's entries
 
 	ctx    context.Context // of all background work
 	cancel context.CancelFunc
@@ -33,16 +59,17 @@ type Manager struct {
 // Open returns a manager without subscriptions: call Reload once the node leads groups.
 // Close it before metadata entries and streams.
 func Open(metadata Metadata, streams Streams, options Options) (*Manager, error) {
-	if options.Sender == nil {
-		return nil, errors.New("subscription: open: no sender")
+	if options.Sender == nil || options.Feed == nil {
+		return nil, errors.New("subscription: open: no sender or no feed")
 	}
 	options = options.withDefaults()
 	m := &Manager{
 		metadata: metadata, streams: streams, options: options,
 		keys:   keys.NewRing(metadata),
-		hints:  changes.NewQueue(options.Limits.Hints),
+		hints:  feed.NewQueue(options.Limits.Hints),
 		orders: make(chan func(*scheduler)),
 	}
+	m.follower = options.Feed.Follow(m.hints)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.tasks.Go(newScheduler(m).run)
 	return m, nil
@@ -54,35 +81,6 @@ func (m *Manager) Close() {
 	m.cancel()
 	m.tasks.Wait()
 }
-
-// Appended reports the events that a group has applied. It never blocks, and costs one
-// atomic load without subscriptions, so a group's goroutine may call it. The order of
-// events does not matter.
-func (m *Manager) Appended(events []stream.Event) {
-	if m.driven.Load() > 0 {
-		m.hints.Report(events)
-	}
-}
-
-// Changed reports streams that have changed in groups of which this node has no replica. It never blocks.
-func (m *Manager) Changed(paths []string) { m.hints.Add(paths) }
-
-// Patterns returns the paths and patterns of the streams that the subscriptions of this node follow.
-func (m *Manager) Patterns() (patterns []string) {
-	if m.driven.Load() == 0 {
-		return nil
-	}
-	m.tell(func(s *scheduler) {
-		for _, e := range s.entries {
-			patterns = append(patterns, e.patterns...)
-		}
-	})
-	return patterns
-}
-
-// Missed reports that Appended did not get all events, as when a snapshot replaced a
-// group's state. It never blocks.
-func (m *Manager) Missed() { m.hints.Lose() }
 
 // tell runs do on the scheduler's goroutine. It returns after that, or when the manager
 // closes.
@@ -98,3 +96,40 @@ func (m *Manager) tell(do func(*scheduler)) {
 func now() int64 { return time.Now().UnixMilli() }
 
 func draw() float64 { return rand.Float64() }
+
+// Refusals of requests, in addition to those of packages wake, keys and webhook.
+var (
+	ErrNotFound  = errors.New("subscription not found")
+	ErrExists    = errors.New("subscription exists with a different configuration")
+	ErrLimit     = errors.New("subscription limit reached")
+	ErrContended = errors.New("subscription changes too fast")
+	ErrElsewhere = errors.New("another node drives the subscription")
+)
+
+// Reload reconciles the subscriptions whose metadata entries this node leads, and those that it
+// drives. Call it at start and whenever the node gains or loses the leadership of a
+// group.
+func (m *Manager) Reload(ctx context.Context) error {
+	var led []string
+	err := m.metadata.ListAll(ctx, headPrefix, func(key string, _ []byte, _ uint64) bool {
+		led = append(led, strings.TrimPrefix(key, headPrefix))
+		return true
+	})
+	if err != nil {
+		return wrap("reload", err)
+	}
+	m.tell(func(s *scheduler) {
+		for _, id := range led {
+			s.entry(id)
+		}
+		for _, e := range s.entries {
+			s.enqueue(e)
+		}
+	})
+	return nil
+}
+
+// Keys returns the public keys that verify webhook signatures.
+func (m *Manager) Keys(ctx context.Context) (jose.JSONWebKeySet, error) {
+	return m.keys.Public(ctx, time.Now())
+}

@@ -5,22 +5,23 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"ursula/core/feed"
+	"ursula/core/stream"
+	"ursula/core/subscription/webhook"
 )
 
 // Options configure a Manager. The zero value of a field means its default.
 type Options struct {
-	Sender Sender       // nil is an error: the caller decides what webhooks may reach
-	Limits Limits       //
+	Sender Sender     // nil is an error: the caller decides what webhooks may reach
+	Feed   *feed.Feed // reports changed streams; nil is an error
+	Limits Limits
 	Log    *slog.Logger // nil discards
 
 	// HandOver asks the node that drives a subscription to reconcile it, by its TakeOver,
 	// because this node may have changed it. It returns nil only if that node has agreed.
 	// Nil is for a standalone node.
 	HandOver func(ctx context.Context, id string) error
-
-	// Cover is called after Patterns has changed, and returns when other nodes report the changes of these
-	// streams, by Changed or Missed. Nil is for a node that has a replica of every group.
-	Cover func(ctx context.Context)
 
 	DeliveryTimeout time.Duration // of one webhook request or wake event; 30 s
 	TokenTTL        time.Duration // of callback and claim tokens; 24 h
@@ -58,9 +59,6 @@ func (o Options) withDefaults() Options {
 	if o.HandOver == nil {
 		o.HandOver = func(context.Context, string) error { return errNoDriver }
 	}
-	if o.Cover == nil {
-		o.Cover = func(context.Context) {}
-	}
 	o.DeliveryTimeout = cmp.Or(o.DeliveryTimeout, 30*time.Second)
 	o.TokenTTL = cmp.Or(o.TokenTTL, 24*time.Hour)
 	o.Limits = o.Limits.withDefaults()
@@ -73,4 +71,69 @@ func (l Limits) withDefaults() Limits {
 	l.Deliveries = cmp.Or(l.Deliveries, 192)
 	l.Hints = cmp.Or(l.Hints, 1<<16)
 	return l
+}
+
+// Metadata is the cluster's versioned metadata entries. A home is a routing key: all
+// metadata entries of one home live in one group. Methods may be called concurrently and
+// keep no argument.
+type Metadata interface {
+	// Get returns a record and its version, linearizably; version 0 means that
+	// there is none. The value is not modified afterwards.
+	Get(ctx context.Context, home, key string) (value []byte, version uint64, err error)
+
+	// List visits the metadata entries of home's group whose key starts with prefix, in
+	// the order of their keys, until visit returns false.
+	List(ctx context.Context, home, prefix string, visit Visit) error
+
+	// Term is the term in which this node leads home's group, 0 when it does not. No
+	// two nodes lead in one term. It does not wait.
+	Term(home string) uint64
+
+	// ListAll does the same for every group that this node leads.
+	ListAll(ctx context.Context, prefix string, visit Visit) error
+
+	// ListCluster does the same for every group of the cluster, in any order. An entry that a
+	// split moves meanwhile may be visited twice. The calls of visit do not overlap.
+	ListCluster(ctx context.Context, prefix string, visit Visit) error
+
+	// Admit returns an error that wraps stream.ErrBucketFull if the built-in bucket has no
+	// room for so many more bytes of entries. It does not wait.
+	Admit(bytes int64) error
+
+	// Commit applies the batch to home's group as a whole, or returns an error
+	// that wraps stream.ErrMetadataConflict and changes nothing. Other errors
+	// leave the outcome open.
+	Commit(ctx context.Context, home string, batch stream.MetadataBatch) error
+}
+
+// Visit receives a record; it returns false to see no more. The value may be
+// kept but not modified.
+type Visit func(key string, value []byte, version uint64) bool
+
+// Streams are the streams of the built-in bucket.
+type Streams interface {
+	// Tails returns the state of each stream, linearizably; the zero Info when clients
+	// cannot read it.
+	Tails(ctx context.Context, names []stream.Name) ([]stream.Info, error)
+
+	// Each visits the live streams of the built-in bucket whose paths begin with
+	// prefix, in any order, until visit returns false. A stream that lives throughout
+	// the call is visited.
+	Each(ctx context.Context, prefix string, visit func(stream.Info) bool) error
+
+	// Check returns an error that wraps stream.ErrOffset when an offset lies inside a
+	// JSON message: no reader could go on there.
+	Check(ctx context.Context, name stream.Name, offset stream.Offset) error
+
+	// Append adds one JSON message to a stream.
+	Append(ctx context.Context, name stream.Name, message []byte) error
+}
+
+// Sender carries webhook requests. *webhook.Client is one.
+type Sender interface {
+	// CheckURL judges a target. Errors wrap webhook.ErrRejected.
+	CheckURL(url string) error
+
+	// Send delivers a request and waits for the answer until ctx ends.
+	Send(ctx context.Context, request webhook.Request) (webhook.Reply, error)
 }

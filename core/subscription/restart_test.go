@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/wake"
 )
@@ -143,11 +142,10 @@ func TestRecordsOutOfReachDelayButLoseNothing(t *testing.T) {
 func TestTwoManagersNeverShareALease(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.pool("s", "events/*")
-		other, err := subscription.Open(w.metadata, w.streams, subscription.Options{Sender: w.endpoint})
+		other, err := subscription.Open(w.metadata, w.streams, subscription.Options{Sender: w.endpoint, Feed: w.streams.Feed()})
 		w.check(err)
 		defer other.Close()
 		w.check(other.Reload(context.Background()))
-		w.streams.Listen(func(events []stream.Event) { other.Appended(events) })
 		for range 10 {
 			w.streams.Write("events/a", "1")
 			synctest.Wait()

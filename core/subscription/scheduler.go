@@ -1,5 +1,16 @@
 package subscription
 
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"ursula/core/feed"
+	"ursula/core/stream"
+	"ursula/core/subscription/wake"
+)
+
 // scheduler decides when each subscription is reconciled, and which deliveries run. It
 // belongs to one goroutine; others access it by Manager.tell. It never waits: reads,
 // commits and deliveries run in the background and report their end.
@@ -28,6 +39,9 @@ func (s *scheduler) run() {
 	for {
 		select {
 		case <-s.ctx.Done():
+			for _, e := range s.entries {
+				s.file(e, nil)
+			}
 			return
 		case do := <-s.orders:
 			do(s)
@@ -48,19 +62,21 @@ func (s *scheduler) background(task func() (then func())) {
 // collect takes the reports of changed streams and marks these dirty. It schedules the
 // reconciliation of idle subscriptions. Streams without an idle subscription are muted.
 func (s *scheduler) collect() {
-	paths, lost := s.hints.Take()
+	changes, gap := s.hints.Take()
 	idle := make(map[*entry]struct{})
-	for path := range paths {
+	for name := range changes {
+		path, wanted := name.Path(), false
 		s.index.find(path, func(e *entry) {
 			e.dirty.add(path)
 			if e.idle {
-				idle[e] = struct{}{}
-				delete(paths, path)
+				idle[e], wanted = struct{}{}, true
 			}
 		})
+		if !wanted {
+			s.hints.Mute(name)
+		}
 	}
-	s.hints.Mute(paths)
-	if lost {
+	if gap {
 		s.missed()
 	}
 	for e := range idle {
@@ -99,11 +115,13 @@ func (s *scheduler) drop(e *entry) {
 	s.driven.Add(-1)
 }
 
-// file replaces an entry's patterns in the index.
+// file replaces an entry's patterns in the index and in the feed.
 func (s *scheduler) file(e *entry, patterns []string) {
 	if e.dropped {
 		return
 	}
+	s.follower.Add(keysOf(patterns)...) // first, so that keys which stay are followed throughout
+	s.follower.Remove(keysOf(e.patterns)...)
 	for _, pattern := range e.patterns {
 		s.index.remove(pattern, e)
 	}
@@ -112,4 +130,176 @@ func (s *scheduler) file(e *entry, patterns []string) {
 	}
 	e.patterns = patterns
 	s.hints.Unmute()
+}
+
+// keysOf returns keys that cover the streams which patterns select, and perhaps others.
+func keysOf(patterns []string) (keys []feed.Key) {
+	for _, pattern := range patterns {
+		fixed, _, wild := strings.Cut(stream.DefaultBucket+"/"+pattern, "*")
+		if wild {
+			keys = append(keys, feed.Prefix(fixed))
+		}
+		keys = append(keys, feed.Stream(stream.Name(strings.TrimSuffix(fixed, "/")))) // "a/**" also selects "a"
+	}
+	return keys
+}
+
+// enqueue schedules a reconciliation: now, or after the one under way.
+func (s *scheduler) enqueue(e *entry) {
+	e.due, e.idle = true, false
+	if !e.busy && !e.dropped {
+		s.begin(e)
+	}
+}
+
+// enqueueAt schedules a reconciliation at a time in Unix milliseconds, 0 for never. It
+// replaces the time set before.
+func (s *scheduler) enqueueAt(e *entry, at int64) {
+	if e.timer != nil {
+		e.timer.Stop()
+		e.timer = nil
+	}
+	if at != 0 {
+		e.timer = time.AfterFunc(time.Until(time.UnixMilli(at)), func() {
+			s.tell(func(*scheduler) { s.enqueue(e) })
+		})
+	}
+}
+
+// begin reconciles a subscription as soon as there is a slot, or leaves it to the node
+// that drives it.
+func (s *scheduler) begin(e *entry) {
+	if !s.leads(e) {
+		s.leave(e)
+		return
+	}
+	e.busy = true
+	s.reconciling.take(e.id, 1, func(release func()) {
+		e.judging, e.dirty, e.due = e.dirty, dirty{}, false
+		s.hints.Unmute()
+		j := job{entry: e, id: e.id, patterns: e.patterns, sent: e.sent(), dirty: e.judging}
+		s.background(func() func() {
+			o, err := s.reconcile(j)
+			return func() { release(); s.reconciled(e, o, err) }
+		})
+	})
+}
+
+// leads reports whether this node drives a subscription. At the beginning of a term all
+// streams are dirty, because this node got no reports while another one drove it.
+func (s *scheduler) leads(e *entry) bool {
+	term := s.metadata.Term(Home(e.id))
+	if term != e.term {
+		e.term = term
+		e.dirty.widen(selected)
+	}
+	return term != 0
+}
+
+// reconciled decides what follows from a reconciliation.
+func (s *scheduler) reconciled(e *entry, o outcome, err error) {
+	if err != nil || o.step.Do != wake.Examine {
+		e.dirty.merge(e.judging)
+	}
+	e.busy, e.judging = false, dirty{}
+	e.changed = e.changed || o.committed
+	if err == nil && o.step.Do == wake.Expire {
+		e.cancel()
+		e.dirty.widen(linked)
+	}
+	switch {
+	case e.due || err == nil && o.committed:
+		s.begin(e) // the step is outdated
+	case errors.Is(err, ErrNotFound):
+		s.drop(e)
+	case errors.Is(err, wake.ErrRecord):
+		s.options.Log.Error("subscription is left out", "id", e.id, "error", err)
+		s.drop(e)
+	case err != nil:
+		s.options.Log.Warn("subscription is tried again", "id", e.id, "error", err)
+		e.dirty.widen(linked) // perhaps something was committed
+		s.enqueueAt(e, now()+retryDelay.Milliseconds())
+	case !s.leads(e):
+		s.leave(e)
+	default:
+		e.changed = false
+		s.act(e, o)
+	}
+}
+
+// act carries out the part of a step that needs this process.
+func (s *scheduler) act(e *entry, o outcome) {
+	switch o.step.Do {
+	case wake.Deliver:
+		s.deliver(e, o.head)
+	case wake.Wait:
+		if o.step.At == 0 {
+			o.step.At = now() + patrol.Milliseconds()
+		}
+		s.enqueueAt(e, o.step.At)
+	case wake.Examine:
+		s.enqueueAt(e, 0)
+		if e.idle = true; !e.dirty.empty() {
+			s.enqueue(e)
+		}
+	}
+}
+
+var errNoDriver = errors.New("no other node drives it")
+
+// leave forgets a subscription that another node drives. If this node has changed it
+// since, by a request or by a delivery from before the change of leader, the other node
+// must reconcile it. leave asks it to, until it agrees.
+func (s *scheduler) leave(e *entry) {
+	e.cancel()
+	if !e.changed {
+		s.drop(e)
+		return
+	}
+	e.busy = true
+	s.handingOver.take(e.id, 1, func(release func()) {
+		e.due, e.changed = false, false
+		s.background(func() func() {
+			err := s.options.HandOver(s.ctx, e.id)
+			return func() { release(); s.left(e, err) }
+		})
+	})
+}
+
+func (s *scheduler) left(e *entry, err error) {
+	e.busy = false
+	switch {
+	case err != nil:
+		s.options.Log.Debug("subscription is handed over later", "id", e.id, "error", err)
+		e.changed = true
+		s.enqueueAt(e, now()+retryDelay.Milliseconds())
+	case !e.due:
+		s.drop(e)
+	}
+	if e.due {
+		s.begin(e)
+	}
+}
+
+// TakeOver reconciles a subscription that another node has changed and does not drive.
+// It returns ErrElsewhere, wrapped, if this node does not drive it either; the caller
+// then asks the next leader. If this node loses the leadership before the
+// reconciliation, it hands the subscription over itself.
+func (m *Manager) TakeOver(_ context.Context, id string) error {
+	if m.metadata.Term(Home(id)) == 0 {
+		return ErrElsewhere
+	}
+	m.changed(id)
+	return nil
+}
+
+// changed schedules the reconciliation of a subscription that a request or a delivery
+// has, or may have, changed.
+func (m *Manager) changed(id string) {
+	m.tell(func(s *scheduler) {
+		e := s.entry(id)
+		e.changed = true
+		e.dirty.widen(linked)
+		s.enqueue(e)
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"ursula/core/feed"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
@@ -15,20 +16,21 @@ import (
 func BenchmarkAppended(b *testing.B) {
 	for _, subscriptions := range []int{0, 1, 1000} {
 		b.Run(fmt.Sprint("subscriptions=", subscriptions), func(b *testing.B) {
-			m := openWith(b, subscriptions)
+			f := openWith(b, subscriptions)
 			events := []stream.Event{{Name: "v1/events/a", ID: 1, To: 256}}
 			b.ReportAllocs()
 			for b.Loop() {
-				m.Appended(events)
+				f.Publish(events)
 			}
 		})
 	}
 }
 
-func openWith(b *testing.B, subscriptions int) *subscription.Manager {
+func openWith(b *testing.B, subscriptions int) *feed.Feed {
 	b.Helper()
+	f := feed.New(feed.Options{})
 	m, err := subscription.Open(subscriptiontest.NewMetadata(), subscriptiontest.NewStreams(),
-		subscription.Options{Sender: subscriptiontest.NewEndpoint()})
+		subscription.Options{Sender: subscriptiontest.NewEndpoint(), Feed: f})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -39,7 +41,7 @@ func openWith(b *testing.B, subscriptions int) *subscription.Manager {
 			b.Fatal(err)
 		}
 	}
-	return m
+	return f
 }
 
 // A worker's round: an append, the claim, the ack.
@@ -47,7 +49,7 @@ func BenchmarkClaimAndAck(b *testing.B) {
 	for _, links := range []int{1, 1000} {
 		b.Run(fmt.Sprint("links=", links), func(b *testing.B) {
 			metadata, streams := subscriptiontest.NewMetadata(), subscriptiontest.NewStreams()
-			m, err := subscription.Open(metadata, streams, subscription.Options{Sender: subscriptiontest.NewEndpoint()})
+			m, err := subscription.Open(metadata, streams, subscription.Options{Sender: subscriptiontest.NewEndpoint(), Feed: streams.Feed()})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -55,7 +57,6 @@ func BenchmarkClaimAndAck(b *testing.B) {
 			for i := range links {
 				streams.Create(fmt.Sprint("events/", i))
 			}
-			streams.Listen(m.Appended)
 			config := wake.Config{Type: wake.PullWake, Pattern: "events/*", WakeStream: "wake"}
 			if _, _, err := m.Create(context.Background(), "s", "", config); err != nil {
 				b.Fatal(err)

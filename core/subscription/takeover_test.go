@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
@@ -52,12 +51,11 @@ func newTrio(t *testing.T) *trio {
 	metadata := subscriptiontest.NewMetadata()
 	for i := range c.seats {
 		s := &seat{Metadata: metadata, leads: i == 2}
-		m, err := subscription.Open(s, c.streams, subscription.Options{Sender: c.endpoint, Log: testLog(t), HandOver: c.handOver})
+		m, err := subscription.Open(s, c.streams, subscription.Options{Sender: c.endpoint, Feed: c.streams.Feed(), Log: testLog(t), HandOver: c.handOver})
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(m.Close)
-		c.streams.Listen(func(events []stream.Event) { m.Appended(events) })
 		s.Manager, c.seats[i] = m, s
 		if err := m.Reload(t.Context()); err != nil {
 			t.Fatal(err)

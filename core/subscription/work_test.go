@@ -80,7 +80,7 @@ func TestWhatWasMissedIsFound(t *testing.T) {
 		w.streams.Write("manual", "1")
 		w.noDelivery()
 		w.deaf = false
-		w.Missed()
+		w.feed.Restored()
 		w.delivery().Answer(true, nil)
 		synctest.Wait()
 		w.wantLinks("s", "events/a glob 2\nmanual explicit 1")

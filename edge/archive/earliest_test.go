@@ -20,7 +20,7 @@ func TestTheEarliestMessageIsNotReadFromAnOldCheckpoint(t *testing.T) {
 		const checkpoints = 5 * time.Minute
 		n, b := living(t, checkpoints)
 		defer stop(t, n)
-		ctx, started := t.Context(), time.Now()
+		ctx := t.Context()
 		add := func(data string, closing bool, names ...stream.Name) {
 			for _, name := range names {
 				if _, err := n.Append(ctx, &stream.Command{Name: name, ContentType: "text/plain", Data: []byte(data), Close: closing}); err != nil {
@@ -41,7 +41,7 @@ func TestTheEarliestMessageIsNotReadFromAnOldCheckpoint(t *testing.T) {
 		objects := read(t, b, archive.Refuse)
 		function := lambda.Reader{Archive: objects}
 		edge := reads.New(reads.Options{
-			Nodes: n, Whole: func() (time.Time, bool) { return started, true }, Reachable: func() bool { return true },
+			Nodes: n, Current: func() bool { return true }, Reachable: func() bool { return true },
 		})
 		edge.Use(objects)
 		earliest := store.ReadRequest{Earliest: true, Limited: true, Max: 2}

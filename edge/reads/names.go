@@ -1,8 +1,10 @@
 package reads
 
 import (
+	"hash/maphash"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/stream"
@@ -11,11 +13,11 @@ import (
 // maxNames bounds the streams that are remembered for each purpose.
 const maxNames = 1 << 16
 
-// ended are the streams that have ended lately.
+// ended are the streams that were recently deleted or have expired. It is a feed.Consumer.
 type ended struct {
 	mu     sync.Mutex
 	known  map[stream.Name]ending
-	forgot time.Time // when something was forgotten that may still count
+	forgot time.Time // when a deletion that may still count was forgotten or missed
 }
 
 // ending says that the incarnations up to id have ended.
@@ -29,6 +31,16 @@ const endingCounts = 2 * time.Minute
 
 // anyIncarnation is for an ending whose incarnation is not known.
 const anyIncarnation = math.MaxUint64
+
+// Changed implements feed.Consumer.
+func (e *ended) Changed(change *stream.Event) { e.add(change.Name, change.ID) }
+
+// Gap implements feed.Consumer: the object store is not used until leaders have confirmed its contents again.
+func (e *ended) Gap() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.forgot = time.Now()
+}
 
 func (e *ended) add(name stream.Name, id uint64) {
 	e.mu.Lock()
@@ -111,4 +123,43 @@ func (o *open) note(name stream.Name, info *stream.Info) {
 		o.names = make(map[stream.Name]uint64)
 	}
 	o.names[name] = id
+}
+
+// changed remembers which streams clients of this edge changed last, by hashes of the names: the bucket may have an
+// earlier stream of that name. Two names with the same hash cost questions to nodes, and no wrong answer.
+type changed struct {
+	seed maphash.Seed
+	last [1 << 16]atomic.Pointer[change]
+}
+
+// change is the last one of the names with a hash.
+type change struct {
+	name stream.Name
+	id   uint64    // incarnation of the name, or a later one
+	at   time.Time // since when nothing is known of other names
+}
+
+func newChanged() *changed { return &changed{seed: maphash.MakeSeed()} }
+
+func (c *changed) of(name stream.Name) *atomic.Pointer[change] {
+	return &c.last[maphash.String(c.seed, string(name))%uint64(len(c.last))]
+}
+
+// note remembers a change of a stream whose incarnation is known, or anyIncarnation.
+func (c *changed) note(name stream.Name, id uint64) {
+	for place := c.of(name); ; {
+		last := place.Load()
+		if id != anyIncarnation && last != nil && last.name == name && last.id == id {
+			return
+		}
+		if place.CompareAndSwap(last, &change{name, id, time.Now()}) {
+			return
+		}
+	}
+}
+
+// allows reports whether clients of this edge may get an incarnation that was there at a time.
+func (c *changed) allows(name stream.Name, id uint64, at time.Time) bool {
+	last := c.of(name).Load()
+	return last == nil || last.name == name && last.id <= id || !at.Before(last.at)
 }

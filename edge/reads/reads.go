@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/feed"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -33,8 +34,8 @@ type Bucket interface {
 // Options say who answers. The functions and Nodes are required.
 type Options struct {
 	Nodes store.Reader
-	// Whole returns since when the edge has missed no deletion. ok is false while it may miss one.
-	Whole func() (since time.Time, ok bool)
+	// Current reports whether Deletions has been told of all deletions that are older than a second.
+	Current func() bool
 	// Reachable reports whether any node is connected. Without one, the bucket is asked first.
 	Reachable func() bool
 	// ServeStale lets the bucket answer for nodes also where clients take an old state for the present one.
@@ -59,8 +60,8 @@ func New(o Options) *Reader { return &Reader{options: o, changed: newChanged()} 
 // Use has b answer where it can.
 func (r *Reader) Use(b Bucket) { r.bucket.Store(&b) }
 
-// Ended notes that the incarnations up to id of a name have ended.
-func (r *Reader) Ended(name stream.Name, id uint64) { r.ended.add(name, id) }
+// Deletions returns the consumer that must follow feed.Deletions.
+func (r *Reader) Deletions() feed.Consumer { return &r.ended }
 
 // Deleted notes that a client of this edge has deleted a stream.
 func (r *Reader) Deleted(name stream.Name) { r.ended.add(name, anyIncarnation) }
@@ -148,14 +149,13 @@ func (r *Reader) certain(ctx context.Context, name stream.Name, limited bool) (b
 	if known == nil || !limited && r.open.has(name) {
 		return nil, at
 	}
-	since, whole := r.options.Whole()
-	if !whole {
+	if !r.options.Current() {
 		return nil, at
 	}
 	ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
 	defer cancel()
 	at, ok := (*known).Confirmed(ctx, name)
-	if !ok || at.Before(since) || at.Before(r.ended.since()) {
+	if !ok || at.Before(r.ended.since()) {
 		return nil, at
 	}
 	return *known, at

@@ -84,10 +84,11 @@ func TestNodesAreAskedInDoubt(t *testing.T) {
 			nodes, b := &fake{info: stream.Info{ID: 6, Tail: 1}}, &bucket{fake{info: info}, cmp.Or(row.age, 10*time.Second)}
 			r := reads.New(reads.Options{
 				Nodes: nodes, Reachable: func() bool { return true },
-				Whole: func() (time.Time, bool) { return time.Now().Add(-row.missed), row.missed > 0 },
+				Current: func() bool { return row.missed > 0 },
 			})
+			r.Missed(time.Now().Add(-row.missed))
 			r.Use(b)
-			r.Ended("v1/a", row.ended)
+			r.Deletions().Changed(&stream.Event{Name: "v1/a", ID: row.ended, Gone: true})
 			if row.changed > 0 {
 				r.Changed("v1/a", row.changed)
 			}
@@ -124,7 +125,7 @@ func TestReadersMayWait(t *testing.T) {
 			if _, err := r.Read(t.Context(), "v1/a", store.ReadRequest{Max: 10}); err != nil {
 				t.Fatal(err)
 			}
-			r.Ended("v1/a", row.ended)
+			r.Deletions().Changed(&stream.Event{Name: "v1/a", ID: row.ended, Gone: true})
 			if r.MayWait("v1/a", row.of) != row.may {
 				t.Errorf("may wait: %v", !row.may)
 			}
@@ -138,7 +139,7 @@ func TestTheBucketStandsIn(t *testing.T) {
 	for _, connected := range []bool{true, false} {
 		nodes, b := &fake{err: down}, &bucket{fake: fake{info: stream.Info{Name: "v1/a", ID: 5, Tail: 11, Age: 3}}}
 		r := reads.New(reads.Options{
-			Nodes: nodes, Reachable: func() bool { return connected }, Whole: func() (time.Time, bool) { return time.Time{}, false },
+			Nodes: nodes, Reachable: func() bool { return connected }, Current: func() bool { return false },
 		})
 		r.Use(b)
 		read := func() (stream.Info, error) {
@@ -151,11 +152,11 @@ func TestTheBucketStandsIn(t *testing.T) {
 		if info, err := read(); err != nil || info.Age != 3 || (nodes.asked == 0) == connected {
 			t.Errorf("%+v, %v after %d questions", info, err, nodes.asked)
 		}
-		r.Ended("v1/a", 4)
+		r.Deletions().Changed(&stream.Event{Name: "v1/a", ID: 4, Gone: true})
 		if _, err := read(); err != nil {
 			t.Errorf("an earlier stream has ended: %v", err)
 		}
-		r.Ended("v1/a", 5)
+		r.Deletions().Changed(&stream.Event{Name: "v1/a", ID: 5, Gone: true})
 		if _, err := read(); !errors.Is(err, down) {
 			t.Errorf("the stream has ended: %v", err)
 		}
@@ -186,7 +187,7 @@ func TestNoOldStateLooksWhole(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := reads.New(reads.Options{
 				Nodes: &fake{err: store.ErrUnavailable}, Reachable: func() bool { return false },
-				Whole: func() (time.Time, bool) { return time.Time{}, false }, ServeStale: row.stale,
+				Current: func() bool { return false }, ServeStale: row.stale,
 			})
 			r.Use(&bucket{fake: fake{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Age: 3, Closed: row.closed}}})
 			if _, err := r.Read(t.Context(), "v1/a", row.request); (err == nil) != row.answers {
@@ -214,7 +215,7 @@ func TestNodesThatGoAwayAreNotWaitedFor(t *testing.T) {
 		began := time.Now()
 		r := reads.New(reads.Options{
 			Nodes: hanging{}, Reachable: func() bool { return time.Since(began) < 700*time.Millisecond },
-			Whole: func() (time.Time, bool) { return time.Time{}, false },
+			Current: func() bool { return false },
 		})
 		r.Use(&bucket{fake: fake{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Closed: true}}})
 		if _, err := r.Read(t.Context(), "v1/a", store.ReadRequest{Max: 99}); err != nil || time.Since(began) > 2*time.Second {
@@ -229,12 +230,12 @@ func TestEndingsAreNotForgottenEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := &fake{err: stream.ErrNotFound}
 		r := reads.New(reads.Options{
-			Nodes: nodes, Reachable: func() bool { return true }, Whole: func() (time.Time, bool) { return time.Time{}, true },
+			Nodes: nodes, Reachable: func() bool { return true }, Current: func() bool { return true },
 		})
 		r.Use(&bucket{fake{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Closed: true, Expiry: stream.Forever()}}, 50 * time.Second})
 		r.Deleted("v1/a")
 		time.Sleep(100 * time.Second)
-		r.Ended("v1/a", 5)
+		r.Deletions().Changed(&stream.Event{Name: "v1/a", ID: 5, Gone: true})
 		time.Sleep(30 * time.Second)
 		if _, err := r.Head(t.Context(), "v1/a"); !errors.Is(err, stream.ErrNotFound) {
 			t.Errorf("of a stream that ended 30 s ago: %v", err)
@@ -247,7 +248,7 @@ func TestAStreamThatWasMadeAgainHere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := &fake{info: stream.Info{ID: 6}}
 		r := reads.New(reads.Options{
-			Nodes: nodes, Reachable: func() bool { return true }, Whole: func() (time.Time, bool) { return time.Time{}, true },
+			Nodes: nodes, Reachable: func() bool { return true }, Current: func() bool { return true },
 		})
 		r.Use(&bucket{fake{info: stream.Info{Name: "v1/a", ID: 5, Closed: true, Expiry: stream.Forever()}}, 20 * time.Second})
 		r.Changed("v1/a", 0)
@@ -266,10 +267,10 @@ func TestADeletedStreamStaysAway(t *testing.T) {
 		b := &bucket{fake: fake{info: stream.Info{Name: "v1/a", ID: 5, Tail: 9, Closed: true}}}
 		r := reads.New(reads.Options{
 			Nodes: &fake{err: store.ErrUnavailable}, Reachable: func() bool { return false },
-			Whole: func() (time.Time, bool) { return time.Time{}, false }, ServeStale: true,
+			Current: func() bool { return false }, ServeStale: true,
 		})
 		r.Use(b)
-		r.Ended("v1/a", 5)
+		r.Deletions().Changed(&stream.Event{Name: "v1/a", ID: 5, Gone: true})
 		time.Sleep(time.Hour)
 		for age, again := range map[int64]bool{3610: false, 10: true} {
 			b.info.Age = age

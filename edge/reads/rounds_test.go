@@ -27,11 +27,10 @@ import (
 // rounds is one name whose stream is deleted and made again, over and over, and an edge that is cut off
 // from everything but cold objects at times.
 type rounds struct {
-	t     *testing.T
-	node  *node.Node
-	edge  *reads.Reader
-	cut   atomic.Bool
-	heard atomic.Int64 // when the edge has been connected since, in nanoseconds
+	t    *testing.T
+	node *node.Node
+	edge *reads.Reader
+	cut  atomic.Bool
 
 	mu    sync.Mutex
 	ended []time.Time // of each round
@@ -78,7 +77,7 @@ func (r *rounds) open() (end func()) {
 	}
 	r.edge = reads.New(reads.Options{
 		Nodes: cuttable{r}, Reachable: func() bool { return !r.cut.Load() },
-		Whole: func() (time.Time, bool) { return time.Unix(0, r.heard.Load()), !r.cut.Load() },
+		Current: func() bool { return !r.cut.Load() },
 	})
 	r.node, err = node.Open(r.t.Context(), node.Options{
 		FS: faultfs.New(), Dir: "data", Engine: node.RaftWAL, Groups: 1, Shards: 1, SegmentBytes: 1 << 20,
@@ -106,7 +105,7 @@ func (r *rounds) open() (end func()) {
 func (r *rounds) publish(events []stream.Event) {
 	for _, e := range events {
 		if e.Gone && !r.cut.Load() {
-			time.AfterFunc(told/2, func() { r.edge.Ended(e.Name, e.ID) })
+			time.AfterFunc(told/2, func() { r.edge.Deletions().Changed(&e) })
 		}
 	}
 }
@@ -117,7 +116,7 @@ func (r *rounds) disturb(ctx context.Context) {
 		time.Sleep(2 * time.Minute)
 		r.cut.Store(true)
 		time.Sleep(time.Minute)
-		r.heard.Store(time.Now().UnixNano())
+		r.edge.Deletions().Gap()
 		r.cut.Store(false)
 	}
 }

@@ -101,15 +101,15 @@ type Sources struct {
 	Nodes store.Reader
 	// Archive is the object store that all nodes share. Its Roots are nil if there is none.
 	Archive archive.Options
-	// Whole implements reads.Options.Whole.
-	Whole func() (since time.Time, ok bool)
+	// Current implements reads.Options.Current.
+	Current func() bool
 }
 
 // Start sets Reads. It calls fail with a SuccessorError when another cluster replaces this one.
 func (e *Edge) Start(from Sources, fail func(error)) error {
 	e.Reads = reads.New(reads.Options{
 		Nodes: from.Nodes, Reachable: func() bool { return e.Reachable() != "" },
-		Whole: from.Whole, ServeStale: from.Archive.StaleReads == archive.Serve,
+		Current: from.Current, ServeStale: from.Archive.StaleReads == archive.Serve,
 	})
 	if from.Archive.Roots != nil {
 		e.Go(func(ctx context.Context) { e.openArchive(ctx, from.Archive) })

@@ -1,99 +1,226 @@
 package natsd
 
 import (
-	"errors"
-	"fmt"
+	"cmp"
+	"context"
 	"log/slog"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"ursula/core/base/dirty"
 	"ursula/core/stream"
 )
 
-// client is a connection to a server, over which events come: to the one in this process, or
-// from an edge to that of a node.
+// client receives events from a server: the one in this process, or at an edge that of a node. It
+// reconnects by itself, because nats.go blocks all users of a connection while it does so.
 type client struct {
-	conn      *nats.Conn
-	inbox     chan *nats.Msg
-	interests *interests
-	lost      *lost
-	counts    counts
-	hand      func(*stream.Event) // Options.Deliver
-	log       *slog.Logger
+	token   string // empty at an edge
+	deliver func(*stream.Event)
+	log     *slog.Logger
+	inbox   chan *nats.Msg
+	conn    atomic.Pointer[nats.Conn] // the newest one; nil before the first
+	holds   atomic.Int64              // subscriptions on it
+	changed *dirty.Set[string]        // subjects whose subscription may have to begin or end
+
+	received, refused atomic.Uint64
+
+	mu     sync.Mutex
+	wanted map[string]func([]byte) // by subject; the function is nil for tail events
+	held   map[string]*nats.Subscription
+
+	stop context.CancelFunc
+	work sync.WaitGroup
 }
 
-// prepare makes everything but the connection.
-func (c *client) prepare(inbox int, hand func(*stream.Event), lost func(), log *slog.Logger) {
-	c.inbox = make(chan *nats.Msg, inbox)
-	c.interests = newInterests(c.subscribe)
-	c.lost = newLost(lost)
-	c.hand, c.log = hand, log
+// start connects in the background, and again whenever the connection ends.
+func (c *client) start(inbox int, open func(context.Context) (net.Conn, error)) {
+	ctx, stop := context.WithCancel(context.Background())
+	c.stop = stop
+	c.inbox, c.changed = make(chan *nats.Msg, inbox), dirty.NewSet[string]()
+	c.wanted, c.held = make(map[string]func([]byte)), make(map[string]*nats.Subscription)
+	c.work.Go(func() { c.receive(ctx) })
+	c.work.Go(func() {
+		for {
+			if err := c.serve(ctx, open); err != nil {
+				c.log.Debug("nats client", "error", err)
+			}
+			c.changed.Take() // the next connection subscribes to all that is wanted
+			select {
+			case <-time.After(reconnectPause + rand.N(reconnectPause)):
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
 }
 
-// connect connects to a server. The connection comes back by itself until it is closed, and keeps
-// nothing for when it does: what cannot be sent now is late already.
-func (c *client) connect(server nats.InProcessConnProvider, more ...nats.Option) (err error) {
-	c.conn, err = nats.Connect("", append([]nats.Option{
-		nats.InProcessServer(server),
-		nats.NoEcho(),
-		nats.SkipSubjectValidation(),
-		nats.IgnoreDiscoveredServers(),
-		nats.MaxReconnects(-1),
-		nats.ReconnectWait(50 * time.Millisecond),
-		nats.ReconnectJitter(0, 0),
-		nats.ReconnectBufSize(-1),
-		nats.NoCallbacksAfterClientClose(),
-		nats.DisconnectErrHandler(func(*nats.Conn, error) { c.lost.report() }),
-		nats.ErrorHandler(c.failed),
-	}, more...)...)
+// reconnectPause is the least pause between two attempts to connect, and the most that jitter adds.
+const reconnectPause = 100 * time.Millisecond
+
+// serve connects, and keeps the connection's subscriptions as wanted until it or ctx ends.
+func (c *client) serve(ctx context.Context, open func(context.Context) (net.Conn, error)) error {
+	opening, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	closed := make(chan struct{})
+	conn, err := nats.Connect("", nats.InProcessServer(opener(func() (net.Conn, error) { return open(opening) })),
+		nats.Token(c.token), nats.NoReconnect(), nats.NoEcho(), nats.SkipSubjectValidation(), nats.IgnoreDiscoveredServers(),
+		nats.ClosedHandler(func(*nats.Conn) { close(closed) }),
+		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { c.log.Debug("nats client", "error", err) }))
 	if err != nil {
-		return fmt.Errorf("natsd: connect: %w", err)
+		return err
 	}
-	return nil
-}
-
-// failed is told of what happens to subscriptions: an inbox that is full loses events.
-func (c *client) failed(_ *nats.Conn, _ *nats.Subscription, err error) {
-	if errors.Is(err, nats.ErrSlowConsumer) {
-		c.lost.report()
+	defer conn.Close()
+	c.conn.Store(conn)
+	c.mu.Lock()
+	clear(c.held)
+	c.holds.Store(0)
+	for subject := range c.wanted {
+		c.changed.Mark(subject)
 	}
-	c.log.Debug("nats client", "error", err)
+	c.mu.Unlock()
+	for {
+		select {
+		case <-c.changed.Kicked():
+			for subject := range c.changed.Take() {
+				c.adjust(conn, subject)
+			}
+		case <-closed:
+			return conn.LastError()
+		case <-ctx.Done():
+			return nil
+		}
+	}
 }
 
-// subscribe lets the stream's events come to the inbox.
-func (c *client) subscribe(name stream.Name) (subscription, error) {
-	return c.conn.ChanSubscribe(subjectOf(name), c.inbox)
+// adjust subscribes or unsubscribes, which may block. Both fail only when the connection has ended.
+// Beyond the server's limit there is no subscription, and the feed's syncs bring the changes.
+func (c *client) adjust(conn *nats.Conn, subject string) {
+	c.mu.Lock()
+	_, wanted := c.wanted[subject]
+	held := c.held[subject]
+	c.mu.Unlock()
+	if held != nil && !wanted {
+		_ = held.Unsubscribe()
+		held = nil
+	} else if held == nil && wanted && c.holds.Load() < maxSubscriptions {
+		held, _ = conn.ChanSubscribe(subject, c.inbox)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.held[subject] = held; held == nil {
+		delete(c.held, subject)
+	}
+	c.holds.Store(int64(len(c.held)))
 }
 
-// Hears reports whether the stream's events have been asked for already. That lasts for a while after
-// Uninterest.
-func (c *client) Hears(name stream.Name) bool { return c.interests.subscribed(name) }
+// Interest asks other nodes for the events of a stream.
+func (c *client) Interest(name stream.Name) { c.SubscribeRaw(subjectOf(name), nil) }
 
-// receive delivers what comes, until stop is closed.
-func (c *client) receive(stop <-chan struct{}) {
+// SubscribeRaw has receive called with the messages of Node.PublishRaw. It must not block.
+func (c *client) SubscribeRaw(subject string, receive func([]byte)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.wanted[subject] = receive
+	c.changed.Mark(subject)
+}
+
+// Uninterest undoes Interest.
+func (c *client) Uninterest(name stream.Name) {
+	subject := subjectOf(name)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.wanted, subject)
+	c.changed.Mark(subject)
+}
+
+// subscribed reports whether this process has a subscription to a subject.
+func (c *client) subscribed(subject string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.held[subject] != nil
+}
+
+// Connected reports whether there is a connection to a server.
+func (c *client) Connected() bool {
+	conn := c.conn.Load()
+	return conn != nil && conn.IsConnected()
+}
+
+// Received returns the number of events that were delivered.
+func (c *client) Received() uint64 { return c.received.Load() }
+
+// receive delivers messages until ctx ends.
+func (c *client) receive(ctx context.Context) {
 	for {
 		select {
 		case m := <-c.inbox:
-			c.deliver(m)
-		case <-stop:
+			c.dispatch(m)
+		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// deliver hands on an event that this process wants. Those that nobody wants any
-// more, and those of a stream that shares another one's subject, end here.
-func (c *client) deliver(m *nats.Msg) {
+func (c *client) dispatch(m *nats.Msg) {
+	c.mu.Lock()
+	raw, wanted := c.wanted[m.Subject]
+	c.mu.Unlock()
+	if !wanted {
+		return
+	}
+	if raw != nil {
+		raw(m.Data)
+		return
+	}
 	_, e, err := decodeMessage(m.Data)
 	if err != nil {
-		c.counts.refused.Add(1)
+		c.refused.Add(1)
 		c.log.Debug("event refused", "error", err)
 		return
 	}
-	if !c.interests.wants(e.Name) {
-		return
-	}
-	c.counts.received.Add(1)
-	c.hand(&e)
+	c.received.Add(1)
+	c.deliver(&e)
 }
+
+// close returns when the connection has ended and nothing is delivered any more.
+func (c *client) close() {
+	c.stop()
+	c.work.Wait()
+}
+
+// EdgeOptions configure an Edge. Open and Deliver are required.
+type EdgeOptions struct {
+	// Open opens a stream to the server of any node, and should try another node each time. It must
+	// return when its context ends.
+	Open    func(ctx context.Context) (net.Conn, error)
+	Deliver func(*stream.Event) // as in Options
+	Logger  *slog.Logger        // the same
+}
+
+// Edge receives the events of a cluster in a process without a server. It is a client of one node's
+// server, and moves to another when that connection ends. Its methods may be called concurrently, and
+// only Close waits.
+type Edge struct{ client }
+
+// StartEdge starts an edge's client. No node has to be reachable yet.
+func StartEdge(o EdgeOptions) (*Edge, error) {
+	if o.Open == nil || o.Deliver == nil {
+		return nil, ErrOptions
+	}
+	e := &Edge{client{deliver: o.Deliver, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))}}
+	e.start(defaultInbox, o.Open)
+	return e, nil
+}
+
+// Close ends the connection.
+func (e *Edge) Close() { e.close() }
+
+// opener implements nats.InProcessConnProvider.
+type opener func() (net.Conn, error)
+
+func (open opener) InProcessConn() (net.Conn, error) { return open() }

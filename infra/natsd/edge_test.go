@@ -37,25 +37,20 @@ func startForEdges(t *testing.T, w *network, ids ...string) (all []*member) {
 // hearer is an edge with what it was told.
 type hearer struct {
 	*natsd.Edge
-	events  chan stream.Event
-	deleted chan stream.Name
-	lost    chan struct{}
+	events chan stream.Event
 }
 
 // startEdge starts an edge that connects to the nodes in turn.
 func startEdge(t *testing.T, w *network, nodes ...string) *hearer {
 	t.Helper()
-	h := &hearer{events: make(chan stream.Event, 1024), deleted: make(chan stream.Name, 1024), lost: make(chan struct{}, 64)}
+	h := &hearer{events: make(chan stream.Event, 1024)}
 	turn := 0
 	edge, err := natsd.StartEdge(natsd.EdgeOptions{
 		Open: func(context.Context) (net.Conn, error) {
 			turn++
 			return w.open("edge", nodes[turn%len(nodes)]+":")
 		},
-		Nodes:   func() ([]string, int) { return nodes, 0 },
 		Deliver: func(e *stream.Event) { h.events <- *e },
-		Deleted: func(name stream.Name, _ uint64) { h.deleted <- name },
-		Lost:    func() { h.lost <- struct{}{} },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -80,11 +75,6 @@ func (h *hearer) hear(t *testing.T, from *member, e stream.Event) (heard stream.
 	return heard
 }
 
-func (h *hearer) isWhole() bool {
-	_, ok := h.Whole()
-	return ok
-}
-
 // TestEdgeHearsAllNodes hears those that it is not connected to as well.
 func TestEdgeHearsAllNodes(t *testing.T) {
 	w := newNetwork()
@@ -107,7 +97,6 @@ func TestEdgeGoesToAnotherNode(t *testing.T) {
 	edge.Interest("v1/s")
 	edge.hear(t, all[1], event("v1/s", 0, "before"))
 	all[0].Close()
-	<-edge.lost
 	edge.hear(t, all[1], event("v1/s", 6, "after"))
 }
 
@@ -116,46 +105,24 @@ func TestEdgeStartsAlone(t *testing.T) {
 	w := newNetwork()
 	edge := startEdge(t, w, "1")
 	edge.Interest("v1/s")
-	if edge.isWhole() {
-		t.Error("it has heard nobody, and says that it has missed nothing")
+	if edge.Connected() {
+		t.Error("it is connected to nobody, and does not say so")
 	}
 	edge.hear(t, startForEdges(t, w, "1")[0], event("v1/s", 0, "x"))
 }
 
-// TestEdgeHearsOfDeletions of streams that it does not watch, from all nodes.
-func TestEdgeHearsOfDeletions(t *testing.T) {
+func TestRawMessagesReachAnEdge(t *testing.T) {
 	w := newNetwork()
-	all := startForEdges(t, w, "1", "2")
-	edge := startEdge(t, w, "1", "2")
-	until(t, edge.isWhole)
-	since, _ := edge.Whole()
-	for i, name := range []stream.Name{"v1/a", "v1/b"} {
-		all[i].Deleted([]stream.Event{{Name: "v1/stays", ID: 1, To: 1}, {Name: name, ID: 5, Gone: true}})
-		if got := <-edge.deleted; got != name {
-			t.Errorf("%s was deleted, want %s", got, name)
-		}
+	other := startForEdges(t, w, "1", "2")[1]
+	if other.HasSubscribers("ds.raw") {
+		t.Error("a subscriber before there is one")
 	}
-	until(t, edge.isWhole)
-	if now, _ := edge.Whole(); !now.Equal(since) {
-		t.Errorf("something was missed between %v and %v", since, now)
-	}
-}
-
-// TestEdgeNoticesWhatItMisses is cut off from one node, which goes on.
-func TestEdgeNoticesWhatItMisses(t *testing.T) {
-	w := newNetwork()
-	all := startForEdges(t, w, "1", "2")
-	edge := startEdge(t, w, "1")
-	nodes := func() bool { return edge.isWhole() && all[0].Connected() }
-	until(t, nodes)
-	before, _ := edge.Whole()
-	w.isolate("1:")
-	until(t, func() bool { return !edge.isWhole() })
-	all[0].Deleted([]stream.Event{{Name: "v1/a", ID: 5, Gone: true}})
-	w.heal("1:")
-	until(t, nodes)
-	if after, _ := edge.Whole(); !after.After(before) {
-		t.Error("it does not know that it has missed something")
+	messages := make(chan []byte, 1)
+	startEdge(t, w, "1").SubscribeRaw("ds.raw", func(b []byte) { messages <- b })
+	until(t, func() bool { return other.HasSubscribers("ds.raw") })
+	other.PublishRaw("ds.raw", []byte("x"))
+	if got := <-messages; string(got) != "x" {
+		t.Errorf("got %q", got)
 	}
 }
 

@@ -3,7 +3,14 @@ package natsd
 import "ursula/core/stream"
 
 // DropClient ends the client's connection to the server of its own node.
-func (n *Node) DropClient() error { return n.conn.ForceReconnect() }
+func (n *Node) DropClient() { n.conn.Load().Close() }
+
+// Subscriptions returns how many subjects the client knows of.
+func (n *Node) Subscriptions() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.wanted) + len(n.held)
+}
 
 // RoutePort is where the server listens for routes.
 func (n *Node) RoutePort() string { return n.server.ClusterAddr().String() }

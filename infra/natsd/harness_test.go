@@ -73,17 +73,15 @@ type member struct {
 	*natsd.Node
 	id     string
 	events chan stream.Event
-	lost   chan struct{}
 }
 
 func start(t testing.TB, w *network, id string, change func(*natsd.Options)) *member {
 	t.Helper()
-	m := &member{id: id, events: make(chan stream.Event, 1024), lost: make(chan struct{}, 64)}
+	m := &member{id: id, events: make(chan stream.Event, 1024)}
 	o := natsd.Options{
 		NodeID: id, Cluster: "c0", Listener: w.listen(id),
 		Open:    func(_ context.Context, peer string) (net.Conn, error) { return w.open(id, peer) },
 		Deliver: func(e *stream.Event) { m.events <- *e },
-		Lost:    func() { m.lost <- struct{}{} },
 	}
 	if change != nil {
 		change(&o)
@@ -94,6 +92,7 @@ func start(t testing.TB, w *network, id string, change func(*natsd.Options)) *me
 	}
 	t.Cleanup(n.Close)
 	m.Node = n
+	until(t, n.Connected)
 	return m
 }
 

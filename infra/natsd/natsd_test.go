@@ -3,6 +3,7 @@ package natsd_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -105,19 +106,21 @@ func TestNamesOfAllKinds(t *testing.T) {
 }
 
 // Events that come faster than they are taken are dropped, the sender does not
-// feel it, and the receiver is told.
+// feel it, and later ones arrive.
 func TestSlowConsumer(t *testing.T) {
 	w := newNetwork()
 	leader := start(t, w, "1", nil)
 	stuck, free := make(chan struct{}, 1), make(chan struct{})
 	follower := start(t, w, "2", func(o *natsd.Options) {
 		o.Inbox = 4
-		o.Deliver = func(*stream.Event) {
+		deliver := o.Deliver
+		o.Deliver = func(e *stream.Event) {
 			select {
 			case stuck <- struct{}{}:
 			default:
 			}
 			<-free
+			deliver(e)
 		}
 	})
 	leader.setPeers(t, "2")
@@ -125,23 +128,34 @@ func TestSlowConsumer(t *testing.T) {
 	follower.Interest("v1/s")
 	until(t, func() bool {
 		leader.Publish(1, 1, []stream.Event{event("v1/s", 0, "x")})
-		return len(follower.lost) > 0
+		return len(stuck) > 0 && leader.Stats().Published > 100
 	})
-	<-stuck
 	close(free)
+	follower.Interest("v1/later")
+	reach(t, leader, follower, event("v1/later", 0, "x"))
+	if sent, got := leader.Stats().Published, follower.Stats().Received; got >= sent {
+		t.Errorf("%d of %d events were kept", got, sent)
+	}
 }
 
-// A client that lost its connection says so, and has its subscriptions again
+// A client that lost its connection has its subscriptions again
 // when it is back.
 func TestClientComesBack(t *testing.T) {
 	all := startAll(t, newNetwork(), "1", "2")
 	all[1].Interest("v1/s")
 	reach(t, all[0], all[1], event("v1/s", 0, "before"))
-	if err := all[1].DropClient(); err != nil {
-		t.Fatal(err)
+	all[1].DropClient()
+	until(t, func() bool { return string(reach(t, all[0], all[1], event("v1/s", 0, "after")).Data) == "after" })
+}
+
+func TestInterestThatComesAndGoesLeavesNothing(t *testing.T) {
+	n := start(t, newNetwork(), "1", nil)
+	for i := range 1000 {
+		n.Interest(stream.Name(fmt.Sprint("v1/", i%7)))
+		n.Uninterest(stream.Name(fmt.Sprint("v1/", i%7)))
 	}
-	<-all[1].lost
-	reach(t, all[0], all[1], event("v1/s", 0, "after"))
+	n.Uninterest("v1/never")
+	until(t, func() bool { return n.Subscriptions() == 0 })
 }
 
 // A node without peers costs nothing and waits for nobody; what nobody can hear
@@ -183,13 +197,10 @@ func TestOptionsThatAreMissing(t *testing.T) {
 	}
 }
 
-// TestDroppedEventsAreToldOf publishes more events at once than there is room for.
-func TestDroppedEventsAreToldOf(t *testing.T) {
+// TestDroppedEventsAreCounted publishes more events at once than there is room for.
+func TestDroppedEventsAreCounted(t *testing.T) {
 	w := newNetwork()
-	dropped := make(chan uint32, 1<<16)
-	leader := start(t, w, "1", func(o *natsd.Options) {
-		o.Queue, o.Dropped = 1, func(group uint32) { dropped <- group }
-	})
+	leader := start(t, w, "1", func(o *natsd.Options) { o.Queue = 1 })
 	other := start(t, w, "2", nil)
 	leader.setPeers(t, "2")
 	other.setPeers(t, "1")
@@ -197,9 +208,6 @@ func TestDroppedEventsAreToldOf(t *testing.T) {
 	reach(t, leader, other, event("v1/s", 0, "x"))
 	until(t, func() bool {
 		leader.Publish(9, 1, []stream.Event{event("v1/s", 1, "y"), event("v1/s", 2, "z"), event("v1/s", 3, "z")})
-		return len(dropped) > 0
+		return leader.Stats().Dropped > 0
 	})
-	if group := <-dropped; group != 9 {
-		t.Errorf("told of group %d", group)
-	}
 }

@@ -1,14 +1,111 @@
+// Package natsd carries tail events between the nodes of a cluster over an
+// embedded NATS server.
+//
+// A Node is one process's share of it: a server without a client port, joined
+// by routes to the servers of the other nodes, and a client inside the process
+// that publishes what this node leads and subscribes to what somebody here
+// watches. Routes are proxied through streams that the caller opens, so that NATS is
+// encrypted and admitted as everything else between nodes is; the server itself
+// listens and dials on the loopback interface only.
+//
+// Invariants:
+//   - an event is a hint. It may be lost, late or repeated, and its receiver must
+//     live with that. A NATS that is down, slow or partitioned costs time
+//     until a replica or a sync of core/feed brings the change, and nothing else;
+//   - Publish, Interest, Uninterest and SetPeers wait for nothing. Queues are
+//     bounded, and what has no room is dropped and counted;
+//   - an event leaves the node only when another node has asked for its stream;
+//   - what is delivered has its checksum right and was asked for by this node.
+//     Events of the node's own do not come back;
+//   - one route joins two nodes, dialed by the one with the greater id;
+//   - other processes on the machine can dial the loopback ports, and get nothing:
+//     no event, no route, and no stream to a peer.
+//
+// An Edge is the share of a process without a server: a client of a node's, which receives
+// the same events. It cannot publish.
+//
+// The package is the only importer of NATS. It does not know Raft, HTTP, or what
+// becomes of an event.
 package natsd
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"log/slog"
+	"net"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"ursula/core/stream"
 )
+
+// ErrOptions says that a Node cannot be started with these Options.
+var ErrOptions = errors.New("natsd: incomplete options")
+
+// Options of a Node. NodeID, Cluster, Open, Listener and Deliver are required.
+type Options struct {
+	// NodeID is this node's among the ids that SetPeers is given; up to 64 bytes.
+	NodeID string
+	// Cluster is the cluster's id. Nodes of different clusters refuse each other. It
+	// is no secret.
+	Cluster string
+
+	// Open opens a stream to a peer. It must end with its context.
+	Open func(ctx context.Context, peer string) (net.Conn, error)
+	// Listener accepts the streams that peers open. The Node closes it.
+	Listener net.Listener
+	// Edges accepts the streams that edges open. The Node closes it. May be nil.
+	Edges net.Listener
+
+	// Relay, if not nil, starts what carries messages in place of the server's routes. The Node
+	// then opens no socket. It is for simulations, and does not work with real routes.
+	Relay StartRelay
+
+	// Deliver takes the events of other nodes, from one goroutine. It must not
+	// wait: what comes meanwhile is dropped in the end. It may keep Data.
+	Deliver func(*stream.Event)
+
+	MaxData int          // data bytes up to which an event brings its data; default 8 KiB, at most 256 KiB
+	Queue   int          // events that wait to be published; default 4096
+	Inbox   int          // events that wait for Deliver; default 4096
+	Logger  *slog.Logger // default: none. NATS's own lines come at debug level, except fatal errors
+}
+
+// StartRelay starts a Relay for a server, whose clients may publish if they send token.
+type StartRelay func(server nats.InProcessConnProvider, token string) (Relay, error)
+
+// Relay stands in for the routes of a server, which nats-server can only run over TCP.
+type Relay interface {
+	// Route returns the local end of a new route, to be joined to that of a peer's relay.
+	Route() net.Conn
+	Close()
+}
+
+const (
+	defaultInbox = 4096
+
+	maxNodeID  = 64
+	maxData    = 256 << 10
+	startLimit = 10 * time.Second
+)
+
+func (o Options) withDefaults() (Options, error) {
+	if o.NodeID == "" || len(o.NodeID) > maxNodeID || o.Cluster == "" || o.Open == nil || o.Listener == nil || o.Deliver == nil {
+		return o, ErrOptions
+	}
+	o.MaxData = min(cmp.Or(o.MaxData, 8<<10), maxData)
+	o.Queue = cmp.Or(o.Queue, 4096)
+	o.Inbox = cmp.Or(o.Inbox, defaultInbox)
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	return o, nil
+}
 
 // Node is one process's part in carrying tail events. All methods may be called
 // concurrently, and none waits for a peer.
@@ -21,15 +118,15 @@ type Node struct {
 	secret  string // that the server sends to the loopback listeners
 	allowed *allowList
 
-	relay     Relay // nil with real routes
-	proxy     *proxy
-	edges     *edges
-	queue     *queue
-	deletions *deletions
+	relay Relay // nil with real routes
+	proxy *proxy
+	edges *edges
+	queue chan outgoing
 
-	stop  chan struct{}
-	work  sync.WaitGroup
-	close sync.Once
+	published, dropped, noInterest atomic.Uint64
+
+	done    chan struct{}
+	closing sync.Once
 
 	peers sync.Mutex // one change of the peers at a time
 }
@@ -46,32 +143,21 @@ func Start(opts Options) (*Node, error) {
 		opts:    opts,
 		secret:  newSecret(),
 		allowed: newAllowList(),
-		queue:   newQueue(opts.Queue),
-		stop:    make(chan struct{}),
+		queue:   make(chan outgoing, opts.Queue),
+		done:    make(chan struct{}),
 	}
-	n.prepare(opts.Inbox, opts.Deliver, opts.Lost, opts.Logger)
+	n.token, n.deliver, n.log = n.secret, opts.Deliver, opts.Logger
 	if err := n.startServer(n.serverOptions(nil)); err != nil {
 		return nil, err
 	}
-	if err := n.connect(n.server, nats.Token(n.secret)); err != nil {
-		n.server.Shutdown()
-		return nil, err
+	n.proxy, n.edges = newProxy(n), newEdges(n.server)
+	n.proxy.accept(opts.Listener)
+	if opts.Edges != nil {
+		n.work.Go(func() { n.edges.serve(opts.Edges) })
 	}
-	n.proxy, n.edges, n.deletions = newProxy(n), newEdges(n.server), newDeletions(n)
-	n.run()
-	return n, nil
-}
-
-func (n *Node) run() {
-	n.proxy.accept(n.opts.Listener)
-	if n.opts.Edges != nil {
-		n.work.Go(func() { n.edges.serve(n.opts.Edges) })
-	}
-	n.work.Go(func() { n.deletions.send(n.stop) })
-	n.work.Go(func() { n.interests.run(n.stop) })
-	n.work.Go(func() { n.lost.run(n.stop) })
+	n.start(opts.Inbox, func(context.Context) (net.Conn, error) { return n.server.InProcessConn() })
 	n.work.Go(n.publishQueued)
-	n.work.Go(func() { n.receive(n.stop) })
+	return n, nil
 }
 
 // SetPeers makes ids the nodes that events go to and come from; this node's own
@@ -86,28 +172,19 @@ func (n *Node) SetPeers(ids []string) error {
 	return err
 }
 
-// Interest asks the other nodes for the stream's events.
-func (n *Node) Interest(name stream.Name) { n.interests.set(name, true) }
-
-// Uninterest ends that, a little later.
-func (n *Node) Uninterest(name stream.Name) { n.interests.set(name, false) }
-
 // Connected reports whether all peers' servers can be reached. A node without
 // peers is connected.
 func (n *Node) Connected() bool {
 	if n.relay != nil {
-		return n.conn.IsConnected() && n.proxy.reachesAll()
+		return n.client.Connected() && n.proxy.reachesAll()
 	}
-	return n.conn.IsConnected() && n.server.NumRemotes() >= n.proxy.count()
+	return n.client.Connected() && n.server.NumRemotes() >= n.proxy.count()
 }
-
-// Reaches reports whether there is a route to a peer. When it ends, Options.Lost is called.
-func (n *Node) Reaches(peer string) bool { return n.proxy.reaches(peer) }
 
 // Close ends the node's part and returns when nothing of it runs any more.
 // Publish, Interest and Uninterest may still be called, and do nothing.
 func (n *Node) Close() {
-	n.close.Do(func() {
+	n.closing.Do(func() {
 		n.opts.Listener.Close()
 		if n.opts.Edges != nil {
 			n.opts.Edges.Close()
@@ -117,10 +194,9 @@ func (n *Node) Close() {
 		if n.relay != nil {
 			n.relay.Close()
 		}
-		n.conn.Close()
+		close(n.done)
+		n.close()
 		n.server.Shutdown()
 		n.server.WaitForShutdown()
-		close(n.stop)
 	})
-	n.work.Wait()
 }

@@ -2,6 +2,9 @@ package natsd
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -26,7 +29,6 @@ type proxy struct {
 	relay     Relay      // if not nil, takes the place of that port and of the loopback listeners
 	allowed   *allowList // what the server accepts there
 	secret    string     // that the server sends to a loopback listener
-	ended     func()     // called when a route that was in use has ended
 	log       *slog.Logger
 
 	ctx  context.Context
@@ -49,7 +51,7 @@ func newProxy(n *Node) *proxy {
 	o := &n.opts
 	x := &proxy{
 		self: o.NodeID, open: o.Open, routePort: n.server.ClusterAddr().String(), relay: n.relay, allowed: n.allowed, secret: n.secret,
-		ended: n.lost.report, log: o.Logger,
+		log:   o.Logger,
 		peers: make(map[string]*peer),
 	}
 	x.ctx, x.stop = context.WithCancel(context.Background())
@@ -156,13 +158,6 @@ func (x *proxy) peer(id string) *peer {
 	return x.peers[id]
 }
 
-func (x *proxy) reaches(id string) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	p := x.peers[id]
-	return p != nil && len(p.routes) > 0
-}
-
 func (x *proxy) reachesAll() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -179,4 +174,128 @@ func (x *proxy) count() int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return len(x.peers)
+}
+
+// serve accepts the streams of peers until the listener is closed.
+func (x *proxy) serve(l net.Listener) {
+	unidentified := make(chan struct{}, maxUnidentified)
+	for {
+		remote, err := l.Accept()
+		if err != nil {
+			return
+		}
+		unidentified <- struct{}{}
+		x.work.Go(func() {
+			defer remote.Close()
+			p, err := x.identify(remote)
+			<-unidentified
+			if err == nil {
+				err = x.dialServer(p, remote)
+			}
+			if err != nil {
+				x.log.Debug("no route", "error", err)
+			}
+		})
+	}
+}
+
+var errNotExpected = errors.New("not a peer that opens routes to this node")
+
+// identify reads which peer has opened a stream.
+func (x *proxy) identify(remote net.Conn) (*peer, error) {
+	defer context.AfterFunc(x.ctx, func() { remote.Close() })()
+	remote.SetDeadline(time.Now().Add(openTimeout))
+	id, err := readPreamble(remote)
+	if err != nil {
+		return nil, err
+	}
+	p := x.peer(id)
+	if p == nil || x.self > id {
+		return nil, fmt.Errorf("%w: %q", errNotExpected, id)
+	}
+	return p, nil
+}
+
+// dialServer joins a peer's stream to the server's route port.
+func (x *proxy) dialServer(p *peer, remote net.Conn) error {
+	if x.relay != nil {
+		local := x.relay.Route()
+		defer local.Close()
+		return x.join(p, remote, local)
+	}
+	var dialer net.Dialer
+	ctx, cancel := context.WithTimeout(x.ctx, openTimeout)
+	defer cancel()
+	local, err := dialer.DialContext(ctx, "tcp", x.routePort)
+	if err != nil {
+		return err
+	}
+	defer local.Close()
+	defer x.allowed.add(local)()
+	return x.join(p, remote, local)
+}
+
+var errTooMany = errors.New("too many routes of one peer, or the peer was removed")
+
+// join carries bytes both ways until either end closes.
+func (x *proxy) join(p *peer, remote, local net.Conn) error {
+	if !x.admit(p, remote) {
+		return errTooMany
+	}
+	remote.SetDeadline(time.Time{})
+	var back sync.WaitGroup
+	back.Go(func() { carry(remote, local) })
+	carry(local, remote)
+	back.Wait()
+	x.leave(p, remote)
+	return nil
+}
+
+// carry copies until one end closes, and closes both.
+func carry(to, from net.Conn) {
+	_, _ = io.Copy(to, from) // why it ended makes no difference
+	to.Close()
+	from.Close()
+}
+
+func (x *proxy) admit(p *peer, remote net.Conn) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if p.removed || len(p.routes) >= maxRoutes {
+		return false
+	}
+	p.routes[remote] = struct{}{}
+	return true
+}
+
+func (x *proxy) leave(p *peer, remote net.Conn) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(p.routes, remote)
+}
+
+// preambleVersion is the first byte of a stream between nodes. The length of the id follows,
+// and the id of the node that opened the stream. NATS speaks after that.
+const preambleVersion = 1
+
+var errPreamble = errors.New("natsd: bad preamble of a route")
+
+func writePreamble(w io.Writer, id string) error {
+	_, err := w.Write(append([]byte{preambleVersion, byte(len(id))}, id...))
+	return err
+}
+
+func readPreamble(r io.Reader) (id string, err error) {
+	var head [2]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return "", fmt.Errorf("%w: %w", errPreamble, err)
+	}
+	if head[0] != preambleVersion || head[1] == 0 || head[1] > maxNodeID {
+		return "", fmt.Errorf("%w: % x", errPreamble, head)
+	}
+	name := make([]byte, head[1])
+	if _, err := io.ReadFull(r, name); err != nil {
+		return "", fmt.Errorf("%w: %w", errPreamble, err)
+	}
+	return string(name), nil
 }

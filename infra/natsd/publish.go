@@ -2,14 +2,20 @@ package natsd
 
 import "ursula/core/stream"
 
-// Publish sends events that the leader of a group has applied to the nodes that
-// have interest in their streams. It is called from the goroutine that applies,
-// and by those of other groups at the same time. It waits for nothing: events
-// that nobody else wants cost a look into a table, and those that the queue has
-// no room for are dropped. It keeps the events' Data until it is sent.
+// outgoing is an event that waits to be published.
+type outgoing struct {
+	subject string
+	origin  origin
+	event   stream.Event
+}
+
+// Publish sends events that the leader of a group has applied to the processes that are interested in
+// their streams. The goroutines that apply entries call it, so it never blocks: an event that nobody
+// wants costs a lookup, and one for which the queue has no room is dropped. It keeps the events' Data
+// until it is sent.
 func (n *Node) Publish(group uint32, term uint64, events []stream.Event) {
-	if n.account.TotalSubs() <= int(n.interests.holds.Load()) {
-		n.counts.noInterest.Add(uint64(len(events))) // other nodes want nothing at all
+	if n.account.TotalSubs() <= int(n.holds.Load()) {
+		n.noInterest.Add(uint64(len(events))) // other nodes want nothing at all
 		return
 	}
 	for i := range events {
@@ -19,56 +25,73 @@ func (n *Node) Publish(group uint32, term uint64, events []stream.Event) {
 
 func (n *Node) offer(o origin, e *stream.Event) {
 	subject := subjectOf(e.Name)
-	if !n.wantedElsewhere(subject, e.Name) {
-		n.counts.noInterest.Add(1)
+	if !n.HasSubscribers(subject) {
+		n.noInterest.Add(1)
 		return
 	}
 	out := outgoing{subject, o, *e}
 	if len(e.Data) > n.opts.MaxData {
 		out.event.Data = nil // so that what waits is bounded
 	}
-	if !n.queue.put(out) {
-		n.drop(o.group)
+	select {
+	case n.queue <- out:
+	default:
+		n.dropped.Add(1)
 	}
 }
 
-// wantedElsewhere asks the server's own table, which routes keep current. This
-// node's subscription is in it too and does not count.
-func (n *Node) wantedElsewhere(subject string, name stream.Name) bool {
-	switch n.account.Interest(subject) {
-	case 0:
-		return false
-	case 1:
-		return !n.interests.subscribed(name)
-	}
-	return true
+// HasSubscribers reports whether another process subscribes to a subject. It looks into the server's
+// own table, which the routes keep current.
+func (n *Node) HasSubscribers(subject string) bool {
+	count := n.account.Interest(subject)
+	return count > 1 || count == 1 && !n.subscribed(subject)
+}
+
+// PublishRaw sends a message that is not an event. It may block, and the message may be lost. Edges may
+// subscribe to subjects that match "ds.*".
+func (n *Node) PublishRaw(subject string, message []byte) { n.send(subject, message) }
+
+func (n *Node) send(subject string, message []byte) (ok bool) {
+	conn := n.conn.Load()
+	return conn != nil && conn.Publish(subject, message) == nil
 }
 
 // publishQueued sends what waits, until the node stops.
 func (n *Node) publishQueued() {
-	var batch []outgoing
 	var message []byte
 	for {
 		select {
-		case <-n.queue.kick:
-		case <-n.stop:
-			return
-		}
-		batch = n.queue.take(batch)
-		for i := range batch {
-			o := &batch[i]
+		case o := <-n.queue:
 			message = appendMessage(message[:0], o.origin, &o.event, n.opts.MaxData)
-			if n.conn.Publish(o.subject, message) != nil {
-				n.drop(o.origin.group)
+			if n.send(o.subject, message) {
+				n.published.Add(1)
 			} else {
-				n.counts.published.Add(1)
+				n.dropped.Add(1)
 			}
+		case <-n.done:
+			return
 		}
 	}
 }
 
-// drop notes that an event is not sent.
-func (n *Node) drop(group uint32) {
-	n.counts.dropped.Add(1)
-	n.opts.Dropped(group)
+// Stats count events since the start.
+type Stats struct {
+	Published  uint64 // sent to processes with interest
+	Received   uint64 // delivered
+	Dropped    uint64 // to be published, but there was no room or no connection
+	NoInterest uint64 // not published: no other process watches the stream
+	Refused    uint64 // arrived damaged or in an unknown version
+
+	Routes int // servers of other nodes that this one is connected to now
 }
+
+// Stats returns the node's statistics.
+func (n *Node) Stats() Stats {
+	return Stats{
+		Published: n.published.Load(), Received: n.received.Load(), Dropped: n.Dropped(),
+		NoInterest: n.noInterest.Load(), Refused: n.refused.Load(), Routes: n.server.NumRemotes(),
+	}
+}
+
+// Dropped returns Stats.Dropped.
+func (n *Node) Dropped() uint64 { return n.dropped.Load() }

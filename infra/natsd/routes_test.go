@@ -18,7 +18,6 @@ func TestRoutesComeBackAfterPartition(t *testing.T) {
 	}
 	w.isolate("3")
 	for _, m := range all {
-		<-m.lost
 		until(t, func() bool { return !m.Connected() })
 	}
 	reach(t, all[0], all[1], event("v1/s", 0, "meanwhile"))
@@ -174,17 +173,4 @@ func TestOpenThatHangs(t *testing.T) {
 	one.Interest("v1/s")
 	reach(t, two, one, event("v1/s", 0, "x"))
 	two.Close()
-}
-
-// TestReachesTellsWhoseEventsCome cuts one of two peers off.
-func TestReachesTellsWhoseEventsCome(t *testing.T) {
-	w := newNetwork()
-	all := startAll(t, w, "1", "2", "3")
-	until(t, func() bool { return all[0].Reaches("2") && all[0].Reaches("3") })
-	w.isolate("3")
-	<-all[0].lost
-	until(t, func() bool { return !all[0].Reaches("3") })
-	if !all[0].Reaches("2") || all[0].Reaches("4") {
-		t.Error("a node that is there is not reached, or one that is not")
-	}
 }

@@ -152,7 +152,7 @@ type tally struct {
 func (f *tailed) count() (all tally) {
 	for _, s := range f.servers {
 		bus := s.cluster.bus.Load().Stats()
-		all.hints += s.hub.Hints()
+		all.hints += s.feed.Hints()
 		all.received += bus.Received
 		all.routes += bus.Routes
 	}

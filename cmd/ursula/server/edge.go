@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"ursula/cmd/ursula/config"
 	"ursula/control/cluster"
@@ -57,15 +56,14 @@ func (s *Server) openEdge(ctx context.Context) error {
 	}
 	e.Go(s.node.FollowSlots)
 	e.Go(s.node.FollowSettings)
-	whole := func() (time.Time, bool) { return e.bus.Whole() }
-	if err := e.Start(edgeserver.Sources{Nodes: s.node, Archive: e.archive, Whole: whole}, s.fail); err != nil {
+	if err := e.Start(edgeserver.Sources{Nodes: s.node, Archive: e.archive, Current: s.feed.Current}, s.fail); err != nil {
 		return err
 	}
 	s.startMonitor(nil)
 	if cache := s.stores.Cache; cache != nil {
 		e.Go(func(ctx context.Context) { scrub.Edge(ctx, cache, s.node.ClusterMetadata(scrub.RecordKey), s.log) })
 	}
-	return s.openTails(e.openBus(s.hub, s.node, s.tuneEdge))
+	return s.startEdgeFeed()
 }
 
 func (e *edge) close() error {

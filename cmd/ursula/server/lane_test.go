@@ -44,17 +44,15 @@ func (l *lanes) tune(o *natsd.Options) {
 	}
 }
 
-// tuneEdge does the same for what an edge hears. It is told of losses, as it would be of real ones.
+// tuneEdge does the same for what an edge hears.
 func (l *lanes) tuneEdge(o *natsd.EdgeOptions) {
 	open := o.Open
 	o.Open = func(ctx context.Context) (net.Conn, error) {
 		return l.dial(func() (net.Conn, error) { return open(ctx) })
 	}
-	deliver, lost := o.Deliver, o.Lost
+	deliver := o.Deliver
 	o.Deliver = func(e *stream.Event) {
-		if l.drops() {
-			lost()
-		} else {
+		if !l.drops() {
 			deliver(e)
 		}
 	}

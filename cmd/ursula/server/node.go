@@ -16,14 +16,10 @@ import (
 	"ursula/control/placement"
 	"ursula/control/scrub"
 	"ursula/control/stores"
-	"ursula/core/base/dirty"
-	"ursula/core/base/rpc"
 	"ursula/core/cold"
 	"ursula/core/cold/heartbeat"
-	"ursula/core/feed/changes"
 	"ursula/core/node"
 	"ursula/core/stream"
-	"ursula/core/subscription"
 	"ursula/infra/natsd"
 )
 
@@ -65,8 +61,7 @@ func (s *Server) nodeOptions() node.Options {
 		},
 		Objects: s.stores.Open, CheckpointEvery: c.Cold.Interval, CheckpointGrace: c.Cold.Grace, HeartbeatEvery: s.heartbeat, Claimed: s.stores.Claimed,
 		Room:    c.Room,
-		Publish: s.publish, Changed: s.changed,
-		Led: s.led, Restored: s.restored, Succeeded: s.succeeded,
+		Publish: s.feed.Publish, Led: s.led, Restored: s.feed.Restored, Succeeded: s.succeeded,
 		Now:     s.now,
 		OnFatal: s.fail, Starting: s.state.At,
 		OnSync: s.telemetry.Synced,
@@ -100,10 +95,7 @@ type member struct {
 	directory *node.Directory
 	node      *node.Node
 
-	bus           atomic.Pointer[natsd.Node]           // nil until there is one
-	subscriptions atomic.Pointer[subscription.Manager] // the same
-	resync        *dirty.Set[uint32]                   // groups of which other nodes may lack events
-	teller        *changes.Teller                      // tells other nodes' subscriptions what has changed here
+	bus atomic.Pointer[natsd.Node] // nil until there is one
 }
 
 // joinCluster waits until the data directory belongs to a cluster, and completes the node's options.
@@ -116,12 +108,11 @@ func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 		return err
 	}
 	m := &member{env: s.env, config: c.Cluster, log: s.log, directory: o.Directory}
-	m.teller, m.resync = changes.NewTeller(m.tellChanges), dirty.NewSet[uint32]()
 	m.Member, err = cluster.Open(ctx, cluster.Options{
 		Directory: o.Directory, Address: c.Cluster.Listen, Peers: c.Cluster.Peers.Addresses(), Groups: cmp.Or(c.Groups, node.DefaultGroups()),
 		Listen: s.env.Listen, Dial: s.env.Dial, TLS: tlsFiles(c.Cluster.TLS),
 		Traits: s.traits, SharedStore: c.Cold.Store.Shared(), ReplaceAfter: c.Cluster.ReplaceAfter, EdgeKeys: []string{scrub.RecordKey},
-		Changed: m.reachBus, Step: s.state.At, Fail: s.fail, Tracer: s.telemetry.Tracer(), Log: s.log,
+		Changed: m.setBusPeers, Step: s.state.At, Fail: s.fail, Tracer: s.telemetry.Tracer(), Log: s.log,
 	})
 	if err != nil {
 		return errors.Join(err, o.Directory.Close())
@@ -129,7 +120,7 @@ func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	s.cluster, o.Cluster = m, m.Connect()
 	s.stores.Join(stores.Cluster{Self: c.Cluster.NodeID, Members: m.Members, Links: m.Links, Status: m.Status})
 	o.Cluster.Flushed, o.Cluster.Statuses = s.stores.Peers.Flushed, heartbeat.Asker(m.Links)
-	o.Cluster.Elected, o.Cluster.Tails, o.Cluster.Deleted = m.resync.Mark, m.tails, m.deleted
+	o.Cluster.Tails = m.sendTails
 	return nil
 }
 
@@ -151,16 +142,10 @@ func (s *Server) startMember() error {
 	m.node, reports.Cold = s.node, s.stores.Peers.Report
 	m.Start(s.node, reports, s.stores.Peers.Mirror().Retry)
 
-	m.Go(m.teller.Run)
-	m.Go(m.tellResync)
-	m.Links.Handle(rpc.Listen, m.answerListen)
-	m.Links.Handle(rpc.Changes, m.answerChanges)
-	m.Links.Handle(rpc.Resync, m.answerResync)
-
 	operations, o := m.Admin(s.node), s.adminOptions()
 	o.Secret, o.Stop, o.Digest = m.Secret.Get, s.quit, operations.Digest
 	s.clusterAdmin.Set(admin.New(operations, o))
-	return s.openTails(m.openBus(s.hub, s.tuneBus))
+	return s.startMemberFeed()
 }
 
 // close stops the member's background work. The node is closed next, and then the connections.

@@ -108,7 +108,7 @@ func (s *Server) protocolOptions() httpapi.Options {
 	c := &s.config
 	o := c.Responses()
 	o.Reader, o.Writer, o.Records, o.Buckets = s.node, s.node, s.node, s.node.Buckets()
-	o.Access, o.Tails, o.Control, o.Logger = s.access, s.hub, s.controlHandler(), s.log
+	o.Access, o.Tails, o.Control, o.Logger = s.access, s.feed, s.controlHandler(), s.log
 	o.LongPoll, o.Heartbeat, o.Rotate = c.LongPollTimeout, c.SSEHeartbeat, c.SSERotate
 	o.MaxBody, o.InFlight, o.Answers, o.PageBytes = s.maxBody(), c.Limits.InflightBytes, c.Limits.AnswerBytes, c.Limits.PageBytes
 	if s.edge != nil {

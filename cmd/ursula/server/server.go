@@ -51,8 +51,7 @@ type Server struct {
 	access access.Policy // asked by both ports
 	issuer *jwt.Issuer   // nil without one
 
-	hub           *feed.Hub
-	tails         atomic.Pointer[remoteTails] // nil on a standalone node, and until the cluster is found
+	feed          *feed.Feed
 	stores        *stores.Manager
 	node          *node.Node
 	cluster       *member           // nil on a standalone node
@@ -191,7 +190,7 @@ const pollsAgain = time.Second
 // open starts everything behind the public listener.
 func (s *Server) open(ctx context.Context) (err error) {
 	s.connections = s.connectionLimit()
-	s.hub = feed.NewHub(feed.Options{Watches: s.waiters(), Linger: pollsAgain, Watched: s.watched, Missed: s.missed})
+	s.feed = feed.New(feed.Options{Watches: s.waiters(), Linger: pollsAgain})
 	if s.telemetry, err = newTelemetry(s); err != nil {
 		return err
 	}
@@ -324,9 +323,6 @@ func (s *Server) close() error {
 	}
 	if s.edge != nil {
 		errs = append(errs, s.edge.close())
-	}
-	if s.hub != nil {
-		s.hub.Close()
 	}
 	for _, last := range []*http.Server{s.admin, s.health} {
 		if last != nil {

@@ -7,7 +7,6 @@ import (
 
 	"ursula/control/cluster"
 
-	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/webhook"
 )
@@ -18,12 +17,11 @@ const reloadPause = time.Second
 func (s *Server) openSubscriptions() error {
 	s.webhooks = webhook.NewClient(webhook.Policy{AllowLoopback: s.config.AllowLoopbackWebhooks}, nil, s.env.Dial)
 	options := subscription.Options{
-		Sender: s.webhooks, Log: s.log,
+		Sender: s.webhooks, Feed: s.feed, Log: s.log,
 		Limits: subscription.Limits{Deliveries: webhooksWithin(s.env.OpenFiles)},
 	}
 	if s.cluster != nil {
 		options.HandOver = cluster.HandOver(s.cluster.Links, s.node.LeaderOfHome)
-		options.Cover = s.cluster.openListener().Cover
 	}
 	manager, err := subscription.Open(s.node.Metadata(), s.node.Streams(), options)
 	if err != nil {
@@ -31,7 +29,6 @@ func (s *Server) openSubscriptions() error {
 	}
 	s.subscriptions.Store(manager)
 	if s.cluster != nil {
-		s.cluster.subscriptions.Store(manager)
 		cluster.ServeHandOver(s.cluster.Links, manager)
 	}
 	s.led()
@@ -61,25 +58,5 @@ func (s *Server) followLeadership(ctx context.Context, m *subscription.Manager) 
 				time.AfterFunc(reloadPause, s.led)
 			}
 		}
-	}
-}
-
-// publish hands what groups applied to those who wait for it.
-func (s *Server) publish(events []stream.Event) {
-	s.hub.Publish(events)
-	if m := s.subscriptions.Load(); m != nil {
-		m.Appended(events)
-	}
-	if s.cluster != nil {
-		s.cluster.teller.Appended(events)
-	}
-}
-
-// restored says that a group's state was replaced, so that publish was not told of all
-// that is in it. A node that lacks some group gets replicas while it runs, and other nodes
-// have told its subscriptions of everything.
-func (s *Server) restored() {
-	if m := s.subscriptions.Load(); m != nil && s.node.HasAll() {
-		m.Missed()
 	}
 }

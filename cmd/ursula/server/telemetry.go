@@ -46,7 +46,7 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 	told.Memory.Limit = s.hotMark(s.config.Hot.RejectAt)
 	told.Readers = otel.Readers{
 		Live:    int64(s.handler.LiveReaders()),
-		Watches: int64(s.hub.Watches()),
+		Watches: int64(s.feed.Watches()),
 	}
 	if g, ok := s.access.(*guard.Guard); ok {
 		told.Refused = g.Refused()
@@ -159,14 +159,14 @@ func asksLive(query string) bool {
 // clusterSnapshot is what a member or an edge tells about itself and the members.
 func (s *Server) clusterSnapshot() (otel.Cluster, bool) {
 	if s.opened.Load() && s.edge != nil {
-		return s.edge.tell(s.node.ClusterStats()), true
+		return s.edge.tell(s.node.ClusterStats(), s.feed.Current()), true
 	}
 	if !s.opened.Load() || s.cluster == nil {
 		return otel.Cluster{}, false
 	}
 	told := s.cluster.tell()
 	told.Mirror = tellMirror(s.stores.Peers.Mirror().Stats())
-	told.Tails.Used = int64(s.hub.Hints())
+	told.Tails.Used = int64(s.feed.Hints())
 	return told, true
 }
 
@@ -196,13 +196,13 @@ func (c *member) tell() otel.Cluster {
 }
 
 // tell is what an edge knows of the members, and has asked of them.
-func (e *edge) tell(n node.ClusterStats) otel.Cluster {
+func (e *edge) tell(n node.ClusterStats, current bool) otel.Cluster {
 	told := tellGroups(n)
 	told.Edge = otel.Edge{
 		Members: int64(len(e.View.IDs())), ViewAge: int64(e.View.Age().Seconds()),
 		Queries: int64(n.Plans.Queries), Calls: int64(n.Plans.Calls), Direct: int64(e.Reads.Direct()),
 	}
-	if _, whole := e.bus.Whole(); whole {
+	if current && e.bus.Connected() {
 		told.Edge.Hearing = 1
 	}
 	for _, p := range e.Links.Peers() {

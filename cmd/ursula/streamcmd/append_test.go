@@ -58,7 +58,7 @@ func newServer(t *testing.T, maxBody int64) *testServer {
 		}
 		handler.ServeHTTP(w, r)
 	}))
-	t.Cleanup(func() { server.Close(); store.Close() })
+	t.Cleanup(server.Close)
 	s.root = server.URL + "/v1/stream/"
 	return s
 }

@@ -19,7 +19,7 @@ import (
 // Method identifies a call. Its value is part of the wire format.
 type Method uint8
 
-// Calls about the cluster. Their payloads are JSON, except for Acknowledged's request and Resync.
+// Calls about the cluster. Their payloads are JSON, except for Acknowledged's request, Resync and Sync.
 const (
 	Hello        Method = 1  // exchange what two processes know of the cluster
 	Join         Method = 2  // record the caller's data directory in the member list
@@ -37,6 +37,7 @@ const (
 	Buckets      Method = 14 // run an operation on buckets
 	Status       Method = 15 // describe the cluster
 	Scrub        Method = 40 // start a step of a scrub, or report its progress
+	Sync         Method = 41 // update what the caller follows in the change feed, and return its changes
 )
 
 // Calls about a group's data. Package core/replication/forward encodes them.
@@ -122,6 +123,7 @@ func methods() map[Method]Entry {
 		Release:      {"release", Nodes, second},
 		Agree:        {"agree", Nodes, second},
 		Scrub:        {"scrub", Nodes, unreleased},
+		Sync:         {"sync", Nodes | Edges, unreleased},
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/control"
-	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/webhook"
@@ -29,14 +28,13 @@ type site struct {
 func newSite(t *testing.T, options control.Options) *site {
 	t.Helper()
 	streams := subscriptiontest.NewStreams()
-	sender := webhook.NewClient(webhook.Policy{AllowLoopback: true}, nil)
+	sender := webhook.NewClient(webhook.Policy{AllowLoopback: true}, nil, nil)
 	m, err := subscription.Open(subscriptiontest.NewMetadata(), streams, subscription.Options{
-		Sender: sender, Limits: subscription.Limits{Subscriptions: 3, Links: 1500},
+		Sender: sender, Feed: streams.Feed(), Limits: subscription.Limits{Subscriptions: 3, Links: 1500},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	streams.Listen(func(events []stream.Event) { m.Appended(events) })
 	options.Access = access.AllowAll{}
 	server := httptest.NewServer(control.New(m, options))
 	t.Cleanup(func() { server.Close(); m.Close(); sender.Close() })

@@ -39,13 +39,10 @@ var (
 	_ store.Seeker = (*Store)(nil)
 )
 
-// New returns an empty store with a hub of its own; Close stops the hub.
+// New returns an empty store with a hub of its own.
 func New() *Store {
 	return &Store{Hub: feed.NewHub(feed.Options{}), Now: time.Now, machine: stream.NewMachine(0)}
 }
-
-// Close stops the hub.
-func (s *Store) Close() { s.Hub.Close() }
 
 // Watch watches through the store's hub.
 func (s *Store) Watch(name stream.Name) (*feed.Watch, error) { return s.Hub.Watch(name) }

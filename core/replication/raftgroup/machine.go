@@ -52,6 +52,7 @@ func (m *machine) Apply(log *raft.Log) any {
 	}
 	var results []stream.Result
 	var err error
+	e.progress.begun.Store(log.Index)
 	e.instant.change(log.Index, func() {
 		results, err = e.replica.ApplyEntry(log.Index, log.Term, log.Data, timings)
 		e.progress.set(log.Index)
@@ -93,6 +94,7 @@ func (m *machine) Restore(content io.ReadCloser) error {
 		return m.broken
 	}
 	e := m.engine
+	e.progress.restored.Store(applied)
 	e.instant.change(applied, func() {
 		e.replica.Restore(restored)
 		e.progress.set(applied)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/replication/group"
@@ -73,6 +74,13 @@ func (e *Engine) Idle(p group.Position) bool { return e.raft.LastIndex() == p.Co
 // Applied is the index of the last command applied here.
 func (e *Engine) Applied() uint64 { return e.progress.get() }
 
+// Published tells which log entries the observer has been told of: all in (restored, applied], and none
+// after begun. restored is the index of the last Raft snapshot that replaced the state.
+func (e *Engine) Published() (restored, begun, applied uint64) {
+	applied = e.progress.get() // first: a snapshot that it includes must show in restored
+	return e.progress.restored.Load(), e.progress.begun.Load(), applied
+}
+
 // WaitApplied returns nil once this replica has applied the command at index, and group.ErrShutdown once the
 // engine closes.
 func (e *Engine) WaitApplied(ctx context.Context, index uint64) error {
@@ -90,6 +98,8 @@ func (e *Engine) WaitApplied(ctx context.Context, index uint64) error {
 // that held commands. Entries without commands do not count, for Raft does not
 // show them to its state machine; so the figure means the same on every replica.
 type progress struct {
+	begun, restored atomic.Uint64 // see Engine.Published
+
 	mu    sync.Mutex
 	index uint64
 	moved chan struct{} // closed when index grows; nil while nobody waits

@@ -1,3 +1,8 @@
+// Package subscriptiontest has stand-ins for what a subscription.Manager needs,
+// for tests: metadata entries and streams in memory, and an endpoint for webhooks.
+//
+// They keep the contracts of the ports, report appends to listeners the way a
+// group does, and can be told to fail. Nothing here is for production.
 package subscriptiontest
 
 import (
@@ -8,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"ursula/core/feed"
 	"ursula/core/stream"
 )
 
@@ -33,6 +39,13 @@ func (s *Streams) Listen(listener func([]stream.Event)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.listeners = append(s.listeners, listener)
+}
+
+// Feed returns a new feed of the streams' changes.
+func (s *Streams) Feed() *feed.Feed {
+	f := feed.New(feed.Options{})
+	s.Listen(f.Publish)
+	return f
 }
 
 // Create makes an empty stream.

@@ -1,4 +1,29 @@
+// Package wake holds the rules of subscriptions as pure values: what a valid
+// configuration is, which streams it selects, how a subscription moves from
+// idle through waking to leased and back, which acks are valid, and how all of
+// it is encoded.
+//
+// Every rule is a function of a state and of its inputs; clock readings and
+// random draws are arguments. A refused transition changes nothing.
+//
+// Invariants:
+//   - the generation grows with every wake and never shrinks;
+//   - a wake id is set exactly while the phase is Waking or Leased;
+//   - a cursor only moves forward within one incarnation of its stream;
+//   - Next depends on the state alone, so that the next process continues
+//     after a crash.
+//
+// The package does not know storage, HTTP, tokens or goroutines. All types are
+// values; all functions may be called concurrently.
 package wake
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"ursula/core/base/backoff"
+)
 
 // Phase is the state of a subscription's current wake.
 type Phase string
@@ -131,4 +156,65 @@ func (s Subscription) Expire(now int64, draw float64) Subscription {
 func (s Subscription) rest() Subscription {
 	s.Phase, s.WakeID, s.Trigger, s.Holder, s.Deadline = Idle, "", "", "", 0
 	return s
+}
+
+// Do is an action of the process that drives a subscription.
+type Do string
+
+// The actions.
+const (
+	Wait    Do = "wait"    // nothing until the step's time or the next event
+	Examine Do = "examine" // check for pending work, and wake if there is some
+	Deliver Do = "deliver" // send the current wake: webhook request or wake event
+	Expire  Do = "expire"  // end the lease
+)
+
+// Step is the next action. At belongs to Wait: Unix milliseconds, 0 for none.
+type Step struct {
+	Do Do
+	At int64
+}
+
+// Next returns the next step. It depends on the replicated state, so that another process
+// can continue after a crash, and on inFlight: whether this process has sent, or is
+// sending, the current wake.
+func (s Subscription) Next(now int64, inFlight bool) Step {
+	switch {
+	case s.Phase == Idle && now < s.NextAttempt:
+		return Step{Wait, s.NextAttempt}
+	case s.Phase == Idle:
+		return Step{Do: Examine}
+	case s.Phase == Waking && !inFlight && s.NextAttempt <= now:
+		return Step{Do: Deliver}
+	case s.Deadline != 0 && s.Deadline <= now:
+		return Step{Do: Expire}
+	case s.Phase == Waking && !inFlight && (s.Deadline == 0 || s.NextAttempt < s.Deadline):
+		return Step{Wait, s.NextAttempt}
+	}
+	return Step{Wait, s.Deadline}
+}
+
+// Backoff is the delay in milliseconds before the next webhook request, after failed
+// requests in a row. The draw is uniform in [0, 1).
+func Backoff(failed int, draw float64) int64 {
+	schedule := backoff.Schedule{First: time.Second, Longest: time.Minute}
+	return backoff.Jitter(schedule.Pause(failed), draw).Milliseconds()
+}
+
+// Refusals. Each is a response of the protocol, never a failure of the server.
+var (
+	ErrInvalid       = errors.New("invalid request")
+	ErrFenced        = errors.New("wake is not the current one")
+	ErrNoPending     = errors.New("subscription has no pending work")
+	ErrInvalidOffset = errors.New("offset cannot be acknowledged")
+)
+
+// HeldError means that another worker holds the lease.
+type HeldError struct {
+	Holder     string
+	Generation uint64
+}
+
+func (e *HeldError) Error() string {
+	return fmt.Sprintf("lease of generation %d is held by %q", e.Generation, e.Holder)
 }

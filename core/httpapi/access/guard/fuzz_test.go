@@ -38,7 +38,6 @@ func FuzzNobodyLeavesAPrefix(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, target, source string) {
 		policy, store := newFixture(t, onlyChat), httpapitest.New()
-		defer store.Close()
 		store.Before = func(op string, name stream.Name) error {
 			if !inChat(name.Path()) {
 				t.Errorf("%s of %q by %q, forked from %q", op, name, target, source)

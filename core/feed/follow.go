@@ -1,0 +1,289 @@
+package feed
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cespare/xxhash/v2"
+
+	"ursula/core/stream"
+)
+
+// Key selects the changes that a follower wants. It is a hash, so it may select a few others too.
+// The two lowest bits are its kind. Keys are part of the wire format.
+type Key uint64
+
+const (
+	kindWatch  Key = iota // a stream with live readers, whose events also come over the bus
+	kindStream            // a stream
+	kindPrefix            // all names that begin with a prefix that is empty or ends with a slash
+	kindGlobal            // Deletions and everything
+	kinds
+)
+
+const (
+	// Deletions selects the deletion and the expiry of every stream.
+	Deletions = kindGlobal
+	// everything replaces the keys of a session for which the source has no room.
+	everything = kinds + kindGlobal
+)
+
+// Stream returns the key of one stream, which need not exist.
+func Stream(name stream.Name) Key { return keyOf(string(name), kindStream) }
+
+// Prefix returns a key for all streams whose name, "bucket/path", begins with prefix. Only the part
+// up to the last slash counts.
+func Prefix(prefix string) Key {
+	return keyOf(prefix[:strings.LastIndexByte(prefix, '/')+1], kindPrefix)
+}
+
+func keyOf(s string, kind Key) Key { return Key(xxhash.Sum64String(s))&^(kinds-1) | kind }
+
+// table finds who follows an event with one lookup for each segment of the name, however many keys
+// there are. Its owner locks it.
+type table[T comparable] struct {
+	byKey  map[Key][]T
+	byKind [kinds]int
+}
+
+func (t *table[T]) len() int { return t.byKind[0] + t.byKind[1] + t.byKind[2] + t.byKind[3] }
+
+func (t *table[T]) add(k Key, who T) {
+	if t.byKey == nil {
+		t.byKey = make(map[Key][]T)
+	}
+	t.byKey[k] = append(t.byKey[k], who)
+	t.byKind[k%kinds]++
+}
+
+// remove undoes one add.
+func (t *table[T]) remove(k Key, who T) {
+	if t.byKey[k] = slices.DeleteFunc(t.byKey[k], func(other T) bool { return other == who }); len(t.byKey[k]) == 0 {
+		delete(t.byKey, k)
+	}
+	t.byKind[k%kinds]--
+}
+
+// match calls found once for each key that selects e, and each of its followers.
+func (t *table[T]) match(e *stream.Event, found func(T, Key)) {
+	try := func(k Key) {
+		for _, who := range t.byKey[k] {
+			found(who, k)
+		}
+	}
+	name := string(e.Name)
+	if t.byKind[kindWatch]+t.byKind[kindStream] > 0 {
+		k := keyOf(name, kindWatch)
+		try(k)
+		try(k | kindStream)
+	}
+	if t.byKind[kindPrefix] > 0 {
+		for end := range len(name) + 1 {
+			if end == 0 || name[end-1] == '/' {
+				try(keyOf(name[:end], kindPrefix))
+			}
+		}
+	}
+	if t.byKind[kindGlobal] > 0 {
+		try(everything)
+		if e.Gone {
+			try(Deletions)
+		}
+	}
+}
+
+// Change is the state of a stream after an event. Followers do not use its data.
+type Change = stream.Event
+
+// Unknown returns a change of the stream "bucket/path" that says nothing about its state.
+func Unknown(name string) Change { return Change{Name: stream.Name(name)} }
+
+// Consumer receives the changes that a Follower selects. Its methods are called concurrently, also by
+// the goroutines that apply log entries, so they must neither block nor call the feed. A consumer
+// that has to block uses a Queue.
+type Consumer interface {
+	// Changed reports a committed state of a stream: ID, To, Closed and Gone. States may be repeated,
+	// skipped or out of order (see Supersedes), but the final one is reported, or Gap is called after
+	// it. An ID of 0 means that the state is unknown. The event is only valid during the call.
+	Changed(e *Change)
+	// Gap reports that changes may have been missed. The consumer reads what it follows again.
+	Gap()
+}
+
+// Follower is a set of keys whose changes go to a Consumer. Its methods may be called concurrently.
+//
+// To follow a prefix, call Add, then Await, then list the streams: every change is then in the
+// list, or is reported.
+type Follower struct {
+	all      *followers
+	tracker  *tracker // nil if only this node's replicas are followed
+	consumer Consumer
+	keys     map[Key]int // how often each was added; guarded by all.mu
+}
+
+// Add begins to follow keys. A key that is added twice has to be removed twice.
+func (f *Follower) Add(keys ...Key) { f.count(keys, 1) }
+
+// Remove undoes Add.
+func (f *Follower) Remove(keys ...Key) { f.count(keys, -1) }
+
+func (f *Follower) count(keys []Key, by int) {
+	for _, k := range keys {
+		if f.all.count(f, k, by) && f.tracker != nil {
+			f.tracker.want(k, by)
+		}
+	}
+}
+
+// Await returns when the nodes that can be reached know the keys added so far, or ctx ends.
+func (f *Follower) Await(ctx context.Context) {
+	if f.tracker != nil {
+		f.tracker.await(ctx)
+	}
+}
+
+// followers are the Followers of a process that have keys.
+type followers struct {
+	any    atomic.Bool
+	mu     sync.RWMutex
+	table  table[*Follower]
+	active map[*Follower]struct{}
+}
+
+// count changes how often f has added k. It fails if f removes a key that it lacks.
+func (fs *followers) count(f *Follower, k Key, by int) (ok bool) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	before := f.keys[k]
+	switch after := before + by; {
+	case after < 0:
+		return false
+	case after == 0:
+		fs.table.remove(k, f)
+		if delete(f.keys, k); len(f.keys) == 0 {
+			delete(fs.active, f)
+		}
+	case before == 0:
+		fs.table.add(k, f)
+		f.keys[k], fs.active[f] = after, struct{}{}
+	default:
+		f.keys[k] = after
+	}
+	fs.any.Store(len(fs.active) > 0)
+	return true
+}
+
+// deliver passes on changes. local says that a replica on this node has applied them.
+func (fs *followers) deliver(events []stream.Event, local bool) {
+	if !fs.any.Load() {
+		return
+	}
+	fs.mu.RLock()
+	defer fs.mu.RUnlock()
+	for i := range events {
+		fs.table.match(&events[i], func(f *Follower, _ Key) {
+			if local || f.tracker != nil {
+				f.consumer.Changed(&events[i])
+			}
+		})
+	}
+}
+
+func (fs *followers) gap() {
+	fs.mu.RLock()
+	defer fs.mu.RUnlock()
+	for f := range fs.active {
+		if f.tracker != nil {
+			f.consumer.Gap()
+		}
+	}
+}
+
+// Queue is a Consumer for a goroutine that may be slow. It holds the newest state of each changed
+// stream. When it overflows, it holds a gap instead.
+type Queue struct {
+	limit  int
+	signal chan struct{}
+
+	mu      sync.Mutex
+	changes map[stream.Name]stream.Event
+	gap     bool
+	muted   map[stream.Name]struct{}
+}
+
+// NewQueue returns an empty queue with room for so many streams.
+func NewQueue(limit int) *Queue {
+	return &Queue{
+		limit: limit, signal: make(chan struct{}, 1),
+		changes: make(map[stream.Name]stream.Event), muted: make(map[stream.Name]struct{}),
+	}
+}
+
+// Changed implements Consumer.
+func (q *Queue) Changed(e *stream.Event) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if _, muted := q.muted[e.Name]; muted || q.gap {
+		return
+	}
+	// An unknown state stays: it may be the newer one.
+	if old, ok := q.changes[e.Name]; !ok || e.ID == 0 || old.ID != 0 && Supersedes(e, &old) {
+		q.changes[e.Name] = withoutData(e)
+	}
+	q.gap = len(q.changes) > q.limit
+	signal(q.signal)
+}
+
+// Gap implements Consumer.
+func (q *Queue) Gap() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.gap = true
+	signal(q.signal)
+}
+
+// Signal receives after something was added.
+func (q *Queue) Signal() <-chan struct{} { return q.signal }
+
+// Take empties the queue. The events have no data.
+func (q *Queue) Take() (changes map[stream.Name]stream.Event, gap bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	changes, gap = q.changes, q.gap
+	q.changes, q.gap = make(map[stream.Name]stream.Event), false
+	return changes, gap
+}
+
+// Mute drops further changes of a stream, which the consumer is going to read anyway.
+func (q *Queue) Mute(name stream.Name) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.muted) < q.limit {
+		q.muted[name] = struct{}{}
+	}
+}
+
+// Unmute undoes all calls of Mute. Call it before reading a stream: the read shows what was dropped.
+func (q *Queue) Unmute() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.muted) > 0 {
+		q.muted = make(map[stream.Name]struct{})
+	}
+}
+
+// withoutData returns the state in which e leaves its stream.
+func withoutData(e *stream.Event) stream.Event {
+	return stream.Event{Name: e.Name, ID: e.ID, From: e.To, To: e.To, Closed: e.Closed, Gone: e.Gone}
+}
+
+// signal puts a token into a channel with room for one.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,223 @@
+// Package keys has the secrets of subscriptions: the Ed25519 keys that sign webhook
+// requests, and the secret of the tokens for callbacks and claims.
+//
+// They are in one record of the cluster, so that all nodes use the same, also after a
+// restart. The first use creates them by compare-and-set. Every use reads the record, so
+// a rotation applies everywhere when its commit returns.
+//
+// After a rotation the old private key is forgotten, and the old public key
+// stays published while a request that it signed may still be verified.
+//
+// The package knows only the ids of subscriptions, inside tokens.
+package keys
+
+import (
+	"context"
+	"crypto"
+	"crypto/ed25519"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"ursula/core/stream"
+)
+
+// ErrRecord means that the record cannot be read.
+var ErrRecord = errors.New("unreadable key record")
+
+// setVersion is the version of the record's format, documented in
+// docs/formats/subscription.md.
+const setVersion = 1
+
+// keySet is everything that the record holds.
+type keySet struct {
+	Version int       `json:"v"`
+	Secret  []byte    `json:"secret"` // of tokens
+	Seed    []byte    `json:"seed"`   // of the signing key in force
+	Retired []retired `json:"retired,omitempty"`
+}
+
+// retired is a key that no longer signs.
+type retired struct {
+	Public ed25519.PublicKey `json:"public"`
+	Until  int64             `json:"until"` // Unix seconds; published before it
+}
+
+func newSet(secret, seed []byte) keySet {
+	return keySet{Version: setVersion, Secret: secret, Seed: seed}
+}
+
+func decode(record []byte) (keySet, error) {
+	var s keySet
+	if err := json.Unmarshal(record, &s); err != nil {
+		return s, fmt.Errorf("%w: %w", ErrRecord, err)
+	}
+	if s.Version != setVersion || len(s.Seed) != ed25519.SeedSize || len(s.Secret) < ed25519.SeedSize {
+		return s, fmt.Errorf("%w: version %d", ErrRecord, s.Version)
+	}
+	return s, nil
+}
+
+func (s keySet) encode() ([]byte, error) { return json.Marshal(s) }
+
+// rotated returns the set with a new signing key and without outdated retired keys.
+func (s keySet) rotated(now time.Time, seed []byte) keySet {
+	kept := []retired{{s.public(), now.Add(2 * ReplayWindow).Unix()}}
+	for _, old := range s.Retired {
+		if old.Until > now.Unix() {
+			kept = append(kept, old)
+		}
+	}
+	s.Seed, s.Retired = seed, kept
+	return s
+}
+
+func (s keySet) private() ed25519.PrivateKey { return ed25519.NewKeyFromSeed(s.Seed) }
+
+func (s keySet) public() ed25519.PublicKey { return s.private().Public().(ed25519.PublicKey) }
+
+// published returns the public keys that receivers may need at now, the one in
+// force first.
+func (s keySet) published(now time.Time) jose.JSONWebKeySet {
+	set := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{webKey(s.public())}}
+	for _, old := range s.Retired {
+		if old.Until > now.Unix() {
+			set.Keys = append(set.Keys, webKey(old.Public))
+		}
+	}
+	return set
+}
+
+func webKey(public ed25519.PublicKey) jose.JSONWebKey {
+	return jose.JSONWebKey{Key: public, KeyID: keyID(public), Algorithm: string(jose.EdDSA), Use: "sig"}
+}
+
+// keyID names a key by its RFC 7638 thumbprint, so that the name says nothing
+// but the key and never changes.
+func keyID(public ed25519.PublicKey) string {
+	thumbprint, err := (&jose.JSONWebKey{Key: public}).Thumbprint(crypto.SHA256)
+	if err != nil {
+		panic("keys: an Ed25519 key always has a thumbprint: " + err.Error())
+	}
+	return "ds_" + base64.RawURLEncoding.EncodeToString(thumbprint)
+}
+
+// Home is the routing key of the record that holds the keys, and Key its name.
+const (
+	Home = "__ds/keys"
+	Key  = "__ds/keys"
+)
+
+// ReplayWindow is how long receivers are asked to accept a signature. A retired
+// key is published for twice as long, for clocks that disagree.
+const ReplayWindow = 5 * time.Minute
+
+// Records is the part of the cluster's records that keys need.
+type Metadata interface {
+	// Get returns a record and its version; version 0 means that there is none.
+	Get(ctx context.Context, home, key string) (value []byte, version uint64, err error)
+	// Commit applies a batch, or returns an error that wraps
+	// stream.ErrMetadataConflict and changes nothing.
+	Commit(ctx context.Context, home string, batch stream.MetadataBatch) error
+}
+
+// Ring gives access to the keys. It may be used concurrently.
+type Ring struct {
+	metadata Metadata
+}
+
+// NewRing returns a ring over metadata entries. It reads nothing yet.
+func NewRing(metadata Metadata) *Ring { return &Ring{metadata} }
+
+// Rotate makes a new signing key. The old ones stay published until signatures
+// made before now are outside the replay window.
+func (r *Ring) Rotate(ctx context.Context, now time.Time) error {
+	for {
+		set, version, err := r.load(ctx)
+		if err != nil {
+			return fmt.Errorf("keys: rotate: %w", err)
+		}
+		err = r.commit(ctx, set.rotated(now, newSeed()), version)
+		if !errors.Is(err, stream.ErrMetadataConflict) {
+			return err
+		}
+	}
+}
+
+// load returns the keys. It creates them if there are none.
+func (r *Ring) load(ctx context.Context) (keySet, uint64, error) {
+	for {
+		record, version, err := r.metadata.Get(ctx, Home, Key)
+		if err != nil {
+			return keySet{}, 0, fmt.Errorf("keys: read: %w", err)
+		}
+		if version != 0 {
+			set, err := decode(record)
+			return set, version, err
+		}
+		err = r.commit(ctx, newSet(newSeed(), newSeed()), 0)
+		if err != nil && !errors.Is(err, stream.ErrMetadataConflict) {
+			return keySet{}, 0, err
+		}
+	}
+}
+
+func (r *Ring) commit(ctx context.Context, set keySet, version uint64) error {
+	record, err := set.encode()
+	if err != nil {
+		return fmt.Errorf("keys: encode: %w", err)
+	}
+	err = r.metadata.Commit(ctx, Home, stream.MetadataBatch{
+		Checks: []stream.MetadataCheck{{Key: Key, Version: version}},
+		Sets:   []stream.MetadataSet{{Key: Key, Value: record}},
+	})
+	if err != nil {
+		return fmt.Errorf("keys: write: %w", err)
+	}
+	return nil
+}
+
+// newSeed returns 32 random bytes: a key's seed, or a secret.
+func newSeed() []byte {
+	seed := make([]byte, ed25519.SeedSize)
+	rand.Read(seed) // never fails: the runtime aborts instead
+	return seed
+}
+
+// Signature returns the value of the Webhook-Signature header for a request
+// body that is sent at now: the key in force signs "<Unix seconds>.<body>".
+func (r *Ring) Signature(ctx context.Context, now time.Time, body []byte) (string, error) {
+	set, _, err := r.load(ctx)
+	if err != nil {
+		return "", err
+	}
+	timestamp := strconv.FormatInt(now.Unix(), 10)
+	message := append([]byte(timestamp+"."), body...)
+	signature := base64.RawURLEncoding.EncodeToString(ed25519.Sign(set.private(), message))
+	return "t=" + timestamp + ",kid=" + keyID(set.public()) + ",ed25519=" + signature, nil
+}
+
+// KeyID returns the name of the key in force.
+func (r *Ring) KeyID(ctx context.Context) (string, error) {
+	set, _, err := r.load(ctx)
+	if err != nil {
+		return "", err
+	}
+	return keyID(set.public()), nil
+}
+
+// Public returns the keys that receivers may need at now, as the JSON Web Key
+// Set that they fetch.
+func (r *Ring) Public(ctx context.Context, now time.Time) (jose.JSONWebKeySet, error) {
+	set, _, err := r.load(ctx)
+	if err != nil {
+		return jose.JSONWebKeySet{}, err
+	}
+	return set.published(now), nil
+}

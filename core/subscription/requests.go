@@ -1,0 +1,264 @@
+package subscription
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ursula/core/stream"
+	"ursula/core/subscription/wake"
+)
+
+// Create makes a subscription, or confirms one that has the same configuration
+// (created is then false). Streams that exist are linked at their tails. The
+// base is the absolute URL of the control root, for callbacks; confirming with
+// another one replaces it. scope is the client's Scope. Errors wrap wake.ErrInvalid,
+// webhook.ErrRejected, ErrExists or ErrLimit.
+func (m *Manager) Create(ctx context.Context, id, base string, config wake.Config, scope ...string) (d Description, created bool, err error) {
+	config, err = m.admit(id, config)
+	if err != nil {
+		return d, false, err
+	}
+	for range maxConflicts {
+		created, err = m.createOrConfirm(ctx, wake.New(id, base, config, now()), config.Streams, scope)
+		if !errors.Is(err, stream.ErrMetadataConflict) {
+			break
+		}
+	}
+	if err != nil {
+		return d, false, err
+	}
+	d, err = m.Describe(ctx, id)
+	return d, created, err
+}
+
+// admit checks everything that needs no metadata entries.
+func (m *Manager) admit(id string, config wake.Config) (wake.Config, error) {
+	if err := checkID(id); err != nil {
+		return config, err
+	}
+	config, err := config.Normalise()
+	if err == nil && config.Type == wake.Webhook {
+		err = m.options.Sender.CheckURL(config.WebhookURL)
+	}
+	return config, err
+}
+
+func (m *Manager) createOrConfirm(ctx context.Context, head wake.Subscription, explicit []string, scope Scope) (created bool, err error) {
+	// Reconcile the subscription whatever the outcome: streams may be created before the
+	// commit, and an unknown outcome may have been a success.
+	defer m.changed(head.ID)
+	d, err := m.load(ctx, head.ID)
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return true, m.create(ctx, head, explicit, scope)
+	case err != nil:
+		return false, err
+	case d.head.Hash != head.Hash:
+		return false, ErrExists
+	case d.head.Base == head.Base:
+		return false, nil
+	}
+	d.head.Base = head.Base
+	return false, m.commit(ctx, d)
+}
+
+func (m *Manager) create(ctx context.Context, head wake.Subscription, explicit []string, scope Scope) error {
+	if err := m.checkRoom(ctx, scope); err != nil {
+		return err
+	}
+	d := m.blank()
+	d.read = true
+	d.set(head)
+	if err := d.linkExplicit(ctx, explicit); err != nil {
+		return err
+	}
+	// Existing streams are linked at their tails, because their past does not matter.
+	err := d.eachUnlinked(ctx, func(path string, info stream.Info) error {
+		return d.add(wake.LinkAtTail(path, false, info))
+	})
+	if err == nil {
+		err = d.checkQuota(0)
+	}
+	if err != nil {
+		return err
+	}
+	return m.commit(ctx, d)
+}
+
+// checkID admits ids that need no escaping in keys, paths and logs.
+func checkID(id string) error {
+	if id == "" || len(id) > MaxID {
+		return fmt.Errorf("%w: id must have 1 to %d bytes", wake.ErrInvalid, MaxID)
+	}
+	for _, c := range []byte(id) {
+		if c <= ' ' || c == '/' || c >= 0x7f {
+			return fmt.Errorf("%w: id must be printable ASCII without spaces and slashes", wake.ErrInvalid)
+		}
+	}
+	return nil
+}
+
+// Description is a subscription as clients see it.
+type Description struct {
+	wake.Subscription
+	Streams []wake.Link // in the order of paths
+	KeyID   string      // of the webhook signing key in force
+}
+
+// Describe returns a subscription. Errors wrap ErrNotFound.
+func (m *Manager) Describe(ctx context.Context, id string) (Description, error) {
+	d, err := m.load(ctx, id)
+	if err != nil {
+		return Description{}, err
+	}
+	links, err := d.all(ctx)
+	if err != nil {
+		return Description{}, err
+	}
+	kid, err := m.keys.KeyID(ctx)
+	return Description{Subscription: d.head, Streams: links, KeyID: kid}, err
+}
+
+// Query selects a page of subscriptions.
+type Query struct {
+	Scope  Scope
+	Prefix string // of their ids
+	After  string // id after which the page begins
+	Limit  int    // positive
+}
+
+// Select returns a page of the cluster's subscriptions in the order of their ids, and whether there are more. One that
+// exists throughout the call is listed; the groups are not read at one instant.
+func (m *Manager) Select(ctx context.Context, q Query) (found []wake.Subscription, more bool, err error) {
+	records := make(map[string][]byte)
+	err = m.metadata.ListCluster(ctx, headKey(q.narrowestPrefix()), func(key string, value []byte, _ uint64) bool {
+		if id := strings.TrimPrefix(key, headPrefix); id > q.After && q.Scope.covers(id) {
+			records[id] = value
+		}
+		return true
+	})
+	if err != nil {
+		return nil, false, wrap("list", err)
+	}
+	ids := slices.Sorted(maps.Keys(records))
+	for _, id := range ids[:min(len(ids), q.Limit)] {
+		head, err := wake.DecodeSubscription(records[id])
+		if err != nil {
+			return nil, false, wrap("list", err)
+		}
+		found = append(found, head)
+	}
+	return found, len(ids) > q.Limit, nil
+}
+
+// narrowestPrefix returns a prefix of all ids that the query selects, so that a tenant's list does not read those of others.
+func (q Query) narrowestPrefix() string {
+	if len(q.Scope) == 1 && strings.HasPrefix(strings.TrimSuffix(q.Scope[0], "*"), q.Prefix) {
+		return strings.TrimSuffix(q.Scope[0], "*")
+	}
+	return q.Prefix
+}
+
+// AddStreams links streams explicitly; those that are linked already keep their
+// cursors. Errors wrap ErrNotFound, wake.ErrInvalid or ErrLimit.
+func (m *Manager) AddStreams(ctx context.Context, id string, paths []string) error {
+	for i := range paths {
+		paths[i] = wake.NormalisePath(paths[i])
+	}
+	return m.change(ctx, id, func(d *draft) error {
+		if err := d.head.Config.CheckStreams(paths); err != nil {
+			return err
+		}
+		before := d.head.Links
+		if err := d.linkExplicit(ctx, paths); err != nil {
+			return err
+		}
+		return d.checkQuota(before)
+	})
+}
+
+// RemoveStream removes an explicit link; a link by the pattern stays. Removing
+// one that does not exist is no error. Errors wrap ErrNotFound.
+func (m *Manager) RemoveStream(ctx context.Context, id, path string) error {
+	path = wake.NormalisePath(path)
+	return m.change(ctx, id, func(d *draft) error {
+		link, ok, err := d.link(ctx, path)
+		switch {
+		case err != nil || !ok || !link.Explicit:
+			return err
+		case link.Stream != 0 && d.head.Config.Selects(path):
+			link.Explicit = false
+			d.put(link)
+		default:
+			d.drop(path)
+		}
+		return nil
+	})
+}
+
+// linkExplicit links streams at their tails; those that do not exist yet are
+// linked at their beginning.
+func (d *draft) linkExplicit(ctx context.Context, paths []string) error {
+	if err := errors.Join(d.readLinks(ctx, len(paths)), d.readTails(ctx, paths)); err != nil {
+		return err
+	}
+	for _, path := range paths {
+		link, known, err := d.link(ctx, path)
+		if err != nil {
+			return err
+		}
+		if known {
+			link.Explicit = true
+			d.put(link)
+			continue
+		}
+		info, _, err := d.tail(ctx, path)
+		if err != nil {
+			return err
+		}
+		if err := d.add(wake.LinkAtTail(path, true, info)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Delete removes a subscription and all its links in one commit. A missing subscription
+// is no error. All tokens of the subscription become invalid, even if its id is used
+// again, because wake ids are unique.
+func (m *Manager) Delete(ctx context.Context, id string) error {
+	for range maxConflicts {
+		d, err := m.load(ctx, id)
+		if errors.Is(err, ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if err = m.erase(ctx, d); !errors.Is(err, stream.ErrMetadataConflict) {
+			m.tell(func(s *scheduler) { s.entry(id).cancel() })
+			m.changed(id)
+			return err
+		}
+	}
+	return fmt.Errorf("%w: %q", ErrContended, id)
+}
+
+func (m *Manager) erase(ctx context.Context, d *draft) error {
+	links, err := d.all(ctx)
+	if err != nil {
+		return err
+	}
+	batch := stream.MetadataBatch{
+		Checks: []stream.MetadataCheck{{Key: headKey(d.head.ID), Version: d.version}},
+		Sets:   []stream.MetadataSet{{Key: headKey(d.head.ID)}},
+	}
+	for _, link := range links {
+		batch.Sets = append(batch.Sets, stream.MetadataSet{Key: linkKey(d.head.ID, link.Path)})
+	}
+	return wrap("delete", m.metadata.Commit(ctx, Home(d.head.ID), batch))
+}

@@ -1,0 +1,237 @@
+package subscription
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"ursula/core/stream"
+	"ursula/core/subscription/keys"
+	"ursula/core/subscription/wake"
+)
+
+// StreamView is a linked stream as workers see it.
+type StreamView struct {
+	Path    string `json:"path"`
+	Type    string `json:"link_type"`
+	Acked   string `json:"acked_offset"`
+	Tail    string `json:"tail_offset"`
+	Pending bool   `json:"has_pending"`
+}
+
+func present(views []wake.View) []StreamView {
+	shown := make([]StreamView, 0, len(views))
+	for _, view := range views {
+		shown = append(shown, StreamView{
+			Path: view.Path, Type: view.Type(), Pending: view.Pending(),
+			Acked: view.Acked.String(), Tail: view.Tail().String(),
+		})
+	}
+	return shown
+}
+
+// Claim is a lease that was given to a worker.
+type Claim struct {
+	WakeID     string       `json:"wake_id"`
+	Generation uint64       `json:"generation"`
+	Token      string       `json:"token"`
+	Streams    []StreamView `json:"streams"`
+	LeaseTTL   int64        `json:"lease_ttl_ms"`
+}
+
+// Claim gives the lease of a pull-wake subscription to a worker. Errors wrap
+// ErrNotFound, wake.ErrInvalid, wake.ErrNoPending or a *wake.HeldError.
+func (m *Manager) Claim(ctx context.Context, id, worker string) (Claim, error) {
+	if worker == "" || len(worker) > MaxWorker {
+		return Claim{}, fmt.Errorf("%w: worker must have 1 to %d bytes", wake.ErrInvalid, MaxWorker)
+	}
+	var claim Claim
+	var refusal error
+	err := m.change(ctx, id, func(d *draft) (err error) {
+		claim, err = m.claim(ctx, d, worker)
+		if refusal = nil; errors.Is(err, wake.ErrNoPending) {
+			refusal, err = err, nil
+			if d.head.Phase != wake.Idle { // it is over all the same, and must not keep the next one away
+				d.set(d.head.Done())
+			}
+		}
+		return err
+	})
+	return claim, errors.Join(err, refusal)
+}
+
+func (m *Manager) claim(ctx context.Context, d *draft, worker string) (Claim, error) {
+	if err := expect(d.head, wake.PullWake); err != nil {
+		return Claim{}, err
+	}
+	head, err := d.head.Claim(now(), worker, newWakeID())
+	if err != nil {
+		return Claim{}, err
+	}
+	if err := m.discover(ctx, d, m.unjudged(d.head.ID)); err != nil {
+		return Claim{}, err
+	}
+	views, err := d.views(ctx, dirty{scope: linked})
+	if err != nil {
+		return Claim{}, err
+	}
+	if _, pending := wake.FirstPending(views); !pending {
+		return Claim{}, wake.ErrNoPending
+	}
+	head.Links = d.head.Links // some may have been found or dropped
+	d.set(head)
+	token, err := m.token(ctx, head)
+	return Claim{head.WakeID, head.Generation, token, present(views), head.Config.LeaseTTL}, err
+}
+
+// unjudged returns a subscription's dirty streams, including all reports before the call.
+func (m *Manager) unjudged(id string) dirty {
+	all := dirty{scope: selected}
+	m.tell(func(s *scheduler) {
+		s.collect()
+		if e, ok := s.entries[id]; ok {
+			all = dirty{scope: linked}
+			all.merge(e.judging)
+			all.merge(e.dirty)
+		}
+	})
+	return all
+}
+
+func expect(head wake.Subscription, kind wake.Kind) error {
+	if head.Config.Type != kind {
+		return fmt.Errorf("%w: subscription is not %s", wake.ErrInvalid, kind)
+	}
+	return nil
+}
+
+// newWakeID returns an id that was never used before.
+func newWakeID() string { return "w_" + rand.Text() }
+
+// Report is a worker's message about its wake.
+type Report struct {
+	Token      string
+	WakeID     string
+	Generation uint64
+	Acks       []Ack
+	Done       bool
+}
+
+// Ack is the offset up to which a stream is processed.
+type Ack struct {
+	Stream string
+	Offset string
+}
+
+// Ack applies a pull-wake worker's acks, and extends its lease or, if it is done, ends
+// it. It returns true if another wake follows. Errors wrap ErrNotFound,
+// keys.ErrTokenInvalid, keys.ErrTokenExpired, wake.ErrFenced, wake.ErrInvalidOffset or
+// wake.ErrInvalid; none of them moves a cursor.
+func (m *Manager) Ack(ctx context.Context, id string, r Report) (nextWake bool, err error) {
+	return m.report(ctx, id, wake.PullWake, r)
+}
+
+// Callback is Ack for a webhook's endpoint.
+func (m *Manager) Callback(ctx context.Context, id string, r Report) (nextWake bool, err error) {
+	return m.report(ctx, id, wake.Webhook, r)
+}
+
+// Release ends a pull-wake worker's lease without an ack. Errors are those of
+// Ack.
+func (m *Manager) Release(ctx context.Context, id string, r Report) error {
+	_, err := m.report(ctx, id, wake.PullWake, Report{
+		Token: r.Token, WakeID: r.WakeID, Generation: r.Generation, Done: true,
+	})
+	return err
+}
+
+// report checks the token first: without one, nobody learns which subscriptions exist.
+func (m *Manager) report(ctx context.Context, id string, kind wake.Kind, r Report) (nextWake bool, err error) {
+	grant, err := m.keys.Verify(ctx, r.Token, time.Now())
+	if err != nil {
+		return false, err
+	}
+	err = m.change(ctx, id, func(d *draft) error {
+		if err := expect(d.head, kind); err != nil {
+			return err
+		}
+		if err := authorize(d.head, grant, r); err != nil {
+			return err
+		}
+		if err := d.ack(ctx, r.Acks); err != nil {
+			return err
+		}
+		if !r.Done {
+			d.set(d.head.Renew(now()))
+			return nil
+		}
+		err := finish(ctx, d)
+		nextWake = d.head.Phase == wake.Waking
+		return err
+	})
+	return nextWake, err
+}
+
+// authorize checks that the token's grant and the report belong to the current wake.
+func authorize(head wake.Subscription, grant keys.Grant, r Report) error {
+	if grant.Subscription != head.ID {
+		return keys.ErrTokenInvalid
+	}
+	if err := head.Fence(grant.Generation, grant.WakeID); err != nil {
+		return err
+	}
+	return head.Fence(r.Generation, r.WakeID)
+}
+
+// ack stages all acks.
+func (d *draft) ack(ctx context.Context, acks []Ack) error {
+	var acked dirty
+	for _, ack := range acks {
+		acked.add(wake.NormalisePath(ack.Stream))
+	}
+	if _, err := d.known(ctx, acked); err != nil {
+		return err
+	}
+	for _, ack := range acks {
+		offset, err := stream.ParseOffset(ack.Offset)
+		if err != nil {
+			return fmt.Errorf("%w: %w", wake.ErrInvalidOffset, err)
+		}
+		if err := d.ackOne(ctx, wake.NormalisePath(ack.Stream), offset); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *draft) ackOne(ctx context.Context, path string, offset stream.Offset) error {
+	link, ok, err := d.link(ctx, path)
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return fmt.Errorf("%w: %q is not a stream of the subscription", wake.ErrInvalidOffset, path)
+	}
+	info, exists, err := d.tail(ctx, path)
+	if err != nil || link.Left(info, exists) && link.Issued(offset) {
+		return err // the stream that was worked on is gone, and its cursor with it
+	}
+	view, ok := d.view(link, info, exists)
+	if !ok {
+		return fmt.Errorf("%w: %q does not exist any more", wake.ErrInvalidOffset, path)
+	}
+	acked, err := view.Ack(offset)
+	if err == nil && info.JSON && acked.Acked.Position < info.Tail {
+		err = d.streams.Check(ctx, info.Name, offset)
+	}
+	switch {
+	case errors.Is(err, stream.ErrOffset):
+		return fmt.Errorf("%w: %w", wake.ErrInvalidOffset, err)
+	case err != nil:
+		return err
+	}
+	d.put(acked)
+	return nil
+}

@@ -1,0 +1,6 @@
+package reads
+
+import "time"
+
+// Missed is a gap at a time in the past.
+func (r *Reader) Missed(at time.Time) { r.ended.forgot = at }
