@@ -17,6 +17,7 @@ type rule struct {
 
 const (
 	wiring  = "programs are wiring; nothing builds on them"
+	part    = "a part of the node declares what it needs, and does not know the node"
 	shipped = "the shipped program contains no test code"
 )
 
@@ -34,8 +35,11 @@ func rules() []rule {
 			"what is followed and by whom is for others to know"},
 		{"ursula/core/stream/ring/...", []string{"ursula/...", "os/...", "io/fs", "net/..."}, []string{"ursula/core/stream/ring/..."},
 			"the ring holds what is in memory; durability is the journal's"},
-		{"ursula/core/storage/...", []string{"ursula/..."}, []string{"ursula/core/storage/...", "ursula/core/base/..."},
-			"local storage holds bytes and does not interpret them"},
+		{"ursula/core/storage/...", []string{"ursula/..."}, []string{"ursula/core/storage/...", "ursula/core/base/...",
+			"ursula/core/node/setup", "ursula/core/node/migrate", "ursula/core/stream"},
+			"local storage holds bytes; only the data directory knows engines, the limit of groups, and its migration"},
+		{"ursula/core/storage/raftsnap/...", []string{"ursula/..."}, []string{"ursula/core/storage/...", "ursula/core/base/..."},
+			"a Raft snapshot is bytes to its store"},
 		{"ursula/core/store/...", []string{"net/...", "ursula/core/httpapi/...", "ursula/core/node/...", "ursula/core/replication/..."}, nil,
 			"nodes, edges and Lambda implement the interface to streams, and HTTP is one of its callers"},
 		{"ursula/core/storage/vfs/...", []string{"ursula/..."}, []string{"ursula/core/storage/vfs/...", "ursula/core/base/backoff"},
@@ -52,7 +56,11 @@ func rules() []rule {
 			"failover elections go by what any replica can tell"},
 		{"ursula/core/feed/...", []string{"net/...", "ursula/core/httpapi/..."}, nil,
 			"waiters are woken by events, wherever these come from"},
-		{"ursula/core/routing/...", []string{"net/..."}, nil, "placement is arithmetic on names"},
+		{"ursula/core/routing/...", []string{"net/...", "ursula/..."}, []string{"ursula/core/stream/...", "ursula/core/base/..."},
+			"readers without a node route names too, and splits reach replicas through an interface"},
+		{"ursula/core/node/replica", []string{"ursula/core/node/..."}, nil, "every part of a node reaches groups through it"},
+		{"ursula/core/node/fork", []string{"ursula/core/node/..."}, []string{"ursula/core/node/replica"}, part},
+		{"ursula/core/node/buckets", []string{"ursula/core/node/..."}, []string{"ursula/core/node/replica", "ursula/core/node/fork"}, part},
 		{"ursula/core/storage/journal/shard/...", []string{"net/http/..."}, nil, "a shard is served by HTTP and does not speak it"},
 		{"ursula/core/node/...", []string{"net/http/..."}, nil, "a node is served by HTTP and does not speak it"},
 		{"ursula/core/cold/coldobject/...", []string{"net/...", "ursula/..."}, []string{"ursula/core/cold/coldobject/...", "ursula/core/stream/..."},

@@ -15,7 +15,7 @@ func TestAForgetfulReplicaElectsNobody(t *testing.T) {
 		name := inGroup(a.Node, group, "s")
 		mustCreate(t, a.Node, creation(name, octets))
 		if leader := m.leader(group); leader != a {
-			if err := leader.Replica(group).Transfer(t.Context(), a.id); err != nil {
+			if err := leader.Host().Replica(group).Transfer(t.Context(), a.id); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -23,12 +23,12 @@ func TestAForgetfulReplicaElectsNobody(t *testing.T) {
 		m.net.Isolate(c.id)
 		m.move(group, b.id, d.id)
 		mustAppend(t, a.Node, addition(name, octets, []byte("committed")))
-		if err := b.OpenReplica(group); err != nil {
+		if err := b.Host().Open(group); err != nil {
 			t.Fatal(err)
 		}
 		m.net.Isolate(b.id, c.id)
 		time.Sleep(time.Minute)
-		if c.Leads(group) || b.Leads(group) {
+		if c.groups.Leads(group) || b.groups.Leads(group) {
 			t.Error("a majority of former members has elected a leader")
 		}
 		m.net.Heal()
@@ -43,26 +43,26 @@ func TestOneThatLeavesDoesNotAgreeToVote(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		const group = 0
 		d := m.peers[3]
-		if err := d.OpenReplica(group); err != nil {
+		if err := d.Host().Open(group); err != nil {
 			t.Fatal(err)
 		}
 		leader := m.leader(group)
-		if err := leader.Replica(group).AddLearner(t.Context(), d.id); err != nil {
+		if err := leader.Host().Replica(group).AddLearner(t.Context(), d.id); err != nil {
 			t.Fatal(err)
 		}
-		d.replica(group).leaving.Store(true)
-		if err := leader.Promote(t.Context(), group, d.id); err == nil {
+		d.groups.Get(group).Leaving.Store(true)
+		if err := leader.Host().Promote(t.Context(), group, d.id); err == nil {
 			t.Error("a node that leaves got a vote")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := d.DropReplica(ctx, group); err == nil {
+		if err := d.Host().Drop(ctx, group); err == nil {
 			t.Error("a learner may drop its replica")
 		}
-		if err := leader.Promote(t.Context(), group, d.id); err != nil {
+		if err := leader.Host().Promote(t.Context(), group, d.id); err != nil {
 			t.Errorf("a node that stays after all: %v", err)
 		}
-		if err := d.DropReplica(t.Context(), group); err == nil {
+		if err := d.Host().Drop(t.Context(), group); err == nil {
 			t.Error("a voter may drop its replica")
 		}
 	})

@@ -77,7 +77,7 @@ func (b *behind) lose() {
 		ctx, cancel := context.WithTimeout(b.t.Context(), 300*time.Millisecond)
 		go func() { _, _ = b.victim.Append(ctx, addition(b.names[i], octets, []byte("lost"))) }()
 		time.Sleep(time.Millisecond)
-		if err := b.victim.group(b.names[i]).local.AddLearner(ctx, "d"); err == nil {
+		if err := b.victim.group(b.names[i]).Raft.AddLearner(ctx, "d"); err == nil {
 			b.t.Error("a learner was added by nobody")
 		}
 		cancel()
@@ -93,7 +93,7 @@ func (b *behind) lose() {
 func (b *behind) compact(i int) {
 	b.t.Helper()
 	for _, p := range b.peers[:2] {
-		if err := p.group(b.names[i]).engine.Compact(b.t.Context()); err != nil {
+		if err := p.group(b.names[i]).Engine.Compact(b.t.Context()); err != nil {
 			b.t.Fatal(err)
 		}
 	}
@@ -126,9 +126,9 @@ func (b *behind) follow(ctx context.Context) {
 	for i := range b.names {
 		leader, _ := b.leads(b.names[i])
 		b.append(leader, i, 1, 50)
-		p, _ := leader.group(b.names[i]).local.Position()
+		p, _ := leader.group(b.names[i]).Raft.Position()
 		patient, cancel := context.WithTimeout(ctx, time.Minute)
-		err := b.victim.group(b.names[i]).local.WaitApplied(patient, p.Applied)
+		err := b.victim.group(b.names[i]).Raft.WaitApplied(patient, p.Applied)
 		cancel()
 		if err != nil && ctx.Err() == nil {
 			b.t.Errorf("%s does not follow: %v", b.names[i], err)
@@ -161,12 +161,12 @@ func (b *behind) stands() (s [2]standing) {
 func (b *behind) stand(i int) (s standing) {
 	g := b.victim.group(b.names[i])
 	var errs [5]error
-	s.term, errs[0] = g.log.GetUint64([]byte("CurrentTerm"))
-	s.voted, errs[1] = g.log.GetUint64([]byte("LastVoteTerm"))
-	vote, _ := g.log.Get([]byte("LastVoteCand"))
+	s.term, errs[0] = g.Log.GetUint64([]byte("CurrentTerm"))
+	s.voted, errs[1] = g.Log.GetUint64([]byte("LastVoteTerm"))
+	vote, _ := g.Log.Get([]byte("LastVoteCand"))
 	s.vote = string(vote)
-	s.last, errs[2] = g.log.LastIndex()
-	files, err := b.victim.disk.List(fmt.Sprintf("data/groups/%05d", g.id))
+	s.last, errs[2] = g.Log.LastIndex()
+	files, err := b.victim.disk.List(fmt.Sprintf("data/groups/%05d", g.ID))
 	errs[3] = err
 	for _, f := range files {
 		if number, ok := strings.CutSuffix(f, ".snap"); ok {

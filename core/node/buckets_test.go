@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/node/buckets"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
@@ -62,13 +63,13 @@ func TestBucketsOfACluster(t *testing.T) {
 }
 
 // dying is a node that dies when it has deleted a bucket, before it tells the groups.
-type dying struct{ registryCluster }
+type dying struct{ buckets.Cluster }
 
 func (d dying) Tell(ctx context.Context, c stream.Command) (uint64, error) {
 	if c.Gate == stream.GateGone {
 		return 0, errors.New("dead")
 	}
-	return d.registryCluster.Tell(ctx, c)
+	return d.Cluster.Tell(ctx, c)
 }
 
 // The figures of a bucket begin with it, also if no group has heard that another one of its name was deleted.
@@ -86,7 +87,7 @@ func TestFiguresOfANewBucket(t *testing.T) {
 				t.Errorf("%+v, %v", u, err)
 			}
 			mustDelete(t, n, "docs/a")
-			if err := (namespace.Registry{Cluster: dying{registryCluster{n}}}).Delete(ctx, "docs"); err != nil {
+			if err := (namespace.Registry{Cluster: dying{registryCluster(n)}}).Delete(ctx, "docs"); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)
@@ -99,4 +100,9 @@ func names(all []stream.Info) (names []stream.Name) {
 		names = append(names, i.Name)
 	}
 	return names
+}
+
+// registryCluster is the cluster as a node's registry of buckets sees it.
+func registryCluster(n *Node) buckets.Cluster {
+	return buckets.Cluster{Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Clock: n.proposer.now}
 }

@@ -20,6 +20,7 @@ import (
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup"
 	"ursula/core/replication/raftgroup/rafttest"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )
@@ -106,7 +107,7 @@ func (c *trio) options(p *peer) Options {
 	o := small(c.t, p.disk, RaftWAL)
 	o.Groups = cmp.Or(c.groups, o.Groups)
 	o.Now = func() time.Time { return time.Now().Add(time.Duration(p.skew.Load())) }
-	d, err := Claim(DirectoryOptions{FS: p.disk, Dir: o.Dir, NodeID: p.id, Engine: o.Engine, Groups: o.Groups})
+	d, err := datadir.Claim(datadir.Options{FS: p.disk, Dir: o.Dir, NodeID: p.id, Engine: o.Engine, Groups: o.Groups})
 	if err != nil {
 		c.t.Fatalf("claim %s: %v", p.id, err)
 	}
@@ -131,7 +132,7 @@ func (c *trio) options(p *peer) Options {
 		Founders: func(id uint32) []string { return place(d.Identity().Founders, id) },
 		Metadata: func(ctx context.Context, node, key string, version uint64) ([]byte, uint64, error) {
 			if n := c.peers[slices.Index(c.ids(), node)].answers.Load(); n != nil {
-				return n.NextMetadata(ctx, key, version)
+				return n.ClusterMetadata(key).NextHere(ctx, version)
 			}
 			return nil, version, group.ErrNoLeader
 		},
@@ -152,7 +153,7 @@ func (c *trio) elect(p *peer, groups int) (silent func(string)) {
 		Self: p.id, Timeout: timers.Heartbeat, Contact: timers.Contact(),
 		Replicas: func() (replicas []election.Replica) {
 			if n := p.answers.Load(); n != nil { // a test may take p.Node away while this runs
-				for _, e := range n.Replicas() {
+				for _, e := range n.Host().Replicas() {
 					replicas = append(replicas, e)
 				}
 			}
@@ -176,7 +177,7 @@ func (c *trio) start(p *peer) {
 		stop()
 		running.Wait()
 	}
-	server := forward.NewServer(p.Node)
+	server := forward.NewServer(p.Node.Peer())
 	server.Trace(p.Node.options.Tracer)
 	c.calls.Serve(p.id, server)
 }
@@ -236,7 +237,7 @@ func (c *trio) leads(name stream.Name) (leader *peer, follow []*peer) {
 	for _, p := range c.peers {
 		switch {
 		case p.Node == nil:
-		case p.group(name).engine.Leads():
+		case p.group(name).Engine.Leads():
 			leader = p
 		default:
 			follow = append(follow, p)
@@ -253,7 +254,7 @@ func (c *trio) move(name stream.Name, to *peer) {
 	c.t.Helper()
 	leader, _ := c.leads(name)
 	if leader != to {
-		if err := leader.group(name).local.Transfer(c.t.Context(), to.id); err != nil {
+		if err := leader.group(name).Raft.Transfer(c.t.Context(), to.id); err != nil {
 			c.t.Fatalf("transfer %s from %s to %s: %v", name, leader.id, to.id, err)
 		}
 	}

@@ -84,7 +84,7 @@ func TestANodeIsCutOff(t *testing.T) {
 		c.net.Heal()
 		c.ready()
 		c.wantContent("v1/a", "12")
-		if arriving := leader.arriving.Load(); arriving != 0 {
+		if arriving := leader.memory.arriving.Load(); arriving != 0 {
 			t.Errorf("%d bytes are arriving for ever", arriving)
 		}
 	})

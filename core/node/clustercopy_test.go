@@ -8,19 +8,22 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/node/fork"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
+
+const quarterChunk = fork.CopyChunk / 4
 
 // apart returns the name of a fork in the built-in bucket, and the node that then leads its group. That node
 // has no replica of the source, so each piece of the copy takes a call.
 func (c *trio) apart(source stream.Name) (fork stream.Name, leader *peer) {
 	leader = c.without(source)
 	for i := 0; ; i++ {
-		if fork = numbered(i); leader.groupOf(fork) != 0 && leader.group(fork).remote == nil {
+		if fork = numbered(i); leader.groups.GroupOf(fork) != 0 && leader.group(fork).Remote == nil {
 			for _, p := range c.peers {
-				if g := p.group(fork); p != leader && g.remote == nil && g.engine.Leads() {
-					if err := g.local.Transfer(c.t.Context(), leader.id); err != nil {
+				if g := p.group(fork); p != leader && g.Remote == nil && g.Engine.Leads() {
+					if err := g.Raft.Transfer(c.t.Context(), leader.id); err != nil {
 						c.t.Fatal(err)
 					}
 				}
@@ -34,7 +37,7 @@ func (c *trio) apart(source stream.Name) (fork stream.Name, leader *peer) {
 // A copy of several turns goes on from where it was when its group changes, and the source may be deleted meanwhile.
 func TestALongCopySurvivesChangesOfItsGroup(t *testing.T) {
 	for change, do := range map[string]func(c *trio, leader *peer, fork stream.Name){
-		"split": func(c *trio, leader *peer, fork stream.Name) { c.split(leader.groupNow(fork), true) },
+		"split": func(c *trio, leader *peer, fork stream.Name) { c.split(leader.groups.CurrentGroup(fork), true) },
 		"restart": func(c *trio, leader *peer, _ stream.Name) {
 			c.stop(leader)
 			c.start(leader)
@@ -47,20 +50,20 @@ func TestALongCopySurvivesChangesOfItsGroup(t *testing.T) {
 			}, func(t *testing.T, c *trio) {
 				createBuckets(t, c.peers[0].Node, "aaaa")
 				source := stream.Name("aaaa/doc")
-				for c.peers[0].groupOf(source) == 0 {
+				for c.peers[0].groups.GroupOf(source) == 0 {
 					source += "s"
 				}
 				fork, leader := c.apart(source)
 				n := c.without(fork).Node
 				mustCreate(t, n, creation(source, octets))
-				records := appendRecords(t, n, source, octets, slices.Repeat([]int{copyChunk / 4}, 9)...)
+				records := appendRecords(t, n, source, octets, slices.Repeat([]int{quarterChunk}, 9)...)
 				answered := make(chan error)
 				go func() {
 					_, err := n.Create(t.Context(), forking(n, fork, source, stream.CurrentTail, 0))
 					answered <- err
 				}()
 				for copied := int64(0); copied == 0; time.Sleep(10 * time.Millisecond) {
-					leader.group(fork).engine.Replica().View(func(m *stream.Machine) { copied = m.BucketUsage(fork.Bucket(), 0).Bytes })
+					leader.group(fork).View(func(m *stream.Machine) { copied = m.BucketUsage(fork.Bucket(), 0).Bytes })
 				}
 				mustDelete(t, n, source)
 				if _, err := n.Head(t.Context(), fork); !errors.Is(err, stream.ErrNotFound) {

@@ -21,15 +21,16 @@ func TestEachNamedObjectIsTold(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second) // the flush is committed, and the followers hear of it
 		g := c.peers[1].group("v1/a")
+		o := &observer{notifier: c.peers[1].host.notifier, g: g, cold: c.peers[1].store.get(g.ID)}
 		var last uint64
-		g.engine.Replica().View(func(m *stream.Machine) { last = m.LastObject() })
-		if last == 0 || g.named.Load() != last || told.Load() == 0 {
-			t.Fatalf("told of object %d, %d times; the state names %d", g.named.Load(), told.Load(), last)
+		g.View(func(m *stream.Machine) { last = m.LastObject() })
+		if last == 0 || o.cold.named.Load() != last || told.Load() == 0 {
+			t.Fatalf("told of object %d, %d times; the state names %d", o.cold.named.Load(), told.Load(), last)
 		}
 		told.Store(0)
-		g.named.Store(last - 1)
-		g.Applied(nil, 0)
-		g.Applied(nil, 0)
+		o.cold.named.Store(last - 1)
+		o.Applied(nil, 0)
+		o.Applied(nil, 0)
 		if told.Load() != 1 {
 			t.Errorf("told %d times of one more object, and none", told.Load())
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"ursula/core/node/fork"
 	"ursula/core/stream"
 )
 
@@ -37,9 +38,9 @@ func TestForksAreDrivenOnAnyNode(t *testing.T) {
 // A fork that no node could pass to another one is refused before its source's snapshot is read. In a group it would wait for ever.
 func TestAForkIsNotTooLargeForOtherNodes(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
-		source := stream.Info{Name: "v1/source", First: 1, Snapshot: &stream.Published{At: 1, Size: maxForkBytes}}
-		fork := stream.Command{Op: stream.OpCreate, Name: "v1/fork", Data: []byte("x"), Fork: &stream.Fork{}}
-		if _, err := c.peers[0].inheritSnapshot(t.Context(), &fork, &source); !errors.Is(err, stream.ErrForkSize) {
+		source := stream.Info{Name: "v1/source", First: 1, Snapshot: &stream.Published{At: 1, Size: fork.MaxBytes}}
+		create := stream.Command{Op: stream.OpCreate, Name: "v1/fork", Data: []byte("x"), Fork: &stream.Fork{}}
+		if _, err := c.peers[0].writer.resolver.InheritSnapshot(t.Context(), &create, &source); !errors.Is(err, stream.ErrForkSize) {
 			t.Error(err)
 		}
 	})

@@ -56,7 +56,7 @@ func TestAFollowerThatLagsDeniesNothing(t *testing.T) {
 // knows says whether a node's own replica has a stream.
 func knows(p *peer, name stream.Name) bool {
 	var err error
-	p.group(name).engine.Replica().View(func(m *stream.Machine) { _, err = m.Stat(name, p.now()) })
+	p.group(name).View(func(m *stream.Machine) { _, err = m.Stat(name, p.proposer.now()) })
 	return err == nil
 }
 
@@ -134,9 +134,7 @@ func TestAFollowerThatLagsGivesNoOldExpiry(t *testing.T) {
 		if !knows(followers[0], "docs/a") {
 			t.Fatal("the follower knows of the deletion already, so nothing is proved")
 		}
-		followers[0].settings.known.Store(&knownSettings{
-			buckets: map[string]namespace.Bucket{"docs": {Settings: namespace.Settings{TTL: 5}}}, replaced: make(chan struct{}),
-		})
+		followers[0].policy.Adopt(map[string]namespace.Bucket{"docs": {Settings: namespace.Settings{TTL: 5}}})
 		for _, name := range []stream.Name{"docs/a", "docs/a/b"} { // both are in one group
 			if r, err := followers[0].Create(t.Context(), creation(name, octets)); err != nil || !r.Created || r.Info.Expiry.TTL != 3600 {
 				t.Errorf("%+v, %v", r.Info, err)

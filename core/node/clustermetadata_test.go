@@ -97,7 +97,7 @@ func TestANodeWhoseReplicaLeavesSoonKnowsTheMetadata(t *testing.T) {
 		}()
 		synctest.Wait() // it waits here
 		m.replace(0, "c", "d")
-		for !slices.Equal(slices.Sorted(slices.Values(m.leader(0).Replica(0).View().Voters)), []string{"a", "b", "d"}) {
+		for !slices.Equal(slices.Sorted(slices.Values(m.leader(0).Host().Replica(0).View().Voters)), []string{"a", "b", "d"}) {
 			_, _ = m.carryOutOnce(ctx, 0)
 		}
 		err := m.peers[0].ClusterMetadata("key").Update(ctx, func([]byte) ([]byte, error) { return []byte("new"), nil })

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ursula/core/cold"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -69,7 +70,7 @@ func TestAMemberRefusesWhatIsNotItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()
 		claim := func(id string) error {
-			d, err := Claim(DirectoryOptions{FS: disk, Dir: "data", NodeID: id, Engine: RaftWAL, Groups: 4})
+			d, err := datadir.Claim(datadir.Options{FS: disk, Dir: "data", NodeID: id, Engine: RaftWAL, Groups: 4})
 			if err != nil {
 				return err
 			}
@@ -77,7 +78,7 @@ func TestAMemberRefusesWhatIsNotItsOwn(t *testing.T) {
 		}
 		o := small(t, disk, RaftWAL)
 		closeNode(t, open(t, o))
-		if err := claim("2"); !errors.Is(err, ErrMismatch) {
+		if err := claim("2"); !errors.Is(err, datadir.ErrMismatch) {
 			t.Errorf("another node's directory: %v", err)
 		}
 		names, err := disk.List("data/journal")
@@ -89,7 +90,7 @@ func TestAMemberRefusesWhatIsNotItsOwn(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := claim(DefaultNodeID); !errors.Is(err, ErrDamaged) {
+		if err := claim(DefaultNodeID); !errors.Is(err, datadir.ErrDamaged) {
 			t.Errorf("a directory without its journal: %v", err)
 		}
 	})
@@ -104,16 +105,16 @@ func TestTheLeadersBudgetHoldsForAll(t *testing.T) {
 	onTrio(t, tight, func(t *testing.T, c *trio) {
 		mustCreate(t, c.peers[0].Node, creation("v1/a", octets))
 		leader, others := c.leads("v1/a")
-		leader.arriving.Add(120 << 10) // as if others were under way
+		leader.memory.arriving.Add(120 << 10) // as if others were under way
 		_, err := others[0].Append(t.Context(), addition("v1/a", octets, make([]byte, 16<<10)))
 		if !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("append beyond the leader's budget: %v", err)
 		}
-		leader.arriving.Add(-120 << 10)
+		leader.memory.arriving.Add(-120 << 10)
 		mustAppend(t, others[0].Node, addition("v1/a", octets, filler(0, 16<<10)))
 		c.wantContent("v1/a", string(filler(0, 16<<10)))
 		for _, p := range c.peers {
-			if arriving := p.arriving.Load(); arriving != 0 {
+			if arriving := p.memory.arriving.Load(); arriving != 0 {
 				t.Errorf("node %s: %d bytes are arriving for ever", p.id, arriving)
 			}
 		}

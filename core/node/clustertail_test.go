@@ -96,7 +96,7 @@ func TestANewLeaderTellsWhatTheOldOneCommitted(t *testing.T) {
 			if all[others[0].id].has(want) || all[others[1].id].has(want) {
 				t.Fatalf("round %d: what the leader committed is known elsewhere already", round)
 			}
-			for !others[0].group(name).local.Leads() && !others[1].group(name).local.Leads() {
+			for !others[0].group(name).Raft.Leads() && !others[1].group(name).Raft.Leads() {
 				time.Sleep(time.Millisecond)
 			}
 			time.Sleep(soon)

@@ -2,33 +2,68 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 
+	"ursula/core/base/trace"
 	"ursula/core/cold"
+	"ursula/core/cold/heartbeat"
+	"ursula/core/cold/manifest"
+	"ursula/core/node/replica"
 	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
 	"ursula/core/stream"
 )
 
-// coldGroup is a group as the Flusher sees it.
-type coldGroup struct{ *nodeGroup }
+// coldGroup is a replica as the flusher sees it, with all that the node knows about it and the object store.
+type coldGroup struct {
+	g     *replica.Group
+	store *objectStore
 
-var _ cold.Group = coldGroup{}
+	objects  objectNumbers
+	ended    heartbeat.Endings
+	urgent   atomic.Bool   // a checkpoint is needed soon
+	lastTerm atomic.Uint64 // the last term in which this process was elected; 0 if none
+	named    atomic.Uint64 // the greatest object number that the cluster was told of
 
-// objectNumbers numbers the objects of a group: the term in the upper half and
-// a count in the lower. No two leaders share a term, and no process leads twice
-// in one, so that numbers are never used twice.
+	mu       sync.Mutex
+	hot      int64           // bytes that the replica takes from the budget
+	released bool            // the replica was dropped
+	traced   []trace.Context // writes that no flush has followed yet
+}
+
+// charge adds a change of the replica's memory to the budget.
+func (c *coldGroup) charge(bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.released {
+		c.hot += bytes
+		c.store.budget.Add(bytes)
+	}
+}
+
+// release returns the memory of a dropped replica to the budget, although readers may still have some of it.
+func (c *coldGroup) release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.store.budget.Add(-c.hot)
+	c.hot, c.released = 0, true
+}
+
+// objectNumbers numbers a group's objects with the term in the upper half and a counter in the lower. No two leaders
+// share a term, and no process leads twice in one, so no number is used twice.
 type objectNumbers struct {
 	mu   sync.Mutex
 	term uint64 // the last one in which this node was seen to lead
 	last uint64
 }
 
-// errOutdated refuses an object that was numbered in an earlier term: another
-// leader may have taken it for abandoned in the meantime, and deleted it.
-var errOutdated = errors.New("object belongs to an earlier term")
-
-// led notes the term in which this node leads, 0 when it does not.
+// led records a term in which this node leads, or does nothing for 0.
 func (o *objectNumbers) led(term uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -42,149 +77,247 @@ func (o *objectNumbers) next() uint64 {
 	return o.last
 }
 
+// errOutdated refuses an object from an earlier term: another leader may have deleted it as abandoned since.
+var errOutdated = errors.New("object belongs to an earlier term")
+
 // ID implements cold.Group.
-func (g coldGroup) ID() uint32 { return g.id }
+func (c *coldGroup) ID() uint32 { return c.g.ID }
 
 // Leads implements cold.Group.
-func (g coldGroup) Leads() bool { return g.Term() != 0 }
+func (c *coldGroup) Leads() bool { return c.Term() != 0 }
 
 // Term implements cold.Publishable.
-func (g coldGroup) Term() uint64 {
-	term := g.engine.Term()
-	g.objects.led(term)
+func (c *coldGroup) Term() uint64 {
+	term := c.g.Engine.Term()
+	c.objects.led(term)
 	return term
 }
 
 // NextObject implements cold.Flushable. The number is of the term that Term returned
 // last, even if that has just ended.
-func (g coldGroup) NextObject() uint64 { return g.objects.next() }
+func (c *coldGroup) NextObject() uint64 { return c.objects.next() }
 
 // Unflushed implements cold.Flushable.
-func (g coldGroup) Unflushed() (bytes int64) {
-	g.engine.Replica().View(func(m *stream.Machine) { bytes = m.Unflushed() })
+func (c *coldGroup) Unflushed() (bytes int64) {
+	c.g.View(func(m *stream.Machine) { bytes = m.Unflushed() })
 	return bytes
 }
 
 // Evict implements cold.Group.
-func (g coldGroup) Evict(most int64) (freed int64) {
-	g.engine.Replica().Maintain(func(m *stream.Machine) { freed = m.Evict(most) })
+func (c *coldGroup) Evict(most int64) (freed int64) {
+	c.g.Maintain(func(m *stream.Machine) { freed = m.Evict(most) })
 	return freed
 }
 
 // Candidates implements cold.Flushable.
-func (g coldGroup) Candidates(most int64) (chunks []cold.Chunk) {
-	g.engine.Replica().View(func(m *stream.Machine) {
-		for _, c := range m.FlushCandidates(most) {
-			chunks = append(chunks, cold.Chunk(c))
+func (c *coldGroup) Candidates(most int64) (chunks []cold.Chunk) {
+	c.g.View(func(m *stream.Machine) {
+		for _, chunk := range m.FlushCandidates(most) {
+			chunks = append(chunks, cold.Chunk(chunk))
 		}
 	})
 	return chunks
 }
 
 // Commit implements cold.Flushable.
-func (g coldGroup) Commit(ctx context.Context, f stream.Flush) error {
-	if g.engine.Term() != f.Object>>stream.ObjectTermShift {
+func (c *coldGroup) Commit(ctx context.Context, f stream.Flush) error {
+	if c.g.Engine.Term() != f.Object>>stream.ObjectTermShift {
 		return errOutdated
 	}
-	return g.carryOut(ctx, &stream.Command{Op: stream.OpFlush, Flush: &f})
+	return c.store.proposer.Do(ctx, c.g.ID, &stream.Command{Op: stream.OpFlush, Flush: &f})
 }
 
 // Garbage implements cold.Sweepable.
-func (g coldGroup) Garbage() (objects []uint64) {
-	g.engine.Replica().View(func(m *stream.Machine) { objects = m.Garbage() })
+func (c *coldGroup) Garbage() (objects []uint64) {
+	c.g.View(func(m *stream.Machine) { objects = m.Garbage() })
 	return objects
 }
 
 // Sweep implements cold.Sweepable.
-func (g coldGroup) Sweep(ctx context.Context, objects []uint64) error {
+func (c *coldGroup) Sweep(ctx context.Context, objects []uint64) error {
 	var borrowed []uint64
 	var lender uint32
-	g.engine.Replica().View(func(m *stream.Machine) { borrowed, lender = m.Borrowed(objects) })
+	c.g.View(func(m *stream.Machine) { borrowed, lender = m.Borrowed(objects) })
 	if len(borrowed) > 0 {
-		back := &stream.Command{Op: stream.OpReturn, Group: g.id, Objects: borrowed}
-		if err := g.node.at(lender).carryOut(ctx, back); err != nil {
+		back := &stream.Command{Op: stream.OpReturn, Group: c.g.ID, Objects: borrowed}
+		if err := c.store.proposer.Do(ctx, lender, back); err != nil {
 			return err
 		}
 	}
-	return g.carryOut(ctx, &stream.Command{Op: stream.OpSweep, Objects: objects})
+	return c.store.proposer.Do(ctx, c.g.ID, &stream.Command{Op: stream.OpSweep, Objects: objects})
 }
 
 // Abandoned implements cold.Sweepable. A leader that serves has applied an entry
 // of its own term, so nothing proposed in an earlier one can still commit. The
 // term is read before the state: the other way round, a replica that begins to
 // lead in between would judge by what it knew as a follower.
-func (g coldGroup) Abandoned(object uint64) bool {
-	term := g.engine.Term()
+func (c *coldGroup) Abandoned(object uint64) bool {
+	term := c.g.Engine.Term()
 	known := true
-	g.engine.Replica().View(func(m *stream.Machine) { known = m.KnowsObject(object) })
+	c.g.View(func(m *stream.Machine) { known = m.KnowsObject(object) })
 	return !known && object>>stream.ObjectTermShift < term
 }
 
 // Applied implements cold.Publishable.
-func (g coldGroup) Applied() uint64 {
-	if g.local == nil {
+func (c *coldGroup) Applied() uint64 { return applied(c.g) }
+
+func applied(g *replica.Group) uint64 {
+	if g.Raft == nil {
 		return 0 // no log, and no manifest
 	}
-	return g.local.Applied()
+	return g.Raft.Applied()
 }
 
 // Confirm implements cold.Publishable.
-func (g coldGroup) Confirm(ctx context.Context) error {
-	if err := g.engine.Confirm(ctx); err != nil {
+func (c *coldGroup) Confirm(ctx context.Context) error {
+	if err := c.g.Engine.Confirm(ctx); err != nil {
 		return err
 	}
-	if !g.engine.Leads() {
+	if !c.g.Engine.Leads() {
 		return group.ErrNoLeader
 	}
 	return nil
 }
 
 // Cut implements cold.Publishable.
-func (g coldGroup) Cut(full bool) *stream.Cut {
-	g.urgent.Store(false)
-	g.ended.BeginCut()
-	cut := g.engine.Replica().Cut(full)
-	g.ended.EndCut(cut)
+func (c *coldGroup) Cut(full bool) *stream.Cut {
+	c.urgent.Store(false)
+	c.ended.BeginCut()
+	cut := c.g.Engine.Replica().Cut(full)
+	c.ended.EndCut(cut)
 	return cut
 }
 
 // Published implements cold.Publishable.
-func (g coldGroup) Published(term, applied uint64) {
-	g.ended.Published(term, applied)
-	g.engine.Replica().Backlog().Checkpointed(applied)
+func (c *coldGroup) Published(term, applied uint64) {
+	c.ended.Published(term, applied)
+	c.g.Engine.Replica().Backlog().Checkpointed(applied)
 }
 
 // Urgent implements cold.Publishable.
-func (g coldGroup) Urgent() bool { return g.urgent.Load() }
+func (c *coldGroup) Urgent() bool { return c.urgent.Load() }
 
 // Freeze implements cold.Publishable.
-func (g coldGroup) Freeze() *stream.Snapshot { return g.engine.Replica().Freeze() }
+func (c *coldGroup) Freeze() *stream.Snapshot { return c.g.Engine.Replica().Freeze() }
 
 // Refers implements cold.Publishable.
-func (g coldGroup) Refers(object uint64) (refers bool) {
-	g.engine.Replica().View(func(m *stream.Machine) { refers = m.Refers(object) })
+func (c *coldGroup) Refers(object uint64) (refers bool) {
+	c.g.View(func(m *stream.Machine) { refers = m.Refers(object) })
 	return refers
 }
 
 // Backups implements cold.Publishable.
-func (g coldGroup) Backups() (notes []cold.BackupNote) {
-	g.engine.Replica().View(func(m *stream.Machine) { notes = cold.BackupsOf(m) })
+func (c *coldGroup) Backups() (notes []cold.BackupNote) {
+	c.g.View(func(m *stream.Machine) { notes = cold.BackupsOf(m) })
 	return notes
 }
 
 // NoteBackup implements cold.Publishable.
-func (g coldGroup) NoteBackup(ctx context.Context, n cold.BackupNote) error {
+func (c *coldGroup) NoteBackup(ctx context.Context, n cold.BackupNote) error {
 	entry := n.Entry()
 	if n.Gone {
 		entry.Value = nil
 	}
-	return g.carryOut(ctx, n.Command(entry))
+	return c.store.proposer.Do(ctx, c.g.ID, n.Command(entry))
 }
 
-func (g *nodeGroup) carryOut(ctx context.Context, c *stream.Command) error {
-	result, err := g.node.propose(ctx, g.id, c)
-	if err != nil {
-		return err
+// Lineage implements cold.Publishable. An unreadable lineage is empty, and includes no root.
+func (c *coldGroup) Lineage() manifest.Lineage {
+	l, _ := lineage(c.g)
+	return l
+}
+
+// Claimed implements cold.Publishable. It pins the span that the root now names. A failure is
+// harmless unless 64 more leaderships pass without reaching the store.
+func (c *coldGroup) Claimed(ctx context.Context, term uint64, replaced string) {
+	c.store.guard.RootClaimed(c.g.ID, term)
+	var pin *stream.Command
+	c.g.View(func(m *stream.Machine) {
+		if l, err := LineageOf(m, 0); err == nil {
+			if pinned := l.Pin(term, replaced); !slices.Equal(pinned, l) {
+				pin = setLineage(m, pinned)
+			}
+		}
+	})
+	if pin != nil {
+		_, _ = c.g.Raft.Propose(ctx, pin)
 	}
-	return result.Err
+}
+
+// recordSpan is raftgroup.Options.FirstCommand: every leadership records its span before it
+// serves. Nodes without an object store do so too, since they may get one later.
+func (c *coldGroup) recordSpan(m *stream.Machine, start raftgroup.Start) *stream.Command {
+	c.lastTerm.Store(start.Term)
+	l, err := LineageOf(m, start.Applied)
+	if err != nil {
+		c.store.log.Error("the lineage of a group is unreadable and starts anew", "group", c.g.ID, "err", err)
+		l = manifest.Lineage{}.At(start.Applied)
+	}
+	id := rand.Text()[:spanIDLength]
+	return setLineage(m, l.Extend(manifest.Span{Term: start.Term, ID: id, First: start.Index}))
+}
+
+// spanIDLength gives a span's ID 80 random bits.
+const spanIDLength = 16
+
+const lineageKey = group.LineageKey
+
+// LineageOf returns the lineage of a group's state, which has applied the commands up to a log
+// index. See manifest.Compare.
+func LineageOf(m *stream.Machine, applied uint64) (manifest.Lineage, error) {
+	value, _ := m.Metadata(lineageKey)
+	return decodeLineage(value, applied)
+}
+
+// decodeLineage reads the metadata entry. Its newest span is open, and ends at applied.
+func decodeLineage(value []byte, applied uint64) (manifest.Lineage, error) {
+	var l manifest.Lineage
+	if value != nil {
+		if err := json.Unmarshal(value, &l); err != nil {
+			return nil, fmt.Errorf("metadata entry %s: %w", lineageKey, err)
+		}
+	}
+	// A replica publishes its applied index a moment after it has applied the command.
+	return l.At(max(applied, l.Head().First)), nil
+}
+
+// setLineage returns the command that replaces the entry which m has. It leaves the group's time as it is.
+func setLineage(m *stream.Machine, l manifest.Lineage) *stream.Command {
+	value, err := json.Marshal(l)
+	if err != nil {
+		panic("node: a lineage has strings and numbers only: " + err.Error())
+	}
+	_, version := m.Metadata(lineageKey)
+	return &stream.Command{Op: stream.OpMetadata, Now: m.Time(), Metadata: &stream.MetadataBatch{
+		Checks: []stream.MetadataCheck{{Key: lineageKey, Version: version}},
+		Sets:   []stream.MetadataSet{{Key: lineageKey, Value: value}},
+	}}
+}
+
+// lineage returns the lineage of a replica. The index is read first: a later one could belong to a span that the entry
+// does not have yet.
+func lineage(g *replica.Group) (l manifest.Lineage, err error) {
+	index := applied(g)
+	g.View(func(m *stream.Machine) { l, err = LineageOf(m, index) })
+	return l, err
+}
+
+// ledGroup presents a replica to the heartbeat.
+type ledGroup struct{ *coldGroup }
+
+// Term implements heartbeat.Group. Unlike the flusher's Term, it does not affect object numbers.
+func (c ledGroup) Term() uint64 { return c.g.Engine.Term() }
+
+// View implements heartbeat.Group.
+func (c ledGroup) View(read func(*stream.Machine, int64)) {
+	c.g.View(func(m *stream.Machine) { read(m, c.g.Now()) })
+}
+
+// Endings implements heartbeat.Group.
+func (c ledGroup) Endings() *heartbeat.Endings { return &c.ended }
+
+// RequestCheckpoint implements heartbeat.Group.
+func (c ledGroup) RequestCheckpoint() {
+	c.urgent.Store(true)
+	c.store.flusher.Kick()
 }

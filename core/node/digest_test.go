@@ -25,15 +25,15 @@ func TestNodesHaveEqualDigests(t *testing.T) {
 // digest is what all nodes say of the group of a stream at the newest of their indexes.
 func (c *trio) digest(name stream.Name) [32]byte {
 	c.t.Helper()
-	id := c.peers[0].group(name).id
+	id := c.peers[0].group(name).ID
 	var newest uint64
 	for _, p := range c.peers {
-		newest = max(newest, p.Replica(id).Applied())
+		newest = max(newest, p.Host().Replica(id).Applied())
 	}
 	var sums [3][32]byte
 	for i, p := range c.peers {
 		waiting, cancel := context.WithTimeout(c.t.Context(), time.Minute)
-		d, err := p.Replica(id).Digest(c.t.Context(), waiting, newest)
+		d, err := p.Host().Replica(id).Digest(c.t.Context(), waiting, newest)
 		cancel()
 		if err != nil || d.Applied != newest {
 			c.t.Errorf("node %s: digest at %d of %d, %v", p.id, d.Applied, newest, err)

@@ -9,7 +9,9 @@ import (
 	"testing/synctest"
 
 	"ursula/core/cold"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/stream"
 )
 
 // made is a data directory that some process left behind.
@@ -18,8 +20,8 @@ func made(t *testing.T, engine Engine) *faultfs.FS {
 	disk := faultfs.New()
 	n := open(t, small(t, disk, engine))
 	mustCreate(t, n, creation("v1/a", octets))
-	for _, g := range n.replicas() {
-		if err := g.engine.Compact(t.Context()); err != nil {
+	for _, g := range n.groups.All() {
+		if err := g.Engine.Compact(t.Context()); err != nil {
 			t.Fatalf("Compact: %v", err)
 		}
 	}
@@ -35,10 +37,10 @@ func TestRefusals(t *testing.T) {
 		want   error
 		says   []string
 	}{
-		"another group count":     {func(o *Options) { o.Groups = 5 }, ErrMismatch, []string{"4 groups, not 5", "--groups"}},
-		"another engine":          {func(o *Options) { o.Engine = Memory }, ErrMismatch, []string{"raft-wal, not memory", "--data"}},
+		"another group count":     {func(o *Options) { o.Groups = 5 }, datadir.ErrMismatch, []string{"4 groups, not 5", "--groups"}},
+		"another engine":          {func(o *Options) { o.Engine = Memory }, datadir.ErrMismatch, []string{"raft-wal, not memory", "--data"}},
 		"unknown engine":          {func(o *Options) { o.Engine = "paper" }, nil, []string{`unknown engine "paper"`}},
-		"too many groups":         {func(o *Options) { o.Groups = MaxGroups + 1 }, nil, []string{"4097 groups", "4096"}},
+		"too many groups":         {func(o *Options) { o.Groups = stream.MaxGroups + 1 }, nil, []string{"4097 groups", "4096"}},
 		"watermarks out of order": {func(o *Options) { o.Watermarks = cold.Watermarks{Flush: 2, Evict: 1, Reject: 3} }, nil, []string{"2, 1, 3"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -76,7 +78,7 @@ func TestOneProcessAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()
 		n := open(t, small(t, disk, RaftWAL))
-		wantRefusal(t, small(t, disk, RaftWAL), ErrInUse, "data")
+		wantRefusal(t, small(t, disk, RaftWAL), datadir.ErrInUse, "data")
 		mustCreate(t, n, creation("v1/a", octets))
 		closeNode(t, n)
 		closeNode(t, open(t, small(t, disk, RaftWAL)))
@@ -88,7 +90,7 @@ func TestOneProcessAtATime(t *testing.T) {
 func TestADamagedIdentity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := made(t, RaftWAL)
-		want, err := readIdentity(disk, "data")
+		want, err := datadir.Inspect(disk, "data")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -99,7 +101,7 @@ func TestADamagedIdentity(t *testing.T) {
 		for at := range size {
 			for bit := range uint(8) {
 				flip(t, disk, at, bit)
-				id, err := readIdentity(disk, "data")
+				id, err := datadir.Inspect(disk, "data")
 				if err == nil && !reflect.DeepEqual(id, want) {
 					t.Errorf("byte %d, bit %d: read %+v", at, bit, id)
 				}
@@ -107,7 +109,7 @@ func TestADamagedIdentity(t *testing.T) {
 			}
 		}
 		flip(t, disk, 40, 1)
-		wantRefusal(t, small(t, disk, RaftWAL), ErrDamaged, "data/node.json", "restore it")
+		wantRefusal(t, small(t, disk, RaftWAL), datadir.ErrDamaged, "data/node.json", "restore it")
 	})
 }
 
@@ -125,7 +127,7 @@ func TestAMissingIdentity(t *testing.T) {
 		if err := disk.Remove("data/node.json"); err != nil {
 			t.Fatal(err)
 		}
-		wantRefusal(t, small(t, disk, RaftWAL), ErrDamaged, "data/node.json", "missing")
+		wantRefusal(t, small(t, disk, RaftWAL), datadir.ErrDamaged, "data/node.json", "missing")
 	})
 }
 
@@ -192,7 +194,7 @@ func TestVolatileEnginesBeginEmpty(t *testing.T) {
 // Other nodes ask whose a directory is while that is being settled. The race detector
 // sees to it that they are told the one or the other.
 func TestAnIdentityIsReadWhileItIsSettled(t *testing.T) {
-	d, err := Claim(DirectoryOptions{FS: faultfs.New(), Dir: "data", NodeID: "1", Engine: RaftWAL})
+	d, err := datadir.Claim(datadir.Options{FS: faultfs.New(), Dir: "data", NodeID: "1", Engine: RaftWAL})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,8 +7,8 @@ import (
 
 // terms are those in which the groups are led, as a member knows them.
 func terms(p *peer) (terms []uint64) {
-	for _, g := range p.replicas() {
-		terms = append(terms, g.local.CurrentTerm())
+	for _, g := range p.groups.All() {
+		terms = append(terms, g.Raft.CurrentTerm())
 	}
 	return terms
 }
@@ -37,10 +37,10 @@ func TestOneThatHearsNothingUnseatsNobody(t *testing.T) {
 			many := func(c *trio) { c.groups = 12 }
 			onTrio(t, many, func(t *testing.T, c *trio) {
 				leader, deaf := c.peers[0], c.peers[2]
-				for _, g := range leader.replicas() {
+				for _, g := range leader.groups.All() {
 					for _, p := range c.peers[1:] {
-						if p.replica(g.id).local.Leads() {
-							if err := p.replica(g.id).local.Transfer(t.Context(), leader.id); err != nil {
+						if p.groups.Get(g.ID).Raft.Leads() {
+							if err := p.groups.Get(g.ID).Raft.Transfer(t.Context(), leader.id); err != nil {
 								t.Fatal(err)
 							}
 						}

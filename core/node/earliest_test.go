@@ -28,7 +28,7 @@ func TestReadsFromTheEarliestMessage(t *testing.T) {
 		trim := func(at uint64) (info stream.Info) {
 			info, err := n.Head(ctx, name)
 			if err == nil {
-				err = n.Trim(ctx, &info, at)
+				err = n.writer.trim(ctx, &info, at)
 			}
 			if settled(); err != nil {
 				t.Fatal(err)
@@ -82,8 +82,9 @@ func TestSeeksContinueFromTheLastOne(t *testing.T) {
 		}
 		g, hinted := n.group(name), 0
 		for record := uint64(1); record < records; record += 100 {
-			f, _ := g.found(name, info.ID, stream.Seek{Number: record})
-			if mark, near := g.seekHints.near(info.ID, f, record); near && record-mark.Records == 100 {
+			var f stream.Found
+			g.View(func(m *stream.Machine) { f, _ = m.Seek(name, info.ID, stream.Seek{Number: record}) })
+			if mark, near := n.reader.hintsOf(g.ID).near(info.ID, f, record); near && record-mark.Records == 100 {
 				hinted++
 			}
 			for _, sought := range []uint64{record - 1, record, record} {

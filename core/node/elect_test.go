@@ -45,7 +45,7 @@ func TestAMemberThatComesBackUnseatsNobody(t *testing.T) {
 
 // led counts the groups that a node leads.
 func led(p *peer) (count int) {
-	for _, e := range p.Replicas() {
+	for _, e := range p.Host().Replicas() {
 		if e.Leads() {
 			count++
 		}

@@ -2,52 +2,53 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
 	"ursula/core/stream"
 )
 
-// expiry has streams expire that are due, and removes them when their grace is.
-// To clients they are gone the moment they expire; this is about their memory.
+// expiry proposes to expire streams that are due, and to remove them after their grace period. To clients a stream is
+// gone at its deadline anyway; this frees its memory.
 type expiry struct {
-	node  *Node
+	groups   *replica.Set
+	proposer *proposer
+	journal  *journals
+	removed  func(group uint32) // fork.Driver.Removed
+	grace    time.Duration      // Options.ExpiryGrace
+	now      func() time.Time
+	log      *slog.Logger
+
 	kick  chan struct{}
-	clock *clock
-	grace atomic.Int64 // for how many milliseconds expired streams are kept now
+	clock clockWatch
 
 	mu   sync.Mutex
-	next int64 // Unix milliseconds of the next look; 0 means none is planned
+	next int64 // Unix milliseconds of the next poll; 0 if none is planned
 }
 
-// expireAtOnce bounds the streams of a group that one look proposes to expire, together.
-const expireAtOnce = 1024
+const (
+	// expireAtOnce limits the streams of a group that one poll proposes to expire.
+	expireAtOnce = 1024
+	// maxExpiryPause limits the wait for a deadline: the clock may be corrected, or expired streams may have to make room.
+	maxExpiryPause = 30 * time.Second
+	// minExpiryPause lets streams with nearly the same deadline expire together.
+	minExpiryPause = 100 * time.Millisecond
+)
 
-// lookAgain is how long a look waits for a deadline at most. The clock may be corrected, or
-// what is kept for its grace may be in the way.
-const lookAgain = 30 * time.Second
-
-// lookPause is the least time between two looks for deadlines: what ends within it ends
-// together.
-const lookPause = 100 * time.Millisecond
-
-func newExpiry(n *Node) *expiry {
-	e := &expiry{node: n, kick: make(chan struct{}, 1), clock: newClock(n)}
-	e.grace.Store(n.options.ExpiryGrace.Milliseconds())
-	return e
-}
-
-// expect says that a stream with this expiry was made. It never waits.
+// expect is told that a stream with this expiry was created. It does not block.
 func (e *expiry) expect(l stream.Expiry, now int64) {
 	at := l.ExpiresAt
 	if at == 0 {
 		if l.TTL < 0 {
 			return
 		}
-		at = now + min(l.TTL, int64(lookAgain/time.Second))*1000
+		at = now + min(l.TTL, int64(maxExpiryPause/time.Second))*1000
 	}
 	e.mu.Lock()
 	sooner := e.next == 0 || at < e.next
@@ -60,7 +61,7 @@ func (e *expiry) expect(l stream.Expiry, now int64) {
 	}
 }
 
-// wake has all groups looked at. It never waits.
+// wake causes a poll. It does not block.
 func (e *expiry) wake() {
 	select {
 	case e.kick <- struct{}{}:
@@ -70,7 +71,7 @@ func (e *expiry) wake() {
 
 func (e *expiry) run(ctx context.Context) {
 	for {
-		next := e.look(ctx)
+		next := e.poll(ctx)
 		select {
 		case <-ctx.Done():
 			return
@@ -81,14 +82,13 @@ func (e *expiry) run(ctx context.Context) {
 	}
 }
 
-// until is how long to wait for a time, 0 if there is none. A deadline may lie further ahead
-// than a Duration can tell.
+// until returns how long to wait for a deadline, which is 0 if there is none, and may be too distant for a Duration.
 func (e *expiry) until(at int64) time.Duration {
 	if at == 0 {
-		return lookAgain
+		return maxExpiryPause
 	}
-	wait := min(at-e.node.now(), lookAgain.Milliseconds())
-	return max(time.Duration(wait)*time.Millisecond, lookPause)
+	wait := min(at-e.now().UnixMilli(), maxExpiryPause.Milliseconds())
+	return max(time.Duration(wait)*time.Millisecond, minExpiryPause)
 }
 
 func (e *expiry) plan(next int64) {
@@ -97,15 +97,14 @@ func (e *expiry) plan(next int64) {
 	e.next = next
 }
 
-// look expires what is due in all groups that this node leads, and returns when to look
-// again.
-func (e *expiry) look(ctx context.Context) int64 {
-	now, found := e.node.options.Now(), 0
-	changed := e.node.changed(now)
-	e.grace.Store(e.node.grace().Milliseconds())
+// poll expires what is due in the groups that this node leads, and returns the next deadline.
+func (e *expiry) poll(ctx context.Context) int64 {
+	now, found := e.now(), 0
+	changed := newestChange(e.groups, now)
+	e.adjustGrace()
 	var soonest int64
-	for _, g := range e.node.replicas() {
-		if !g.engine.Leads() {
+	for _, g := range e.groups.All() {
+		if !g.Engine.Leads() {
 			continue
 		}
 		due, next := e.expire(ctx, g, now.UnixMilli())
@@ -114,7 +113,8 @@ func (e *expiry) look(ctx context.Context) int64 {
 			soonest = next
 		}
 	}
-	e.clock.look(now, changed, found)
+	e.clock.check(now, changed, found)
+	e.clock.compare(e.groups.All())
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.next == 0 || soonest != 0 && soonest < e.next {
@@ -123,28 +123,106 @@ func (e *expiry) look(ctx context.Context) int64 {
 	return e.next
 }
 
-func (e *expiry) expire(ctx context.Context, g *nodeGroup, now int64) (found int, next int64) {
+func (e *expiry) expire(ctx context.Context, g *replica.Group, now int64) (found int, next int64) {
 	var due []stream.Name
-	g.engine.Replica().Maintain(func(m *stream.Machine) {
-		due, next = m.Due(now, e.grace.Load(), expireAtOnce)
+	g.Maintain(func(m *stream.Machine) {
+		due, next = m.Due(now, e.proposer.grace.Load(), expireAtOnce)
 	})
 	var all errgroup.Group
 	for _, name := range due {
-		all.Go(func() error { return g.carryOut(ctx, &stream.Command{Op: stream.OpExpire, Name: name}) })
+		all.Go(func() error { return e.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpExpire, Name: name}) })
 	}
 	if err := all.Wait(); err != nil {
-		e.node.options.Logger.Warn("cannot reclaim expired streams yet", "group", g.id, "error", err)
+		e.log.Warn("cannot reclaim expired streams yet", "group", g.ID, "error", err)
 	}
 	if len(due) > 0 {
-		e.node.released(g) // no event tells of the end of a grace
+		e.removed(g.ID) // the end of a grace period causes no event
 	}
 	return len(due), next
 }
 
-// grace is for how long expired streams are kept at most. They give way when room is short.
-func (n *Node) grace() time.Duration {
-	if streams, expired := n.census(); n.tooMany(streams+expired) || n.Unfit() != "" {
-		return 0
+// adjustGrace suspends the grace period while the node is short of room.
+func (e *expiry) adjustGrace() {
+	grace := e.grace
+	if streams, expired := census(e.groups); e.proposer.tooMany(streams+expired) || e.journal.pressure() != "" {
+		grace = 0
 	}
-	return n.options.ExpiryGrace
+	e.proposer.grace.Store(grace.Milliseconds())
+}
+
+const (
+	// clockJump is the smallest error of a clock that is reported.
+	clockJump = time.Minute
+	// offForLong is the downtime after which a start reports expired streams, since the clock may have jumped ahead.
+	offForLong = time.Hour
+)
+
+// clockWatch compares the node's clock with its own past and with the clocks of other nodes, and reports each jump once.
+// Expiry still goes by the clock as it is.
+type clockWatch struct {
+	log   *slog.Logger
+	began time.Time // on the monotonic clock
+	jumps atomic.Uint64
+
+	checked bool
+	lead    time.Duration   // of the clock over the time that has elapsed since began
+	behind  bool            // it was behind the newest change at the last check
+	off     map[string]bool // the nodes whose clocks differed at the last check
+}
+
+// check is given the time of the newest change, and the number of streams that were just found expired.
+func (c *clockWatch) check(now, changed time.Time, expired int) {
+	lead := now.Sub(time.UnixMilli(0)) - time.Since(c.began)
+	jump, past := lead-c.lead, now.Sub(changed)
+	c.lead = lead
+	switch {
+	case c.checked && off(jump):
+		c.report("clock jumped", "by", jump.Round(time.Second))
+	case past < -clockJump && !c.behind:
+		c.report("clock is behind the newest change", "by", -past.Round(time.Second))
+	case !c.checked && past > offForLong && expired > 0:
+		c.report("streams expired since the newest change: if the clock is wrong, correct it, and they are back",
+			"streams", expired, "since", past.Round(time.Second))
+	}
+	c.checked, c.behind = true, past < -clockJump
+}
+
+// compare examines the clocks of the groups' leaders, as of their last answers. Of one leader's answers the largest
+// difference counts, or old ones would be reported again.
+func (c *clockWatch) compare(replicas []*replica.Group) {
+	ahead := make(map[string]time.Duration)
+	for _, g := range replicas {
+		if e, ok := g.Engine.(*forward.Engine); ok {
+			if leader, by := e.Skew(); by.Abs() >= ahead[leader].Abs() {
+				ahead[leader] = by
+			}
+		}
+	}
+	for peer, by := range ahead {
+		if off(by) && !c.off[peer] {
+			c.report("another node's clock differs", "node", peer, "ahead", by.Round(time.Second))
+		}
+		c.off[peer] = off(by)
+	}
+}
+
+func off(d time.Duration) bool { return d.Abs() > clockJump }
+
+func (c *clockWatch) report(what string, how ...any) {
+	c.jumps.Add(1)
+	c.log.Warn(what, how...)
+}
+
+// newestChange returns the time of the newest change in the groups that the node leads, or now if there is none.
+func newestChange(groups *replica.Set, now time.Time) time.Time {
+	var newest int64
+	for _, g := range groups.All() {
+		if g.Engine.Leads() {
+			g.View(func(m *stream.Machine) { newest = max(newest, m.Time()) })
+		}
+	}
+	if newest == 0 {
+		return now
+	}
+	return time.UnixMilli(newest)
 }

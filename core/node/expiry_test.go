@@ -22,7 +22,7 @@ func TestExpiredStreamsAreReclaimed(t *testing.T) {
 			c := creation(stream.Name(fmt.Sprintf("v1/%d", i)), octets)
 			c.Data, c.Expiry = []byte("data"), stream.Expiry{TTL: 10}
 			if i%2 == 1 {
-				c.Expiry = stream.Expiry{ExpiresAt: n.now() + 20_000}
+				c.Expiry = stream.Expiry{ExpiresAt: n.proposer.now() + 20_000}
 			}
 			mustCreate(t, n, c)
 		}

@@ -14,7 +14,7 @@ import (
 // back for the little room that it gained by that.
 func TestFitnessHasTwoMarks(t *testing.T) {
 	full := errors.New("full")
-	f := fitness{room: Room{Low: 100 << 20, High: 200 << 20}}
+	f := journals{room: Room{Low: 100 << 20, High: 200 << 20}}
 	for i, step := range []struct {
 		refused error
 		free    int64 // MiB
@@ -50,7 +50,7 @@ func TestANodeOnANearlyFullDiskIsUnfit(t *testing.T) {
 			{-1, ""}, {low, ""}, {low - 1, "the disk has"}, {2*low - 1, "the disk has"}, {2 * low, ""},
 		} {
 			disk.SetFree(step.free)
-			if got := n.Unfit(); got != step.want && (step.want == "" || !strings.HasPrefix(got, step.want)) {
+			if got := n.Host().Unfit(); got != step.want && (step.want == "" || !strings.HasPrefix(got, step.want)) {
 				t.Errorf("%d bytes free: %q, want %q", step.free, got, step.want)
 			}
 		}

@@ -209,10 +209,10 @@ func TestACreateMeetsAForkInTheMaking(t *testing.T) {
 		settled()
 		c := forking(n, fork, source, 0, 0)
 		c.Op = stream.OpCreate
-		if _, err := n.resolveFork(t.Context(), c); err != nil {
+		if _, err := n.writer.resolver.Resolve(t.Context(), c); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := n.group(fork).propose(t.Context(), c); err != nil || r.Pending == nil {
+		if r, err := n.proposer.Propose(t.Context(), n.groups.GroupOf(fork), c); err != nil || r.Pending == nil {
 			t.Fatalf("begin a fork: %+v, %v", r, err)
 		}
 		if _, err := n.Create(t.Context(), creation(fork, octets)); !errors.Is(err, stream.ErrExists) {
@@ -263,12 +263,12 @@ func TestAnExpiredForkThatIsReplaced(t *testing.T) {
 		source, fork := inGroup(n, 0, "source"), inGroup(n, 1, "fork")
 		mustCreate(t, n, creation(source, octets))
 		c := forking(n, fork, source, 0, 0)
-		c.Expiry = stream.Expiry{ExpiresAt: n.now() + 5000}
+		c.Expiry = stream.Expiry{ExpiresAt: n.proposer.now() + 5000}
 		mustCreate(t, n, c)
 		mustDelete(t, n, source)
 		settled()
-		later := &stream.Command{Op: stream.OpCreate, Name: fork, Expiry: stream.Forever(), Now: n.now() + 10_000}
-		if r, err := n.group(fork).engine.Propose(t.Context(), later); err != nil || !r.Created {
+		later := &stream.Command{Op: stream.OpCreate, Name: fork, Expiry: stream.Forever(), Now: n.proposer.now() + 10_000}
+		if r, err := n.group(fork).Engine.Propose(t.Context(), later); err != nil || !r.Created {
 			t.Fatalf("create anew: %+v, %v", r, err)
 		}
 		settled()

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/node/fork"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
@@ -74,9 +75,9 @@ func TestAForkAcrossBucketsGetsItsOwnCopy(t *testing.T) {
 		trimmed     int // records
 	}{
 		{octets, "bbbb/fork", nil, 0},
-		{octets, "bbbb/key/fork", []int{5, copyChunk / 2, copyChunk, 1, 7, 9}, 0},
+		{octets, "bbbb/key/fork", []int{5, fork.CopyChunk / 2, fork.CopyChunk, 1, 7, 9}, 0},
 		{octets, "v1/a/fork", []int{5, 6, 7, 8}, 2},
-		{jsonType, "v1/fork", []int{5, copyChunk / 2, copyChunk, 1, 7, 9}, 0},
+		{jsonType, "v1/fork", []int{5, fork.CopyChunk / 2, fork.CopyChunk, 1, 7, 9}, 0},
 		{jsonType, "bbbb/fork", []int{5, 6, 7, 8}, 2},
 	} {
 		t.Run(fmt.Sprint(tc), func(t *testing.T) {
@@ -90,7 +91,7 @@ func TestAForkAcrossBucketsGetsItsOwnCopy(t *testing.T) {
 				mustCreate(t, n, forking(n, "aaaa/doc", "aaaa/root", stream.CurrentTail, 0))
 				first := uint64(len(strings.Join(records[:tc.trimmed], "")))
 				source, _ := n.Head(t.Context(), "aaaa/doc")
-				if err := n.Trim(t.Context(), &source, first); first > 0 && err != nil {
+				if err := n.writer.trim(t.Context(), &source, first); first > 0 && err != nil {
 					t.Fatal(err)
 				}
 				records = records[tc.trimmed:]
@@ -124,7 +125,7 @@ func TestAForkAcrossBucketsGetsItsOwnCopy(t *testing.T) {
 					if fork.JSON && (err != nil || at != second) {
 						t.Errorf("the second record is at %d, %v; want %d", at, err, second)
 					}
-					if err := n.Trim(t.Context(), &fork, second); err != nil {
+					if err := n.writer.trim(t.Context(), &fork, second); err != nil {
 						t.Fatal(err)
 					}
 					wantStored(t, n, tc.fork.Bucket(), 1, len(strings.Join(records[1:], "")))
@@ -240,7 +241,7 @@ func TestEarlierForksAreDetachedFromADeletedBucket(t *testing.T) {
 				wantUnused(t, n, "aaaa")
 				mustCreate(t, n, creation("aaaa/doc", octets))
 				wantStored(t, n, "v1", 1, len(content)+3)
-				c.split(c.peers[0].groupNow("v1/fork"), false)
+				c.split(c.peers[0].groups.CurrentGroup("v1/fork"), false)
 				for _, name := range []stream.Name{"docs/fork", "docs/leaf", "v1/fork"} {
 					c.wantContent(name, content+"own")
 				}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ursula/core/cold"
+	"ursula/core/node/replica"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/objstore/observed"
 	"ursula/core/routing"
@@ -54,7 +55,7 @@ type countedObjects struct {
 
 func (o countedObjects) Close() { o.of.Close() }
 
-func coldReads(n *Node) int64 { return n.objects.(countedObjects).Stats()[observed.Get].Count }
+func coldReads(n *Node) int64 { return n.store.objects.(countedObjects).Stats()[observed.Get].Count }
 
 func open(t *testing.T, o Options) *Node {
 	t.Helper()
@@ -138,11 +139,14 @@ func forking(n *Node, name, source stream.Name, requested, sub uint64) *stream.C
 	}
 }
 
+// group returns what requests for a stream go through.
+func (n *Node) group(name stream.Name) *replica.Group { return n.groups.At(n.groups.GroupOf(name)) }
+
 // offset is a position of a stream as this node knows it.
 func offset(n *Node, name stream.Name, position uint64) (o stream.Offset) {
 	info, err := stream.Info{}, stream.ErrMoved
-	if g := n.group(name); g.remote == nil {
-		g.engine.Replica().View(func(m *stream.Machine) { info, err = m.Stat(name, n.now()) })
+	if g := n.group(name); g.Remote == nil {
+		g.View(func(m *stream.Machine) { info, err = m.Stat(name, n.proposer.now()) })
 	}
 	if errors.Is(err, stream.ErrMoved) {
 		info, _ = n.Head(context.Background(), name)
@@ -192,7 +196,7 @@ func wantContent(t *testing.T, n *Node, name stream.Name, want string) {
 
 // inGroup returns a name with the prefix that lies in a group, before any split.
 func inGroup(n *Node, group uint32, prefix string) stream.Name {
-	slots := routing.NewMap(uint32(n.id.Groups))
+	slots := routing.NewMap(uint32(n.groups.Map().Initial()))
 	for i := 0; ; i++ {
 		if name := stream.Name(fmt.Sprintf("v1/%s%d", prefix, i)); slots.Group(name) == group {
 			return name
@@ -214,20 +218,20 @@ func filler(seed, n int) []byte {
 func wantEmpty(t *testing.T, n *Node) {
 	t.Helper()
 	settled()
-	for _, g := range n.replicas() {
-		g.engine.Replica().View(func(m *stream.Machine) {
+	for _, g := range n.groups.All() {
+		g.View(func(m *stream.Machine) {
 			if u := m.Usage(); u != (stream.Usage{}) || m.Unsettled() || len(m.Garbage()) > 0 {
-				t.Errorf("group %d still has %+v, unsettled %v, garbage %v", g.id, u, m.Unsettled(), m.Garbage())
+				t.Errorf("group %d still has %+v, unsettled %v, garbage %v", g.ID, u, m.Unsettled(), m.Garbage())
 			}
 		})
 	}
-	for object, err := range n.objects.List(t.Context(), "") {
+	for object, err := range n.store.objects.List(t.Context(), "") {
 		t.Errorf("left in the cold store: %s, %v", object.Key, err)
 	}
-	if hot := n.budget.Hot(); hot != 0 {
+	if hot := n.store.budget.Hot(); hot != 0 {
 		t.Errorf("%d hot bytes are accounted for", hot)
 	}
-	if arriving := n.arriving.Load(); arriving != 0 {
+	if arriving := n.memory.arriving.Load(); arriving != 0 {
 		t.Errorf("%d arriving bytes are accounted for", arriving)
 	}
 }

@@ -27,7 +27,7 @@ func (c *trio) inOneBucket() (s shared, nodes map[string]*atomic.Pointer[Node]) 
 			}
 			found := map[uint32]manifest.GroupStatus(nil)
 			if n := nodes[member].Load(); n != nil {
-				found = n.cold.Heartbeat.Statuses(ctx)
+				found = n.Cold().Heartbeat.Statuses(ctx)
 			}
 			return found, c.net.Carry(ctx, member, self)
 		}
@@ -57,15 +57,15 @@ func TestTheLeaderOfGroup0IsCutOff(t *testing.T) {
 		}
 		var leader *peer
 		for _, p := range c.peers {
-			if p.replica(0).engine.Leads() {
+			if p.groups.Get(0).Engine.Leads() {
 				leader = p
 			}
 		}
 		c.net.Isolate(leader.id)
-		if !leader.replica(0).leads.Load() {
+		if !leader.groups.Get(0).Leads() {
 			t.Fatal("the leader knows already")
 		}
-		if found := leader.cold.Heartbeat.Statuses(t.Context()); len(found) > 0 {
+		if found := leader.Cold().Heartbeat.Statuses(t.Context()); len(found) > 0 {
 			t.Errorf("a leader without followers confirms %v", found)
 		}
 		var after *manifest.Heartbeat
@@ -101,7 +101,7 @@ func TestEachLeaderOfGroup0WritesTheHeartbeat(t *testing.T) {
 			}
 			before = h.Term
 			for _, p := range c.peers {
-				if p.replica(0).engine.Leads() {
+				if p.groups.Get(0).Engine.Leads() {
 					c.net.Isolate(p.id)
 					time.Sleep(time.Minute)
 					c.net.Heal()
@@ -139,7 +139,7 @@ func TestEachNodeTellsOfCuts(t *testing.T) {
 		mustCreate(t, c.peers[0].Node, command)
 		time.Sleep(6 * time.Minute) // the bucket has it
 		for _, p := range c.peers {
-			if p.replica(p.groupOf(name)).engine.Leads() {
+			if p.groups.Get(p.groups.GroupOf(name)).Engine.Leads() {
 				continue
 			}
 			if err := cmp.Or(publish(t.Context(), p.Node, name, 6, "state"), trim(t.Context(), p.Node, name, 6)); err != nil {
@@ -149,7 +149,7 @@ func TestEachNodeTellsOfCuts(t *testing.T) {
 		}
 		time.Sleep(manifest.HeartbeatEvery + time.Second)
 		h, _ := heartbeatIn(t, s)
-		if listed := h.Groups[c.peers[0].groupOf(name)].Ended; len(listed) != 1 || listed[0].Name != string(name) || !listed[0].Again {
+		if listed := h.Groups[c.peers[0].groups.GroupOf(name)].Ended; len(listed) != 1 || listed[0].Name != string(name) || !listed[0].Again {
 			t.Errorf("the heartbeat lists %+v", listed)
 		}
 	})

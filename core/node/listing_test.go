@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ursula/core/cold"
+	"ursula/core/node/buckets"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )
@@ -38,12 +39,12 @@ func spreadName(_ *Node, i int) stream.Name { return stream.Name(fmt.Sprintf("v1
 // listAll lists page by page, and counts the streams that the groups have sent.
 func listAll(tb testing.TB, n *Node, limit int) (all []stream.Name, received int) {
 	for after, more := stream.Name(""), true; more; after = all[len(all)-1] {
-		l := newListing(n, "v1/", after, limit)
-		found, again, err := l.run(tb.Context())
+		l := buckets.NewListing(n.groups, "v1/", after, limit)
+		found, again, err := l.Run(tb.Context())
 		if err != nil || again && len(found) != limit {
 			tb.Fatalf("%d streams after %q, %v", len(found), after, err)
 		}
-		all, more, received = append(all, names(found)...), again, received+l.received
+		all, more, received = append(all, names(found)...), again, received+l.Received
 	}
 	return all, received
 }
@@ -52,7 +53,7 @@ func listAll(tb testing.TB, n *Node, limit int) (all []stream.Name, received int
 func TestAFullListingIsLinear(t *testing.T) {
 	inRuns := func(n *Node, i int) stream.Name {
 		for try := 0; ; try++ {
-			if name := stream.Name(fmt.Sprintf("v1/s%06d-%d", i, try)); n.groupOf(name) == uint32(i/700%32) {
+			if name := stream.Name(fmt.Sprintf("v1/s%06d-%d", i, try)); n.groups.GroupOf(name) == uint32(i/700%32) {
 				return name
 			}
 		}

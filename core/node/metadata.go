@@ -3,213 +3,118 @@ package node
 import (
 	"context"
 	"errors"
-	"slices"
-	"sync"
+	"time"
 
-	"ursula/core/replication/forward"
-	"ursula/core/store"
+	"ursula/core/base/backoff"
+	"ursula/core/node/replica"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
-	"ursula/core/subscription"
 )
 
-// Metadata returns the node's metadata entries, as subscriptions keep their state in.
-func (n *Node) Metadata() subscription.Metadata { return metadata{n} }
-
-// Streams returns the built-in bucket's streams as subscriptions see them.
-func (n *Node) Streams() subscription.Streams { return streams{n} }
-
-type metadata struct{ node *Node }
-
-// Get implements subscription.Metadata.
-func (r metadata) Get(ctx context.Context, home, key string) (value []byte, version uint64, err error) {
-	e, err := r.node.metadataEntry(ctx, r.node.homeOf(home), home, key)
-	return e.Value, e.Version, err
+// ClusterMetadata is a metadata entry of group 0: a value that all nodes of the cluster share.
+type ClusterMetadata struct {
+	groups   *replica.Set
+	proposer *proposer
+	cluster  *Cluster
+	key      string
 }
 
-// metadataEntry returns one metadata entry of a group, linearizably.
-func (n *Node) metadataEntry(ctx context.Context, id uint32, home, key string) (forward.Entry, error) {
-	return find(ctx, n, id, func(g *nodeGroup) (e forward.Entry, err error) {
-		if g.remote != nil {
-			e.Value, e.Version, err = g.remoteMetadata(ctx, home, key)
-			return e, err
+const (
+	metadataWait    = 2 * time.Second        // until a replica answers that nothing has changed: it may have left the group
+	metadataTimeout = 12 * time.Second       // for the answer of another node: earlier versions wait for 10 s
+	metadataPause   = 250 * time.Millisecond // after a failure
+)
+
+// Next waits until the entry has a later version than the given one, on a local replica or on another node. Version 0
+// means no value. It fails only when ctx ends.
+func (r ClusterMetadata) Next(ctx context.Context, version uint64) (value []byte, now uint64, err error) {
+	for asked, failed := 0, 0; ; asked++ {
+		if r.here() {
+			value, now, err = r.NextHere(ctx, version)
+		} else {
+			value, now, err = r.nextElsewhere(ctx, version, asked, failed)
 		}
-		if err := g.confirm(ctx); err != nil {
-			return e, unavailable(err)
-		}
-		g.engine.Replica().View(func(m *stream.Machine) {
-			err = m.CheckHome(home)
-			e.Value, e.Version = m.Metadata(key)
-		})
-		return e, err
-	})
-}
-
-// List implements subscription.Metadata.
-func (r metadata) List(ctx context.Context, home, prefix string, visit subscription.Visit) error {
-	_, err := r.list(ctx, r.node.homeOf(home), home, prefix, visit)
-	return err
-}
-
-// Term implements subscription.Metadata.
-func (r metadata) Term(home string) uint64 { return r.node.term(r.node.homeNow(home)) }
-
-// ListAll implements subscription.Metadata.
-func (r metadata) ListAll(ctx context.Context, prefix string, visit subscription.Visit) error {
-	for _, g := range r.node.replicas() {
-		if !g.engine.Leads() {
-			continue
-		}
-		if more, err := r.list(ctx, g.id, "", prefix, visit); !more || err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Commit implements subscription.Metadata.
-func (r metadata) Commit(ctx context.Context, home string, batch stream.MetadataBatch) error {
-	err := r.node.at(r.node.homeOf(home)).carryOut(ctx, &stream.Command{Op: stream.OpMetadata, Metadata: &batch})
-	return unavailable(err)
-}
-
-// list copies what it finds before it calls visit, which may take its time.
-func (r metadata) list(ctx context.Context, group uint32, home, prefix string, visit subscription.Visit) (more bool, err error) {
-	found, err := r.node.listMetadata(ctx, group, home, prefix)
-	for _, f := range found {
-		if !visit(f.Key, f.Value, f.Version) {
-			return false, nil
-		}
-	}
-	return true, err
-}
-
-type streams struct{ node *Node }
-
-// eachAtOnce bounds how many streams are looked at under one lock.
-const eachAtOnce = 256
-
-// Tails implements subscription.Streams. Each group is confirmed once, for all of its
-// streams.
-func (s streams) Tails(ctx context.Context, names []stream.Name) ([]stream.Info, error) {
-	infos := make([]stream.Info, len(names))
-	places := make(map[uint32][]int)
-	for i, name := range names {
-		id := s.node.groupOf(name)
-		places[id] = append(places[id], i)
-	}
-	for id, at := range places {
-		ask, err := through(s.node, id, func(g *nodeGroup) ([]int, error) { return g.tails(ctx, at, names, infos) })
-		if err == nil {
-			err = s.ask(ctx, ask, names, infos)
+		if err == nil && now > version {
+			return value, now, nil
 		}
 		if err != nil {
-			return nil, err
+			failed++
+			_ = backoff.Sleep(ctx, metadataPause)
 		}
-	}
-	return infos, nil
-}
-
-// tails looks at some streams in the replica here, and returns those for which the leader must be asked.
-func (g *nodeGroup) tails(ctx context.Context, at []int, names []stream.Name, infos []stream.Info) (ask []int, err error) {
-	if g.remote != nil {
-		return at, nil
-	}
-	if err := g.confirm(ctx); err != nil {
-		return nil, unavailable(err)
-	}
-	for some := range slices.Chunk(at, eachAtOnce) {
-		ask = append(ask, g.stat(some, names, infos)...)
-	}
-	return ask, nil
-}
-
-func (s streams) ask(ctx context.Context, at []int, names []stream.Name, infos []stream.Info) error {
-	for _, i := range at {
-		info, err := s.node.Head(ctx, names[i])
-		if err != nil && !errors.Is(err, stream.ErrNotFound) && !errors.Is(err, stream.ErrGone) {
-			return err
+		if ctx.Err() != nil {
+			return nil, version, context.Cause(ctx)
 		}
-		infos[i] = info
-	}
-	return nil
-}
-
-// stat looks at some of the streams, and returns those that are to be expired before anybody
-// is told of them, or are in another group.
-func (g *nodeGroup) stat(at []int, names []stream.Name, infos []stream.Info) (ask []int) {
-	now := g.now()
-	g.engine.Replica().View(func(m *stream.Machine) {
-		for _, i := range at {
-			var err error
-			if infos[i], err = m.Stat(names[i], now); m.NeedsExpire(names[i], now) || errors.Is(err, stream.ErrMoved) {
-				ask = append(ask, i)
-			}
-		}
-	})
-	return ask
-}
-
-// Each implements subscription.Streams.
-func (s streams) Each(ctx context.Context, prefix string, visit func(stream.Info) bool) error {
-	var mu sync.Mutex
-	over := false
-	one := func(info stream.Info) bool {
-		mu.Lock()
-		defer mu.Unlock()
-		over = over || !visit(info)
-		return !over
-	}
-	return s.node.forAll(ctx, func(ctx context.Context, id uint32) error {
-		return s.eachOf(ctx, id, stream.DefaultBucket+"/"+prefix, one)
-	})
-}
-
-// eachOf visits the streams of a group, and then those of the groups that it has given slots to by the end: they have the
-// streams that its list lacks.
-func (s streams) eachOf(ctx context.Context, id uint32, prefix string, visit func(stream.Info) bool) error {
-	for first := stream.Name(prefix); ; {
-		listed, err := s.node.listStreams(ctx, id, prefix, first)
-		if err != nil {
-			return err
-		}
-		found := listed.Streams
-		for _, info := range found {
-			if !visit(info) {
-				return nil
-			}
-		}
-		if len(found) < eachAtOnce {
-			return s.eachGiven(ctx, id, listed.Given, prefix, visit)
-		}
-		first = found[len(found)-1].Name + "\x00"
 	}
 }
 
-func (s streams) eachGiven(ctx context.Context, from uint32, given []uint32, prefix string, visit func(stream.Info) bool) error {
-	for _, to := range given {
-		if _, err := s.node.follow(ctx, from, to); err != nil {
-			return err
+// here reports whether the local replica hears of changes. One that was removed while the node was away has no leader.
+func (r ClusterMetadata) here() bool {
+	g := r.groups.At(replica.MetadataGroup)
+	if g.Remote != nil {
+		return false
+	}
+	leader, _ := g.Raft.Leader()
+	return leader != ""
+}
+
+// nextElsewhere asks the nodes in turn, because any of them may be cut off. If all known replicas have failed, the group
+// may have moved, so it asks all members.
+func (r ClusterMetadata) nextElsewhere(ctx context.Context, version uint64, asked, failed int) (value []byte, now uint64, err error) {
+	others := r.groups.Others(replica.MetadataGroup)
+	if failed >= len(others) {
+		others = r.cluster.Peers()
+	}
+	if len(others) == 0 {
+		return nil, version, group.ErrNoLeader
+	}
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	return r.cluster.Metadata(ctx, others[asked%len(others)], r.key, version)
+}
+
+// NextHere answers another node's Next from the local replica. If nothing changes for some seconds, it returns the
+// current version.
+func (r ClusterMetadata) NextHere(ctx context.Context, version uint64) (value []byte, now uint64, err error) {
+	g := r.groups.At(replica.MetadataGroup)
+	if g.Remote != nil {
+		return nil, version, group.ErrNoLeader
+	}
+	waiting, cancel := context.WithTimeout(ctx, metadataWait)
+	defer cancel()
+	for {
+		applied := g.Raft.Applied() // before the value: what is applied later ends the wait
+		g.View(func(m *stream.Machine) { value, now = m.Metadata(r.key) })
+		if now > version || waiting.Err() != nil {
+			return value, now, nil
 		}
-		if err := s.eachOf(ctx, to, prefix, visit); err != nil {
+		if err := g.Raft.WaitApplied(waiting, applied+1); err != nil && waiting.Err() == nil {
+			return nil, version, err
+		}
+	}
+}
+
+// Update reads the value linearizably and replaces it by what change returns, and starts over if another node was faster.
+// change gets nil if there is no value, and returns nil to leave the value as it is.
+func (r ClusterMetadata) Update(ctx context.Context, change func(value []byte) ([]byte, error)) error {
+	for {
+		err := r.update(ctx, change)
+		if !errors.Is(err, stream.ErrMetadataConflict) {
 			return err
 		}
 	}
-	return nil
 }
 
-// Check implements subscription.Streams.
-func (s streams) Check(ctx context.Context, name stream.Name, offset stream.Offset) error {
-	page, err := s.node.Read(ctx, name, store.ReadRequest{From: offset, Max: stream.MaxOffset})
-	page.Release()
-	return err
-}
-
-// Append implements subscription.Streams.
-func (s streams) Append(ctx context.Context, name stream.Name, message []byte) error {
-	framed, err := stream.FrameJSON(nil, message, false)
+func (r ClusterMetadata) update(ctx context.Context, change func(value []byte) ([]byte, error)) error {
+	before, err := r.groups.Entry(ctx, replica.MetadataGroup, "", r.key)
 	if err != nil {
 		return err
 	}
-	_, err = s.node.Append(ctx, &stream.Command{Name: name, ContentType: "application/json", Data: framed})
-	return err
+	after, err := change(before.Value)
+	if err != nil || after == nil {
+		return err
+	}
+	return replica.Unavailable(r.proposer.Do(ctx, replica.MetadataGroup, &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
+		Checks: []stream.MetadataCheck{{Key: r.key, Version: before.Version}},
+		Sets:   []stream.MetadataSet{{Key: r.key, Value: after}},
+	}}))
 }

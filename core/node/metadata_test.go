@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/node/replica"
 	"ursula/core/stream"
 )
 
@@ -14,14 +15,14 @@ import (
 // under one lock.
 func TestStreamsByPrefix(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, n *Node) {
-		for i := range 6 * eachAtOnce {
+		for i := range 6 * replica.MaxListed {
 			c := creation(stream.Name(fmt.Sprint("v1/room/0/", i)), octets)
 			c.Expiry = stream.Expiry{TTL: 600}
 			mustCreate(t, n, c)
 		}
 		time.Sleep(clusterPause) // they are kept for a while, in case the clock is wrong
 		want := make(map[string]int)
-		for i := range 3 * eachAtOnce {
+		for i := range 3 * replica.MaxListed {
 			path := fmt.Sprint("room/", i)
 			want[path] = 1
 			mustCreate(t, n, creation(stream.Name("v1/"+path), octets))

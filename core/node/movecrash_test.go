@@ -35,7 +35,7 @@ type promise struct {
 }
 
 func promised(n *Node, group uint32) (p promise) {
-	log := n.logs.Log(group)
+	log := n.journal.logs.Log(group)
 	p.term, _ = log.GetUint64([]byte("CurrentTerm"))
 	p.voted, _ = log.GetUint64([]byte("LastVoteTerm"))
 	vote, _ := log.Get([]byte("LastVoteCand"))
@@ -93,7 +93,7 @@ func (m *moving) crashInMove(victim, step int) bool {
 	w := &steady{moving: m, name: name, through: m.peers[4].Node} // which has no replica, and no accident
 	w.write(10, 4000)
 	for _, p := range m.peers[:3] {
-		if err := p.group(name).engine.Compact(m.t.Context()); err != nil {
+		if err := p.group(name).Engine.Compact(m.t.Context()); err != nil {
 			m.t.Fatal(err)
 		}
 	}

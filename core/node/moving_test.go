@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/node/replica"
 	"ursula/core/replication/raftgroup"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
@@ -100,17 +101,17 @@ func (m *moving) carryOutOnce(ctx context.Context, group uint32) (done bool, err
 	defer cancel()
 	want, done := m.list(group), true
 	for _, p := range m.peers {
-		has := p.Node != nil && p.replica(group) != nil
+		has := p.Node != nil && p.groups.Get(group) != nil
 		switch wanted := slices.Contains(want, p.id); {
 		case p.Node == nil || has == wanted:
 		case wanted:
-			done, err = false, errors.Join(err, p.OpenReplica(group))
+			done, err = false, errors.Join(err, p.Host().Open(group))
 		default:
-			done, err = false, errors.Join(err, p.DropReplica(ctx, group))
+			done, err = false, errors.Join(err, p.Host().Drop(ctx, group))
 		}
 	}
 	for _, p := range m.peers {
-		if p.Node != nil && p.term(group) != 0 {
+		if p.Node != nil && p.groups.Term(group) != 0 {
 			moved, failed := m.lead(ctx, p, group, want)
 			return done && moved, errors.Join(err, failed)
 		}
@@ -122,7 +123,7 @@ func (m *moving) carryOutOnce(ctx context.Context, group uint32) (done bool, err
 func (m *moving) leader(group uint32) *peer {
 	m.t.Helper()
 	for _, p := range m.peers {
-		if p.Node != nil && p.Leads(group) {
+		if p.Node != nil && p.groups.Leads(group) {
 			return p
 		}
 	}
@@ -132,13 +133,13 @@ func (m *moving) leader(group uint32) *peer {
 
 // lead does one step of a group's leader.
 func (m *moving) lead(ctx context.Context, leader *peer, group uint32, want []string) (done bool, err error) {
-	local := leader.Replica(group)
+	local := leader.Host().Replica(group)
 	v := local.View()
 	for _, id := range want {
 		switch {
 		case slices.Contains(v.Voters, id):
 		case slices.Contains(v.Learners, id):
-			return false, leader.Promote(ctx, group, id)
+			return false, leader.Host().Promote(ctx, group, id)
 		default:
 			return false, local.AddLearner(ctx, id)
 		}
@@ -202,7 +203,7 @@ func TestGroupsMoveAround(t *testing.T) {
 		for name := range want {
 			mustDelete(t, m.peers[0].Node, name)
 		}
-		time.Sleep(2 * leaseTime) // for readers on other nodes
+		time.Sleep(2 * replica.LeaseTime) // for readers on other nodes
 		m.wantEmpty()
 	})
 }
@@ -216,7 +217,7 @@ func (m *moving) wantFolders(p *peer) {
 			want = append(want, fmt.Sprintf("%05d", g))
 			continue
 		}
-		log := p.logs.Log(g)
+		log := p.journal.logs.Log(g)
 		if first, _ := log.FirstIndex(); first != 0 {
 			m.t.Errorf("node %s has a log of group %d", p.id, g)
 		}
@@ -257,10 +258,10 @@ func TestAnEmptyReplicaHoldsNobodyUp(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		name, d := m.writeEverywhere(m.peers[0]), m.peers[3]
 		m.replace(0, m.peers[2].id, d.id)
-		if err := d.OpenReplica(0); err != nil {
+		if err := d.Host().Open(0); err != nil {
 			t.Fatal(err)
 		}
-		if voters, err := d.Replica(0).Voters(), d.Replica(0).Ready(); len(voters) > 0 || err == nil {
+		if voters, err := d.Host().Replica(0).Voters(), d.Host().Replica(0).Ready(); len(voters) > 0 || err == nil {
 			t.Errorf("an empty replica knows the voters %v, and may vote: %v", voters, err)
 		}
 		mustAppend(t, d.Node, addition(name, octets, filler(1000, 10)))
@@ -283,7 +284,7 @@ func TestANodeThatComesBackShowsNoDeletedStreams(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		a, c := m.peers[0], m.peers[2]
 		name := m.writeEverywhere(a)
-		if err := c.Replica(0).Compact(t.Context()); err != nil { // a start shows what a snapshot has
+		if err := c.Host().Replica(0).Compact(t.Context()); err != nil { // a start shows what a snapshot has
 			t.Fatal(err)
 		}
 		m.stop(c)
@@ -325,7 +326,7 @@ func TestANodeThatWasCutOffShowsNoDeletedStreams(t *testing.T) {
 			t.Errorf("read below the tail while no other node answers: %v", err)
 		}
 		m.net.Heal()
-		time.Sleep(2 * aloneTime)
+		time.Sleep(2 * replica.AloneTime)
 		after := make(chan error, 1)
 		go func() { after <- read() }()
 		time.Sleep(time.Second)

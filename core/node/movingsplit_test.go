@@ -40,13 +40,13 @@ func TestANodeIsReplacedInBothHalves(t *testing.T) {
 		}
 		write()
 		m.stop(c)
-		made, err := e.Split(t.Context(), 0, false)
+		made, err := e.Splitter().Split(t.Context(), 0, false)
 		if err != nil || made != movingGroups {
 			t.Fatalf("split: group %d, %v", made, err)
 		}
 		write()
 		time.Sleep(10 * time.Second)
-		if _, into := e.SlotsOf(); into[0] != made {
+		if _, into := e.Splitter().Slots(); into[0] != made {
 			t.Error("the split has ended without one of the new group's nodes")
 		}
 		m.replace(0, c.id, d.id)
@@ -60,7 +60,7 @@ func TestANodeIsReplacedInBothHalves(t *testing.T) {
 			if p.Node == nil {
 				continue
 			}
-			if slots, into := p.SlotsOf(); into[0] != 0 || slots[0] != slots[made] && slots[0] != slots[made]+1 {
+			if slots, into := p.Splitter().Slots(); into[0] != 0 || slots[0] != slots[made] && slots[0] != slots[made]+1 {
 				t.Errorf("node %s: the groups have %v slots, and give some to %v", p.id, slots, into)
 			}
 		}
@@ -80,21 +80,21 @@ func TestASplitEndsWhereTheNewGroupIsElsewhere(t *testing.T) {
 		c, d, e := m.peers[2], m.peers[3], m.peers[4]
 		m.stop(c)
 		defer m.start(c)
-		made, err := d.Split(t.Context(), 0, false)
+		made, err := d.Splitter().Split(t.Context(), 0, false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.await("the new group", func() bool { return m.peers[0].replica(made) != nil && m.peers[1].replica(made) != nil })
+		m.await("the new group", func() bool { return m.peers[0].groups.Get(made) != nil && m.peers[1].groups.Get(made) != nil })
 		m.mu.Lock()
 		m.lists = append(m.lists, slices.Clone(m.lists[0]))
 		m.mu.Unlock()
 		m.move(0, c.id, d.id)
-		if err := m.leader(0).Replica(0).Transfer(t.Context(), d.id); err != nil {
+		if err := m.leader(0).Host().Replica(0).Transfer(t.Context(), d.id); err != nil {
 			t.Fatal(err)
 		}
 		m.move(made, c.id, e.id)
 		time.Sleep(10 * time.Second)
-		if _, into := d.SlotsOf(); into[0] != 0 || d.replica(0).engine.Replica().Half() != nil {
+		if _, into := d.Splitter().Slots(); into[0] != 0 || d.groups.Get(0).Engine.Replica().Half() != nil {
 			t.Error("the split does not end")
 		}
 	})
@@ -105,14 +105,14 @@ func TestANewGroupThatHasMovedIsNotAwaited(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		a, d := m.peers[0], m.peers[3]
 		made := m.split(0, false)
-		m.await("the split", func() bool { return a.slots.hasNoted(0, made) })
+		m.await("the split", func() bool { return a.host.slots.HasSplit(0, made) })
 		m.mu.Lock()
 		m.lists = append(m.lists, slices.Clone(m.lists[0]))
 		m.mu.Unlock()
 		m.move(made, a.id, d.id)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := a.follow(ctx, 0, made); err != nil {
+		if err := a.groups.Follow(ctx, 0, made); err != nil {
 			t.Error(err)
 		}
 	})
@@ -147,7 +147,7 @@ func TestUsageWhileAGroupSplits(t *testing.T) {
 			})
 		}
 		made := m.split(0, false)
-		m.await("the split", func() bool { return e.slots.hasNoted(0, made) })
+		m.await("the split", func() bool { return e.host.slots.HasSplit(0, made) })
 		close(split)
 		counting.Wait()
 	})
@@ -160,9 +160,9 @@ func TestANewGroupWithoutABeginningIsFilledAgain(t *testing.T) {
 		c, d := m.peers[2], m.peers[3]
 		c.disk.Inject(faultfs.Rule{Op: faultfs.OpCreate, Match: "groups/00004/", Err: syscall.ENOSPC})
 		made := m.split(0, false)
-		m.await("the new group", func() bool { return c.replica(made) != nil && c.replica(made).local.Applied() > 0 })
+		m.await("the new group", func() bool { return c.groups.Get(made) != nil && c.groups.Get(made).Raft.Applied() > 0 })
 		var name stream.Name
-		for i := 0; name == "" || c.groupNow(name) != made; i++ {
+		for i := 0; name == "" || c.groups.CurrentGroup(name) != made; i++ {
 			name = stream.Name(fmt.Sprint("v1/s", i))
 		}
 		mustCreate(t, c.Node, creation(name, octets))

@@ -87,14 +87,14 @@ func TestANodeWithoutTheGroupIsToldOfANewLeader(t *testing.T) {
 			}
 		}
 	}, func(t *testing.T, c *trio) {
-		group := c.peers[0].groupOf(name)
+		group := c.peers[0].groups.GroupOf(name)
 		far := c.without(name)
 		for range 4 {
 			synctest.Wait()
 			all[far.id].reset()
 			for _, p := range c.peers {
-				if p != far && !p.Leads(group) {
-					if err := c.leader(group).Replica(group).Transfer(t.Context(), p.id); err != nil {
+				if p != far && !p.groups.Leads(group) {
+					if err := c.leader(group).Host().Replica(group).Transfer(t.Context(), p.id); err != nil {
 						t.Fatal(err)
 					}
 					break
@@ -113,7 +113,7 @@ func TestANodeWithoutTheGroupIsToldOfANewLeader(t *testing.T) {
 func (c *trio) leader(group uint32) *peer {
 	c.t.Helper()
 	for _, p := range c.peers {
-		if p.Leads(group) {
+		if p.groups.Leads(group) {
 			return p
 		}
 	}

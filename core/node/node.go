@@ -1,72 +1,71 @@
+// Package node wires the storage of one process together: its groups, what they share, and the background work.
+//
+// A Node implements the interfaces of core/store. Everything else is reached through its parts, each of which has its own
+// state and knows only the parts that it needs. DESIGN.md lists them.
+//
+// Invariants:
+//   - what waits for the disk runs on the caller's goroutine or on a worker, never on one that applies entries;
+//   - background work (expiry, forks, splits, flushing) only proposes; the state machine decides whether a command
+//     still applies.
+//
+// The package does not know HTTP or how Raft works.
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ursula/core/base/dirty"
-	"ursula/core/cold"
 	"ursula/core/cold/fence"
-	"ursula/core/objstore"
+	"ursula/core/node/buckets"
+	"ursula/core/node/fork"
+	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
-	"ursula/core/replication/raftgroup"
-	"ursula/core/storage/journal"
-	"ursula/core/storage/journal/shard"
-	"ursula/core/storage/raftlog"
-	"ursula/core/store/namespace"
+	"ursula/core/routing"
+	"ursula/core/storage/datadir"
+	"ursula/core/store"
+	"ursula/core/stream"
+	"ursula/core/subscription"
 )
 
-// Node is an open data directory and the groups in it. All methods may be
-// called concurrently.
+// Node is an open data directory and the groups in it. All methods may be called concurrently.
 type Node struct {
+	store.Reader
+	store.Seeker
+	store.Writer
+
 	options   Options
-	directory *Directory // nil at an edge
-	id        Identity
-	slots     slotMap
-	timers    raftgroup.Timers // of all groups
+	directory *datadir.Directory // nil at an edge
+	groups    *replica.Set
+	plans     *forward.Plans // nil on a standalone node
+	journal   *journals
+	store     *objectStore
+	memory    *memory
+	proposer  *proposer
+	reader    *reader
+	writer    *writer
+	expiry    *expiry
+	forks     *fork.Driver
+	buckets   buckets.Service
+	policy    *buckets.Policy
+	retention buckets.Retention
+	splitter  *routing.Splitter
+	responder *responder
+	host      *Host
 
-	logs    *raftlog.Set // nil unless the engine is RaftWAL
-	objects Objects
-	roots   objstore.Conditional // where the manifest goes; nil without one
-	guard   *fence.Guard         // the same
-	cold    Cold
-	budget  *cold.Budget
-	reader  *cold.Reader
-	flusher *cold.Flusher
-
-	loads  []load // by shard
-	groups *groupSet
-
-	compactors []*shard.Compactor
-	expiry     *expiry
-	forks      *forkReconciler
-	drives     *drives
-	readIndex  *forward.ReadIndex
-	notices    *forward.Notices   // the same
-	plans      *forward.Plans     // the same
-	newLeaders *dirty.Set[uint32] // groups that another node leads than before, or whose state was replaced
-	splits     *dirty.Set[uint32] // groups that keep the state of a new one
-
-	settings *bucketSettings
-	totals   atomic.Pointer[map[string]namespace.Used] // what buckets with limits have in all groups; nil until there was a count
-
-	fitness  fitness
-	arriving atomic.Int64 // bytes admitted that rings do not count yet
-	creating atomic.Int64 // creations under way
-	stop     context.CancelFunc
-
+	stop    context.CancelFunc
 	workers sync.WaitGroup
 	closing sync.Once
 }
 
-// Open opens the data directory, recovers every group in it, and begins the
-// background work. It returns once all groups serve. Damage is a typed error
-// that names the file and the place.
+// Open opens the data directory, recovers every group in it, and starts the background work. On a standalone node it
+// returns once all groups serve. Damage is reported as a typed error that names the file and the position.
 func Open(ctx context.Context, o Options) (*Node, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
@@ -76,47 +75,58 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	id := directory.Identity()
-	n := &Node{
-		options: o, directory: directory, id: id,
-		loads:   make([]load, o.Shards),
-		groups:  newGroupSet(),
-		fitness: fitness{room: o.Room},
-	}
+	n := &Node{options: o, directory: directory}
 	if err := n.open(ctx); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
 	return n, nil
 }
 
+// OpenEdge returns a node without replicas and without a data directory. The members that Cluster.Replicas names answer for
+// the groups, and Options.Groups is their number. Of the cluster's other functions only Calls, Peers, Level, Metadata and
+// Buckets are used. The caller runs Splitter().Follow and BucketPolicy().Follow.
+func OpenEdge(o Options) (*Node, error) {
+	o.Engine = Memory
+	n := &Node{options: o.withDefaults()}
+	if err := n.options.validate(); err != nil {
+		return nil, err
+	}
+	if err := n.wire(datadir.Identity{NodeID: o.NodeID, Engine: Memory, Groups: o.Groups}); err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
+	return n, nil
+}
+
+// claimAlone returns the directory that the caller has claimed, or claims it for a standalone node.
+func claimAlone(o *Options, seeding bool) (*datadir.Directory, error) {
+	if o.Directory != nil {
+		return o.Directory, nil
+	}
+	id := cmp.Or(o.NodeID, DefaultNodeID)
+	d, err := datadir.Claim(datadir.Options{FS: o.FS, Dir: o.Dir, NodeID: id, Engine: o.Engine, Groups: o.Groups, Logger: o.Logger, Seeding: seeding})
+	if err != nil || d.Formed() {
+		return d, err
+	}
+	if err := d.Form("", cmp.Or(o.Groups, datadir.DefaultGroups()), []string{id}); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return d, nil
+}
+
 func (n *Node) open(ctx context.Context) error {
-	known, err := n.directory.Slots()
-	if err != nil {
-		return err
-	}
-	n.slots.set(known)
-	n.timers = raftgroup.TimersFor(n.id.Groups)
 	n.options.Starting("reading the journal")
-	if err := n.openObjectStore(); err != nil {
+	if err := n.wire(n.directory.Identity()); err != nil {
 		return err
 	}
-	if err := n.openJournal(); err != nil {
+	if n.Durable() {
+		if err := n.journal.open(&n.options); err != nil {
+			return err
+		}
+	}
+	if err := n.host.start(ctx); err != nil {
 		return err
 	}
-	n.expiry, n.forks, n.drives = newExpiry(n), newForkReconciler(n), newDrives()
-	n.settings = newBucketSettings(n)
-	n.newLeaders, n.splits = dirty.NewSet[uint32](), dirty.NewSet[uint32]()
-	if c := n.options.Cluster; c != nil {
-		n.readIndex = forward.NewReadIndex(n, c.Calls)
-		n.notices = forward.NewNotices(n, c.Calls, n.others)
-	}
-	if err := n.openGroups(ctx); err != nil {
-		return err
-	}
-	if err := n.syncDirs(); err != nil {
-		return err
-	}
-	if err := n.directory.begin(); err != nil {
+	if err := n.directory.Begin(); err != nil {
 		return err
 	}
 	if n.options.Cluster == nil {
@@ -128,78 +138,161 @@ func (n *Node) open(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) openJournal() (err error) {
+// wire builds the parts, and opens the object store. It opens no replica and starts no goroutine.
+func (n *Node) wire(id datadir.Identity) error {
 	o := &n.options
-	if o.Engine != RaftWAL {
-		return nil
+	var slotsDir routing.Directory
+	if n.Durable() {
+		slotsDir = n.directory
 	}
-	for range o.Shards {
-		n.compactors = append(n.compactors, shard.NewCompactor(o.JournalBytes, o.Logger))
+	slots, err := routing.OpenTable(slotsDir, id.Groups)
+	if err != nil {
+		return err
 	}
-	n.logs, err = raftlog.Open(journal.Options{
-		FS: o.FS, Dir: path.Join(o.Dir, journalDir), Shards: o.Shards,
-		SegmentBytes: o.SegmentBytes, KeepFree: n.largestSnapshot,
-		OnFatal: o.OnFatal, OnSync: o.OnSync, OnSegment: n.compactJournal,
+	set := replica.Options{NodeID: id.NodeID, Slots: slots, Now: func() int64 { return o.Now().UnixMilli() }, Tracer: o.Tracer}
+	if c := o.Cluster; c != nil {
+		n.plans = forward.NewPlans(c.Calls)
+		set.Plans, set.Peers, set.Replicas, set.Level = n.plans, c.Peers, c.Replicas, c.Level
+	}
+	n.groups = replica.NewSet(set)
+	n.journal = &journals{groups: n.groups, files: o.FS, dir: o.Dir, room: o.Room, loads: make([]atomic.Int64, o.Shards)}
+	n.proposer = &proposer{groups: n.groups, journal: n.journal, now: set.Now, changed: o.Changed, maxStreams: o.MaxStreams}
+	n.proposer.grace.Store(o.ExpiryGrace.Milliseconds())
+	n.store = &objectStore{groups: n.groups, proposer: n.proposer, tracer: o.Tracer, log: o.Logger}
+	n.proposer.store = n.store
+	if err := n.store.open(o, n.ClusterMetadata(fence.IdentityKey), fence.Options{
+		Refuse: func(reason error) error { return n.directory.Refuse(reason, o.Now()) },
+		Stop: func(reason error) {
+			n.stop() // the flusher must not go on with other groups
+			o.OnFatal(reason)
+		},
+	}); err != nil {
+		return err
+	}
+	n.wireStreams()
+	n.wireBuckets(id.NodeID)
+	n.wireHost(id, slots)
+	return nil
+}
+
+// wireStreams builds the parts that read, write, fork and expire streams.
+func (n *Node) wireStreams() {
+	o := &n.options
+	n.memory = &memory{budget: n.store.budget}
+	n.reader = &reader{groups: n.groups, proposer: n.proposer, objects: n.store.reader, pieceBytes: o.PieceBytes}
+	n.forks = fork.NewDriver(fork.Options{
+		Groups: n.groups, Proposer: n.proposer, Streams: n.reader, Memory: n.memory, Logger: o.Logger,
+		AwaitCheckpoint: n.store.awaitCheckpoint, Collect: n.store.flusher.Kick,
+		Activated: func(e stream.Expiry) { n.expiry.expect(e, n.proposer.now()) },
 	})
-	return err
+	n.expiry = &expiry{
+		groups: n.groups, proposer: n.proposer, journal: n.journal, removed: n.forks.Removed, grace: o.ExpiryGrace,
+		now: o.Now, log: o.Logger, kick: make(chan struct{}, 1),
+		clock: clockWatch{log: o.Logger, began: time.Now(), off: make(map[string]bool)},
+	}
+	n.writer = &writer{
+		groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, expiry: n.expiry,
+		resolver: fork.Resolver{Streams: n.reader, Memory: n.memory, Clustered: o.Cluster != nil}, maxProducers: o.MaxProducers,
+	}
+	n.responder = &responder{groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, expiry: n.expiry}
+	n.Reader, n.Seeker, n.Writer = n.reader, n.reader, n.writer
 }
 
-// compactJournal has the compactors check whether the journal needs shortening.
-func (n *Node) compactJournal() {
-	for _, c := range n.compactors {
-		c.Kick()
+func (n *Node) wireBuckets(nodeID string) {
+	o := &n.options
+	policy := buckets.PolicyOptions{NodeID: nodeID, Groups: n.groups, Service: n.Buckets}
+	local := buckets.Local{Groups: n.groups}
+	if c := o.Cluster; c != nil {
+		policy.Changes, policy.Edge, policy.Peers, policy.Count = n.ClusterMetadata(buckets.ChangedKey), c.Buckets != nil, c.Peers, c.Count
+		local.Configurable, n.buckets = c.Configurable, c.Buckets
+	}
+	n.policy = buckets.NewPolicy(policy)
+	if n.buckets == nil {
+		local.Cluster = buckets.Cluster{Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Clock: n.proposer.now}
+		local.Leftovers = buckets.Leftovers{Groups: n.groups, Proposer: n.proposer, Forks: n.forks, Logger: o.Logger}
+		n.buckets = local
+	}
+	n.retention = buckets.Retention{
+		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Trim: n.writer.trim, Outdated: n.store.outdated, Logger: o.Logger,
+	}
+	n.proposer.policy, n.writer.buckets = n.policy, n.buckets
+}
+
+// wireHost builds the parts that open, observe and split replicas.
+func (n *Node) wireHost(id datadir.Identity, slots *routing.Table) {
+	o := &n.options
+	events := &notifier{o: o, groups: n.groups, flusher: n.store.flusher, forks: n.forks, expiry: n.expiry, rerouted: dirty.NewSet[uint32]()}
+	n.host = &Host{
+		o: o, directory: n.directory, id: id, groups: n.groups, slots: slots, journal: n.journal, store: n.store,
+		proposer: n.proposer, notifier: events, workers: &n.workers,
+	}
+	n.splitter = routing.NewSplitter(routing.SplitterOptions{
+		Table: slots, Record: n.ClusterMetadata(routing.RecordKey), Host: splitHost{n.host},
+		Published: n.store.published, Rerouted: events.rerouted.Mark, Logger: o.Logger,
+	})
+	n.host.splitter = n.splitter
+	if c := o.Cluster; c != nil {
+		n.host.readIndex, events.notices = forward.NewReadIndex(n.responder, c.Calls), forward.NewNotices(n.responder, c.Calls, n.groups.Others)
 	}
 }
 
-// Ready returns once every group that this node serves from its own replica has a leader that answers. A node that comes
-// back after others got its groups drops its replicas meanwhile.
+func (n *Node) startWorkers() {
+	workers := []func(context.Context){
+		n.store.flusher.Run, n.expiry.run, n.forks.Run, n.host.notifier.run, n.splitter.Run,
+		n.policy.Follow, n.policy.CountUsage, n.retention.Run,
+	}
+	if guard := n.store.guard; guard != nil {
+		workers = append(workers, func(ctx context.Context) { guard.Run(ctx, n.store.Heartbeat.Run) })
+	}
+	if n.options.Cluster != nil {
+		workers = append(workers, n.splitter.Follow)
+	}
+	for _, c := range n.journal.compactors {
+		workers = append(workers, func(ctx context.Context) { c.Run(ctx, n.journal.logs) })
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	n.stop = stop
+	for _, run := range workers {
+		n.workers.Go(func() { run(ctx) })
+	}
+}
+
+// Ready returns once every group that a local replica serves has a leader that answers. A node that returns after its
+// groups were reassigned drops its replicas meanwhile.
 func (n *Node) Ready(ctx context.Context) error {
-	for _, g := range n.replicas() {
-		if !g.serves() {
+	for _, g := range n.groups.All() {
+		if !g.Serves() {
 			continue
 		}
-		n.options.Starting(g.awaited())
-		if err := g.engine.Confirm(ctx); err != nil && n.at(g.id) == g {
-			return fmt.Errorf("group %d: %w", g.id, err)
+		step := fmt.Sprintf("waiting for group %d", g.ID)
+		if g.Raft != nil {
+			step = fmt.Sprintf("waiting for a majority of the voters of group %d: %s", g.ID, strings.Join(g.Raft.View().Voters, ", "))
+		}
+		n.options.Starting(step)
+		if err := g.Engine.Confirm(ctx); err != nil && n.groups.At(g.ID) == g {
+			return fmt.Errorf("group %d: %w", g.ID, err)
 		}
 	}
 	return nil
 }
 
-// awaited says what a start waits for until the group has a leader.
-func (g *nodeGroup) awaited() string {
-	if g.local == nil {
-		return fmt.Sprintf("waiting for group %d", g.id)
-	}
-	return fmt.Sprintf("waiting for a majority of the voters of group %d: %s", g.id, strings.Join(g.local.View().Voters, ", "))
-}
-
-func (n *Node) startWorkers() {
-	ctx, stop := context.WithCancel(context.Background())
-	n.stop = stop
-	n.workers.Go(func() { n.flusher.Run(ctx) })
-	if n.roots != nil {
-		n.workers.Go(func() { n.guard.Run(ctx, n.cold.Heartbeat.Run) })
-	}
-	n.workers.Go(func() { n.expiry.run(ctx) })
-	n.workers.Go(func() { n.forks.run(ctx) })
-	n.workers.Go(func() { n.tellOfLeaders(ctx) })
-	n.workers.Go(func() { n.completeSplits(ctx) })
-	n.workers.Go(func() { n.settings.follow(ctx) })
-	n.workers.Go(func() { n.limitBuckets(ctx) })
-	n.workers.Go(func() { n.retainBuckets(ctx) })
-	if n.options.Cluster != nil {
-		n.workers.Go(func() { n.FollowSlots(ctx) })
-	}
-	for _, c := range n.compactors {
-		n.workers.Go(func() { c.Run(ctx, n.logs) })
-	}
-}
-
-// Close stops the background work and the groups. Proposals that are under way
-// get their answer or an error first. A second call does nothing.
+// Close stops the background work and the groups. Proposals in progress get their result or an error first. A second call
+// does nothing.
 func (n *Node) Close() (err error) {
 	n.closing.Do(func() { err = n.close(func() {}) })
+	return err
+}
+
+// Shutdown is Close with a final checkpoint of each group that this node was the last to lead, even if the group has lost its
+// quorum. It gives the checkpoints up when ctx ends. Their failure is only logged, since the data directory has everything.
+func (n *Node) Shutdown(ctx context.Context) (err error) {
+	n.closing.Do(func() {
+		n.stopWorkers()
+		if n.store.checkpoints() {
+			splitHost{n.host}.electChildren(ctx)
+		}
+		err = n.close(func() { n.store.finish(ctx) })
+	})
 	return err
 }
 
@@ -210,36 +303,75 @@ func (n *Node) stopWorkers() {
 	}
 }
 
-// close calls checkpoint when the states no longer change. A member's do until its groups are
-// closed. A standalone node calls it before, while it still knows which streams have changed.
-func (n *Node) close(checkpoint func()) error {
+// close closes whatever was opened, and calls checkpoint when the states no longer change. On a member they change until
+// its groups are closed. A standalone node calls it before that, while it still knows which streams have changed.
+func (n *Node) close(checkpoint func()) (err error) {
 	n.stopWorkers()
 	if n.options.Cluster == nil {
 		checkpoint()
 	}
-	errs := []error{n.closeGroups()}
+	if n.host != nil {
+		err = n.host.close()
+	}
 	if n.options.Cluster != nil {
 		checkpoint()
 	}
-	if n.logs != nil {
-		errs = append(errs, n.logs.Close())
+	if n.journal != nil && n.journal.logs != nil {
+		err = errors.Join(err, n.journal.logs.Close())
 	}
-	if n.objects != nil {
-		n.objects.Close()
+	if n.store != nil && n.store.objects != nil {
+		n.store.objects.Close()
 	}
 	if n.directory != nil {
-		errs = append(errs, n.directory.Close())
+		err = errors.Join(err, n.directory.Close())
 	}
-	return errors.Join(errs...)
+	return err
 }
 
-// Directory is the node's data directory.
-func (n *Node) Directory() *Directory { return n.directory }
+// Groups returns the number of groups that this node knows of.
+func (n *Node) Groups() int { return n.groups.Map().Groups() }
 
-// Shards is the number of shards.
+// Shards returns the number of journal shards.
 func (n *Node) Shards() int { return n.options.Shards }
 
-func (n *Node) now() int64 { return n.options.Now().UnixMilli() }
-
-// Durable reports whether what is acknowledged is on disk.
+// Durable reports whether acknowledged data is on disk.
 func (n *Node) Durable() bool { return n.options.Engine.Durable() }
+
+// Directory returns the data directory, or nil at an edge.
+func (n *Node) Directory() *datadir.Directory { return n.directory }
+
+// ReplicaSet returns the part that knows where groups are served and led.
+func (n *Node) ReplicaSet() *replica.Set { return n.groups }
+
+// Host returns the part that opens and drops replicas.
+func (n *Node) Host() *Host { return n.host }
+
+// Splitter returns the part that splits groups and follows the slot map.
+func (n *Node) Splitter() *routing.Splitter { return n.splitter }
+
+// Peer returns the part that answers the calls of other nodes.
+func (n *Node) Peer() forward.Node { return n.responder }
+
+// Buckets returns the tenants' buckets. Transient errors wrap store.ErrUnavailable.
+func (n *Node) Buckets() buckets.Service { return n.buckets }
+
+// BucketPolicy returns the part that knows the settings and the usage of buckets.
+func (n *Node) BucketPolicy() *buckets.Policy { return n.policy }
+
+// Cold returns the parts that look after the object store.
+func (n *Node) Cold() *Cold { return &n.store.Cold }
+
+// ClusterMetadata returns the metadata entry of the cluster with a key.
+func (n *Node) ClusterMetadata(key string) ClusterMetadata {
+	return ClusterMetadata{groups: n.groups, proposer: n.proposer, cluster: n.options.Cluster, key: key}
+}
+
+// Metadata returns the metadata entries in which subscriptions keep their state.
+func (n *Node) Metadata() subscription.Metadata {
+	return subscriptionMetadata{groups: n.groups, proposer: n.proposer, policy: n.policy}
+}
+
+// Streams returns the built-in bucket's streams as subscriptions see them.
+func (n *Node) Streams() subscription.Streams {
+	return subscriptionStreams{groups: n.groups, reader: n.reader, writer: n.writer}
+}

@@ -3,8 +3,13 @@ package node
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
+	"sync/atomic"
+	"time"
 
+	"ursula/core/base/backoff"
+	"ursula/core/base/trace"
 	"ursula/core/cold"
 	"ursula/core/cold/audit"
 	"ursula/core/cold/backup"
@@ -12,6 +17,7 @@ import (
 	"ursula/core/cold/fence"
 	"ursula/core/cold/heartbeat"
 	"ursula/core/cold/manifest"
+	"ursula/core/node/replica"
 	"ursula/core/objstore"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
@@ -26,95 +32,211 @@ type Cold struct {
 	Audit     audit.Options   // the caller adds Every and Log
 }
 
-// Cold returns the parts that look after the node's object store.
-func (n *Node) Cold() *Cold { return &n.cold }
+// objectStore connects the node's groups to the packages below core/cold.
+type objectStore struct {
+	Cold
+	groups   *replica.Set
+	proposer *proposer
+	tracer   trace.Tracer
+	log      *slog.Logger
 
-// openObjectStore opens the object store, and builds everything that reads or writes it.
-func (n *Node) openObjectStore() (err error) {
-	o, groups := &n.options, storedGroups{n}
-	if n.budget, err = cold.NewBudget(o.Watermarks); err != nil {
+	objects Objects
+	roots   objstore.Conditional // where the manifest goes; nil without one
+	guard   *fence.Guard         // nil without a manifest
+	budget  *cold.Budget
+	reader  *cold.Reader
+	flusher *cold.Flusher
+
+	replicas [stream.MaxGroups]atomic.Pointer[coldGroup] // by group
+}
+
+// open opens the object store, and builds everything that reads or writes it. fenced has the node's part of the guard's
+// options: Refuse and Stop.
+func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Options) (err error) {
+	if s.budget, err = cold.NewBudget(o.Watermarks); err != nil {
 		return err
 	}
 	objects, err := o.Objects()
 	if err != nil {
 		return fmt.Errorf("open cold store: %w", err)
 	}
-	n.objects, n.reader = objects, cold.NewReader(objects, 0)
-	n.cold.Identity = &fence.Identity{Record: n.ClusterMetadata(fence.IdentityKey), Groups: n.id.Groups}
-	n.cold.Heartbeat = &heartbeat.Reporter{
-		Led: groups.leaders, Term: func() uint64 { return n.term(metadataGroup) }, Every: o.HeartbeatEvery, Log: o.Logger,
+	s.objects, s.reader = objects, cold.NewReader(objects, 0)
+	s.Identity = &fence.Identity{Record: identity, Groups: s.groups.Map().Initial()}
+	s.Heartbeat = &heartbeat.Reporter{
+		Led: s.leaders, Term: func() uint64 { return s.groups.Term(replica.MetadataGroup) }, Every: o.HeartbeatEvery, Log: o.Logger,
 	}
 	flushing := cold.Options{
-		Store: objects, Reader: n.reader, Budget: n.budget, Logger: o.Logger,
-		Compact: &cold.Compaction{Interval: o.CheckpointEvery, Shared: o.Cluster != nil}, Trace: n.traceFlush,
+		Store: objects, Reader: s.reader, Budget: s.budget, Logger: o.Logger,
+		Compact: &cold.Compaction{Interval: o.CheckpointEvery, Shared: o.Cluster != nil}, Trace: s.traceFlush,
 	}
 	if roots, ok := objects.(objstore.Conditional); ok && o.CheckpointEvery != 0 {
-		n.useManifest(roots)
-		flushing.Manifest = &cold.Manifest{Interval: o.CheckpointEvery, Grace: o.CheckpointGrace, Outdated: n.guard.Stop}
+		s.useManifest(o, roots, fenced)
+		flushing.Manifest = &cold.Manifest{Interval: o.CheckpointEvery, Grace: o.CheckpointGrace, Outdated: s.guard.Stop}
 	}
-	n.flusher = cold.NewFlusher(flushing)
-	n.cold.Audit = audit.Options{Groups: groups, Objects: objects, Roots: n.roots}
+	s.flusher = cold.NewFlusher(flushing)
+	s.Audit = audit.Options{Groups: s, Objects: objects, Roots: s.roots}
 	return nil
 }
 
 // useManifest builds the parts that only a store with a manifest has.
-func (n *Node) useManifest(roots objstore.Conditional) {
-	o, groups, c := &n.options, storedGroups{n}, &n.cold
-	n.roots = roots
-	n.guard = fence.NewGuard(fence.Options{
-		Store: roots, Identity: c.Identity, Groups: groups, Log: o.Logger, Claimed: o.Claimed,
-		Verified: func(id manifest.Identity) { n.flusher.Claimed(roots, id) },
-		Refuse:   func(reason error) error { return n.directory.refuse(reason, o.Now()) },
-		Stop: func(reason error) {
-			n.stop() // the flusher must not go on with other groups
-			o.OnFatal(reason)
-		},
-	})
-	c.Gate, c.Heartbeat.Store, c.Heartbeat.Fence = n.guard.Gate(), roots, n.guard
-	c.Backups = &backup.Manager{Groups: groups, Kick: func() { n.flusher.Kick() }}
+func (s *objectStore) useManifest(o *Options, roots objstore.Conditional, fenced fence.Options) {
+	fenced.Store, fenced.Identity, fenced.Groups, fenced.Log, fenced.Claimed = roots, s.Identity, s, o.Logger, o.Claimed
+	fenced.Verified = func(id manifest.Identity) { s.flusher.Claimed(roots, id) }
+	s.roots, s.guard = roots, fence.NewGuard(fenced)
+	s.Gate, s.Heartbeat.Store, s.Heartbeat.Fence = s.guard.Gate(), roots, s.guard
+	s.Backups = &backup.Manager{Groups: s, Kick: func() { s.flusher.Kick() }}
 	if o.Cluster != nil {
-		c.Heartbeat.Peers, c.Heartbeat.Ask = o.Cluster.Peers, o.Cluster.Statuses
+		s.Heartbeat.Peers, s.Heartbeat.Ask = o.Cluster.Peers, o.Cluster.Statuses
 	}
 }
 
-// storedGroups presents the node's groups to the packages below core/cold.
-type storedGroups struct{ node *Node }
+// get returns the replica of a group, or nil.
+func (s *objectStore) get(group uint32) *coldGroup {
+	if group >= stream.MaxGroups {
+		return nil
+	}
+	return s.replicas[group].Load()
+}
+
+// all returns the open replicas.
+func (s *objectStore) all() (all []*coldGroup) {
+	for _, g := range s.groups.All() {
+		if c := s.get(g.ID); c != nil {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// outdated makes readers of the object store ask a node about a stream that the last checkpoint describes wrongly.
+func (s *objectStore) outdated(group uint32, name stream.Name, id uint64) {
+	if c := s.get(group); c != nil {
+		c.ended.Changed(name, id, s.Count())
+	}
+}
+
+// published reports whether the object store describes a group, if it describes any.
+func (s *objectStore) published(ctx context.Context, group uint32) bool {
+	if s.roots == nil {
+		return true
+	}
+	h, _, err := manifest.ReadHeartbeat(ctx, s.roots)
+	return err == nil && h.Lists(group)
+}
+
+// checkpointPoll is the pause while awaitCheckpoint waits.
+const checkpointPoll = 20 * time.Millisecond
+
+// awaitCheckpoint implements fork.Options.AwaitCheckpoint.
+func (s *objectStore) awaitCheckpoint(ctx context.Context, g *replica.Group) bool {
+	c := s.get(g.ID)
+	if s.roots == nil || c == nil {
+		return s.roots == nil
+	}
+	for index := c.Applied(); ; {
+		if stored := g.Engine.Replica().Stored(); stored.Oldest == 0 || stored.Index >= index {
+			return true
+		}
+		if !c.urgent.Swap(true) {
+			s.flusher.Kick()
+		}
+		if !g.Engine.Leads() || backoff.Sleep(ctx, checkpointPoll) != nil {
+			return false
+		}
+	}
+}
+
+// checkpoints reports whether the node writes checkpoints, and still may.
+func (s *objectStore) checkpoints() bool { return s.guard != nil && !s.guard.Stopped() }
+
+// finish writes a final checkpoint of each group that this node was the last to lead.
+func (s *objectStore) finish(ctx context.Context) {
+	if !s.checkpoints() {
+		return
+	}
+	terms := make(map[uint32]uint64)
+	for _, c := range s.all() {
+		term := c.lastTerm.Load()
+		if l, err := lineage(c.g); err == nil && term != 0 && l.Head().Term <= term {
+			c.objects.led(term)
+			terms[c.ID()] = term
+		}
+	}
+	if err := s.flusher.Finish(ctx, terms); err != nil {
+		s.log.Error("the object store lacks the latest changes; keep this data directory", "err", err)
+	} else if len(terms) > 0 {
+		s.log.Info("final checkpoint written", "groups", len(terms))
+	}
+}
+
+// maxTracedWrites limits the writes that the trace of a flush links to.
+const maxTracedWrites = 32
+
+// traceWrite remembers a traced write for the next flush, if this node is the one that flushes the group.
+func (s *objectStore) traceWrite(ctx context.Context, g *replica.Group) {
+	if s.tracer == nil || g.Remote != nil {
+		return
+	}
+	if span, c := s.tracer.Span(ctx), s.get(g.ID); span != nil && c != nil && g.Engine.Leads() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if len(c.traced) < maxTracedWrites {
+			c.traced = append(c.traced, span.Context())
+		}
+	}
+}
+
+// traceFlush starts the trace of a flush if the group has had traced writes since the last one.
+func (s *objectStore) traceFlush(ctx context.Context, group uint32) (context.Context, func()) {
+	var writes []trace.Context
+	if c := s.get(group); c != nil {
+		c.mu.Lock()
+		writes, c.traced = c.traced, nil
+		c.mu.Unlock()
+	}
+	if len(writes) == 0 {
+		return ctx, func() {}
+	}
+	ctx, span := s.tracer.Begin(ctx, "flush", writes)
+	span.Note(trace.Attribute{Key: "ursula.group", Number: int64(group)})
+	return ctx, func() { span.End(time.Now(), nil) }
+}
 
 // Count implements fence.Groups.
-func (s storedGroups) Count() int { return s.node.Groups() }
+func (s *objectStore) Count() int { return s.groups.Map().Groups() }
 
 // Leads implements fence.Groups.
-func (s storedGroups) Leads(group uint32) bool { return s.node.term(group) != 0 }
+func (s *objectStore) Leads(group uint32) bool { return s.groups.Term(group) != 0 }
 
 // Led implements fence.Groups and audit.Groups.
-func (s storedGroups) Led() (groups []uint32) {
+func (s *objectStore) Led() (groups []uint32) {
 	for _, g := range s.leaders() {
 		groups = append(groups, g.ID())
 	}
 	return groups
 }
 
-func (s storedGroups) leaders() (led []heartbeat.Group) {
-	for _, g := range s.node.replicas() {
-		if g.leads.Load() {
-			led = append(led, ledGroup{coldGroup{g}})
+func (s *objectStore) leaders() (led []heartbeat.Group) {
+	for _, c := range s.all() {
+		if c.g.Leads() {
+			led = append(led, ledGroup{c})
 		}
 	}
 	return led
 }
 
 // Lineage implements fence.Groups.
-func (s storedGroups) Lineage(ctx context.Context, group uint32) (manifest.Lineage, error) {
-	if s.node.options.Cluster == nil && s.node.replica(group) == nil {
-		return nil, errNotHere // the child of a split, which is opened after the start
+func (s *objectStore) Lineage(ctx context.Context, group uint32) (manifest.Lineage, error) {
+	if !s.groups.Clustered() && s.groups.Get(group) == nil {
+		return nil, replica.ErrNotHere // the child of a split, which is opened after the start
 	}
-	if g := s.node.at(group); g.remote == nil {
-		if err := g.confirm(ctx); err != nil {
+	if g := s.groups.At(group); g.Remote == nil {
+		if err := g.Confirm(ctx); err != nil {
 			return nil, err
 		}
-		return g.lineage()
+		return lineage(g)
 	}
-	entry, err := s.node.metadataEntry(ctx, group, "", lineageKey)
+	entry, err := s.groups.Entry(ctx, group, "", lineageKey)
 	if err != nil {
 		return nil, err
 	}
@@ -122,31 +244,32 @@ func (s storedGroups) Lineage(ctx context.Context, group uint32) (manifest.Linea
 }
 
 // Each implements backup.Groups.
-func (s storedGroups) Each(ctx context.Context, do func(context.Context, uint32) error) error {
-	return s.node.forAllNow(ctx, func(ctx context.Context, group uint32) error { return unavailable(do(ctx, group)) })
+func (s *objectStore) Each(ctx context.Context, do func(context.Context, uint32) error) error {
+	return s.groups.ForAll(ctx, func(ctx context.Context, group uint32) error { return replica.Unavailable(do(ctx, group)) })
 }
 
 // Metadata implements backup.Groups.
-func (s storedGroups) Metadata(ctx context.Context, group uint32, prefix string) ([]forward.Entry, error) {
-	return s.node.listMetadata(ctx, group, "", prefix)
+func (s *objectStore) Metadata(ctx context.Context, group uint32, prefix string) ([]forward.Entry, error) {
+	listed, err := s.groups.List(ctx, group, forward.List{Metadata: true, Prefix: prefix})
+	return listed.Metadata, err
 }
 
 // Commit implements backup.Groups.
-func (s storedGroups) Commit(ctx context.Context, group uint32, c *stream.Command) error {
-	return s.node.at(group).carryOut(ctx, c)
+func (s *objectStore) Commit(ctx context.Context, group uint32, c *stream.Command) error {
+	return s.proposer.Do(ctx, group, c)
 }
 
 // Checkpointed implements audit.Groups.
-func (s storedGroups) Checkpointed(group uint32) bool {
-	g := s.node.replica(group)
-	return g != nil && g.engine.Replica().Backlog().HasCheckpointed()
+func (s *objectStore) Checkpointed(group uint32) bool {
+	g := s.groups.Get(group)
+	return g != nil && g.Engine.Replica().Backlog().HasCheckpointed()
 }
 
 // Objects implements audit.Groups.
-func (s storedGroups) Objects(group uint32) (ids []coldobject.ID) {
+func (s *objectStore) Objects(group uint32) (ids []coldobject.ID) {
 	var objects []uint64
-	if g := s.node.replica(group); g != nil {
-		g.engine.Replica().View(func(m *stream.Machine) { objects = m.Objects() })
+	if g := s.groups.Get(group); g != nil {
+		g.View(func(m *stream.Machine) { objects = m.Objects() })
 	}
 	for _, object := range objects {
 		ids = append(ids, coldobject.Of(group, object))
@@ -155,34 +278,14 @@ func (s storedGroups) Objects(group uint32) (ids []coldobject.ID) {
 }
 
 // Refers implements audit.Groups. After a split, other groups than its owner may need an object.
-func (s storedGroups) Refers(id coldobject.ID) (refers bool) {
-	for _, g := range s.node.replicas() {
-		if !refers && g.id >= id.Group {
-			refers = coldGroup{g}.Refers(id.In(g.id))
+func (s *objectStore) Refers(id coldobject.ID) (refers bool) {
+	for _, g := range s.groups.All() {
+		if !refers && g.ID >= id.Group {
+			g.View(func(m *stream.Machine) { refers = m.Refers(id.In(g.ID)) })
 		}
 	}
 	return refers
 }
 
 // TakeDamage implements audit.Groups.
-func (s storedGroups) TakeDamage() []cold.Damage { return s.node.reader.TakeDamage() }
-
-// ledGroup presents a replica to the heartbeat.
-type ledGroup struct{ coldGroup }
-
-// Term implements heartbeat.Group. Unlike the flusher's Term, it does not affect object numbers.
-func (g ledGroup) Term() uint64 { return g.engine.Term() }
-
-// View implements heartbeat.Group.
-func (g ledGroup) View(read func(*stream.Machine, int64)) {
-	g.engine.Replica().View(func(m *stream.Machine) { read(m, g.now()) })
-}
-
-// Endings implements heartbeat.Group.
-func (g ledGroup) Endings() *heartbeat.Endings { return &g.ended }
-
-// RequestCheckpoint implements heartbeat.Group.
-func (g ledGroup) RequestCheckpoint() {
-	g.urgent.Store(true)
-	g.node.flusher.Kick()
-}
+func (s *objectStore) TakeDamage() []cold.Damage { return s.reader.TakeDamage() }

@@ -39,18 +39,18 @@ func TestADirectoryThatDroppedAReplicaIsNoOldCopy(t *testing.T) {
 			return rollback.Judge(map[uint32]rollback.LogEnd{group: rollback.LogEnd(acknowledged)}, converted)
 		}
 		earlier := d.disk.KillClone()
-		acknowledged := b.Replica(group).LogEnd()
+		acknowledged := b.Host().Replica(group).LogEnd()
 		m.move(group, b.id, d.id)
 		if err := judge(b, acknowledged); err != nil {
 			t.Errorf("without the replica: %v", err)
 		}
-		if err := b.OpenReplica(group); err != nil {
+		if err := b.Host().Open(group); err != nil {
 			t.Fatal(err)
 		}
 		if err := judge(b, acknowledged); err != nil {
 			t.Errorf("with an empty replica: %v", err)
 		}
-		acknowledged = d.Replica(group).LogEnd()
+		acknowledged = d.Host().Replica(group).LogEnd()
 		m.setBack(d, earlier)
 		if err := judge(d, acknowledged); !errors.Is(err, rollback.ErrOldCopy) {
 			t.Errorf("a copy from before the replica: %v", err)

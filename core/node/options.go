@@ -6,18 +6,25 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"sync"
 	"time"
 
+	"ursula/core/base/rpc"
 	"ursula/core/base/trace"
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
+	"ursula/core/node/buckets"
 	"ursula/core/node/setup"
 	"ursula/core/objstore"
+	"ursula/core/objstore/dirstore"
 	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/journal"
 	"ursula/core/storage/vfs"
 	"ursula/core/store"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 
@@ -42,10 +49,26 @@ const DefaultNodeID = setup.DefaultNodeID
 // took 16 to 17 us of processor time with one journal and 19 to 20 us with two.
 const CoresPerShard = 4
 
-// MaxGroups bounds the groups of a directory.
-const MaxGroups = stream.MaxGroups
+// DefaultShards is the number of shards where none is asked for.
+func DefaultShards() int { return max(1, runtime.NumCPU()/CoresPerShard) }
 
-// Options are what a node is made of. FS, Dir, Engine, Objects and Watermarks are required.
+const (
+	// segmentsOpen is twice the number of journal segments after which a shard's
+	// groups must take snapshots.
+	segmentsOpen = 32
+
+	// filesInUse are files that are open for a moment: snapshots and cold objects
+	// that are written or sent, and what is read beyond the files kept open.
+	filesInUse = 64
+)
+
+// OpenFiles returns how many file descriptors a node on this machine may need for
+// its data directory. The server, which opens descriptors for clients, keeps that many back.
+func OpenFiles() int {
+	return segmentsOpen*DefaultShards() + dirstore.DefaultMaxOpen + filesInUse
+}
+
+// Options are the configuration of a node. FS, Dir, Engine, Objects and Watermarks are required.
 type Options struct {
 	FS     vfs.FS
 	Dir    string
@@ -53,7 +76,7 @@ type Options struct {
 
 	// Directory is Dir when the caller has claimed and formed it; the node closes
 	// it in the end. Left out, Dir is opened as that of a standalone node.
-	Directory *Directory
+	Directory *datadir.Directory
 	// NodeID is that of a standalone node, "" for DefaultNodeID. It counts when the node becomes
 	// the first member of a cluster.
 	NodeID string
@@ -79,7 +102,7 @@ type Options struct {
 	// objstore.ErrUnconditional; otherwise the claim is repeated.
 	Claimed func(ctx context.Context, own bool) error
 
-	Groups       int             // 0: what the directory says, or DefaultGroups
+	Groups       int             // 0: what the directory says, or datadir.DefaultGroups
 	Shards       int             // 0: one for every CoresPerShard cores
 	SegmentBytes int64           // of the journal; 0: its default
 	JournalBytes int64           // journal segments kept before groups must snapshot; 0: 16 segments a shard
@@ -133,6 +156,55 @@ type Objects interface {
 	Close()
 }
 
+// Cluster connects a node to the other members.
+type Cluster struct {
+	// Transport carries a group's Raft messages.
+	Transport func(group uint32) raftgroup.Transport
+	// Calls carries what is forwarded.
+	Calls rpc.Caller
+	// Peers names the other members of the moment.
+	Peers func() []string
+	// Replicas names the members that are to have a replica of a group, as far as this node
+	// knows.
+	Replicas func(group uint32) []string
+	// Founders names the first voters of a group. It is asked at the first start only, and names
+	// none on a node that joins a cluster.
+	Founders func(group uint32) []string
+	// Level returns the highest stream.Level that all members know. Nil means that of this build. It must not block.
+	Level func() uint64
+	// Configurable reports whether all members know settings of buckets, and stream.OpDate. Nil means yes. It must not block.
+	Configurable func() bool
+	// Check judges where the logs of a directory that has served before end, by group,
+	// before they are opened. An error keeps the node from opening. Optional.
+	Check func(ctx context.Context, ends []LogEnd) error
+	// Silent is told of a leader that a group has not heard for as long as its timers
+	// allow. It must not block. Optional.
+	Silent func(leader string)
+	// Elected is told of a group that this node has begun to lead. It must not block. Optional.
+	Elected func(group uint32)
+	// Tails takes the events of groups that this node leads, for those who wait
+	// on other nodes. It must not block.
+	Tails func(group uint32, term uint64, events []stream.Event)
+	// Statuses asks another member for its Cold.Heartbeat.Statuses.
+	Statuses func(ctx context.Context, member string) (map[uint32]manifest.GroupStatus, error)
+	// Count asks another member for its buckets.Policy.Count. Without it, limits only count the groups that this node leads.
+	Count func(ctx context.Context, member string, totals map[string]namespace.Used) (namespace.Count, error)
+	// Metadata asks another node for its ClusterMetadata.NextHere.
+	Metadata func(ctx context.Context, node, key string, version uint64) (value []byte, now uint64, err error)
+	// Buckets has another node carry out operations on buckets. Only edges have it: they may not change metadata.
+	Buckets buckets.Service
+	// Deleted takes the events of this node's replicas, of groups that it leads or follows, of
+	// which some end a stream. It must not block. Optional.
+	Deleted func(events []stream.Event)
+	// Flushed is told that a replica may need objects which this node lacks,
+	// under a prefix. It must not block.
+	Flushed func(prefix string)
+}
+
+// LogEnd is the newest term that a directory knows of a group, and the index of the last
+// entry that it has, or had.
+type LogEnd = raftgroup.End
+
 // validate refuses what must not be written into a new directory.
 func (o *Options) validate() error {
 	switch o.Engine {
@@ -140,8 +212,8 @@ func (o *Options) validate() error {
 	default:
 		return fmt.Errorf("unknown engine %q", o.Engine)
 	}
-	if o.Groups < 0 || o.Groups > MaxGroups {
-		return fmt.Errorf("%d groups: want 1 to %d", o.Groups, MaxGroups)
+	if o.Groups < 0 || o.Groups > stream.MaxGroups {
+		return fmt.Errorf("%d groups: want 1 to %d", o.Groups, stream.MaxGroups)
 	}
 	return errors.Join(o.Watermarks.Validate(), o.Room.Validate())
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	places "ursula/control/placement"
+	"ursula/core/node/replica"
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
@@ -43,7 +44,7 @@ func TestEveryNodeServesEveryGroup(t *testing.T) {
 			}
 		}
 		for _, p := range c.peers {
-			if got := len(p.replicas()); got == 4 {
+			if got := len(p.groups.All()); got == 4 {
 				t.Errorf("node %s has every group", p.id)
 			}
 			if err := m.differs(t, p.Node, w.names); err != nil {
@@ -109,7 +110,7 @@ func TestEveryNodeRefusesAlike(t *testing.T) {
 func (c *trio) without(name stream.Name) *peer {
 	c.t.Helper()
 	for _, p := range c.peers {
-		if p.group(name).remote != nil {
+		if p.group(name).Remote != nil {
 			return p
 		}
 	}
@@ -133,7 +134,7 @@ func TestAReaderElsewhereHoldsTheStream(t *testing.T) {
 		if got, err := storetest.ReadPage(t.Context(), page); err != nil || !bytes.Equal(got, data) {
 			t.Errorf("%d of %d bytes, %v", len(got), len(data), err)
 		}
-		time.Sleep(2 * leaseTime)
+		time.Sleep(2 * replica.LeaseTime)
 		c.wantEmpty()
 	})
 }

@@ -78,11 +78,11 @@ func TestMemoryIsBounded(t *testing.T) {
 		n := open(t, small(t, disk, RaftMemory))
 		disk.Inject(faultfs.Rule{Op: faultfs.OpWrite, Match: "data/cold", Err: errors.New("broken")})
 		var most atomic.Int64
-		disk.Observe(func(faultfs.Op, string) { most.Store(max(most.Load(), n.budget.Hot())) })
+		disk.Observe(func(faultfs.Op, string) { most.Store(max(most.Load(), n.store.budget.Hot())) })
 		c := startCrowd(t, n, writers)
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
-		hot, bound := n.budget.Hot(), smallWatermarks.Reject+writers*(64<<10)
+		hot, bound := n.store.budget.Hot(), smallWatermarks.Reject+writers*(64<<10)
 		if c.refused.Load() == 0 || hot > bound || hot < smallWatermarks.Reject/2 {
 			t.Errorf("%d hot bytes without a cold store, %d refusals", hot, c.refused.Load())
 		}
@@ -143,7 +143,7 @@ func TestFullDisk(t *testing.T) {
 		for i := range 20 {
 			mustDelete(t, n, stream.Name(fmt.Sprintf("v1/victim-%d", i)))
 		}
-		c := creation(inGroup(n, n.groupOf("v1/a"), "b"), octets)
+		c := creation(inGroup(n, n.groups.GroupOf("v1/a"), "b"), octets)
 		c.Data = filler(1, 3000)
 		if _, err := n.Create(t.Context(), c); !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("create on a full disk: %v", err)
@@ -221,7 +221,7 @@ func TestAnIdleShardRests(t *testing.T) {
 			mustAppend(t, n, addition(busy, octets, filler(i, 8000)))
 			settled()
 		}
-		if held, _ := n.logs.Held(); held > 3*(256<<10) {
+		if held, _ := n.journal.logs.Held(); held > 3*(256<<10) {
 			t.Errorf("the journal holds %d bytes", held)
 		}
 		if snapshots[0].Load() == 0 || snapshots[1].Load() != 0 {

@@ -9,7 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/node/buckets/remote"
+	"ursula/core/node/buckets"
+	"ursula/core/node/replica"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
@@ -46,12 +47,12 @@ func TestAttributesCountTowardMaxBytes(t *testing.T) {
 			c := creation(name(path), octets)
 			c.Attributes = make([]byte, size)
 			_, err := n.Create(t.Context(), c)
-			time.Sleep(2 * countEvery)
+			time.Sleep(2 * buckets.CountEvery)
 			return err
 		}
 		replace := func(size int) error {
 			_, err := n.Change(t.Context(), &stream.Command{Op: stream.OpAttributes, Name: name("a"), Attributes: make([]byte, size)})
-			time.Sleep(2 * countEvery)
+			time.Sleep(2 * buckets.CountEvery)
 			return err
 		}
 		if err := errors.Join(create("a", 60), create("a", 60)); err != nil {
@@ -81,7 +82,7 @@ func TestDeletedSourcesCountTowardMaxStreams(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(2 * countEvery)
+		time.Sleep(2 * buckets.CountEvery)
 		_, err := n.Create(t.Context(), fork(2))
 		wantNamedLimit(t, err, stream.ErrBucketFull, "max_streams is 3 and the bucket has 3")
 		if u, err := n.Buckets().Usage(t.Context(), name(0).Bucket()); err != nil || u.Streams != 1 || u.DeletedStreams != 2 {
@@ -102,7 +103,7 @@ func TestAFullBucketAcceptsASnapshotThatLetsItShrink(t *testing.T) {
 		id := createdInfo(t, n, c).ID
 		mustAppend(t, n, addition(name("a"), octets, make([]byte, 50)))
 		publish := func(at, size uint64) error {
-			time.Sleep(2 * countEvery)
+			time.Sleep(2 * buckets.CountEvery)
 			_, err := n.Change(t.Context(), &stream.Command{
 				Op: stream.OpPublish, Name: name("a"), ID: id, Data: make([]byte, size), Snapshot: &stream.Published{At: at, Size: size},
 			})
@@ -115,20 +116,20 @@ func TestAFullBucketAcceptsASnapshotThatLetsItShrink(t *testing.T) {
 		if _, err := n.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: name("a"), ID: id, At: 50}); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * countEvery)
+		time.Sleep(2 * buckets.CountEvery)
 		mustAppend(t, n, addition(name("a"), octets, make([]byte, 40)))
 	})
 }
 
 func TestExpiryAndRetentionSettingsHoldInEachBucket(t *testing.T) {
 	inLimitedBuckets(t, `{"ttl_seconds":3600,"keep_bytes":100,"public_read":true}`, func(t *testing.T, n *Node, name func(any) stream.Name) {
-		if ttl := createdInfo(t, n, creation(name("a"), octets)).Expiry.TTL; ttl != 3600 || !n.IsPublic(name("a").Bucket()) {
+		if ttl := createdInfo(t, n, creation(name("a"), octets)).Expiry.TTL; ttl != 3600 || !n.BucketPolicy().IsPublic(name("a").Bucket()) {
 			t.Errorf("the TTL is %d, or the bucket is not public", ttl)
 		}
 		for range 10 {
 			mustAppend(t, n, addition(name("a"), octets, make([]byte, 100)))
 		}
-		time.Sleep(2 * retainEvery)
+		time.Sleep(2 * buckets.RetainEvery)
 		if info, err := n.Head(t.Context(), name("a")); err != nil || info.First != 900 {
 			t.Errorf("the stream begins at %d: %v", info.First, err)
 		}
@@ -155,7 +156,7 @@ func TestTheBuiltInBucketTakesSettingsOnceAllMembersHonourThem(t *testing.T) {
 			return []error{configured, counted}
 		}
 		for _, err := range use() {
-			if !errors.Is(err, errEarlier) {
+			if !errors.Is(err, replica.ErrEarlierVersion) {
 				t.Errorf("during the upgrade: %v", err)
 			}
 		}
@@ -207,7 +208,7 @@ func createdInfo(t *testing.T, n *Node, c *stream.Command) *stream.Info {
 }
 
 // unreachableBuckets is the registry of a node that has not reached group 0 since it started.
-type unreachableBuckets struct{ remote.Buckets }
+type unreachableBuckets struct{ buckets.Service }
 
 func (unreachableBuckets) Get(context.Context, string) (namespace.Bucket, error) {
 	return namespace.Bucket{}, store.ErrUnavailable
@@ -224,7 +225,7 @@ func TestTheBuiltInBucketNeedsGroup0OnlyOnceItHasHadSettings(t *testing.T) {
 			mustCreate(t, p.Node, creation(stream.Name(fmt.Sprint("v1/", i)), octets))
 		}
 		n := c.peers[0].Node
-		reachable := buckets{namespace.Registry{Cluster: registryCluster{n}}, n}
+		reachable := buckets.Local{Registry: namespace.Registry{Cluster: registryCluster(n)}, Groups: n.groups}
 		if _, err := reachable.Configure(t.Context(), stream.DefaultBucket, []byte(`{"ttl_seconds":"x"}`)); err == nil {
 			t.Fatal("invalid settings are accepted")
 		}

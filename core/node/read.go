@@ -3,96 +3,107 @@ package node
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
+	"ursula/core/cold"
+	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/store"
 	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 
-var _ store.Reader = (*Node)(nil)
+// reader implements store.Reader and store.Seeker, and plans reads for other nodes.
+type reader struct {
+	groups     *replica.Set
+	proposer   *proposer // reads expire streams, and renew sliding TTLs
+	objects    *cold.Reader
+	pieceBytes uint64
 
-// Head implements store.Reader.
-func (n *Node) Head(ctx context.Context, name stream.Name) (stream.Info, error) {
-	return find(ctx, n, n.groupOf(name), func(g *nodeGroup) (stream.Info, error) { return g.head(ctx, name) })
+	renewals renewals
+	hints    [stream.MaxGroups]atomic.Pointer[seekHints] // by group; created by the first seek
 }
 
-func (g *nodeGroup) head(ctx context.Context, name stream.Name) (info stream.Info, err error) {
-	if g.remote != nil {
-		plan, err := g.remote.Plan(ctx, &forward.Query{Name: name})
-		return plan.Info, unavailable(err)
+// Head implements store.Reader.
+func (r *reader) Head(ctx context.Context, name stream.Name) (stream.Info, error) {
+	return replica.Find(ctx, r.groups, r.groups.GroupOf(name), func(g *replica.Group) (stream.Info, error) { return r.head(ctx, g, name) })
+}
+
+func (r *reader) head(ctx context.Context, g *replica.Group, name stream.Name) (info stream.Info, err error) {
+	if g.Remote != nil {
+		plan, err := g.Remote.Plan(ctx, &forward.Query{Name: name})
+		return plan.Info, replica.Unavailable(err)
 	}
-	if err := g.confirm(ctx); err != nil {
-		return info, unavailable(err)
+	if err := g.Confirm(ctx); err != nil {
+		return info, replica.Unavailable(err)
 	}
-	err = g.lasting(ctx, name, func() error {
-		now := g.now()
-		g.engine.Replica().View(func(m *stream.Machine) { info, err = m.Stat(name, now) })
+	err = r.lasting(ctx, g, name, func() error {
+		now := g.Now()
+		g.View(func(m *stream.Machine) { info, err = m.Stat(name, now) })
 		return err
 	})
 	return info, err
 }
 
-// lasting repeats look until the stream does not need to expire. An expired stream expires
-// through the log before a client learns of it: an earlier command that is still on its
-// way would find the stream alive. A stream that expired by a wrong clock comes back.
-func (g *nodeGroup) lasting(ctx context.Context, name stream.Name, look func() error) error {
+// lasting repeats look until the stream's expiry is settled. An expiry goes through the log before a client learns of it,
+// because an earlier command that is still on its way would find the stream alive. A stream that expired by a wrong clock
+// is restored in the same way.
+func (r *reader) lasting(ctx context.Context, g *replica.Group, name stream.Name, look func() error) error {
 	for {
 		err := look()
-		if err == nil || !g.needsExpire(name) {
+		if err == nil || !needsExpire(g, name) {
 			return err
 		}
-		if err := g.expire(ctx, name); err != nil {
-			return unavailable(err)
+		if err := r.expire(ctx, g, name); err != nil {
+			return replica.Unavailable(err)
 		}
 	}
 }
 
-// expire expires a stream, or has it back, if that is due by the leader's clock, which this
-// node may have heard of long ago.
-func (g *nodeGroup) expire(ctx context.Context, name stream.Name) error {
-	if e, ok := g.engine.(*forward.Engine); ok {
-		if err := e.Confirm(ctx); err != nil || !g.needsExpire(name) {
+// expire expires or restores a stream if that is due by the leader's clock, which this node may have last heard long ago.
+func (r *reader) expire(ctx context.Context, g *replica.Group, name stream.Name) error {
+	if e, ok := g.Engine.(*forward.Engine); ok {
+		if err := e.Confirm(ctx); err != nil || !needsExpire(g, name) {
 			return err
 		}
 	}
-	return g.carryOut(ctx, &stream.Command{Op: stream.OpExpire, Name: name})
+	return r.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpExpire, Name: name})
 }
 
-func (g *nodeGroup) needsExpire(name stream.Name) (needs bool) {
-	now := g.now()
-	g.engine.Replica().View(func(m *stream.Machine) { needs = m.NeedsExpire(name, now) })
+func needsExpire(g *replica.Group, name stream.Name) (needs bool) {
+	now := g.Now()
+	g.View(func(m *stream.Machine) { needs = m.NeedsExpire(name, now) })
 	return needs
 }
 
 // Read implements store.Reader.
-func (n *Node) Read(ctx context.Context, name stream.Name, r store.ReadRequest) (*store.Page, error) {
-	return find(ctx, n, n.groupOf(name), func(g *nodeGroup) (*store.Page, error) { return g.read(ctx, name, r) })
+func (r *reader) Read(ctx context.Context, name stream.Name, q store.ReadRequest) (*store.Page, error) {
+	return replica.Find(ctx, r.groups, r.groups.GroupOf(name), func(g *replica.Group) (*store.Page, error) { return r.read(ctx, g, name, q) })
 }
 
-func (g *nodeGroup) read(ctx context.Context, name stream.Name, r store.ReadRequest) (*store.Page, error) {
-	if g.remote == nil && !g.current(ctx) {
-		if page := g.history(ctx, name, r); page != nil {
+func (r *reader) read(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) (*store.Page, error) {
+	if g.Remote == nil && !g.Current(ctx) {
+		if page := r.history(ctx, g, name, q); page != nil {
 			return page, nil
 		}
-		if err := g.confirm(ctx); err != nil {
-			return nil, unavailable(err)
+		if err := g.Confirm(ctx); err != nil {
+			return nil, replica.Unavailable(err)
 		}
 	}
-	page, err := g.readPage(ctx, name, r, false)
-	return page, unavailable(err)
+	page, err := r.readPage(ctx, g, name, q, false)
+	return page, replica.Unavailable(err)
 }
 
 // history reads below the tail while no leader answers: bytes there never change, so any
 // replica may serve them. Read asks the leader first, without waiting for an election,
-// because the name may have been deleted and made again with other bytes. history returns
+// because the name may have been deleted and recreated with other bytes. history returns
 // nil if the answer needs the leader.
-func (g *nodeGroup) history(ctx context.Context, name stream.Name, r store.ReadRequest) *store.Page {
-	if g.node.options.Cluster == nil || r.Now || g.outdated(ctx, name) {
+func (r *reader) history(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) *store.Page {
+	if !r.groups.Clustered() || q.Now || g.Outdated(ctx, name) {
 		return nil
 	}
-	page, err := g.readPage(ctx, name, r, true)
+	page, err := r.readPage(ctx, g, name, q, true)
 	if err == nil && !page.AtTail {
 		return page
 	}
@@ -100,44 +111,20 @@ func (g *nodeGroup) history(ctx context.Context, name stream.Name, r store.ReadR
 	return nil
 }
 
-// outdated reports whether this replica has heard of no leader for longer than an election takes, and this node can ask one.
-// The replica may have left the group while the node was away, and the stream may be deleted since.
-func (g *nodeGroup) outdated(ctx context.Context, name stream.Name) bool {
-	if g.local.Silence() < electionTimeout || time.Since(time.Unix(0, g.alone.Load())) < aloneTime {
-		return false
-	}
-	asking, cancel := context.WithTimeout(ctx, aloneTime)
-	defer cancel()
-	others := g.node.elsewhere(g.id).remote
-	_, err := others.Leader(asking)
-	if err == nil {
-		_, err = others.Plan(asking, &forward.Query{Name: name})
-	}
-	answered := asking.Err() == nil && !errors.Is(unavailable(err), store.ErrUnavailable)
-	if !answered && ctx.Err() == nil { // otherwise the client has left, and nothing is known
-		g.alone.Store(time.Now().UnixNano())
-	}
-	return answered
-}
-
-// aloneTime is how long a leader is waited for, and then not asked for again, so that long reads do not wait for each of their
-// pages.
-const aloneTime = time.Second
-
 // readPage plans a page. The page already has its bytes that are in memory; it reads the
 // others when Advance asks for them.
-func (g *nodeGroup) readPage(ctx context.Context, name stream.Name, r store.ReadRequest, history bool) (*store.Page, error) {
-	plan, err := g.begin(ctx, name, r, history)
+func (r *reader) readPage(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest, history bool) (*store.Page, error) {
+	plan, err := r.begin(ctx, g, name, q, history)
 	if err != nil {
 		return nil, err
 	}
 	held := false
-	answer, err := page.New(ctx, &plan, r, func() store.Source {
-		held = g.remote == nil
-		return newSource(g, plan.Info, history, r.Records)
+	answer, err := page.New(ctx, &plan, q, func() store.Source {
+		held = g.Remote == nil
+		return r.newSource(g, plan.Info, history, q.Records)
 	})
 	if err == nil && held {
-		if err = g.checkHeld(&plan); err != nil {
+		if err = checkHeld(g, &plan); err != nil {
 			answer.Release()
 			return nil, err
 		}
@@ -147,72 +134,117 @@ func (g *nodeGroup) readPage(ctx context.Context, name stream.Name, r store.Read
 
 // checkHeld returns an error if a stream was trimmed or deleted after it was planned and before it was held. The response
 // has not begun yet, and would break after its first piece.
-func (g *nodeGroup) checkHeld(plan *stream.Plan) (err error) {
-	g.engine.Replica().View(func(m *stream.Machine) {
+func checkHeld(g *replica.Group, plan *stream.Plan) (err error) {
+	g.View(func(m *stream.Machine) {
 		_, err = m.InheritedPlan(plan.Info.Name, plan.Info.ID, plan.From, plan.From)
 	})
 	return err
 }
 
-// begin plans the first piece of a page, and renews the stream's TTL if this read is to.
-func (g *nodeGroup) begin(ctx context.Context, name stream.Name, r store.ReadRequest, history bool) (plan stream.Plan, err error) {
-	if g.remote != nil {
-		return g.beginElsewhere(ctx, name, r)
+// begin plans the first piece of a page, and renews the stream's TTL if that is due.
+func (r *reader) begin(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest, history bool) (plan stream.Plan, err error) {
+	if g.Remote != nil {
+		return r.beginElsewhere(ctx, g, name, q)
 	}
 	var touch bool
 	look := func() (err error) {
-		plan, touch, err = g.plan(name, r)
+		plan, touch, err = r.plan(g, name, q)
 		return err
 	}
 	if history {
 		err = look()
 		return plan, err
 	}
-	if err := g.lasting(ctx, name, look); err != nil {
+	if err := r.lasting(ctx, g, name, look); err != nil {
 		return plan, err
 	}
 	if touch {
-		err = g.renew(ctx, &plan.Info)
+		err = r.renew(ctx, g, &plan.Info)
 	}
 	return plan, err
 }
 
 // beginElsewhere is begin for a group without a replica here. A query cannot ask for the earliest retained message, so a
 // read of a trimmed stream looks up that offset first.
-func (g *nodeGroup) beginElsewhere(ctx context.Context, name stream.Name, r store.ReadRequest) (stream.Plan, error) {
-	q := forward.Query{Name: name, Max: max(r.Max, 1), From: r.From, Now: r.Now, Since: r.Since}
+func (r *reader) beginElsewhere(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) (stream.Plan, error) {
+	query := forward.Query{Name: name, Max: max(q.Max, 1), From: q.From, Now: q.Now, Since: q.Since}
 	for {
-		plan, err := g.remote.Plan(ctx, &q)
+		plan, err := g.Remote.Plan(ctx, &query)
 		outdated := errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrForeignOffset)
-		if !r.Earliest || !outdated {
+		if !q.Earliest || !outdated {
 			return plan, err
 		}
-		info, failed := g.head(ctx, name)
+		info, failed := r.head(ctx, g, name)
 		switch {
 		case failed != nil:
 			return plan, failed
 		case info.First > 0 && info.Snapshot != nil:
 			return plan, stream.ErrTrimmed
-		case info.At(info.First) == q.From:
+		case info.At(info.First) == query.From:
 			return plan, err
 		}
-		q.From, q.Since = info.At(info.First), time.Time{}
+		query.From, query.Since = info.At(info.First), time.Time{}
 	}
 }
 
-// plan looks where the first bytes of a page are, and whether this read renews the
-// stream's TTL.
-func (g *nodeGroup) plan(name stream.Name, r store.ReadRequest) (plan stream.Plan, touch bool, err error) {
-	now := g.now()
-	g.engine.Replica().View(func(m *stream.Machine) {
+// plan finds the first bytes of a page, and reports whether the stream's TTL is due for renewal.
+func (r *reader) plan(g *replica.Group, name stream.Name, q store.ReadRequest) (plan stream.Plan, touch bool, err error) {
+	now := g.Now()
+	g.View(func(m *stream.Machine) {
 		var info stream.Info
 		if info, err = m.Stat(name, now); err != nil {
 			return
 		}
-		plan, err = page.First(&info, r, g.node.options.PieceBytes, func(from uint64, limit int) (stream.Plan, error) {
+		plan, err = page.First(&info, q, r.pieceBytes, func(from uint64, limit int) (stream.Plan, error) {
 			return m.ReadPlan(name, now, from, limit)
 		})
 		touch = err == nil && m.NeedsTouch(name, now)
 	})
 	return plan, touch, err
+}
+
+// planFor answers another node's query from a local replica.
+func (r *reader) planFor(ctx context.Context, g *replica.Group, q *forward.Query) (plan stream.Plan, err error) {
+	switch {
+	case q.ID != 0:
+		return r.planRange(ctx, g, q)
+	case q.Max == 0:
+		plan.Info, err = r.head(ctx, g, q.Name)
+		return plan, err
+	}
+	if err := g.Confirm(ctx); err != nil {
+		return plan, err
+	}
+	plan, err = r.begin(ctx, g, q.Name, store.ReadRequest{From: q.From, Now: q.Now, Max: q.Max}, false)
+	if err == nil && !page.InMemory(&plan) { // the other node will come back for more
+		g.Lease(plan.Info.ID)
+		err = checkHeld(g, &plan)
+	}
+	return plan, err
+}
+
+// planRange answers a query about an incarnation that another node is already reading.
+func (r *reader) planRange(ctx context.Context, g *replica.Group, q *forward.Query) (plan stream.Plan, err error) {
+	if q.Renew {
+		g.Lease(q.ID)
+		r.renewIfDue(ctx, g, q.Name, q.ID)
+	}
+	span := page.Range{Name: q.Name, ID: q.ID, From: q.From.Position, To: q.From.Position + q.Max, Records: q.Records}
+	switch {
+	case q.Cold:
+		return planCold(g, q)
+	case q.Seek != forward.SeekNothing:
+		at := stream.Seek{Number: q.Max, ByPosition: q.Seek == forward.SeekPosition}
+		found, err := r.seekHere(ctx, g, q.Name, q.ID, at)
+		return stream.Plan{From: at.Answer(found)}, err
+	case q.RecordEnd:
+		pages := r.Pages()
+		plan.From, err = pages.RecordEnd(ctx, span)
+		return plan, err
+	}
+	found, err := r.planner().here(ctx, g, &span)
+	if err == nil {
+		found.Objects.Release() // the other node reads them
+	}
+	return stream.Plan{From: span.From, To: span.To, Spans: found.Spans, Ends: found.Ends}, err
 }

@@ -7,41 +7,45 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/node/replica"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 
-// renewals are the renewals of sliding TTLs that reads of a group have under way
-// here, by the stream's incarnation. There are never more than readers who wait.
+// renewals are the renewals of sliding TTLs that reads have in progress. There are never more of them than waiting readers.
 type renewals struct {
-	mu    sync.Mutex
-	under map[uint64]*renewal
+	mu      sync.Mutex
+	running map[incarnation]*renewal
 }
 
-// renewal is one touch. The reader that began it carries it out; the others wait.
+type incarnation struct {
+	group *replica.Group
+	id    uint64
+}
+
+// renewal is one OpTouch. The reader that began it proposes it, and the others wait.
 type renewal struct {
 	began  time.Time     // before the leader stamped it
-	done   chan struct{} // closed when what follows is set
+	done   chan struct{} // closed when the following fields are set
 	err    error
-	gaveUp bool // the reader that carried it did: err says nothing to the others
+	gaveUp bool // its reader has left, so err means nothing to the others
 }
 
-// renew makes the renewal that a read found due, or waits for another reader's, so that
-// a crowd of readers is one command. It fails where the stream is no more, and where
-// nobody knows what became of the renewal. A group that takes nothing now, for lack of
-// space or because too much waits, is no reason to fail a read: the bytes are there.
-func (g *nodeGroup) renew(ctx context.Context, info *stream.Info) error {
+// renew proposes the renewal that a read found due, or waits for another reader's, so that many readers cause one command.
+// It fails if the stream is gone, or the outcome is unknown. A full journal or an overloaded group does not fail a read.
+func (r *reader) renew(ctx context.Context, g *replica.Group, info *stream.Info) error {
 	looked := time.Now()
 	for ctx.Err() == nil {
-		r, mine := g.renewals.join(info.ID)
+		shared, mine := r.renewals.join(incarnation{g, info.ID})
 		if mine {
-			g.carryRenewal(ctx, info, r)
-			return r.failure()
+			r.touch(ctx, g, info, shared)
+			return shared.failure()
 		}
 		select {
-		case <-r.done:
-			if r.serves(looked, info.Expiry) {
-				return r.failure()
+		case <-shared.done:
+			// It serves this read too, unless it began so long before that the stream needs another renewal.
+			if !shared.gaveUp && looked.Sub(shared.began).Milliseconds() < info.Expiry.Slack() {
+				return shared.failure()
 			}
 		case <-ctx.Done():
 		}
@@ -49,11 +53,29 @@ func (g *nodeGroup) renew(ctx context.Context, info *stream.Info) error {
 	return fmt.Errorf("%w: %w", group.ErrUnknownOutcome, context.Cause(ctx))
 }
 
-// serves says whether a renewal is also that of a read which looked at the stream then:
-// it began after the look, or so shortly before that the stream, renewed at that time,
-// would have needed none.
-func (r *renewal) serves(looked time.Time, l stream.Expiry) bool {
-	return !r.gaveUp && looked.Sub(r.began).Milliseconds() < l.Slack()
+// touch carries out a renewal, unless another one has completed since its reader looked.
+func (r *reader) touch(ctx context.Context, g *replica.Group, info *stream.Info, mine *renewal) {
+	defer close(mine.done)
+	defer r.renewals.leave(incarnation{g, info.ID})
+	now, due := g.Now(), false
+	g.View(func(m *stream.Machine) { due = m.NeedsTouch(info.Name, now) })
+	if due {
+		mine.err = r.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpTouch, Name: info.Name})
+		mine.gaveUp = mine.err != nil && ctx.Err() != nil
+	}
+}
+
+// renewIfDue keeps a stream alive while a client reads a long page of it. The page continues if that fails.
+func (r *reader) renewIfDue(ctx context.Context, g *replica.Group, name stream.Name, id uint64) {
+	var info stream.Info
+	due, now := false, g.Now()
+	g.View(func(m *stream.Machine) {
+		found, err := m.Stat(name, now)
+		info, due = found, err == nil && found.ID == id && m.NeedsTouch(name, now)
+	})
+	if due {
+		_ = r.renew(ctx, g, &info)
+	}
 }
 
 func (r *renewal) failure() error {
@@ -64,37 +86,23 @@ func (r *renewal) failure() error {
 	return r.err
 }
 
-// join returns the renewal of an incarnation that is under way, or a new one that is
-// the caller's to carry out.
-func (r *renewals) join(id uint64) (under *renewal, mine bool) {
+// join returns the renewal in progress, or a new one that the caller must carry out.
+func (r *renewals) join(id incarnation) (running *renewal, mine bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if under := r.under[id]; under != nil {
-		return under, false
+	if running := r.running[id]; running != nil {
+		return running, false
 	}
-	if r.under == nil {
-		r.under = make(map[uint64]*renewal)
+	if r.running == nil {
+		r.running = make(map[incarnation]*renewal)
 	}
-	under = &renewal{began: time.Now(), done: make(chan struct{})}
-	r.under[id] = under
-	return under, true
+	running = &renewal{began: time.Now(), done: make(chan struct{})}
+	r.running[id] = running
+	return running, true
 }
 
-func (r *renewals) leave(id uint64) {
+func (r *renewals) leave(id incarnation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.under, id)
-}
-
-// carryRenewal looks once more: another may have ended since its reader looked.
-func (g *nodeGroup) carryRenewal(ctx context.Context, info *stream.Info, r *renewal) {
-	defer close(r.done)
-	defer g.renewals.leave(info.ID)
-	now, due := g.now(), false
-	g.engine.Replica().View(func(m *stream.Machine) { due = m.NeedsTouch(info.Name, now) })
-	if !due {
-		return
-	}
-	r.err = g.carryOut(ctx, &stream.Command{Op: stream.OpTouch, Name: info.Name})
-	r.gaveUp = r.err != nil && ctx.Err() != nil
+	delete(r.running, id)
 }

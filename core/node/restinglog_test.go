@@ -15,9 +15,9 @@ func TestTheJournalForgetsAGroupThatMovedAway(t *testing.T) {
 		for i := range 10 {
 			mustAppend(t, b.Node, addition(name, octets, filler(i, 10_000)))
 		}
-		_, before := b.logs.Held()
+		_, before := b.journal.logs.Held()
 		m.move(group, b.id, m.outside(group)[0])
-		if _, live := b.logs.Held(); live > before/10 {
+		if _, live := b.journal.logs.Held(); live > before/10 {
 			t.Errorf("%d live bytes of %d are left", live, before)
 		}
 		others := inGroup(b.Node, 1, "others") // the shard has no other group here
@@ -27,7 +27,7 @@ func TestTheJournalForgetsAGroupThatMovedAway(t *testing.T) {
 				mustAppend(t, b.Node, addition(others, octets, filler(i, 1000)))
 			}
 			settled()
-			if disk, _ := b.logs.Held(); disk > 2*b.options.JournalBytes {
+			if disk, _ := b.journal.logs.Held(); disk > 2*b.options.JournalBytes {
 				t.Errorf("the journal has %d bytes, and should keep %d", disk, b.options.JournalBytes)
 			}
 			m.stop(b)

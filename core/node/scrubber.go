@@ -5,10 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
 	"ursula/core/cold"
+	"ursula/core/node/replica"
+	"ursula/core/storage/datadir"
+	"ursula/core/storage/raftlog"
 	"ursula/core/stream"
 )
 
@@ -25,7 +29,14 @@ const (
 // Scrubber removes deleted bytes from the node's journal and Raft snapshots: once a day, and on request. Its methods may be
 // called concurrently.
 type Scrubber struct {
-	node *Node
+	groups    *replica.Set
+	proposer  *proposer
+	flusher   *cold.Flusher
+	logs      *raftlog.Set // nil without a journal
+	directory *datadir.Directory
+	now       func() time.Time
+	log       *slog.Logger
+
 	turn chan struct{} // has a token during a scrub of the journal
 
 	recording sync.Mutex // held while ScrubFile is replaced
@@ -33,39 +44,43 @@ type Scrubber struct {
 }
 
 // NewScrubber returns the scrubber of an open node, which must not be an edge. A node has at most one.
-func NewScrubber(n *Node) *Scrubber { return &Scrubber{node: n, turn: make(chan struct{}, 1)} }
+func NewScrubber(n *Node) *Scrubber {
+	return &Scrubber{
+		groups: n.groups, proposer: n.proposer, flusher: n.store.flusher, logs: n.journal.logs, directory: n.directory,
+		now: n.options.Now, log: n.options.Logger, turn: make(chan struct{}, 1),
+	}
+}
 
 // Objects begins a scrub of the objects of the groups that this node leads (cold.Flusher.Scrub). It returns a function that
 // reports the progress.
 func (s *Scrubber) Objects() func() []cold.ScrubReport {
-	ticket := s.node.flusher.Scrub()
-	return func() []cold.ScrubReport { return s.node.flusher.Scrubbed(ticket) }
+	ticket := s.flusher.Scrub()
+	return func() []cold.ScrubReport { return s.flusher.Scrubbed(ticket) }
 }
 
 // Journal returns nil once neither the journal nor a Raft snapshot has bytes that were deleted before the call. It needs a quorum
 // in each group that has a replica here. It must return before the node is closed.
 func (s *Scrubber) Journal(ctx context.Context) error {
-	n := s.node
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	began := n.options.Now()
+	began := s.now()
 	var errs []error
-	for _, g := range n.replicas() {
-		if err := s.discardLog(ctx, g); err != nil && n.replica(g.id) == g {
-			errs = append(errs, fmt.Errorf("group %d: %w", g.id, err))
+	for _, g := range s.groups.All() {
+		if err := s.discardLog(ctx, g); err != nil && s.groups.Get(g.ID) == g {
+			errs = append(errs, fmt.Errorf("group %d: %w", g.ID, err))
 		}
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if n.logs == nil {
+	if s.logs == nil {
 		return nil
 	}
-	if err := errors.Join(append(errs, n.logs.Rewrite())...); err != nil {
+	if err := errors.Join(append(errs, s.logs.Rewrite())...); err != nil {
 		return err
 	}
 	return s.record(began)
@@ -75,20 +90,20 @@ var errSplitting = errors.New("a split is not finished, and the snapshot has the
 
 // discardLog replaces a replica's snapshot and log. It first commits an entry that does nothing: after it the replica has all
 // earlier deletions, and the one entry that a log must keep has no deleted bytes.
-func (s *Scrubber) discardLog(ctx context.Context, g *nodeGroup) error {
-	if g.log == nil {
+func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group) error {
+	if g.Log == nil {
 		return nil
 	}
 	committing, cancel := context.WithTimeout(ctx, scrubTimeout)
 	defer cancel()
-	if err := g.carryOut(committing, &stream.Command{Op: stream.OpSweep}); err != nil {
+	if err := s.proposer.Do(committing, g.ID, &stream.Command{Op: stream.OpSweep}); err != nil {
 		return err
 	}
-	if err := g.engine.Confirm(committing); err != nil {
+	if err := g.Engine.Confirm(committing); err != nil {
 		return err
 	}
-	index, splitting := g.local.Applied(), g.engine.Replica().Half() != nil
-	if err := g.local.DiscardLog(ctx, index); err != nil || !splitting {
+	index, splitting := g.Raft.Applied(), g.Engine.Replica().Half() != nil
+	if err := g.Raft.DiscardLog(ctx, index); err != nil || !splitting {
 		return err
 	}
 	return errSplitting
@@ -112,12 +127,12 @@ func (s *Scrubber) scrubIfDue(ctx context.Context) time.Duration {
 		return min(scrubEvery-age, scrubCheck)
 	}
 	if age > scrubEvery+2*scrubCheck && !s.caughtUp { // the node was off, and nobody may have examined the objects of those days
-		s.node.flusher.ExamineAll()
+		s.flusher.ExamineAll()
 		s.caughtUp = true
 	}
 	if err := s.Journal(ctx); err != nil {
 		if ctx.Err() == nil {
-			s.node.options.Logger.Warn("cannot remove deleted bytes from the journal; trying again", "error", err)
+			s.log.Warn("cannot remove deleted bytes from the journal; trying again", "error", err)
 		}
 		return scrubRetry
 	}
@@ -133,11 +148,11 @@ type scrubRecord struct {
 // age returns the time since the last scrub began. A directory without a record counts from now. A record that cannot be read
 // counts as old.
 func (s *Scrubber) age() time.Duration {
-	now := s.node.options.Now()
-	content, err := s.node.directory.Load(ScrubFile)
+	now := s.now()
+	content, err := s.directory.Load(ScrubFile)
 	if err == nil && content == nil {
 		if err := s.record(now); err != nil {
-			s.node.options.Logger.Warn("cannot record when the journal is to be scrubbed", "error", err)
+			s.log.Warn("cannot record when the journal is to be scrubbed", "error", err)
 		}
 		return 0
 	}
@@ -155,5 +170,5 @@ func (s *Scrubber) record(began time.Time) error {
 	}
 	s.recording.Lock()
 	defer s.recording.Unlock()
-	return s.node.directory.Save(ScrubFile, content)
+	return s.directory.Save(ScrubFile, content)
 }

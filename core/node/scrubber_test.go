@@ -52,7 +52,7 @@ func writeAndErase(t *testing.T, nodes ...*Node) {
 	mustAppend(t, n, addition("v1/gone", "text/plain", []byte(erased)))
 	time.Sleep(time.Second)
 	for _, n := range nodes {
-		if err := n.group("v1/gone").engine.Compact(t.Context()); err != nil {
+		if err := n.group("v1/gone").Engine.Compact(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}

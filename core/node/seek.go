@@ -3,31 +3,33 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
 
+	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/store"
 	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 
-var _ store.Seeker = (*Node)(nil)
-
 // Seek implements store.Seeker.
-func (n *Node) Seek(ctx context.Context, info *stream.Info, at stream.Seek) (uint64, error) {
-	found, err := n.seek(ctx, info.Name, info.ID, at)
-	return at.Answer(found), unavailable(err)
+func (r *reader) Seek(ctx context.Context, info *stream.Info, at stream.Seek) (uint64, error) {
+	found, err := r.seek(ctx, info.Name, info.ID, at)
+	return at.Answer(found), replica.Unavailable(err)
 }
 
-func (n *Node) seek(ctx context.Context, name stream.Name, id uint64, at stream.Seek) (stream.Mark, error) {
-	return find(ctx, n, n.groupOf(name), func(g *nodeGroup) (stream.Mark, error) {
-		if g.remote == nil {
-			return g.seek(ctx, name, id, at)
+func (r *reader) seek(ctx context.Context, name stream.Name, id uint64, at stream.Seek) (stream.Mark, error) {
+	return replica.Find(ctx, r.groups, r.groups.GroupOf(name), func(g *replica.Group) (stream.Mark, error) {
+		if g.Remote == nil {
+			return r.seekHere(ctx, g, name, id, at)
 		}
 		by := forward.SeekRecord
 		if at.ByPosition {
 			by = forward.SeekPosition
 		}
-		plan, err := g.remote.Plan(ctx, &forward.Query{Name: name, ID: id, Max: at.Number, Seek: by})
+		plan, err := g.Remote.Plan(ctx, &forward.Query{Name: name, ID: id, Max: at.Number, Seek: by})
 		if at.ByPosition {
 			return stream.Mark{Position: at.Number, Records: plan.From}, err
 		}
@@ -35,25 +37,29 @@ func (n *Node) seek(ctx context.Context, name stream.Name, id uint64, at stream.
 	})
 }
 
-// seek asks this node's replica. What is sought never changes, so the replica need not be current, but it must have it.
-func (g *nodeGroup) seek(ctx context.Context, name stream.Name, id uint64, at stream.Seek) (stream.Mark, error) {
-	f, err := g.found(name, id, at)
+// seekHere asks a local replica. The answer never changes, so the replica only has to catch up if it lacks it.
+func (r *reader) seekHere(ctx context.Context, g *replica.Group, name stream.Name, id uint64, at stream.Seek) (stream.Mark, error) {
+	var f stream.Found
+	var err error
+	look := func(m *stream.Machine) { f, err = m.Seek(name, id, at) }
+	g.View(look)
 	if errors.Is(err, stream.ErrBeyondTail) || errors.Is(err, stream.ErrNotFound) {
-		if err = g.confirm(ctx); err == nil {
-			f, err = g.found(name, id, at)
+		if err = g.Confirm(ctx); err == nil {
+			g.View(look)
 		}
 	}
 	switch {
 	case err != nil:
 		return stream.Mark{}, err
 	case f.Source != nil:
-		return g.node.seek(ctx, f.Source.Source, f.Source.SourceID, at)
+		return r.seek(ctx, f.Source.Source, f.Source.SourceID, at)
 	}
-	pages := g.node.pages(planner{node: g.node})
+	pages := r.Pages()
 	if at.ByPosition {
 		return pages.Seek(ctx, name, id, f, at)
 	}
-	mark, near := g.seekHints.near(id, f, at.Number)
+	hints := r.hintsOf(g.ID)
+	mark, near := hints.near(id, f, at.Number)
 	switch {
 	case !near:
 		mark, err = pages.Seek(ctx, name, id, f, at)
@@ -61,12 +67,120 @@ func (g *nodeGroup) seek(ctx context.Context, name stream.Name, id uint64, at st
 		mark, err = pages.SearchFrom(ctx, page.Range{Name: name, ID: id, From: mark.Position, To: f.To.Position}, mark, at)
 	}
 	if err == nil {
-		g.seekHints.note(id, mark)
+		hints.note(id, mark)
 	}
 	return mark, err
 }
 
-func (g *nodeGroup) found(name stream.Name, id uint64, at stream.Seek) (f stream.Found, err error) {
-	g.engine.Replica().View(func(m *stream.Machine) { f, err = m.Seek(name, id, at) })
-	return f, err
+// recordsBefore returns the number of records before a position, which must not be inside a message. It is 0 for a stream that does
+// not count them.
+func (r *reader) recordsBefore(ctx context.Context, info *stream.Info, at uint64) (uint64, error) {
+	next, err := r.boundary(ctx, info, at)
+	switch {
+	case err != nil:
+		return 0, err
+	case next != at:
+		return 0, fmt.Errorf("%w: %s is inside a message", stream.ErrOffset, info.At(at))
+	case !info.Counted:
+		return 0, nil
+	}
+	return r.Seek(ctx, info, stream.Seek{Number: at, ByPosition: true})
+}
+
+// boundary returns the first end of a message that is not before a position. Messages are those of a JSON stream, and
+// the appends of any other; the last byte that a fork inherits ends one, too.
+func (r *reader) boundary(ctx context.Context, info *stream.Info, at uint64) (uint64, error) {
+	if at <= info.First || at >= info.Tail {
+		return at, nil
+	}
+	if info.JSON {
+		return r.jsonBoundary(ctx, info, at)
+	}
+	pages := r.Pages()
+	end, err := pages.RecordEnd(ctx, page.Range{Name: info.Name, ID: info.ID, From: at - 1, To: info.Tail})
+	return end, replica.Unavailable(err)
+}
+
+// jsonBoundary reads from the byte before a position to the next line feed, which ends a message.
+func (r *reader) jsonBoundary(ctx context.Context, info *stream.Info, at uint64) (uint64, error) {
+	pages, to := r.Pages(), at
+	for from := at - 1; from < info.Tail; {
+		piece, err := pages.Piece(ctx, page.Range{Name: info.Name, ID: info.ID, From: from, To: to})
+		if err != nil {
+			return 0, replica.Unavailable(err)
+		}
+		length, found := skipIn(piece.Parts, 1)
+		piece.Release()
+		if from += length; found == 1 {
+			return from, nil
+		}
+		to = min(info.Tail, from+store.PieceBytes)
+	}
+	return info.Tail, nil
+}
+
+// SkipMessages implements fork.Streams.
+func (r *reader) SkipMessages(ctx context.Context, info *stream.Info, at, count uint64) (uint64, error) {
+	page, err := r.Read(ctx, info.Name, store.ReadRequest{From: info.At(at), Max: stream.MaxOffset})
+	if err != nil {
+		return 0, err
+	}
+	defer page.Release()
+	for err = page.Advance(ctx); err == nil; err = page.Advance(ctx) {
+		length, found := skipIn(page.Parts, count)
+		if at, count = at+length, count-found; count == 0 {
+			return at, nil
+		}
+	}
+	if err == io.EOF {
+		err = stream.ErrBeyondTail
+	}
+	return 0, err
+}
+
+// skipIn skips up to count JSON messages, and returns their bytes and their number.
+func skipIn(parts [][]byte, count uint64) (length, found uint64) {
+	for _, part := range parts {
+		n, f := stream.SkipJSON(part, count-found)
+		found += f
+		if found == count {
+			return length + uint64(n), found
+		}
+		length += uint64(len(part))
+	}
+	return length, found
+}
+
+// seekHints remember the last record that was found in a few streams. A client that pages by record number asks for one
+// just after it. The state has marks only at the ends of flushed ranges, so without a hint each page would search up to a
+// whole range. The position of a record never changes. Methods may be called concurrently.
+type seekHints [61]atomic.Pointer[seekHint] // a prime, because a group's incarnations are evenly spaced
+
+type seekHint struct {
+	id   uint64 // incarnation
+	mark stream.Mark
+}
+
+func (r *reader) hintsOf(group uint32) *seekHints {
+	if r.hints[group].Load() == nil {
+		r.hints[group].CompareAndSwap(nil, new(seekHints))
+	}
+	return r.hints[group].Load()
+}
+
+func (h *seekHints) note(id uint64, found stream.Mark) {
+	h[id%uint64(len(h))].Store(&seekHint{id, found})
+}
+
+// hintBytes is how far a record may be expected after a hint. Beyond that, the index of a cold object is cheaper than its bytes.
+const hintBytes = 256 << 10
+
+// near returns a mark between those of f that lies shortly before a record, or at it.
+func (h *seekHints) near(id uint64, f stream.Found, record uint64) (_ stream.Mark, ok bool) {
+	hint := h[id%uint64(len(h))].Load()
+	if hint == nil || hint.id != id || hint.mark.Position <= f.From.Position || hint.mark.Records > record || record >= f.To.Records {
+		return stream.Mark{}, false
+	}
+	average := (f.To.Position - f.From.Position) / (f.To.Records - f.From.Records)
+	return hint.mark, (record-hint.mark.Records)*average <= hintBytes
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/node/buckets"
 	"ursula/core/replication/group"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store/namespace"
@@ -48,25 +49,23 @@ func TestBucketsGiveStreamsAnExpiry(t *testing.T) {
 	})
 }
 
-// outdatedSettings are what a node knows of the settings of buckets that has not heard of the last changes.
-func outdatedSettings(n *Node) *knownSettings {
-	return &knownSettings{buckets: n.settings.known.Load().buckets, replaced: make(chan struct{})}
-}
-
 // A bucket is deleted, and made again with another expiry. A node that has not heard of it makes the first stream.
 func TestAStreamGetsNoExpiryOfADeletedBucket(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		if err := n.Buckets().Create(t.Context(), "docs", namespace.Settings{TTL: 60}); err != nil {
 			t.Fatal(err)
 		}
-		old := outdatedSettings(n)
+		old, err := n.Buckets().Refresh(t.Context(), nil)
+		if err != nil || old["docs"].Settings.TTL != 60 {
+			t.Fatal(old, err)
+		}
 		if err := n.Buckets().Delete(t.Context(), "docs"); err != nil {
 			t.Fatal(err)
 		}
 		if err := n.Buckets().Create(t.Context(), "docs", namespace.Settings{}); err != nil {
 			t.Fatal(err)
 		}
-		n.settings.known.Store(old)
+		n.policy.Adopt(old)
 		if r, err := n.Create(t.Context(), creation("docs/a", octets)); err != nil || r.Info.Expiry != stream.Forever() {
 			t.Errorf("%+v, %v", r.Info, err)
 		}
@@ -83,7 +82,7 @@ func TestNothingIsCutByOldSettings(t *testing.T) {
 		for range 10 {
 			mustAppend(t, n, addition("docs/a", octets, make([]byte, 100)))
 		}
-		if err := n.group("docs/a").cutBucket(t.Context(), "docs", namespace.Settings{KeepBytes: 100}); err != nil {
+		if err := n.retention.TrimBucket(t.Context(), n.group("docs/a"), "docs", namespace.Settings{KeepBytes: 100}); err != nil {
 			t.Error(err)
 		}
 		if info, err := n.Head(t.Context(), "docs/a"); err != nil || info.First != 0 {
@@ -104,7 +103,7 @@ func TestLimitsOfBuckets(t *testing.T) {
 		first := addition("docs/0", octets, make([]byte, 60))
 		first.Producer = stream.Producer{ID: "p"}
 		mustAppend(t, n, first)
-		time.Sleep(2 * countEvery)
+		time.Sleep(2 * buckets.CountEvery)
 		if _, err := n.Create(t.Context(), creation("docs/3", octets)); !errors.Is(err, stream.ErrBucketFull) {
 			t.Errorf("a stream too many: %v", err)
 		}
@@ -115,7 +114,7 @@ func TestLimitsOfBuckets(t *testing.T) {
 			t.Errorf("too many bytes: %v", err)
 		}
 		mustAppend(t, n, addition("docs/1", octets, make([]byte, 40)))
-		time.Sleep(2 * countEvery)
+		time.Sleep(2 * buckets.CountEvery)
 		again := addition("docs/0", octets, make([]byte, 60))
 		again.Producer = stream.Producer{ID: "p"}
 		if r := mustAppend(t, n, again); !r.Duplicate {
@@ -126,7 +125,7 @@ func TestLimitsOfBuckets(t *testing.T) {
 		if err := n.Delete(t.Context(), "docs/0"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * countEvery)
+		time.Sleep(2 * buckets.CountEvery)
 		mustCreate(t, n, creation("docs/3", octets))
 		mustAppend(t, n, addition("docs/3", octets, make([]byte, 60)))
 	})
@@ -160,7 +159,7 @@ func TestAFormerLeaderRefusesNothingThatWasStored(t *testing.T) {
 		}
 		mustCreate(t, n, creation("docs/a", octets))
 		mustAppend(t, n, addition("docs/a", octets, make([]byte, 60)))
-		time.Sleep(2 * countEvery)
+		time.Sleep(2 * buckets.CountEvery)
 		c := addition("docs/a", octets, make([]byte, 50))
 		c.Op, c.Producer = stream.OpAppend, stream.Producer{ID: "p"}
 		again := *c
@@ -179,7 +178,7 @@ func TestLimitsHoldForTheCluster(t *testing.T) {
 			o.Cluster.Count = func(_ context.Context, member string, totals map[string]namespace.Used) (namespace.Count, error) {
 				for _, p := range c.peers {
 					if n := p.answers.Load(); p.id == member && n != nil {
-						return n.Count(totals), nil
+						return n.BucketPolicy().Count(totals), nil
 					}
 				}
 				return namespace.Count{}, group.ErrNoLeader
@@ -204,7 +203,7 @@ func TestLimitsHoldForTheCluster(t *testing.T) {
 					t.Fatalf("%+v", r.Info)
 				}
 				made++
-				time.Sleep(countEvery)
+				time.Sleep(buckets.CountEvery)
 			}
 			t.Fatalf("%d streams", made)
 		}
@@ -216,7 +215,7 @@ func TestLimitsHoldForTheCluster(t *testing.T) {
 		c.stop(c.peers[0])
 		c.start(c.peers[0])
 		c.ready()
-		time.Sleep(4 * countEvery)
+		time.Sleep(4 * buckets.CountEvery)
 		fill()
 		if made < 30 || made > 34 {
 			t.Errorf("%d streams", made)
@@ -237,7 +236,7 @@ func TestBucketsKeepSoManyBytes(t *testing.T) {
 			mustAppend(t, n, addition("docs/json", jsonType, []byte("1234567,\n")))
 		}
 		configure(t, n, `{"keep_bytes":500}`)
-		time.Sleep(2 * retainEvery)
+		time.Sleep(2 * buckets.RetainEvery)
 		for name, first := range map[stream.Name]uint64{"docs/a": 30000 - 300, "docs/json": 900 - 495} {
 			if info, err := n.Head(t.Context(), name); err != nil || info.First != first {
 				t.Errorf("%s begins at %d, want %d: %v", name, info.First, first, err)
@@ -260,7 +259,7 @@ func TestBucketsKeepTheNewestMessage(t *testing.T) {
 			}
 			mustAppend(t, n, addition(name, contentType, large))
 		}
-		time.Sleep(2 * retainEvery)
+		time.Sleep(2 * buckets.RetainEvery)
 		for _, name := range []stream.Name{"docs/a", "docs/json"} {
 			if info, err := n.Head(t.Context(), name); err != nil || info.First == 0 || info.Tail-info.First < uint64(len(large)) {
 				t.Errorf("%s has the bytes from %d to %d: %v", name, info.First, info.Tail, err)

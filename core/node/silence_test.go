@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"ursula/core/node/replica"
 )
 
 // A member falls silent that leads all groups. The first of them to find that out
@@ -16,10 +18,10 @@ func TestASilentMemberIsSucceededInAllGroups(t *testing.T) {
 	}
 	onTrio(t, many, func(t *testing.T, c *trio) {
 		silent := c.peers[0]
-		for _, g := range silent.replicas() {
+		for _, g := range silent.groups.All() {
 			for _, p := range c.peers[1:] {
-				if p.replica(g.id).local.Leads() {
-					if err := p.replica(g.id).local.Transfer(t.Context(), silent.id); err != nil {
+				if p.groups.Get(g.ID).Raft.Leads() {
+					if err := p.groups.Get(g.ID).Raft.Transfer(t.Context(), silent.id); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -28,10 +30,10 @@ func TestASilentMemberIsSucceededInAllGroups(t *testing.T) {
 		time.Sleep(time.Minute)
 		c.net.Isolate(silent.id)
 		began := time.Now()
-		led := func(g *nodeGroup) bool {
-			return slices.ContainsFunc(c.peers[1:], func(p *peer) bool { return p.replica(g.id).local.Leads() })
+		led := func(g *replica.Group) bool {
+			return slices.ContainsFunc(c.peers[1:], func(p *peer) bool { return p.groups.Get(g.ID).Raft.Leads() })
 		}
-		left := slices.Clone(silent.replicas())
+		left := slices.Clone(silent.groups.All())
 		for len(left) > 4 { // in the last few a candidate may have stood by itself at the same time
 			time.Sleep(10 * time.Millisecond)
 			left = slices.DeleteFunc(left, led)

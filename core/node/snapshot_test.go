@@ -110,7 +110,7 @@ func TestMessagesOutliveFlushesAndRestarts(t *testing.T) {
 		}
 		other, err := n.Head(t.Context(), "v1/other")
 		if err == nil {
-			err = n.Trim(t.Context(), &other, ends[50]-1)
+			err = n.writer.trim(t.Context(), &other, ends[50]-1)
 		}
 		if err != nil {
 			t.Errorf("retention without a snapshot: %v", err)

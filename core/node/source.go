@@ -3,59 +3,50 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"time"
 
+	"ursula/core/cold"
+	"ursula/core/node/replica"
 	"ursula/core/objstore"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
 	"ursula/core/store"
 	"ursula/core/store/page"
 	"ursula/core/stream"
 )
 
-// source reads on in a stream of which a page was planned. Nothing is kept between two
-// pieces: each has a plan and a pin of its own, so a slow reader delays neither the
-// deletion of cold objects nor the release of memory. Of a stream that is deleted meanwhile
-// the bytes in memory are read to the end; where they are in cold objects that may be gone,
-// the page ends with an error.
+// source reads the rest of a page. Each piece has its own plan and pin, so a slow reader delays neither the deletion of cold
+// objects nor the release of memory. If the stream is deleted meanwhile, its bytes in memory are read to the end; the page
+// ends with an error where they are in cold objects that are gone.
 type source struct {
-	node    *Node
-	held    *nodeGroup // the replica here that keeps the stream for this reader; nil for one elsewhere
+	reader  *reader
+	held    *replica.Group // the local replica that holds the stream; nil if another node does
 	info    stream.Info
 	history bool // nothing waits for a leader
 	pages   page.Reader
 }
 
-var _ store.Source = (*source)(nil)
-
-// newSource returns the source of an answer that begins now. A replica on another node has
-// held the stream already.
-func newSource(g *nodeGroup, info stream.Info, history, records bool) *source {
-	s := &source{node: g.node, info: info, history: history}
-	if g.remote == nil {
+func (r *reader) newSource(g *replica.Group, info stream.Info, history, records bool) *source {
+	s := &source{reader: r, info: info, history: history}
+	p := r.planner()
+	p.history, p.reading = history, info.ID
+	if g.Remote == nil {
 		s.held = g
-		g.hold(info.ID)
-	}
-	p := planner{node: g.node, history: history, reader: info.ID}
-	if g.remote != nil && info.Expiry.TTL < 0 && !records { // or each call renews the TTL
+		g.Hold(info.ID)
+	} else if info.Expiry.TTL < 0 && !records { // otherwise each piece needs a call, which renews the TTL
 		p.kept = make(keptPlans)
 	}
-	s.pages = g.node.pages(p)
-	s.pages.Records = records
-	s.pages.Ahead = g.remote == nil || p.kept != nil // or a plan would be a call to another node
+	// Planning ahead is only worth it if it needs no call to another node.
+	s.pages = page.Reader{Planner: p, PieceBytes: r.pieceBytes, Records: records, Ahead: g.Remote == nil || p.kept != nil}
 	return s
 }
 
 // Close implements store.Source.
 func (s *source) Close() {
 	if s.held != nil {
-		s.held.letGo(s.info.ID)
+		s.held.LetGo(s.info.ID)
 	}
-}
-
-func (g *nodeGroup) hold(id uint64) {
-	g.engine.Replica().Maintain(func(m *stream.Machine) { m.Hold(id) })
-}
-
-func (g *nodeGroup) letGo(id uint64) {
-	g.engine.Replica().Maintain(func(m *stream.Machine) { m.LetGo(id) })
 }
 
 // Fetch implements store.Source.
@@ -65,48 +56,197 @@ func (s *source) Fetch(ctx context.Context, from, to uint64) (store.Piece, error
 	if errors.Is(err, objstore.ErrNotFound) && s.deleted(ctx) {
 		err = stream.ErrNotFound // and with it its cold objects
 	} else if errors.Is(err, objstore.ErrNotFound) {
-		s.node.reader.CountMissing()
+		s.reader.objects.CountMissing()
 	}
-	return piece, unavailable(err)
+	return piece, replica.Unavailable(err)
+}
+
+func (s *source) group() *replica.Group {
+	return s.reader.groups.At(s.reader.groups.CurrentGroup(s.info.Name))
 }
 
 func (s *source) deleted(ctx context.Context) (gone bool) {
-	g := s.node.at(s.node.groupNow(s.info.Name))
-	if g.remote != nil {
-		info, err := s.node.Head(ctx, s.info.Name)
+	g := s.group()
+	if g.Remote != nil {
+		info, err := s.reader.Head(ctx, s.info.Name)
 		return errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone) || err == nil && info.ID != s.info.ID
 	}
-	g.engine.Replica().View(func(m *stream.Machine) {
-		info, err := m.Stat(s.info.Name, g.now())
+	g.View(func(m *stream.Machine) {
+		info, err := m.Stat(s.info.Name, g.Now())
 		gone = err != nil || info.ID != s.info.ID
 	})
 	return gone
 }
 
-// renew keeps a stream with a sliding TTL alive while it is read. The page goes on
-// if that fails, for as long as its bytes are there.
+// renew keeps the stream held, and alive if it has a sliding TTL.
 func (s *source) renew(ctx context.Context) {
-	g := s.node.at(s.node.groupNow(s.info.Name))
-	if g.remote != nil {
+	g := s.group()
+	if g.Remote != nil {
 		return
 	}
-	if s.held != nil && s.held != g { // it came of a split
-		g.leases.renew(g, s.info.ID)
+	if s.held != nil && s.held != g { // the child of a split
+		g.Lease(s.info.ID)
 	}
 	if !s.history && s.info.Expiry.TTL >= 0 {
-		g.renewReader(ctx, s.info.Name, s.info.ID)
+		s.reader.renewIfDue(ctx, g, s.info.Name, s.info.ID)
 	}
 }
 
-// renewReader renews the TTL of a stream that a client reads on, if that is due.
-func (g *nodeGroup) renewReader(ctx context.Context, name stream.Name, id uint64) {
-	var info stream.Info
-	due, now := false, g.now()
-	g.engine.Replica().View(func(m *stream.Machine) {
-		found, err := m.Stat(name, now)
-		info, due = found, err == nil && found.ID == id && m.NeedsTouch(name, now)
+// planner implements page.Planner with local replicas and with queries to other nodes.
+type planner struct {
+	groups  *replica.Set
+	objects *cold.Reader
+	history bool      // it waits for no leader
+	reading uint64    // the incarnation that a client reads; 0 for none
+	kept    keptPlans // if nil, each range is asked for
+}
+
+func (r *reader) planner() planner { return planner{groups: r.groups, objects: r.objects} }
+
+// Pages implements fork.Streams.
+func (r *reader) Pages() page.Reader {
+	return page.Reader{Planner: r.planner(), PieceBytes: r.pieceBytes}
+}
+
+// errBehind says that a replica lacks bytes which a fork inherits.
+var errBehind = fmt.Errorf("%w, and the source of the fork is not here yet", group.ErrNoLeader)
+
+// Plan implements page.Planner. The bytes of an incarnation never change, so a replica only has to catch up if it lacks them.
+func (p planner) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
+	return replica.Find(ctx, p.groups, p.groups.GroupOf(r.Name), func(g *replica.Group) (page.Plan, error) {
+		if g.Remote != nil {
+			return p.remote(ctx, g, &r)
+		}
+		return p.here(ctx, g, &r)
 	})
-	if due {
-		_ = g.renew(ctx, &info)
+}
+
+func (p planner) here(ctx context.Context, g *replica.Group, r *page.Range) (plan page.Plan, err error) {
+	pin := p.objects.Pin(g.ID) // before the plan, so that no object of it is deleted
+	plan, err = locate(g, r)
+	if err != nil && !p.history {
+		if err = g.Confirm(ctx); err == nil {
+			plan, err = locate(g, r)
+		}
 	}
+	if err != nil {
+		pin.Release()
+		return plan, err
+	}
+	plan.Objects = pin
+	return plan, nil
+}
+
+// remote has another node plan. Nothing keeps the objects of such a plan from being deleted: the
+// reader then asks for another one.
+func (p planner) remote(ctx context.Context, g *replica.Group, r *page.Range) (page.Plan, error) {
+	if p.kept != nil && !r.Ends {
+		if spans := p.kept.plan(ctx, p, g, r); len(spans) > 0 || r.Ahead {
+			return page.Plan{Spans: spans, Objects: p.objects.Pin(g.ID)}, nil
+		}
+	}
+	plan, err := g.Remote.Plan(ctx, &forward.Query{
+		Name: r.Name, ID: r.ID, From: stream.Offset{Position: r.From}, Max: r.To - r.From,
+		Renew: r.ID == p.reading, RecordEnd: r.Ends, Records: r.Records,
+	})
+	switch {
+	case err != nil:
+		return page.Plan{}, err
+	case r.Ends:
+		return page.Plan{Spans: []stream.Span{{From: r.From, To: r.To}}, Ends: []uint64{plan.From}}, nil
+	}
+	return page.Plan{Spans: plan.Spans, Ends: plan.Ends, Objects: p.objects.Pin(g.ID)}, nil
+}
+
+func locate(g *replica.Group, r *page.Range) (plan page.Plan, err error) {
+	g.View(func(m *stream.Machine) {
+		var p stream.Plan
+		if p, err = m.InheritedPlan(r.Name, r.ID, r.From, r.To); err == nil && p.To < r.To {
+			err = errBehind
+		}
+		plan.Spans = p.Spans
+		if r.Ends || r.Records {
+			plan.Ends = m.RecordEnds(r.Name, r.ID, r.From, r.To)
+		}
+	})
+	return plan, err
+}
+
+const (
+	keptBytes = 256 << 20        // of a stream, whose places in cold objects one query returns
+	keptTime  = 10 * time.Second // for which that answer is used; the query also leases the stream
+	maxKept   = 1 << 10          // spans in the answer
+)
+
+// keptPlans cache, for one reader, where the cold bytes of groups on other nodes are. They save a call for each piece.
+type keptPlans map[uint64]*keptPlan // by incarnation
+
+// keptPlan says where the first bytes of [from, to) are. What follows them is asked for.
+type keptPlan struct {
+	from, to uint64
+	spans    []stream.Span
+	at       time.Time
+}
+
+// plan returns a plan of a whole range, or none if not all of it is known to be cold.
+func (k keptPlans) plan(ctx context.Context, p planner, g *replica.Group, r *page.Range) []stream.Span {
+	known := k[r.ID]
+	if r.Ahead {
+		return known.cut(r.From, r.To)
+	}
+	if known == nil || r.Again || r.From < known.from || r.From >= known.to || time.Since(known.at) > keptTime {
+		known = &keptPlan{from: r.From, to: r.From + keptBytes, at: time.Now()}
+		plan, err := g.Remote.Plan(ctx, &forward.Query{
+			Name: r.Name, ID: r.ID, From: stream.Offset{Position: r.From}, Max: keptBytes, Renew: r.ID == p.reading, Cold: true,
+		})
+		if err != nil {
+			return nil // the query for the range itself will tell
+		}
+		if known.spans = plan.Spans; len(plan.Spans) == maxKept {
+			known.to = plan.To
+		}
+		k[r.ID] = known
+	}
+	if spans := known.cut(r.From, r.To); len(spans) > 0 && spans[len(spans)-1].To == r.To {
+		return spans
+	}
+	return nil
+}
+
+// cut returns the spans of [from, to), as far as they are known.
+func (k *keptPlan) cut(from, to uint64) (spans []stream.Span) {
+	if k == nil {
+		return nil
+	}
+	for _, s := range k.spans {
+		if s.To <= from || s.From >= to {
+			continue
+		}
+		if skipped := max(s.From, from) - s.From; s.Cold != nil && skipped > 0 {
+			s.Cold = &stream.Cold{Object: s.Cold.Object, Offset: s.Cold.Offset + skipped}
+		}
+		s.From, s.To = max(s.From, from), min(s.To, to)
+		spans = append(spans, s)
+	}
+	return spans
+}
+
+// fromMemory is the distance from the tail within which another node gets bytes from memory although they are in cold
+// objects too. That is faster for a short read.
+const fromMemory = 1 << 20
+
+// planCold plans the bytes from q.From on that are in cold objects.
+func planCold(g *replica.Group, q *forward.Query) (plan stream.Plan, err error) {
+	from := q.From.Position
+	g.View(func(m *stream.Machine) {
+		plan, err = m.ColdPlan(q.Name, q.ID, from, from+q.Max)
+		if err == nil && plan.Info.Tail-from <= fromMemory {
+			plan, err = m.InheritedPlan(q.Name, q.ID, from, from+q.Max)
+		}
+	})
+	spans := plan.Spans[:min(len(plan.Spans), maxKept)]
+	if n := len(spans); n > 0 && spans[n-1].Hot != nil {
+		spans = spans[:n-1]
+	}
+	return stream.Plan{From: from, Spans: spans}, err
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/node/replica"
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
@@ -153,7 +154,7 @@ func TestALongReadSurvivesASplitAndADeletion(t *testing.T) {
 			}
 			pages = append(pages, page)
 		}
-		if _, err := m.peers[4].Split(t.Context(), 0, false); err != nil {
+		if _, err := m.peers[4].Splitter().Split(t.Context(), 0, false); err != nil {
 			t.Fatal(err)
 		}
 		m.await("the split", m.hasSplit)
@@ -163,9 +164,9 @@ func TestALongReadSurvivesASplitAndADeletion(t *testing.T) {
 				t.Errorf("node %s reads %d bytes, %v, want %d", m.peers[i].id, len(got), err, len(want))
 			}
 		}
-		time.Sleep(2 * leaseTime)
+		time.Sleep(2 * replica.LeaseTime)
 		for _, p := range m.peers[:3] {
-			p.replica(1).engine.Replica().View(func(m *stream.Machine) {
+			p.groups.Get(1).View(func(m *stream.Machine) {
 				if held := m.Held(); len(held) > 0 {
 					t.Errorf("node %s keeps %v, which nobody reads any more", p.id, held)
 				}

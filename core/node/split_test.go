@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ursula/core/routing"
+	"ursula/core/storage/datadir"
 	"ursula/core/stream"
 )
 
@@ -21,10 +22,10 @@ func (c *trio) split(group uint32, all bool) (number uint32) {
 	defer cancel()
 	for {
 		for _, p := range c.peers {
-			if p.Node == nil || !p.Leads(group) {
+			if p.Node == nil || !p.groups.Leads(group) {
 				continue
 			}
-			number, err := p.Split(ctx, group, all)
+			number, err := p.Splitter().Split(ctx, group, all)
 			if err == nil || errors.Is(err, routing.ErrFull) {
 				return number
 			}
@@ -78,10 +79,10 @@ func TestWritesGoStraightToANewGroup(t *testing.T) {
 		number := c.split(0, true)
 		time.Sleep(2 * time.Second)
 		name := inGroup(n, 0, "a") // at first
-		if now := n.groupOf(name); now != number {
+		if now := n.groups.GroupOf(name); now != number {
 			t.Fatalf("%s is in group %d, want %d", name, now, number)
 		}
-		before := n.replica(0).local.Applied()
+		before := n.groups.Get(0).Raft.Applied()
 		mustCreate(t, n, creation(name, octets))
 		if _, err := n.Append(t.Context(), addition(name, octets, []byte("x"))); err != nil {
 			t.Fatal(err)
@@ -90,7 +91,7 @@ func TestWritesGoStraightToANewGroup(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second) // followers hear of it
-		if after := n.replica(0).local.Applied(); after != before {
+		if after := n.groups.Get(0).Raft.Applied(); after != before {
 			t.Errorf("the old group has %d more commands", after-before)
 		}
 	})
@@ -117,7 +118,7 @@ func TestGroupsSplitUnderWrites(t *testing.T) {
 			c.split(group, false)
 		}
 		time.Sleep(2 * time.Second)
-		c.split(n.homeOf(home), true)
+		c.split(n.groups.Map().Home(home), true)
 		time.Sleep(2 * time.Second)
 		want := w.end()
 		check := func() {
@@ -140,7 +141,7 @@ func TestGroupsSplitUnderWrites(t *testing.T) {
 		}
 		check()
 		for _, p := range c.peers {
-			if version := p.directory.Identity().Version; version != splitVersion {
+			if version := p.directory.Identity().Version; version != datadir.SplitVersion {
 				t.Errorf("node %s: programs that know no splits would open the directory, of version %d", p.id, version)
 			}
 			c.crash(p, rand.New(rand.NewPCG(1, 1)))

@@ -33,7 +33,7 @@ func TestCrashAtEveryStepOfASplit(t *testing.T) {
 
 // crashInSplit reports whether the power was cut before the split was over.
 func (m *moving) crashInSplit(leads bool, step int) bool {
-	victim := m.peers[slices.IndexFunc(m.peers[:3], func(p *peer) bool { return p.Leads(0) == leads })]
+	victim := m.peers[slices.IndexFunc(m.peers[:3], func(p *peer) bool { return p.groups.Leads(0) == leads })]
 	outside := m.peers[4].Node // which has no replica, and no accident
 	var writers []*steady
 	for _, name := range halves() {
@@ -57,7 +57,7 @@ func (m *moving) crashInSplit(leads bool, step int) bool {
 		})
 	}
 	writing.Go(func() {
-		for _, err := outside.Split(ctx, 0, false); err != nil && outside.Groups() == 1; _, err = outside.Split(ctx, 0, false) {
+		for _, err := outside.Splitter().Split(ctx, 0, false); err != nil && outside.Groups() == 1; _, err = outside.Splitter().Split(ctx, 0, false) {
 			time.Sleep(time.Second)
 		}
 	})
@@ -95,7 +95,7 @@ func halves() (names [2]stream.Name) {
 // hasSplit reports whether the first group has split, and forgotten the state of the new one.
 func (m *moving) hasSplit() bool {
 	return slices.ContainsFunc(m.peers, func(p *peer) bool {
-		return p.Node != nil && p.Leads(0) && p.slots.hasNoted(0, 1) && p.replica(0).engine.Replica().Half() == nil
+		return p.Node != nil && p.groups.Leads(0) && p.host.slots.HasSplit(0, 1) && p.groups.Get(0).Engine.Replica().Half() == nil
 	})
 }
 

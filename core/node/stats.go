@@ -2,6 +2,8 @@ package node
 
 import (
 	"ursula/core/cold"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/raftgroup"
 	"ursula/core/storage/journal"
 	"ursula/core/stream"
 )
@@ -27,25 +29,63 @@ type Stats struct {
 	Reads       cold.ReadStats
 }
 
-// Stats sums the node up. It looks at every group briefly.
+// Stats sums the statistics of all parts. It locks every replica briefly.
 func (n *Node) Stats() Stats {
-	s := Stats{Groups: len(n.replicas()), ClockJumps: n.expiry.clock.jumps.Load(), Flush: n.flusher.Stats(), Damaged: n.reader.Damaged(), Reads: n.reader.Stats()}
-	for _, g := range n.replicas() {
+	s := Stats{
+		Groups: len(n.groups.All()), ClockJumps: n.expiry.clock.jumps.Load(),
+		Flush: n.store.flusher.Stats(), Damaged: n.store.reader.Damaged(), Reads: n.store.reader.Stats(),
+	}
+	for _, g := range n.groups.All() {
 		var u stream.Usage
-		g.engine.Replica().View(func(m *stream.Machine) { u = m.Usage() })
+		g.View(func(m *stream.Machine) { u = m.Usage() })
 		s.Streams += u.Streams
 		s.Expired += u.Expired
 		s.Hot += u.Memory
 		s.Pending += u.Unflushed
 		s.Objects += u.Objects
 		s.Cold += u.ColdBytes
-		if g.engine.Leads() {
+		if g.Engine.Leads() {
 			s.Leading++
 		}
 	}
-	if n.logs != nil {
-		s.JournalDisk, s.JournalLive = n.logs.Held()
-		s.Journal = n.logs.Stats()
+	if n.journal.logs != nil {
+		s.JournalDisk, s.JournalLive = n.journal.logs.Held()
+		s.Journal = n.journal.logs.Stats()
+	}
+	return s
+}
+
+// ClusterStats is what a member of a cluster has seen and done so far.
+type ClusterStats struct {
+	Leaderless int // groups whose leader it does not know
+	Elections  raftgroup.Elections
+	Forward    forward.Stats
+	ReadIndex  forward.ReadIndexStats
+	Plans      forward.PlanStats // of groups of which it has no replica
+}
+
+// ClusterStats sums the statistics of all replicas and routes. It does not block.
+func (n *Node) ClusterStats() (s ClusterStats) {
+	for _, g := range n.groups.Routes() {
+		s.Forward = s.Forward.Add(g.Remote.Stats())
+	}
+	for _, g := range n.groups.All() {
+		if g.Raft == nil {
+			continue
+		}
+		if id, _ := g.Raft.Leader(); id == "" {
+			s.Leaderless++
+		}
+		s.Elections = s.Elections.Add(g.Raft.Elections())
+		if e, ok := g.Engine.(*forward.Engine); ok {
+			s.Forward = s.Forward.Add(e.Stats())
+		}
+	}
+	if n.host.readIndex != nil {
+		s.ReadIndex = n.host.readIndex.Stats()
+	}
+	if n.plans != nil {
+		s.Plans = n.plans.Stats()
 	}
 	return s
 }

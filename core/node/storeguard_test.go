@@ -16,6 +16,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/manifest/manifesttest"
 	"ursula/core/objstore"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 )
 
@@ -172,7 +173,7 @@ func wantRefusedForGood(t *testing.T, l *storeLink, disk *faultfs.FS) {
 	t.Helper()
 	l.down.Store(true)
 	defer l.down.Store(false)
-	if _, err := Open(t.Context(), l.options(t, disk)); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "ursula ctl recover") {
+	if _, err := Open(t.Context(), l.options(t, disk)); !errors.Is(err, datadir.ErrRefused) || !strings.Contains(err.Error(), "ursula ctl recover") {
 		t.Errorf("a start during an outage of the store: %v", err)
 	}
 }
@@ -185,7 +186,7 @@ func TestADiskRollbackIsRefusedBeforeItServes(t *testing.T) {
 		if n.tryAppend(t) == nil {
 			t.Error("an append was acknowledged")
 		}
-		if err := n.cold.Gate.Wait(t.Context()); !errors.Is(err, manifest.ErrBehind) || !errors.Is(n.err(), ErrRefused) {
+		if err := n.Cold().Gate.Wait(t.Context()); !errors.Is(err, manifest.ErrBehind) || !errors.Is(n.err(), datadir.ErrRefused) {
 			t.Errorf("AwaitStore: %v; fatal: %v", err, n.err())
 		}
 		shutDown(t, n.Node)
@@ -266,7 +267,7 @@ func TestACopyOfARunningNodeIsRefused(t *testing.T) {
 
 		n = l.start(t, older)
 		defer closeNode(t, n.Node)
-		if err := n.cold.Gate.Wait(t.Context()); !errors.Is(err, manifest.ErrBehind) {
+		if err := n.Cold().Gate.Wait(t.Context()); !errors.Is(err, manifest.ErrBehind) {
 			t.Errorf("AwaitStore: %v", err)
 		}
 		settled()
@@ -309,7 +310,7 @@ func TestANodeStopsWhenItsCopyTakesOver(t *testing.T) {
 		copied := l.start(t, disk.KillClone())
 		defer closeNode(t, copied.Node)
 		time.Sleep(15 * time.Second)
-		if original.tryAppend(t) == nil || !errors.Is(original.err(), ErrRefused) {
+		if original.tryAppend(t) == nil || !errors.Is(original.err(), datadir.ErrRefused) {
 			t.Errorf("the original goes on: %v", original.err())
 		}
 		if err := copied.tryAppend(t); err != nil {
@@ -324,7 +325,7 @@ func TestAStartDoesNotWaitForATimeout(t *testing.T) {
 		l, disk, _ := rolledBack(t)
 		n := l.start(t, disk)
 		defer closeNode(t, n.Node)
-		if settled(); !n.cold.Gate.IsOpen() {
+		if settled(); !n.Cold().Gate.IsOpen() {
 			t.Error("writes still wait")
 		}
 	})
@@ -432,7 +433,7 @@ func TestEveryMemberStopsAfterARestore(t *testing.T) {
 				fatal.want(t, c, manifest.ErrFenced)
 				c.wantNoAcknowledgement()
 				for _, p := range c.peers {
-					if err := p.directory.checkRefusal(); !errors.Is(err, ErrRefused) {
+					if content, err := p.directory.Load(datadir.RefusalFile); len(content) == 0 || err != nil {
 						t.Errorf("node %s may start again: %v", p.id, err)
 					}
 				}

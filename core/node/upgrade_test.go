@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ursula/core/node/replica"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
@@ -21,30 +22,30 @@ func TestAGroupIsUpgradedOnceAllMembersAre(t *testing.T) {
 	onTrio(t, known, func(t *testing.T, c *trio) {
 		leader, follow := c.leads("v1/a")
 		unknown := func(n *Node) error {
-			_, err := n.propose(t.Context(), n.groupNow("v1/a"), &stream.Command{Op: stream.OpUpgrade + 1, Name: "v1/a"})
+			_, err := n.proposer.Propose(t.Context(), n.groups.CurrentGroup("v1/a"), &stream.Command{Op: stream.OpUpgrade + 1, Name: "v1/a"})
 			return err
 		}
 		mustCreate(t, follow[0].Node, creation("v1/a", "text/plain"))
-		if level := leader.group("v1/a").level(); level != 0 {
+		if level := leader.group("v1/a").Level(); level != 0 {
 			t.Errorf("the group has level %d before all members know it", level)
 		}
 		for _, p := range c.peers {
-			if err := unknown(p.Node); !errors.Is(err, store.ErrUnavailable) || !errors.Is(err, errEarlier) {
+			if err := unknown(p.Node); !errors.Is(err, store.ErrUnavailable) || !errors.Is(err, replica.ErrEarlierVersion) {
 				t.Errorf("node %s, asked for what some members do not know: %v", p.id, err)
 			}
-			if _, err := p.Create(t.Context(), creation("docs/a", "text/plain")); !errors.Is(err, errEarlier) {
+			if _, err := p.Create(t.Context(), creation("docs/a", "text/plain")); !errors.Is(err, replica.ErrEarlierVersion) {
 				t.Errorf("node %s, asked for a stream in a bucket that some members do not know: %v", p.id, err)
 			}
 		}
 		limited := func() error { return leader.Buckets().Create(t.Context(), "docs", namespace.Settings{MaxStreams: 1}) }
-		if err := limited(); !errors.Is(err, errEarlier) {
+		if err := limited(); !errors.Is(err, replica.ErrEarlierVersion) {
 			t.Errorf("settings of a bucket that some members would drop: %v", err)
 		}
 		upgraded.Store(true)
 		for want := uint64(1); want <= stream.Level+1; want++ { // the members of an edge may be newer than it
 			common.Store(want)
 			mustAppend(t, follow[1].Node, addition("v1/a", "text/plain", []byte("x")))
-			if level := leader.group("v1/a").level(); level != min(want, stream.Level) {
+			if level := leader.group("v1/a").Level(); level != min(want, stream.Level) {
 				t.Errorf("the group has level %d when all members know level %d", level, want)
 			}
 		}
@@ -61,7 +62,7 @@ func TestAGroupIsUpgradedOnceAllMembersAre(t *testing.T) {
 func TestANewNodeFollowsTheNewestRules(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		mustCreate(t, n, creation("v1/a", "text/plain"))
-		if level := n.group("v1/a").level(); level != stream.Level {
+		if level := n.group("v1/a").Level(); level != stream.Level {
 			t.Errorf("the group has level %d", level)
 		}
 	})

@@ -4,147 +4,150 @@ import (
 	"context"
 	"errors"
 
-	"ursula/core/cold"
-	"ursula/core/objstore"
-	"ursula/core/replication/group"
+	"ursula/core/node/buckets"
+	"ursula/core/node/fork"
+	"ursula/core/node/replica"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
 
-var _ store.Writer = (*Node)(nil)
+// writer implements store.Writer.
+type writer struct {
+	groups       *replica.Set
+	proposer     *proposer
+	memory       *memory
+	reader       *reader
+	forks        *fork.Driver
+	resolver     fork.Resolver
+	buckets      buckets.Service
+	expiry       *expiry
+	maxProducers int
+}
 
-// Create implements store.Writer. A fork in the making that holds the name is
-// driven to its end first, and then judged like any stream that exists.
-func (n *Node) Create(ctx context.Context, c *stream.Command) (stream.Result, error) {
+// forkTries limits how often the creation of a fork starts over because its source has changed.
+const forkTries = 10
+
+// Create implements store.Writer. A pending fork that holds the name is completed first, and then treated like any
+// existing stream.
+func (w *writer) Create(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	size := int64(len(c.Data))
-	if err := n.admit(size); err != nil {
-		return stream.Result{}, err
+	if err := w.memory.Reserve(size); err != nil {
+		return stream.Result{}, replica.Unavailable(err)
 	}
-	defer n.arriving.Add(-size)
+	defer w.memory.Release(size)
 	c.Op = stream.OpCreate
 	if c.Fork != nil {
 		c.Fork.Inherits = c.Expiry == stream.Forever()
 	}
 	for tries := 1; ; tries++ {
-		result, again, err := n.tryCreate(ctx, c)
-		if !again && (!errors.Is(err, errSourceCut) || tries >= forkTries) {
+		result, again, err := w.tryCreate(ctx, c)
+		if !again && (!errors.Is(err, fork.ErrSourceChanged) || tries >= forkTries) {
 			return result, err
 		}
 	}
 }
 
-// tryCreate proposes a create; again says that what was in its way is no more: a fork in the making, or
-// the gate of a bucket.
-func (n *Node) tryCreate(ctx context.Context, c *stream.Command) (r stream.Result, again bool, err error) {
-	inherited, err := n.resolveFork(ctx, c)
+// tryCreate proposes a creation. again is true if an obstacle has been removed: a pending fork, or a bucket's creation fence.
+func (w *writer) tryCreate(ctx context.Context, c *stream.Command) (r stream.Result, again bool, err error) {
+	inherited, err := w.resolver.Resolve(ctx, c)
 	if err != nil {
 		return r, false, err
 	}
-	defer n.arriving.Add(-inherited)
-	g := n.group(c.Name)
-	r, err = n.propose(ctx, g.id, c)
+	defer w.memory.Release(inherited)
+	id := w.groups.GroupOf(c.Name)
+	r, err = w.proposer.Propose(ctx, id, c)
 	switch {
 	case err != nil:
-		n.forks.wake(g)
-		return r, false, unavailable(err)
+		w.forks.Wake(id)
+		return r, false, replica.Unavailable(err)
 	case errors.Is(r.Err, stream.ErrNoBucket):
-		err = n.Buckets().Open(ctx, c.Name)
+		err = w.buckets.Open(ctx, c.Name)
 		return r, err == nil, err
 	case r.Pending != nil:
 		others := r.Err != nil || c.Fork.SourceID == 0
-		r, err = n.completeFork(ctx, c.Name, r.Pending)
+		r, err = w.forks.Complete(ctx, c.Name, r.Pending)
 		if errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrNotFound) { // the latter if the reconciler got the refusal
-			err = errSourceCut
+			err = fork.ErrSourceChanged
 		}
 		return r, others && !errors.Is(err, store.ErrUnavailable), err
 	case r.Err == nil:
-		n.expiry.expect(c.Expiry, c.Now)
+		w.expiry.expect(c.Expiry, c.Now)
 	}
 	return r, false, r.Err
 }
 
 // Append implements store.Writer.
-func (n *Node) Append(ctx context.Context, c *stream.Command) (stream.Result, error) {
+func (w *writer) Append(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	c.Op = stream.OpAppend
-	if c.SeqSpan > 0 && n.clusterLevel() < 2 {
+	if c.SeqSpan > 0 && w.groups.Level() < 2 {
 		return stream.Result{}, store.ErrNoSeqRange
 	}
-	return n.Change(ctx, c)
+	return w.Change(ctx, c)
 }
 
 // Change implements store.Writer.
-func (n *Node) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
-	if err := n.resolvePosition(ctx, c); err != nil {
+func (w *writer) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
+	if err := w.resolvePosition(ctx, c); err != nil {
 		return stream.Result{}, err
 	}
 	size := int64(len(c.Data))
-	if err := n.admit(size); err != nil {
-		return stream.Result{}, err
+	if err := w.memory.Reserve(size); err != nil {
+		return stream.Result{}, replica.Unavailable(err)
 	}
-	defer n.arriving.Add(-size)
-	c.Limits.Producers = n.options.MaxProducers
-	return answer(n.propose(ctx, n.groupOf(c.Name), c))
+	defer w.memory.Release(size)
+	c.Limits.Producers = w.maxProducers
+	return replica.Answer(w.proposer.Propose(ctx, w.groups.GroupOf(c.Name), c))
 }
 
 // Delete implements store.Writer.
-func (n *Node) Delete(ctx context.Context, name stream.Name) error {
-	_, err := answer(n.propose(ctx, n.groupOf(name), &stream.Command{Op: stream.OpDelete, Name: name}))
+func (w *writer) Delete(ctx context.Context, name stream.Name) error {
+	_, err := replica.Answer(w.proposer.Propose(ctx, w.groups.GroupOf(name), &stream.Command{Op: stream.OpDelete, Name: name}))
 	return err
 }
 
-// released follows the end of a stream: it may have been a fork with a reference
-// to give back, and objects may have become garbage. It never waits.
-func (n *Node) released(g *nodeGroup) {
-	n.forks.wake(g)
-	n.flusher.Kick()
+// trim trims a stream at the first message boundary that is not before a position, without a snapshot of what is lost.
+// The newest message stays if the position is inside it. A stream with a snapshot is trimmed at most up to that.
+func (w *writer) trim(ctx context.Context, info *stream.Info, from uint64) error {
+	at, err := w.reader.boundary(ctx, info, from)
+	for back := info.Tail - from; err == nil && at == info.Tail && from < info.Tail; back *= 2 {
+		from -= min(back, from-info.First)
+		at, err = w.reader.boundary(ctx, info, from)
+	}
+	if err != nil || at <= info.First {
+		return err
+	}
+	_, err = w.Change(ctx, &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, At: at, All: true})
+	return err
 }
 
-// admit refuses data that the node has no memory for, and otherwise counts it as
-// arriving: together with what rings hold it stays below the reject watermark. The caller
-// takes the bytes out again when a ring counts them.
-func (n *Node) admit(size int64) error {
-	if err := n.reserveHot(size); err != nil {
-		return unavailable(err)
+// resolvePosition adds to a trim or a stream snapshot the number of records before its position, and refuses a position
+// inside a message. Bytes below the tail never change, so they can be read before the command is proposed.
+func (w *writer) resolvePosition(ctx context.Context, c *stream.Command) error {
+	at, ahead := c.At, stream.ErrBeyondTail
+	switch c.Op {
+	case stream.OpTrim:
+	case stream.OpPublish:
+		at, ahead = c.Snapshot.At, stream.ErrSnapshotAhead
+	default:
+		return nil
+	}
+	info, err := w.reader.Head(ctx, c.Name)
+	switch {
+	case err != nil:
+		return err
+	case info.ID == c.ID && at > info.Tail: // the stream may reach the position before the command arrives
+		return ahead
+	}
+	var records uint64
+	if info.ID == c.ID && at >= info.First { // the state machine has an answer to anything else
+		if records, err = w.reader.recordsBefore(ctx, &info, at); err != nil {
+			return err
+		}
+	}
+	if c.Op == stream.OpPublish {
+		c.Snapshot.Records = records
+	} else if info.Counted {
+		c.Before = &records
 	}
 	return nil
 }
-
-func (n *Node) reserveHot(size int64) error {
-	arriving := n.arriving.Add(size)
-	if size == 0 {
-		return nil
-	}
-	err := n.budget.Admit(arriving)
-	if err != nil {
-		n.arriving.Add(-size)
-	}
-	return err
-}
-
-// answer turns a proposal's two errors into the one of the port.
-func answer(r stream.Result, err error) (stream.Result, error) {
-	if err != nil {
-		return r, unavailable(err)
-	}
-	return r, r.Err
-}
-
-// unavailable marks the errors after which a client should try again.
-func unavailable(err error) error {
-	for _, transient := range []error{
-		group.ErrUnknownOutcome, cold.ErrOverBudget, group.ErrOverloaded, group.ErrNoSpace, group.ErrNoLeader,
-		group.ErrShutdown, objstore.ErrUnavailable,
-	} {
-		if errors.Is(err, transient) {
-			return &refusal{reason: transient, cause: err}
-		}
-	}
-	return err
-}
-
-// refusal is a store.ErrUnavailable. Its text is for clients: it has the reason, and
-// none of the files and addresses that the cause may name.
-type refusal struct{ reason, cause error }
-
-func (r *refusal) Error() string   { return store.ErrUnavailable.Error() + ": " + r.reason.Error() }
-func (r *refusal) Unwrap() []error { return []error{store.ErrUnavailable, r.cause} }

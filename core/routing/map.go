@@ -1,7 +1,7 @@
-// Package routing says which group has a stream: name to slot (package slot), slot to group. Splits of groups
-// change the latter.
+// Package routing says which group has a stream: name to slot (package slot), and slot to group. A Map is one version of
+// the latter, a Table has the newest one that a node knows, and a Splitter changes it by splitting groups.
 //
-// The package knows nothing of nodes, Raft or HTTP.
+// The package knows nothing of Raft or HTTP.
 package routing
 
 import (
@@ -89,6 +89,9 @@ func (m *Map) own() ([]uint16, error) {
 
 // Groups is the number of groups, those that are about to be made included.
 func (m *Map) Groups() int { return len(m.groups) }
+
+// Initial is the number of groups that the cluster began with.
+func (m *Map) Initial() int { return int(m.first) }
 
 // At returns what the map says of a group.
 func (m *Map) At(group uint32) Group { return m.groups[group] }

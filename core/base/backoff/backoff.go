@@ -8,6 +8,7 @@ package backoff
 
 import (
 	"cmp"
+	"context"
 	"math/rand/v2"
 	"time"
 )
@@ -71,3 +72,13 @@ func (g *Gate) Open() { g.Until = time.Time{} }
 
 // Closed reports whether a pause is under way.
 func (g *Gate) Closed(now time.Time) bool { return now.Before(g.Until) }
+
+// Sleep waits for a duration. It returns the cause of ctx if that ends first.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(d):
+		return nil
+	}
+}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ursula/core/cold/manifest"
-	"ursula/core/node"
 	"ursula/core/objstore"
+	"ursula/core/storage/datadir"
 	"ursula/core/stream"
 )
 
@@ -33,7 +33,7 @@ type Plan struct {
 
 // Prepare reads the store and the survivors. from is nil if there are survivors and no store.
 func Prepare(ctx context.Context, from objstore.Conditional, o Options) (*Plan, error) {
-	if names, err := o.Node.FS.List(o.Node.Dir); err == nil && len(names) > 0 && !node.UnfinishedSeed(o.Node.FS, o.Node.Dir) {
+	if names, err := o.Node.FS.List(o.Node.Dir); err == nil && len(names) > 0 && !datadir.UnfinishedSeed(o.Node.FS, o.Node.Dir) {
 		return nil, fmt.Errorf("%s %w: choose a new one", o.Node.Dir, ErrNotEmpty)
 	}
 	p := &Plan{options: o, store: &source{bucket: from}}

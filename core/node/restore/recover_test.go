@@ -16,6 +16,7 @@ import (
 	"ursula/core/node/restore"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -24,7 +25,7 @@ import (
 // survivor opens the data directory on a disk, and fails the test if anything changes it.
 func survivor(t *testing.T, disk *faultfs.FS, objects ...objstore.Store) restore.Survivor {
 	t.Helper()
-	s, err := node.OpenSurvivor(disk, "data")
+	s, err := datadir.OpenSurvivor(disk, "data")
 	if err != nil {
 		t.Fatal(err)
 	}

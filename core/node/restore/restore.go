@@ -26,6 +26,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
 	"ursula/core/objstore"
+	"ursula/core/storage/datadir"
 	"ursula/core/stream"
 )
 
@@ -53,7 +54,7 @@ type Options struct {
 
 // Survivor is a data directory, with the places where its node kept cold objects for itself.
 type Survivor struct {
-	*node.Survivor
+	*datadir.Survivor
 	Objects []objstore.Store
 }
 
@@ -128,7 +129,7 @@ func (p *Plan) Execute(ctx context.Context) (_ *Report, err error) {
 	o := &p.options.Node
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, node.DiscardSeed(o.FS, o.Dir))
+			err = errors.Join(err, datadir.DiscardSeed(o.FS, o.Dir))
 		}
 	}()
 	if p.options.To != nil {
@@ -144,14 +145,14 @@ func (p *Plan) Execute(ctx context.Context) (_ *Report, err error) {
 			return nil, fmt.Errorf("take the store over: %w", err)
 		}
 	}
-	return &p.Report, node.FinishSeed(o.FS, o.Dir)
+	return &p.Report, datadir.FinishSeed(o.FS, o.Dir)
 }
 
 // fill writes the plan's groups to the data directory, and copies the objects that the new
 // cluster's store lacks.
 func (p *Plan) fill(ctx context.Context) error {
 	o, now := p.options.Node, time.Now().UnixMilli()
-	if err := node.DiscardSeed(o.FS, o.Dir); err != nil {
+	if err := datadir.DiscardSeed(o.FS, o.Dir); err != nil {
 		return err
 	}
 	for _, m := range p.groups {

@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,10 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
 	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/datadir"
+	"ursula/core/storage/raftlog"
+	"ursula/core/storage/raftsnap"
+	"ursula/core/stream"
 	"ursula/core/stream/slot"
 )
 
@@ -30,8 +35,50 @@ type disk struct {
 	store    manifest.Identity // zero if it is not known
 }
 
+// replay replays the groups of a directory, and returns their states by number. damage lists
+// what could not be read: a group is then missing, or older than it was.
+func (s Survivor) replay() (replicas map[uint32]*raftgroup.Replayed, damage []error, err error) {
+	logs, err := raftlog.OpenReadOnly(s.FS, datadir.JournalPath(s.Dir))
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", s.Dir, err)
+	}
+	defer logs.Close()
+	if logs.Damage != nil {
+		damage = append(damage, logs.Damage)
+	}
+	folders, err := datadir.Groups(s.FS, s.Dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	replicas = make(map[uint32]*raftgroup.Replayed)
+	children := make(map[uint32]*stream.Half) // a child's number is greater than its parent's
+	for group := range uint32(stream.MaxGroups) {
+		stored, first := slices.Contains(folders, group), children[group]
+		if !stored && first == nil && int(group) >= s.Identity.Groups {
+			continue
+		}
+		var share slot.Share
+		if int(group) < s.Identity.Groups {
+			share = slot.First(uint32(s.Identity.Groups), group)
+		}
+		snapshots := raftgroup.NewSnapshots(raftsnap.OpenReadOnly(s.FS, datadir.GroupPath(s.Dir, group)))
+		r, err := raftgroup.Replay(group, share, first, logs.Log(group), snapshots)
+		if err != nil && !errors.Is(err, raftgroup.ErrNoState) {
+			damage = append(damage, fmt.Errorf("%s: group %d: %w", s.Dir, group, err))
+		}
+		if r == nil {
+			continue
+		}
+		replicas[group] = r
+		for _, child := range r.Children {
+			children[child.Group] = child
+		}
+	}
+	return replicas, damage, nil
+}
+
 func readDisk(s Survivor) (*disk, error) {
-	replayed, damage, err := s.Replicas()
+	replayed, damage, err := s.replay()
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,130 @@
+package buckets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ursula/core/base/backoff"
+	"ursula/core/node/fork"
+	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+const (
+	clearAtOnce = 16 // streams
+	// leftoversTimeout is how long the creation of a bucket waits for groups to report leftovers.
+	leftoversTimeout = 2 * time.Second
+	// releaseWait is how long a deletion waits for deleted forks to release their sources.
+	releaseWait = 5 * time.Second
+	releasePoll = 20 * time.Millisecond
+)
+
+var errClearing = fmt.Errorf("%w: expired streams of the bucket are still being removed, or forks in other buckets "+
+	"are still copying its streams; repeat the request", store.ErrUnavailable)
+
+// Forks is what Leftovers needs of a fork.Driver.
+type Forks interface {
+	Complete(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error)
+	Removed(group uint32)
+}
+
+// Leftovers implements namespace.Leftovers. It finds none while a member runs 070537e, which cannot detach forks.
+type Leftovers struct {
+	Groups   *replica.Set
+	Proposer Proposer
+	Forks    Forks
+	Logger   *slog.Logger
+}
+
+// Exist implements namespace.Leftovers.
+func (l Leftovers) Exist(ctx context.Context, bucket string) bool {
+	ctx, cancel := context.WithTimeout(ctx, leftoversTimeout)
+	defer cancel()
+	left, _ := l.list(ctx, forward.List{Leftovers: bucket}) // a group without a leader must not block new buckets
+	return len(left) > 0
+}
+
+// Clear implements namespace.Leftovers.
+func (l Leftovers) Clear(ctx context.Context, bucket string) error {
+	ctx, cancel := context.WithTimeout(ctx, fork.CopyTimeout)
+	defer cancel()
+	err := l.removeAll(ctx, bucket)
+	if err != nil && ctx.Err() != nil {
+		return errClearing
+	}
+	return err
+}
+
+func (l Leftovers) removeAll(ctx context.Context, bucket string) error {
+	for progress := time.Now(); ; {
+		left, err := l.list(ctx, forward.List{Leftovers: bucket})
+		if err != nil || len(left) == 0 {
+			return err
+		}
+		forks, err := l.list(ctx, forward.List{ForksOf: bucket})
+		if err == nil {
+			err = eachStream(ctx, forks, l.detach)
+		}
+		if err == nil {
+			err = eachStream(ctx, left, l.expire)
+		}
+		switch {
+		case err != nil:
+			return err
+		case len(forks) > 0 || len(left) > l.Groups.Map().Groups(): // a group lists only one pinned stream
+			progress = time.Now()
+		case time.Since(progress) > releaseWait: // a reference without a fork must not keep the bucket for ever
+			l.Logger.Warn("a deleted stream is still referenced, and keeps its name and bytes", "stream", left[0].Name)
+			return nil
+		default:
+			if err := backoff.Sleep(ctx, releasePoll+time.Since(progress)/2); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// detach gives a fork in another bucket its own copy.
+func (l Leftovers) detach(ctx context.Context, s stream.Info) error {
+	_, err := l.Forks.Complete(ctx, s.Name, s.Fork)
+	if errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrForkConflict) || errors.Is(err, stream.ErrBucketFull) {
+		return nil // it was deleted meanwhile, or was pending and is abandoned
+	}
+	return err
+}
+
+// expire ends the grace period of an expired stream, and leaves any other as it is.
+func (l Leftovers) expire(ctx context.Context, s stream.Info) error {
+	g := l.Groups.GroupOf(s.Name)
+	err := l.Proposer.Do(ctx, g, &stream.Command{Op: stream.OpExpire, Name: s.Name, All: true})
+	l.Forks.Removed(g)
+	return replica.Unavailable(err)
+}
+
+// list returns the streams with which all groups answer a query.
+func (l Leftovers) list(ctx context.Context, query forward.List) (all []stream.Info, err error) {
+	if l.Groups.Level() < 2 {
+		return nil, nil
+	}
+	err = askAll(ctx, l.Groups, query, func(listed forward.Listed) error {
+		all = append(all, listed.Streams...)
+		return nil
+	})
+	return all, err
+}
+
+func eachStream(ctx context.Context, streams []stream.Info, do func(context.Context, stream.Info) error) error {
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(clearAtOnce)
+	for _, s := range streams {
+		all.Go(func() error { return do(ctx, s) })
+	}
+	return all.Wait()
+}

@@ -1,0 +1,302 @@
+package buckets
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/base/ask"
+	"ursula/core/base/backoff"
+	"ursula/core/node/replica"
+	"ursula/core/store/namespace"
+	"ursula/core/stream"
+)
+
+// Record is the metadata entry ChangedKey.
+type Record interface {
+	// Next waits until the entry has a later version than the given one. It fails only when ctx ends.
+	Next(ctx context.Context, version uint64) (value []byte, now uint64, err error)
+}
+
+// PolicyOptions are the dependencies of a Policy.
+type PolicyOptions struct {
+	NodeID string
+	Groups *replica.Set
+	// Service returns the source of the settings. It is a function because a Local needs the Policy in turn.
+	Service func() Service
+
+	// The other fields are zero on a standalone node.
+	Changes Record
+	Edge    bool
+	Peers   func() []string
+	// Count calls Policy.Count on another member. If it is nil, limits only count the groups that this node leads.
+	Count func(ctx context.Context, member string, totals map[string]namespace.Used) (namespace.Count, error)
+}
+
+// Policy caches the settings of all buckets and the usage of those with limits, and applies them to commands. Its methods
+// may be called concurrently, and lookups take no lock.
+type Policy struct {
+	o          PolicyOptions
+	refreshing chan struct{} // has an element during a refresh, so that the newest settings stay
+	known      atomic.Pointer[settings]
+	totals     atomic.Pointer[map[string]namespace.Used] // in all groups, by the last count; nil before the first
+}
+
+// settings is immutable.
+type settings struct {
+	buckets  map[string]namespace.Bucket // nil until they were read
+	replaced chan struct{}               // closed when there are newer ones
+}
+
+// NewPolicy returns a Policy that knows no settings yet.
+func NewPolicy(o PolicyOptions) *Policy {
+	p := &Policy{o: o, refreshing: make(chan struct{}, 1)}
+	p.known.Store(&settings{replaced: make(chan struct{})})
+	return p
+}
+
+// Of returns the settings of a bucket.
+func (p *Policy) Of(bucket string) namespace.Settings { return p.known.Load().buckets[bucket].Settings }
+
+// IsPublic reports whether the streams of a bucket can be read without a credential.
+func (p *Policy) IsPublic(bucket string) bool { return bool(p.Of(bucket).PublicRead) }
+
+// Used returns what a bucket with limits had in all groups at the last count.
+func (p *Policy) Used(bucket string) namespace.Used {
+	if totals := p.totals.Load(); totals != nil {
+		return (*totals)[bucket]
+	}
+	return namespace.Used{}
+}
+
+// refresh reads the settings of all buckets.
+func (p *Policy) refresh(ctx context.Context) error {
+	select {
+	case p.refreshing <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	defer func() { <-p.refreshing }()
+	before := p.known.Load()
+	now, err := p.o.Service().Refresh(ctx, before.buckets)
+	if err == nil && (before.buckets == nil || !maps.Equal(before.buckets, now)) {
+		p.Adopt(now)
+	}
+	return err
+}
+
+// Adopt replaces the cached settings of all buckets until the next refresh.
+func (p *Policy) Adopt(all map[string]namespace.Bucket) {
+	close(p.known.Swap(&settings{buckets: all, replaced: make(chan struct{})}).replaced)
+}
+
+// retryPause follows a failed refresh.
+const retryPause = 250 * time.Millisecond
+
+// pausePerBucket slows periodic work down when there are many buckets. With nine nodes and 10,000 buckets with limits, one
+// count costs the leader of group 0 about 200 ms of CPU time.
+const pausePerBucket = 100 * time.Microsecond
+
+// Follow reads the settings, and in a cluster keeps them up to date until ctx ends.
+func (p *Policy) Follow(ctx context.Context) {
+	for known := uint64(0); ctx.Err() == nil; {
+		if err := p.refresh(ctx); err != nil {
+			_ = backoff.Sleep(ctx, retryPause)
+			continue
+		}
+		if p.o.Changes == nil {
+			return // this node makes all changes
+		}
+		_, known, _ = p.o.Changes.Next(ctx, known)
+		if p.o.Edge { // a member lists all buckets for each edge
+			_ = backoff.Sleep(ctx, time.Duration(len(p.known.Load().buckets))*pausePerBucket)
+		}
+	}
+}
+
+// Lacks reports whether Admit may have to read the settings for a command: the node has just started, or may not have
+// heard of a bucket that is about to get its first stream.
+func (p *Policy) Lacks(c *stream.Command) bool {
+	return c.Op == stream.OpBucket && c.Gate == stream.GateOpen ||
+		c.Op == stream.OpCreate && p.known.Load().buckets == nil
+}
+
+// Admit is Apply for callers that can wait. It first reads the settings if necessary. Before it refuses a command, it makes
+// sure that the replica has everything acknowledged: the command may be a repetition of one that another leader accepted.
+func (p *Policy) Admit(ctx context.Context, g *replica.Group, c *stream.Command) (refused, err error) {
+	if err := p.catchUp(ctx, g, c); err != nil {
+		return nil, err
+	}
+	if c.Op == stream.OpCreate && p.Of(c.Name.Bucket()).TTL > 0 {
+		if err := p.awaitLeader(ctx, g); err != nil {
+			return nil, err
+		}
+	}
+	if p.Apply(g, c) == nil {
+		return nil, nil
+	}
+	if err := g.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	return p.Apply(g, c), nil
+}
+
+// catchUp returns once the node knows the settings that a command for one of its replicas needs.
+func (p *Policy) catchUp(ctx context.Context, g *replica.Group, c *stream.Command) error {
+	if !p.Lacks(c) {
+		return nil
+	}
+	if c.Op == stream.OpCreate && c.Name.Bucket() == stream.DefaultBucket {
+		if configured, err := builtInConfigured(ctx, g); !configured {
+			return err
+		}
+	}
+	b, err := p.o.Service().Get(ctx, cmp.Or(c.Bucket, c.Name.Bucket()))
+	if errors.Is(err, stream.ErrNoBucket) || err == nil && b.Settings == p.Of(b.Name) && p.known.Load().buckets != nil {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return p.refresh(ctx)
+}
+
+// builtInConfigured reports whether the built-in bucket may have settings. It does not need group 0.
+func builtInConfigured(ctx context.Context, g *replica.Group) (bool, error) {
+	if err := g.Confirm(ctx); err != nil {
+		return false, err
+	}
+	var version uint64
+	g.View(func(m *stream.Machine) { _, version = m.Metadata(stream.BuiltInConfigured) })
+	return version != 0, nil
+}
+
+// awaitLeader returns once this node leads the group, or knows who does.
+func (p *Policy) awaitLeader(ctx context.Context, g *replica.Group) error {
+	if g.Engine.Leads() {
+		return nil
+	}
+	if leader, _ := g.Raft.Leader(); leader != "" && leader != p.o.NodeID {
+		return nil
+	}
+	return g.Confirm(ctx)
+}
+
+// Apply gives a new stream its bucket's TTL, and returns an error that wraps stream.ErrBucketFull if a command would
+// exceed a limit. It does nothing unless this node leads the group: only the leader knows which streams exist and which
+// commands are repetitions.
+func (p *Policy) Apply(g *replica.Group, c *stream.Command) (err error) {
+	var more namespace.Used
+	switch c.Op {
+	case stream.OpCreate:
+		more.Streams = 1
+	case stream.OpAppend, stream.OpTransaction, stream.OpPublish, stream.OpAttributes, stream.OpCopy:
+	default:
+		return nil
+	}
+	settings := p.Of(c.Name.Bucket())
+	if settings == (namespace.Settings{}) || !g.Engine.Leads() {
+		return nil
+	}
+	has := p.Used(c.Name.Bucket())
+	more.Bytes = c.MaxAdded()
+	full := settings.Admit(has, more)
+	expires := c.Op == stream.OpCreate && c.Fork == nil && c.Expiry == stream.Forever() && settings.TTL > 0
+	if full == nil && !expires {
+		return nil
+	}
+	c.Now = g.Now() // by which a stream has expired
+	g.View(func(m *stream.Machine) {
+		if full != nil && m.Grows(c) {
+			more.Bytes = m.Added(c)
+			if err = settings.Admit(has, more); err != nil {
+				return
+			}
+		}
+		if known, err := m.Stat(c.Name, c.Now); expires && err == nil {
+			c.Expiry = known.Expiry // the settings may have changed since
+		} else if expires {
+			c.Expiry.TTL = int64(settings.TTL)
+		}
+	})
+	return err
+}
+
+// Nodes get each total with the request for the next count. So a limit may be exceeded by what is written within twice
+// CountEvery, or until group 0 has a new leader, and by somewhat more if thousands of buckets have limits.
+const (
+	CountEvery   = 250 * time.Millisecond
+	countTimeout = time.Second // for the answers of members
+)
+
+// CountUsage counts the usage of buckets with limits whenever this node leads group 0, until ctx ends.
+func (p *Policy) CountUsage(ctx context.Context) {
+	p.repeat(ctx, CountEvery, namespace.Settings.Limited, func(limited map[string]namespace.Settings) {
+		if p.o.Groups.Term(replica.MetadataGroup) == 0 {
+			return
+		}
+		last := make(map[string]namespace.Used, len(limited))
+		for bucket := range limited {
+			last[bucket] = p.Used(bucket)
+		}
+		counts := []namespace.Count{p.Count(last)}
+		if p.o.Count != nil {
+			one := func(ctx context.Context, member string) (namespace.Count, error) { return p.o.Count(ctx, member, last) }
+			for _, count := range ask.All(ctx, countTimeout, p.o.Peers(), one) {
+				counts = append(counts, count)
+			}
+		}
+		p.totals.Store(new(namespace.Total(last, counts, p.o.Groups.Map().Groups())))
+	})
+}
+
+// Count adopts the totals of all groups, and returns the usage of the same buckets in the groups that this node leads.
+func (p *Policy) Count(totals map[string]namespace.Used) namespace.Count {
+	p.totals.Store(&totals)
+	count := namespace.Count{Used: make(map[string]namespace.Used)}
+	for _, g := range p.o.Groups.All() {
+		if !g.Engine.Leads() {
+			continue
+		}
+		count.Groups = append(count.Groups, g.ID)
+		g.View(func(m *stream.Machine) {
+			for bucket := range totals {
+				if u := namespace.UsedBy(m.BucketUsage(bucket, 0)); u != (namespace.Used{}) {
+					count.Used[bucket] = count.Used[bucket].Plus(u)
+				}
+			}
+		})
+	}
+	return count
+}
+
+// repeat calls do periodically with the buckets that have settings of a kind, while there are any.
+func (p *Policy) repeat(
+	ctx context.Context, every time.Duration, kind func(namespace.Settings) bool, do func(map[string]namespace.Settings),
+) {
+	for ctx.Err() == nil {
+		known := p.known.Load()
+		found := make(map[string]namespace.Settings)
+		for name, b := range known.buckets {
+			if kind(b.Settings) {
+				found[name] = b.Settings
+			}
+		}
+		if len(found) == 0 {
+			select {
+			case <-ctx.Done():
+			case <-known.replaced:
+			}
+			continue
+		}
+		next := time.After(every + time.Duration(len(found))*pausePerBucket)
+		do(found)
+		select {
+		case <-ctx.Done():
+		case <-next:
+		}
+	}
+}

@@ -1,0 +1,268 @@
+package buckets
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"ursula/core/base/rpc"
+	"ursula/core/store"
+	"ursula/core/store/namespace"
+	"ursula/core/stream"
+)
+
+// Edges may neither read nor write metadata, because the admin secret is there too. So an edge names a whole operation on
+// buckets, and any member carries it out as for a client of its own. The edge has consulted its access policy before.
+
+// operation says what a request is about.
+type operation string
+
+const (
+	create    operation = "create"
+	configure operation = "configure"
+	get       operation = "get"
+	remove    operation = "delete"
+	list      operation = "list"
+	open      operation = "open"
+	usage     operation = "usage"
+	streams   operation = "streams"
+)
+
+// request is the payload of a call, in JSON (docs/formats/forward.md).
+type request struct {
+	Operation operation          `json:"operation"`
+	Bucket    string             `json:"bucket,omitempty"`
+	Settings  namespace.Settings `json:"settings,omitzero"` // to create the bucket with
+	Patch     json.RawMessage    `json:"patch,omitempty"`   // of settings
+	Stream    stream.Name        `json:"stream,omitempty"`  // to open, or after which streams are listed
+	Prefix    string             `json:"prefix,omitempty"`
+	Limit     int                `json:"limit,omitempty"`
+}
+
+// answer is the answer to a call, in JSON.
+type answer struct {
+	Refusal string              `json:"refusal,omitempty"`
+	Buckets []bucket            `json:"buckets,omitempty"`
+	Usage   *stream.BucketUsage `json:"usage,omitempty"`
+	Streams []stream.Info       `json:"streams,omitempty"`
+	More    bool                `json:"more,omitempty"`
+}
+
+// bucket is what edges get to know of a bucket's metadata entry.
+type bucket struct {
+	Name     string             `json:"name"`
+	Created  int64              `json:"created"`
+	Settings namespace.Settings `json:"settings,omitzero"`
+}
+
+// refusals are the errors that keep their identity. After any other one the outcome is not known.
+func refusals() map[string]error {
+	return map[string]error{
+		"bucket-not-found": stream.ErrNoBucket,
+		"bucket-not-empty": stream.ErrBucketNotEmpty,
+		"bucket-exists":    namespace.ErrExists,
+		"too-many-buckets": namespace.ErrTooMany,
+		"bucket-in-use":    namespace.ErrInUse,
+		"invalid-settings": namespace.ErrSettings,
+	}
+}
+
+// mostStreams bounds the streams of an answer.
+const mostStreams = 1000
+
+// Answer carries out the operation that the payload of a call names. After an error the outcome is not known.
+func Answer(ctx context.Context, b Service, payload []byte) ([]byte, error) {
+	var r request
+	if err := json.Unmarshal(payload, &r); err != nil {
+		return nil, fmt.Errorf("operation on buckets: %w", err)
+	}
+	a, err := r.carryOut(ctx, b)
+	for code, refusal := range refusals() {
+		if errors.Is(err, refusal) {
+			a, err = answer{Refusal: code}, nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(&a)
+}
+
+func (r *request) carryOut(ctx context.Context, b Service) (a answer, err error) {
+	var found []namespace.Bucket
+	switch r.Operation {
+	case create:
+		err = b.Create(ctx, r.Bucket, r.Settings)
+	case configure:
+		found = []namespace.Bucket{{Name: r.Bucket}}
+		found[0].Settings, err = b.Configure(ctx, r.Bucket, r.Patch)
+	case get:
+		found = make([]namespace.Bucket, 1)
+		found[0], err = b.Get(ctx, r.Bucket)
+	case remove:
+		err = b.Delete(ctx, r.Bucket)
+	case list:
+		found, err = b.List(ctx, r.Prefix)
+	case open:
+		err = b.Open(ctx, r.Stream)
+	case usage:
+		a.Usage = new(stream.BucketUsage)
+		*a.Usage, err = b.Usage(ctx, r.Bucket)
+	case streams:
+		a.Streams, a.More, err = b.Streams(ctx, r.Prefix, r.Stream, min(max(r.Limit, 0), mostStreams))
+	default:
+		err = fmt.Errorf("unknown operation on buckets: %.20q", r.Operation)
+	}
+	for _, one := range found {
+		a.Buckets = append(a.Buckets, bucket{one.Name, one.Created, one.Settings})
+	}
+	return a, err
+}
+
+// Client is the Service of an edge: it has members carry out the operations. If the outcome is not known, they wrap
+// store.ErrUnavailable.
+type Client struct {
+	members func() []string
+	call    func(ctx context.Context, member string, payload []byte) ([]byte, error)
+	failed  atomic.Uint32 // calls: the next one goes to another member
+}
+
+var _ Service = (*Client)(nil)
+
+// NewClient returns a client of the members of the moment. call returns what Answer returns there, or rpc.ErrUnreachable.
+func NewClient(members func() []string, call func(ctx context.Context, member string, payload []byte) ([]byte, error)) *Client {
+	return &Client{members: members, call: call}
+}
+
+var errUnanswered = fmt.Errorf("%w: no node has confirmed the operation on buckets", store.ErrUnavailable)
+
+// ask has one member after the other carry out a request until one answers. Buckets are created, configured and deleted once: a member
+// that is asked after another one might tell the client that somebody else had done it, or undo what somebody else has done since.
+func (c *Client) ask(ctx context.Context, r request) (answer, error) {
+	payload, err := json.Marshal(&r)
+	if err != nil {
+		return answer{}, fmt.Errorf("operation on buckets: %w", err)
+	}
+	members := c.members()
+	for range members {
+		failed := c.failed.Load()
+		a, err := c.askOne(ctx, members[int(failed)%len(members)], payload)
+		if err == nil {
+			return a, refusals()[a.Refusal]
+		}
+		c.failed.CompareAndSwap(failed, failed+1)
+		once := r.Operation == create || r.Operation == configure || r.Operation == remove
+		if once && !errors.Is(err, rpc.ErrUnreachable) || ctx.Err() != nil {
+			break
+		}
+	}
+	return answer{}, errUnanswered
+}
+
+func (c *Client) askOne(ctx context.Context, member string, payload []byte) (a answer, err error) {
+	text, err := c.call(ctx, member, payload)
+	if err != nil {
+		return a, err
+	}
+	if err = json.Unmarshal(text, &a); err == nil && a.Refusal != "" && refusals()[a.Refusal] == nil {
+		err = fmt.Errorf("unknown refusal: %.20q", a.Refusal)
+	}
+	return a, err
+}
+
+// Create implements Service.
+func (c *Client) Create(ctx context.Context, bucket string, s namespace.Settings) error {
+	_, err := c.ask(ctx, request{Operation: create, Bucket: bucket, Settings: s})
+	return err
+}
+
+// Configure implements Service.
+func (c *Client) Configure(ctx context.Context, bucket string, patch []byte) (namespace.Settings, error) {
+	if s, err := (namespace.Settings{}).Merge(patch); err != nil {
+		return s, err // which says what is wrong
+	}
+	b, err := c.bucket(ctx, request{Operation: configure, Bucket: bucket, Patch: patch})
+	return b.Settings, err
+}
+
+// Get implements Service. It returns the name, the time of creation and the settings.
+func (c *Client) Get(ctx context.Context, bucket string) (namespace.Bucket, error) {
+	return c.bucket(ctx, request{Operation: get, Bucket: bucket})
+}
+
+func (c *Client) bucket(ctx context.Context, r request) (namespace.Bucket, error) {
+	found, err := c.buckets(ctx, r)
+	if err == nil && len(found) != 1 {
+		err = errUnanswered
+	}
+	if err != nil {
+		return namespace.Bucket{}, err
+	}
+	return found[0], nil
+}
+
+// Delete implements Service.
+func (c *Client) Delete(ctx context.Context, bucket string) error {
+	_, err := c.ask(ctx, request{Operation: remove, Bucket: bucket})
+	return err
+}
+
+// List implements Service. It returns what Get does.
+func (c *Client) List(ctx context.Context, prefix string) ([]namespace.Bucket, error) {
+	return c.buckets(ctx, request{Operation: list, Prefix: prefix})
+}
+
+// Refresh implements Service.
+func (c *Client) Refresh(ctx context.Context, _ map[string]namespace.Bucket) (map[string]namespace.Bucket, error) {
+	all, err := c.List(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	switch builtIn, err := c.Get(ctx, stream.DefaultBucket); {
+	case errors.Is(err, stream.ErrNoBucket): // the member runs release 070537e, so there are no settings yet
+	case err != nil:
+		return nil, err
+	case builtIn.Settings != namespace.Settings{}:
+		all = append(all, builtIn)
+	}
+	now := make(map[string]namespace.Bucket, len(all))
+	for _, b := range all {
+		now[b.Name] = b
+	}
+	return now, nil
+}
+
+func (c *Client) buckets(ctx context.Context, r request) ([]namespace.Bucket, error) {
+	a, err := c.ask(ctx, r)
+	found := make([]namespace.Bucket, len(a.Buckets))
+	for i, b := range a.Buckets {
+		found[i] = namespace.Bucket{Name: b.Name, Created: b.Created, Settings: b.Settings}
+	}
+	return found, err
+}
+
+// Open implements Service.
+func (c *Client) Open(ctx context.Context, name stream.Name) error {
+	_, err := c.ask(ctx, request{Operation: open, Stream: name})
+	return err
+}
+
+// Usage implements Service.
+func (c *Client) Usage(ctx context.Context, bucket string) (stream.BucketUsage, error) {
+	a, err := c.ask(ctx, request{Operation: usage, Bucket: bucket})
+	if err == nil && a.Usage == nil {
+		err = errUnanswered
+	}
+	if err != nil {
+		return stream.BucketUsage{}, err
+	}
+	return *a.Usage, nil
+}
+
+// Streams implements Service. It returns at most 1000.
+func (c *Client) Streams(ctx context.Context, prefix string, after stream.Name, limit int) ([]stream.Info, bool, error) {
+	a, err := c.ask(ctx, request{Operation: streams, Prefix: prefix, Stream: after, Limit: limit})
+	return a.Streams, a.More, err
+}

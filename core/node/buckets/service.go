@@ -1,0 +1,190 @@
+// Package buckets implements tenants' buckets on top of a node's groups.
+//
+// A Service creates, configures, lists and deletes buckets: a member does so itself, and an edge asks a member (Client,
+// Answer). A Policy applies the buckets' settings to commands, and Retention trims their streams. Package namespace has
+// the rules; this package connects them to groups.
+//
+// The package does not know how calls travel, or who may do what.
+package buckets
+
+import (
+	"context"
+	"sync"
+
+	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
+	"ursula/core/store/namespace"
+	"ursula/core/stream"
+)
+
+// Service is the buckets of a cluster. Errors are those of namespace.Registry, or mean that the outcome is unknown. The
+// methods may be called concurrently.
+type Service interface {
+	Create(ctx context.Context, bucket string, s namespace.Settings) error
+	// Configure changes the settings of a bucket by a JSON merge patch, and returns the result.
+	Configure(ctx context.Context, bucket string, patch []byte) (namespace.Settings, error)
+	Get(ctx context.Context, bucket string) (namespace.Bucket, error)
+	Delete(ctx context.Context, bucket string) error
+	// List returns the buckets whose names begin with a prefix, in order.
+	List(ctx context.Context, prefix string) ([]namespace.Bucket, error)
+	// Refresh returns all buckets by name, given those that it returned before.
+	Refresh(ctx context.Context, known map[string]namespace.Bucket) (map[string]namespace.Bucket, error)
+	// Open lifts the creation fence of a stream's bucket in the stream's group.
+	Open(ctx context.Context, name stream.Name) error
+	// Usage sums what a bucket has in all groups. The groups are not asked at one instant.
+	Usage(ctx context.Context, bucket string) (stream.BucketUsage, error)
+	// Streams returns at most limit streams whose names begin with a prefix and come after a name, in order, and
+	// whether there are more. A stream that is created or deleted meanwhile may be missing; any other is listed once.
+	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
+}
+
+// Proposer carries out commands wherever a group is led, and follows splits.
+type Proposer interface {
+	// Propose returns the command's own refusal in Result.Err.
+	Propose(ctx context.Context, group uint32, c *stream.Command) (stream.Result, error)
+	// Do returns either error.
+	Do(ctx context.Context, group uint32, c *stream.Command) error
+}
+
+// ChangedKey is the key of a metadata entry whose version rises with every change of a bucket's entry.
+const ChangedKey = "buckets"
+
+// Cluster implements namespace.Cluster.
+type Cluster struct {
+	Groups   *replica.Set
+	Proposer Proposer
+	Policy   *Policy // learns of each change that this node makes
+	Clock    func() int64
+}
+
+// Now implements namespace.Cluster.
+func (c Cluster) Now() int64 { return c.Clock() }
+
+// Entry implements namespace.Cluster.
+func (c Cluster) Entry(ctx context.Context, key string) (namespace.Entry, error) {
+	e, err := c.Groups.Entry(ctx, replica.MetadataGroup, "", key)
+	return namespace.Entry(e), err
+}
+
+// Entries implements namespace.Cluster.
+func (c Cluster) Entries(ctx context.Context, prefix string) (all []namespace.Entry, err error) {
+	listed, err := c.Groups.List(ctx, replica.MetadataGroup, forward.List{Metadata: true, Prefix: prefix})
+	for _, e := range listed.Metadata {
+		all = append(all, namespace.Entry(e))
+	}
+	return all, err
+}
+
+// Replace implements namespace.Cluster. This node knows the new settings when it returns, and the others soon after.
+func (c Cluster) Replace(ctx context.Context, key string, version uint64, value []byte) error {
+	err := c.Proposer.Do(ctx, replica.MetadataGroup, &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
+		Checks: []stream.MetadataCheck{{Key: key, Version: version}},
+		Sets:   []stream.MetadataSet{{Key: key, Value: value}, {Key: ChangedKey, Value: []byte("changed")}},
+	}})
+	if err == nil {
+		_ = c.Policy.refresh(context.WithoutCancel(ctx)) // if this fails, a member still follows ChangedKey
+	}
+	return replica.Unavailable(err)
+}
+
+// Tell implements namespace.Cluster.
+func (c Cluster) Tell(ctx context.Context, command stream.Command) (epoch uint64, err error) {
+	var mu sync.Mutex
+	tell := func(ctx context.Context, id uint32) error {
+		one := command
+		r, err := replica.Answer(c.Proposer.Propose(ctx, id, &one))
+		mu.Lock()
+		defer mu.Unlock()
+		epoch = max(epoch, r.Next.Position)
+		return err
+	}
+	if command.Name != "" {
+		err = tell(ctx, c.Groups.GroupOf(command.Name))
+	} else {
+		err = c.Groups.ForAll(ctx, tell) // a split copies the creation fence
+	}
+	return epoch, err
+}
+
+// Local is the Service of a member or a standalone node.
+type Local struct {
+	namespace.Registry
+	Groups *replica.Set
+	// Configurable reports whether all members support settings. Earlier versions would lose them. Nil means yes.
+	Configurable func() bool
+}
+
+func (l Local) configurable() bool { return l.Configurable == nil || l.Configurable() }
+
+// Create implements Service.
+func (l Local) Create(ctx context.Context, name string, s namespace.Settings) error {
+	if s != (namespace.Settings{}) && !l.configurable() {
+		return replica.NeedsUpgrade()
+	}
+	return l.Registry.Create(ctx, name, s)
+}
+
+// Configure implements Service.
+func (l Local) Configure(ctx context.Context, name string, patch []byte) (namespace.Settings, error) {
+	if !l.configurable() || !l.supported(name) {
+		return namespace.Settings{}, replica.NeedsUpgrade()
+	}
+	if name == stream.DefaultBucket {
+		return l.configureBuiltIn(ctx, patch)
+	}
+	return l.Registry.Configure(ctx, name, patch)
+}
+
+// configureBuiltIn marks all groups before the built-in bucket gets its first settings. An unmarked group creates streams in
+// that bucket without asking group 0.
+func (l Local) configureBuiltIn(ctx context.Context, patch []byte) (namespace.Settings, error) {
+	return l.Change(ctx, stream.DefaultBucket, func(old namespace.Settings) (namespace.Settings, error) {
+		next, err := old.Merge(patch)
+		if err == nil && old == (namespace.Settings{}) && next != old {
+			_, err = l.Cluster.Tell(ctx, stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
+				Sets: []stream.MetadataSet{{Key: stream.BuiltInConfigured, Value: []byte("configured")}},
+			}})
+		}
+		return next, err
+	})
+}
+
+// supported reports whether all members count a bucket's usage and honour its settings. Release 070537e does neither for
+// the built-in bucket.
+func (l Local) supported(name string) bool {
+	return name != stream.DefaultBucket || l.Groups.Level() >= 2
+}
+
+// Usage implements Service.
+func (l Local) Usage(ctx context.Context, bucket string) (all stream.BucketUsage, err error) {
+	if !l.supported(bucket) {
+		return all, replica.NeedsUpgrade()
+	}
+	err = askAll(ctx, l.Groups, forward.List{Bucket: bucket}, func(listed forward.Listed) error {
+		if listed.Usage == nil {
+			return replica.NeedsUpgrade()
+		}
+		all.Add(*listed.Usage)
+		return nil
+	})
+	return all, err
+}
+
+// Streams implements Service.
+func (l Local) Streams(ctx context.Context, prefix string, after stream.Name, limit int) ([]stream.Info, bool, error) {
+	return NewListing(l.Groups, prefix, after, limit).Run(ctx)
+}
+
+// askAll sends a query to all groups, including the children of concurrent splits. It calls add with one answer at a time.
+func askAll(ctx context.Context, groups *replica.Set, query forward.List, add func(forward.Listed) error) error {
+	var mu sync.Mutex
+	return groups.Walk(ctx, func(ctx context.Context, id uint32) ([]uint32, error) {
+		listed, err := groups.List(ctx, id, query)
+		if err != nil {
+			return nil, err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		return listed.Given, add(listed)
+	})
+}

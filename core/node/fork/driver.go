@@ -1,0 +1,297 @@
+// Package fork creates and releases forks whose source may be in another group.
+//
+// A fork takes three commands: create in the fork's group, retain in the source's group, and activate in the fork's group.
+// A fork in another bucket copies its source instead of activating. The fork's group stores the whole intention first, and
+// every step can be repeated, so any node that leads the group can complete it. See core/node/DESIGN.md.
+//
+// The package does not know how commands are admitted or how bytes are read.
+package fork
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/base/dirty"
+	"ursula/core/base/keyed"
+	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
+	"ursula/core/store"
+	"ursula/core/store/page"
+	"ursula/core/stream"
+)
+
+// Proposer carries out commands wherever a group is led, and follows splits.
+type Proposer interface {
+	// Propose returns the command's own refusal in Result.Err.
+	Propose(ctx context.Context, group uint32, c *stream.Command) (stream.Result, error)
+	// Do returns either error.
+	Do(ctx context.Context, group uint32, c *stream.Command) error
+}
+
+// Streams reads the sources of forks.
+type Streams interface {
+	store.Reader
+	store.Seeker
+	// Pages returns a reader of byte ranges.
+	Pages() page.Reader
+	// SkipMessages returns the position after count JSON messages from at on. It refuses a position inside a message.
+	SkipMessages(ctx context.Context, info *stream.Info, at, count uint64) (uint64, error)
+}
+
+// Memory accounts for data that is on its way into a group.
+type Memory interface {
+	// Reserve counts bytes until Release, or returns cold.ErrOverBudget.
+	Reserve(bytes int64) error
+	Release(bytes int64)
+	// Scarce reports whether optional work should wait.
+	Scarce() bool
+}
+
+// Options are the dependencies of a Driver. All are required.
+type Options struct {
+	Groups   *replica.Set
+	Proposer Proposer
+	Streams  Streams
+	Memory   Memory
+	// AwaitCheckpoint waits until the object store has all that a replica has applied. It returns false if it gives up.
+	AwaitCheckpoint func(ctx context.Context, g *replica.Group) bool
+	// Activated is told the expiry of a fork that has become visible. It must not block.
+	Activated func(stream.Expiry)
+	// Collect is told that cold objects may have become garbage. It must not block.
+	Collect func()
+	Logger  *slog.Logger
+}
+
+// Driver takes pending forks to their end, for requests and in the background, and releases the references of deleted
+// forks. Its methods may be called concurrently.
+type Driver struct {
+	o         Options
+	dirty     *dirty.Set[uint32]            // groups that may have work left
+	scheduled [stream.MaxGroups]atomic.Bool // by group: wakeLater has started a timer
+
+	// driving lets one goroutine at a time drive a fork. Otherwise a slow one could retain the source after the fork has
+	// been completed and deleted, and nobody would release that reference.
+	driving keyed.Mutex[stream.Name]
+}
+
+// NewDriver returns a driver. Its background work starts with Run.
+func NewDriver(o Options) *Driver { return &Driver{o: o, dirty: dirty.NewSet[uint32]()} }
+
+// Complete drives a fork until it needs no more copying, for at most CopyTimeout and one turn.
+func (d *Driver) Complete(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
+	for end := time.Now().Add(CopyTimeout); time.Now().Before(end); {
+		if result, err := d.Drive(ctx, name, f); !errors.Is(err, stream.ErrPending) {
+			return result, err
+		}
+	}
+	return stream.Result{}, errCopying
+}
+
+// Drive activates a pending fork, or abandons it if the source refuses. This is done by the leader of the fork's group,
+// so that one process at a time drives it. Drive returns stream.ErrPending if a fork across buckets has more to copy.
+func (d *Driver) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
+	return replica.Find(ctx, d.o.Groups, d.o.Groups.CurrentGroup(name), func(g *replica.Group) (stream.Result, error) {
+		if g.Remote != nil {
+			return replica.Answer(g.Remote.Drive(ctx, name, f))
+		}
+		if e, ok := g.Engine.(*forward.Engine); ok && !e.Leads() {
+			return replica.Answer(e.Drive(ctx, name, f))
+		}
+		if err := d.driving.Lock(ctx, name); err != nil {
+			return stream.Result{}, replica.Unavailable(fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err))
+		}
+		defer d.driving.Unlock(name)
+		result, err := d.drive(ctx, g, name, f)
+		if errors.Is(err, stream.ErrPending) {
+			d.Wake(g.ID)
+		} else if err != nil {
+			d.wakeLater(g.ID)
+		}
+		return result, err
+	})
+}
+
+func (d *Driver) drive(ctx context.Context, g *replica.Group, name stream.Name, f *stream.Fork) (stream.Result, error) {
+	granted, err := d.retain(ctx, g, name, f)
+	if err != nil {
+		return granted, replica.Unavailable(err)
+	}
+	if granted.Err == nil && f.Foreign(name) && max(g.Level(), d.o.Groups.Level()) >= 2 {
+		if err := (copier{&d.o, g, name, f}).turn(ctx); err != nil {
+			return stream.Result{}, err
+		}
+		return d.detach(ctx, g, name, f)
+	}
+	next := stream.Command{Op: stream.OpActivate, Name: name, Ref: f.Ref}
+	if granted.Err != nil {
+		next.Op = stream.OpAbandon
+	}
+	result, err := d.o.Proposer.Propose(ctx, g.ID, &next)
+	switch {
+	case err != nil:
+		return result, replica.Unavailable(err)
+	case granted.Err != nil:
+		return result, granted.Err
+	case errors.Is(result.Err, stream.ErrNotFound): // another driver completed the fork, and it is already deleted
+		return result, cmp.Or(replica.Unavailable(d.release(ctx, f)), stream.ErrNotFound)
+	case result.Err != nil:
+		return result, result.Err
+	}
+	d.o.Activated(result.Info.Expiry)
+	return result, nil
+}
+
+// retain asks the source for a reference. A fork that is no longer pending has its reference, or has released it.
+func (d *Driver) retain(ctx context.Context, g *replica.Group, name stream.Name, f *stream.Fork) (stream.Result, error) {
+	if err := g.Confirm(ctx); err != nil { // a replica that lags does not know the fork
+		return stream.Result{}, err
+	}
+	var pending *stream.Fork
+	var moved error
+	var first stream.Mark
+	g.View(func(m *stream.Machine) {
+		pending, first, moved = m.PendingForks()[name], m.First(name), m.CheckName(name)
+	})
+	if moved != nil || pending == nil || pending.Ref != f.Ref {
+		return stream.Result{}, moved
+	}
+	return d.o.Proposer.Propose(ctx, d.o.Groups.GroupOf(f.Source), &stream.Command{
+		Op: stream.OpRetain, Name: f.Source, ID: f.SourceID, At: f.At, Ref: f.Ref, First: first,
+	})
+}
+
+// detach ends a copy. It releases the old source itself, so that the owner is free when the fork's creator gets its
+// response, and because a late driver may have retained it again.
+func (d *Driver) detach(ctx context.Context, g *replica.Group, name stream.Name, f *stream.Fork) (stream.Result, error) {
+	result, err := replica.Answer(d.o.Proposer.Propose(ctx, g.ID, &stream.Command{Op: stream.OpDetach, Name: name, Ref: f.Ref}))
+	if err != nil && !errors.Is(err, stream.ErrNotFound) {
+		return result, err
+	}
+	_ = d.release(ctx, f) // the outbox has it, too
+	if err == nil {
+		d.o.Activated(result.Info.Expiry)
+	}
+	return result, err
+}
+
+// release returns a fork's reference to its source. It is idempotent.
+func (d *Driver) release(ctx context.Context, f *stream.Fork) error {
+	source := d.o.Groups.GroupOf(f.Source)
+	err := d.o.Proposer.Do(ctx, source, &stream.Command{Op: stream.OpRelease, Name: f.Source, ID: f.SourceID, Ref: f.Ref})
+	if err == nil {
+		d.Removed(source)
+	}
+	return err
+}
+
+// Wake makes Run examine a group. It does not block.
+func (d *Driver) Wake(group uint32) { d.dirty.Mark(group) }
+
+// Removed is told that a stream of a group may be gone. It may have been a fork with a reference to release, and its
+// objects may be garbage. Removed does not block.
+func (d *Driver) Removed(group uint32) {
+	d.Wake(group)
+	d.o.Collect()
+}
+
+// Applied is told that a replica has applied an entry. References are released at once. A pending fork is examined a
+// little later, because the request that created it normally completes it.
+func (d *Driver) Applied(g *replica.Group) {
+	if !g.Leads() || !g.IsOpen() {
+		return
+	}
+	var unsettled, owes bool
+	g.View(func(m *stream.Machine) { unsettled, owes = m.Unsettled(), m.Owes() })
+	switch {
+	case owes:
+		d.Wake(g.ID)
+	case unsettled:
+		d.wakeLater(g.ID)
+	}
+}
+
+// retryPause keeps a lasting failure from being retried in a busy loop.
+const retryPause = time.Second
+
+func (d *Driver) wakeLater(group uint32) {
+	if !d.scheduled[group].Swap(true) {
+		time.AfterFunc(retryPause, func() {
+			d.scheduled[group].Store(false)
+			d.Wake(group)
+		})
+	}
+}
+
+// Run completes interrupted forks and empties the outboxes of the groups that this node leads, until ctx ends.
+func (d *Driver) Run(ctx context.Context) {
+	for _, g := range d.o.Groups.All() { // a crash may have left work in any of them
+		d.Wake(g.ID)
+	}
+	for {
+		var again <-chan time.Time
+		for id := range d.dirty.Take() {
+			if err := d.reconcile(ctx, id); err != nil && ctx.Err() == nil {
+				d.o.Logger.Warn("cannot complete forks yet", "group", id, "error", err)
+				d.dirty.Add(id)
+				again = time.After(retryPause)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.dirty.Kicked():
+		case <-again:
+		}
+	}
+}
+
+func (d *Driver) reconcile(ctx context.Context, id uint32) error {
+	g := d.o.Groups.Get(id)
+	if g == nil || !g.Engine.Leads() {
+		return nil // it is woken again when it opens, and when it begins to lead
+	}
+	var pending map[stream.Name]*stream.Fork
+	var releases map[uint64]*stream.Fork
+	g.View(func(m *stream.Machine) {
+		if m.Unsettled() {
+			pending, releases = m.PendingForks(), m.Releases()
+		}
+	})
+	for outbox, f := range releases {
+		if err := d.release(ctx, f); err != nil {
+			return err
+		}
+		if err := d.o.Proposer.Do(ctx, id, &stream.Command{Op: stream.OpSettle, Outbox: outbox}); err != nil {
+			return err
+		}
+	}
+	return d.drivePending(ctx, pending)
+}
+
+// drivePending drives a group's pending forks. Only one of them gets a turn to copy, so that long
+// copies do not delay other work; an unfinished drive wakes the group again.
+func (d *Driver) drivePending(ctx context.Context, pending map[stream.Name]*stream.Fork) (failure error) {
+	copying := false
+	for name, f := range pending {
+		if copying && f.Foreign(name) {
+			continue
+		}
+		switch _, err := d.Drive(ctx, name, f); {
+		case errors.Is(err, stream.ErrPending):
+			copying = true
+		case errors.Is(err, store.ErrUnavailable) && f.Foreign(name): // other forks need no object store
+			copying, failure = true, err
+		case errors.Is(err, store.ErrUnavailable):
+			return err
+		case err != nil:
+			d.o.Logger.Info("interrupted fork was taken back", "stream", name, "error", err)
+		}
+	}
+	return failure
+}

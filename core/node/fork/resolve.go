@@ -1,0 +1,170 @@
+package fork
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+
+	"ursula/core/node/replica"
+	"ursula/core/store"
+	"ursula/core/store/page"
+	"ursula/core/stream"
+)
+
+// MaxBytes limits the data of a new fork in a cluster, including the stream snapshot that it inherits. Nodes cannot send
+// each other more.
+const MaxBytes = 47 << 20
+
+// ErrSourceChanged says that the source was trimmed, or got another snapshot, while the fork was being created. A retry
+// starts from what the source has then.
+var ErrSourceChanged = fmt.Errorf("%w: the source of the fork was cut meanwhile", store.ErrUnavailable)
+
+// Resolver completes the command that creates a fork with what depends on the source.
+type Resolver struct {
+	Streams   Streams
+	Memory    Memory
+	Clustered bool // MaxBytes applies
+}
+
+// Resolve completes c, unless it creates no fork or the name is taken, so that it can only confirm a stream. It returns the
+// size of the inherited snapshot, which stays reserved in Memory until the caller releases it.
+func (r Resolver) Resolve(ctx context.Context, c *stream.Command) (reserved int64, err error) {
+	if c.Fork == nil {
+		return 0, nil
+	}
+	switch _, err := r.Streams.Head(ctx, c.Name); {
+	case err == nil, errors.Is(err, stream.ErrGone):
+		return 0, nil
+	case !errors.Is(err, stream.ErrNotFound):
+		return 0, err
+	}
+	source, err := r.followSource(ctx, c)
+	if err != nil {
+		return 0, err
+	}
+	return r.InheritSnapshot(ctx, c, &source)
+}
+
+// followSource fills in what depends on the source: the content type, the
+// expiry, and the position at which the fork diverges. It returns the source.
+func (r Resolver) followSource(ctx context.Context, c *stream.Command) (source stream.Info, err error) {
+	source, err = r.Streams.Head(ctx, c.Fork.Source)
+	switch {
+	case errors.Is(err, stream.ErrGone):
+		return source, stream.ErrForkConflict
+	case err != nil:
+		return source, err
+	case c.ContentType != "" && stream.MediaType(c.ContentType) != stream.MediaType(source.ContentType):
+		return source, stream.ContentTypeMismatch(c.ContentType, source.ContentType)
+	}
+	if c.ContentType == "" {
+		if c.ContentType = source.ContentType; source.JSON && len(c.Data) > 0 {
+			if c.Data, err = stream.FrameJSON(nil, c.Data, true); err != nil {
+				return source, err
+			}
+		}
+	}
+	if c.Fork.Inherits {
+		c.Expiry = source.Expiry
+	}
+	c.Fork.Ref = rand.Text()
+	at, err := r.divergence(ctx, c.Fork, source)
+	switch {
+	case errors.Is(err, stream.ErrForeignOffset): // the request is wrong, not the stream that it would create
+		return source, fmt.Errorf("%w: %w", stream.ErrOffset, err)
+	case err != nil:
+		return source, err
+	}
+	if err := c.Diverge(&source, at); err != nil {
+		return source, err
+	}
+	return source, r.countBefore(ctx, c, &source)
+}
+
+// countBefore records how many records a fork inherits, if the source counts them.
+func (r Resolver) countBefore(ctx context.Context, c *stream.Command, source *stream.Info) error {
+	if c.Before = nil; !source.Counted {
+		return nil
+	}
+	before, err := r.Streams.Seek(ctx, source, stream.Seek{Number: c.Fork.At, ByPosition: true})
+	c.Before = &before
+	return err
+}
+
+// divergence returns the position at which a fork begins: the requested offset or the source's tail, advanced by the
+// sub-offset. A sub-offset counts messages of a JSON source, and bytes within the next append of any other
+// (PROTOCOL.md 4.2). Bytes below the tail never change, so they can be read before the command is proposed.
+func (r Resolver) divergence(ctx context.Context, f *stream.Fork, source stream.Info) (uint64, error) {
+	at := source.Resolve(f.Requested).Position
+	if at == stream.CurrentTail {
+		at = source.Tail
+	} else if err := source.Check(f.Requested); err != nil {
+		return 0, err
+	}
+	switch {
+	case at > source.Tail:
+		return 0, stream.ErrBeyondTail
+	case f.Sub == 0 && (!source.JSON || at == source.Tail):
+		return at, nil
+	case source.JSON:
+		return r.Streams.SkipMessages(ctx, &source, at, f.Sub)
+	}
+	pages := r.Streams.Pages()
+	end, err := pages.RecordEnd(ctx, page.Range{Name: source.Name, ID: source.ID, From: at, To: source.Tail})
+	switch {
+	case err != nil:
+		return 0, replica.Unavailable(err)
+	case f.Sub > end-at:
+		return 0, stream.ErrBeyondTail
+	}
+	return at + f.Sub, nil
+}
+
+// InheritSnapshot gives a fork the snapshot of its source, if the bytes before it may be gone. It returns the bytes that
+// it has reserved.
+func (r Resolver) InheritSnapshot(ctx context.Context, c *stream.Command, source *stream.Info) (size int64, err error) {
+	c.Inherit(nil, nil)
+	p := source.Inherited()
+	if p == nil {
+		return 0, nil
+	}
+	if r.Clustered && p.Size+uint64(len(c.Data)) > MaxBytes {
+		return 0, stream.ErrForkSize
+	}
+	size = int64(p.Size)
+	if err := r.Memory.Reserve(size); err != nil {
+		return 0, replica.Unavailable(err)
+	}
+	content, err := r.readSnapshot(ctx, source.Name, p)
+	if errors.Is(err, stream.ErrNotFound) {
+		err = ErrSourceChanged
+	}
+	if err != nil {
+		r.Memory.Release(size)
+		return 0, err
+	}
+	c.Inherit(p, content)
+	return size, nil
+}
+
+func (r Resolver) readSnapshot(ctx context.Context, name stream.Name, p *stream.Published) ([]byte, error) {
+	page, err := r.Streams.Read(ctx, name.Snapshot(), store.ReadRequest{Max: stream.MaxOffset})
+	if err != nil {
+		return nil, err
+	}
+	defer page.Release()
+	if page.Info.ID != p.ID {
+		return nil, stream.ErrNotFound // another one took its place
+	}
+	content := make([]byte, 0, p.Size)
+	for err = page.Advance(ctx); err == nil; err = page.Advance(ctx) {
+		content = append(content, bytes.Join(page.Parts, nil)...)
+	}
+	if err != io.EOF {
+		return nil, err
+	}
+	return content, nil
+}

@@ -1,0 +1,513 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ursula/core/base/keyed"
+	"ursula/core/base/trace"
+	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
+	"ursula/core/replication/memgroup"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/routing"
+	"ursula/core/storage/datadir"
+	"ursula/core/storage/raftsnap"
+	"ursula/core/stream"
+	"ursula/core/stream/slot"
+)
+
+// Host opens, drops and closes a node's replicas. Its methods may be called concurrently, but not while the node closes.
+type Host struct {
+	o         *Options
+	directory *datadir.Directory
+	id        datadir.Identity // as it was before this start
+	groups    *replica.Set
+	slots     *routing.Table
+	journal   *journals
+	store     *objectStore
+	proposer  *proposer
+	splitter  *routing.Splitter
+	notifier  *notifier
+	readIndex *forward.ReadIndex // nil on a standalone node
+	workers   *sync.WaitGroup
+
+	changing keyed.Mutex[uint32] // held while a group's replica opens or is dropped
+}
+
+// opening is a replica that is not in the set yet.
+type opening struct {
+	*observer
+	raft raftgroup.Options
+}
+
+// openAtOnce limits the groups that are opened concurrently. Their first writes share the journal's syncs.
+const openAtOnce = 64
+
+// start opens the replicas that the node has at its start, and adds them to the set together.
+func (h *Host) start(ctx context.Context) error {
+	ids, err := h.initial()
+	if err != nil {
+		return err
+	}
+	var prepared, opened errgroup.Group
+	prepared.SetLimit(openAtOnce)
+	opened.SetLimit(openAtOnce)
+	all := make([]*opening, len(ids))
+	for i, id := range ids {
+		prepared.Go(func() (err error) {
+			all[i], err = h.prepare(id)
+			return err
+		})
+	}
+	if err := prepared.Wait(); err != nil {
+		return err
+	}
+	if err := h.checkLogs(ctx, all); err != nil {
+		return err
+	}
+	var done atomic.Int32
+	for _, r := range all {
+		opened.Go(func() error {
+			r.raft.Bootstrap = h.founders(r.g.ID)
+			err := h.openEngine(r)
+			h.o.Starting(fmt.Sprintf("opening the groups: %d of %d are open", done.Add(1), len(all)))
+			return err
+		})
+	}
+	err = opened.Wait()
+	h.enter(slices.DeleteFunc(all, func(r *opening) bool { return r.g.Engine == nil })...) // also after an error, to close them
+	if h.journal.logs != nil {
+		for _, id := range h.journal.logs.Groups() {
+			if h.groups.Get(id) == nil {
+				h.journal.track(id, nil)
+			}
+		}
+	}
+	return err
+}
+
+// initial returns the groups to open at the start: those that have a folder, and on a new directory those that the node
+// is to have. The child of a split is left out until it has a snapshot: its parent has its first state, or its leader sends it.
+func (h *Host) initial() (groups []uint32, err error) {
+	var folders []uint32
+	if h.o.Engine.Durable() {
+		if folders, err = datadir.Groups(h.o.FS, h.o.Dir); err != nil {
+			return nil, err
+		}
+	}
+	for id := range uint32(h.id.Groups) {
+		if _, found := slices.BinarySearch(folders, id); found || !h.inUse() && h.isAssigned(id) {
+			groups = append(groups, id)
+		}
+	}
+	for _, id := range folders {
+		if int(id) < h.id.Groups {
+			continue
+		}
+		names, err := h.o.FS.List(datadir.GroupPath(h.o.Dir, id))
+		if err != nil {
+			return nil, fmt.Errorf("data directory: %w", err)
+		}
+		if slices.ContainsFunc(names, raftsnap.IsSnapshot) {
+			groups = append(groups, id)
+		}
+	}
+	return groups, nil
+}
+
+// inUse reports whether the node is a member whose directory has served before, and so decides which replicas it has.
+func (h *Host) inUse() bool {
+	return h.o.Cluster != nil && h.o.Engine.Durable() && h.id.Begun
+}
+
+// isAssigned reports whether a new node is to have a replica of a group.
+func (h *Host) isAssigned(id uint32) bool {
+	c := h.o.Cluster
+	if c == nil {
+		return true
+	}
+	voters := c.Founders(id)
+	if len(voters) == 0 {
+		voters = c.Replicas(id)
+	}
+	return slices.Contains(voters, h.id.NodeID)
+}
+
+// founders returns the initial voters of a group, if this node bootstraps it now.
+func (h *Host) founders(id uint32) []string {
+	c := h.o.Cluster
+	switch {
+	case c == nil:
+		return h.id.Founders
+	case h.inUse():
+		return nil
+	}
+	return c.Founders(id)
+}
+
+// checkLogs lets Cluster.Check examine the directory before it votes or answers.
+func (h *Host) checkLogs(ctx context.Context, all []*opening) error {
+	if !h.inUse() || h.o.Cluster.Check == nil {
+		return nil
+	}
+	ends, err := h.journal.ends()
+	if err != nil {
+		return err
+	}
+	for _, r := range all {
+		if ends[r.g.ID], err = raftgroup.LogEnd(&r.raft); err != nil {
+			return fmt.Errorf("group %d: %w", r.g.ID, err)
+		}
+	}
+	return h.o.Cluster.Check(ctx, ends)
+}
+
+// LogEnds returns where the logs of all groups end, as Cluster.Check gets it.
+func (h *Host) LogEnds() ([]LogEnd, error) {
+	replicas := h.groups.All() // before the logs: one may open meanwhile
+	ends, err := h.journal.ends()
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range replicas {
+		ends[g.ID] = g.Raft.LogEnd()
+	}
+	return ends, nil
+}
+
+// prepare opens a replica's log and snapshots, if it has them on disk. That creates its folder.
+func (h *Host) prepare(id uint32) (_ *opening, err error) {
+	g := h.groups.NewGroup(id)
+	r := &opening{observer: &observer{notifier: h.notifier, g: g, cold: &coldGroup{g: g, store: h.store}}}
+	if !h.o.Engine.Durable() {
+		return r, nil
+	}
+	if g.Snapshots, err = raftsnap.Open(h.o.FS, datadir.GroupPath(h.o.Dir, id)); err != nil {
+		return nil, fmt.Errorf("group %d: %w", id, err)
+	}
+	g.Log = h.journal.logs.Log(id)
+	r.raft = raftgroup.Options{
+		Logs: g.Log, Stable: g.Log, Pace: g.Log.AwaitSync, Reserve: func(int) error { return h.journal.reserve(g) },
+		Snapshots: raftgroup.NewSnapshots(g.Snapshots), FirstCommand: r.cold.recordSpan,
+	}
+	return r, nil
+}
+
+// trailingLogs lets a follower that just missed a snapshot continue from the log. They are few, because each entry may have
+// some megabytes.
+const trailingLogs = 128
+
+// openEngine recovers a replica's state and starts its engine.
+func (h *Host) openEngine(r *opening) (err error) {
+	g, o, c := r.g, r.raft, h.o.Cluster
+	if h.o.Engine == Memory {
+		engine := memgroup.New(g.ID, r.observer)
+		engine.Trace(h.o.Tracer, trace.Attribute{Key: "ursula.group", Number: int64(g.ID)})
+		g.Engine = engine
+		return nil
+	}
+	o.Group, o.NodeID, o.TrailingLogs = g.ID, h.id.NodeID, 1
+	o.BatchBytes = int(h.o.SegmentBytes / 4) // an entry is one record of the journal, and must fit into a segment
+	o.Clock, o.Logger, o.Tracer, o.OnFatal = h.proposer.now, h.o.Logger, h.o.Tracer, h.o.OnFatal
+	o.Observer, o.Committed = r.observer, r.observer.committed
+	o.Succeeded = func() { h.notifier.rerouted.Mark(g.ID) }
+	o.Split = func(*stream.Half) { h.splitter.Wake(g.ID) }
+	if int(g.ID) < h.id.Groups {
+		o.Share = slot.First(uint32(h.id.Groups), g.ID)
+	}
+	if c != nil {
+		o.Timers, o.Transport, o.TrailingLogs, o.Silent = raftgroup.TimersFor(h.id.Groups), c.Transport(g.ID), trailingLogs, c.Silent
+		o.Verify = func(ctx context.Context, term uint64, others []string, need int) error {
+			return h.readIndex.Verify(ctx, g.ID, term, others, need)
+		}
+	}
+	if g.Raft, err = raftgroup.Open(o); err != nil {
+		return err
+	}
+	g.Engine = g.Raft
+	if c != nil {
+		engine := forward.New(g.ID, h.id.NodeID, g.Raft, c.Calls, h.readIndex, h.proposer.now)
+		engine.Trace(h.o.Tracer)
+		engine.Leave(func() bool { return h.groups.At(g.ID) != g })
+		g.Engine = engine
+	}
+	return nil
+}
+
+// enter adds replicas to the set, and gives them to the background work.
+func (h *Host) enter(all ...*opening) {
+	var groups []*replica.Group
+	for _, r := range all {
+		g := r.g
+		if h.o.between != nil {
+			g.Engine = h.o.between(g.Engine)
+		}
+		if h.o.Engine.Durable() {
+			h.journal.track(g.ID, g)
+		} else {
+			g.Maintain(func(m *stream.Machine) { m.SkipIncarnations(h.proposer.now()) })
+		}
+		h.store.replicas[g.ID].Store(r.cold)
+		groups = append(groups, g)
+	}
+	h.groups.Add(groups...)
+	for _, r := range all { // only now can they find the replica
+		h.store.flusher.Add(r.cold)
+		h.splitter.Wake(r.g.ID)
+		h.notifier.forks.Wake(r.g.ID)
+	}
+}
+
+var errVolatile = errors.New("the engine keeps nothing on disk: it has no replicas that come and go")
+
+// Open opens an empty replica of a group, unless there is one. The group's leader then adds it as a learner, fills it, and
+// promotes it. On a standalone node the replica is a new group, which the node leads.
+func (h *Host) Open(id uint32) error {
+	if !h.o.Engine.Durable() {
+		return errVolatile
+	}
+	_ = h.changing.Lock(context.Background(), id) // it cannot fail without a deadline
+	defer h.changing.Unlock(id)
+	if h.groups.Get(id) != nil {
+		return nil
+	}
+	r, err := h.prepare(id)
+	if err != nil {
+		return err
+	}
+	if h.o.Cluster == nil {
+		r.raft.Bootstrap = h.id.Founders
+	}
+	if err := h.directory.SyncGroups(); err != nil { // before it acknowledges anything
+		return err
+	}
+	err = h.openEngine(r)
+	if errors.Is(err, raftgroup.ErrGap) && h.lacksFirstState(id) {
+		if err = raftgroup.Forget(&r.raft); err == nil {
+			err = h.openEngine(r)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	h.enter(r)
+	h.notifier.rerouted.Mark(id)
+	return nil
+}
+
+// lacksFirstState reports whether a group is the child of a split whose parent is gone from this node. The node then lost
+// power before the child's first state was on disk, and was replaced in the parent. The child's log alone is useless.
+func (h *Host) lacksFirstState(id uint32) bool {
+	m := h.slots.Shared()
+	return int(id) >= h.id.Groups && int(id) < m.Groups() && h.groups.Get(m.At(id).From) == nil
+}
+
+// Drop closes and deletes the replica of a group, if there is one. The group's leader must agree, and does so once the
+// group works without this node. After an error the replica is unchanged.
+//
+// Raft's term and vote stay, and so do the cold objects, which belong to the group. A crash leaves an earlier state of
+// the replica, which the next start opens, and which does not vote.
+func (h *Host) Drop(ctx context.Context, id uint32) error {
+	if err := h.changing.Lock(ctx, id); err != nil {
+		return err
+	}
+	defer h.changing.Unlock(id)
+	g := h.groups.Get(id)
+	if g == nil {
+		return nil
+	}
+	if err := h.release(ctx, g); err != nil {
+		return fmt.Errorf("group %d: %w", id, err)
+	}
+	h.groups.Remove(g)
+	h.notifier.rerouted.Mark(id)
+	h.store.flusher.Remove(id)
+	closed := g.Engine.Close()
+	g.StopLeases()
+	h.store.replicas[id].Swap(nil).release()
+	h.journal.track(id, nil)
+	err := errors.Join(closed, raftgroup.Clear(g.Log))
+	if err == nil {
+		err = errors.Join(g.Snapshots.Remove(), h.directory.SyncGroups())
+	}
+	h.journal.compact()
+	if err != nil {
+		h.o.Logger.Warn("not all files of a dropped replica are deleted; the next start opens what is left, and drops it again", "group", id, "error", err)
+	}
+	return nil
+}
+
+var errLeads = errors.New("this node leads it")
+
+// release asks the leader whether the replica may be dropped, and records the answer. From here on the replica does not
+// agree to vote, unless release fails.
+func (h *Host) release(ctx context.Context, g *replica.Group) error {
+	if g.Log == nil {
+		return errVolatile
+	}
+	if g.Leads() {
+		return errLeads
+	}
+	g.Leaving.Store(true)
+	at, err := h.groups.Route(g.ID).Remote.Release(ctx)
+	if err == nil {
+		err = g.Raft.Release(raftgroup.End{Term: at.Term, Index: at.Commit})
+	}
+	if err != nil {
+		g.Leaving.Store(false)
+	}
+	return err
+}
+
+// Promote makes a learner a voter of a group that this node leads, if the learner agrees.
+func (h *Host) Promote(ctx context.Context, id uint32, node string) error {
+	g := h.groups.Get(id)
+	if g == nil {
+		return group.ErrNoLeader
+	}
+	return g.Raft.Promote(ctx, node, func(ctx context.Context) error {
+		return forward.Agree(ctx, h.o.Cluster.Calls, node, id)
+	})
+}
+
+// Replicas returns the Raft engines of the node's replicas in the order of their numbers; none without replication.
+func (h *Host) Replicas() (replicas []*raftgroup.Engine) {
+	for _, g := range h.groups.All() {
+		if g.Raft != nil {
+			replicas = append(replicas, g.Raft)
+		}
+	}
+	return replicas
+}
+
+// Replica returns the Raft engine of a group's replica, or nil.
+func (h *Host) Replica(group uint32) *raftgroup.Engine {
+	if g := h.groups.Get(group); g != nil {
+		return g.Raft
+	}
+	return nil
+}
+
+// Unfit returns why the node should not lead, or "" if it may: its disk is under pressure. It does not block.
+func (h *Host) Unfit() string { return h.journal.pressure() }
+
+// close closes all replicas concurrently, because each waits for its heartbeats in flight.
+func (h *Host) close() error {
+	replicas := h.groups.All()
+	errs := make([]error, len(replicas))
+	var all sync.WaitGroup
+	for i, g := range replicas {
+		all.Go(func() { errs[i] = g.Engine.Close() })
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+// splitHost implements routing.Host.
+type splitHost struct{ *Host }
+
+// SplitState implements routing.Host.
+func (h splitHost) SplitState(id uint32) (p routing.Parent, ok bool) {
+	g := h.groups.Get(id)
+	if g != nil {
+		g.View(func(m *stream.Machine) {
+			p = routing.Parent{Child: m.Half(), Children: replica.Children(m), Leads: g.Leads()}
+		})
+	}
+	return p, g != nil
+}
+
+// BeginSplit implements routing.Host.
+func (h splitHost) BeginSplit(ctx context.Context, parent, child uint32, all bool) error {
+	g := h.groups.Get(parent)
+	if g == nil {
+		return replica.ErrNotHere
+	}
+	return h.proposer.Do(ctx, parent, &stream.Command{Op: stream.OpSplit, Group: child, All: all, Voters: g.Raft.Voters()})
+}
+
+// EndSplit implements routing.Host.
+func (h splitHost) EndSplit(ctx context.Context, parent, child uint32) error {
+	return h.proposer.Do(ctx, parent, &stream.Command{Op: stream.OpSplitDone, Group: child})
+}
+
+// OpenChild implements routing.Host.
+func (h splitHost) OpenChild(ctx context.Context, parent uint32, child *stream.Half) error {
+	if !slices.Contains(child.Voters, h.id.NodeID) {
+		return nil
+	}
+	if err := h.changing.Lock(ctx, child.Group); err != nil {
+		return err
+	}
+	defer h.changing.Unlock(child.Group)
+	if h.groups.Get(child.Group) != nil {
+		return nil
+	}
+	r, err := h.prepare(child.Group)
+	if err != nil {
+		return err
+	}
+	if r.g.Log != nil {
+		if released, err := raftgroup.Released(r.g.Log); released || err != nil {
+			return err
+		}
+	}
+	r.raft.Half = child
+	if err := h.openEngine(r); err != nil {
+		return err
+	}
+	r.g.InheritLeases()
+	h.enter(r)
+	h.notifier.rerouted.Mark(parent)
+	h.notifier.rerouted.Mark(child.Group)
+	h.o.Logger.Info("new group opened", "group", child.Group, "from", parent)
+	if h.groups.Leads(parent) {
+		h.workers.Go(func() { _ = r.g.Raft.LeadFirst(ctx) })
+	}
+	return nil
+}
+
+// StoredByAll implements routing.Host. This node may have no replica of the child: both groups may have moved since.
+func (h splitHost) StoredByAll(ctx context.Context, child uint32) bool {
+	var voters []string
+	if g := h.groups.Get(child); g != nil && g.Serves() {
+		voters = g.Raft.Voters()
+	} else if h.o.Cluster != nil {
+		voters = h.groups.Nodes(child)
+	}
+	return len(voters) > 0 && !slices.ContainsFunc(voters, func(id string) bool {
+		if id == h.id.NodeID {
+			return mayVote(h.groups, child) != nil
+		}
+		return forward.Agree(ctx, h.o.Cluster.Calls, id, child) != nil
+	})
+}
+
+// childElection is how long a shutdown waits for the first leaders of the children of splits.
+const childElection = 2 * time.Second
+
+// electChildren lets the children of splits in progress get their first leader, after the background work has stopped. Only
+// a leader writes a group's root, and the parent's checkpoint waits for that.
+func (h splitHost) electChildren(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, childElection)
+	defer h.workers.Wait()
+	defer cancel()
+	for _, g := range h.groups.All() {
+		half := g.Engine.Replica().Half()
+		if half == nil || !g.Leads() || h.OpenChild(ctx, g.ID, half) != nil {
+			continue
+		}
+		if child := h.store.get(half.Group); child != nil && child.lastTerm.Load() == 0 {
+			_ = child.g.Engine.Confirm(ctx) // otherwise the parent's final checkpoint fails, and logs that
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"ursula/core/base/dirty"
+	"ursula/core/cold"
+	"ursula/core/cold/coldobject"
+	"ursula/core/node/fork"
+	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
+	"ursula/core/stream"
+)
+
+// notifier passes the events of all replicas on to the parts of the node and to its caller. No method but run blocks.
+type notifier struct {
+	o       *Options
+	groups  *replica.Set
+	flusher *cold.Flusher
+	forks   *fork.Driver
+	expiry  *expiry
+	notices *forward.Notices // nil on a standalone node
+
+	// rerouted are the groups whose live readers must look again, because the leader, the state or the slots have changed.
+	rerouted *dirty.Set[uint32]
+}
+
+// run tells Options.Succeeded of rerouted groups until ctx ends. However many change at once, it is called once.
+func (n *notifier) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-n.rerouted.Kicked():
+		}
+		groups := n.rerouted.Take()
+		n.o.Succeeded(func(name stream.Name) bool {
+			_, changed := groups[n.groups.GroupOf(name)]
+			return changed
+		})
+	}
+}
+
+// observer implements group.Observer for one replica.
+type observer struct {
+	*notifier
+	g    *replica.Group
+	cold *coldGroup
+}
+
+// Applied implements group.Observer.
+func (o *observer) Applied(events []stream.Event, memory int64) {
+	if memory != 0 {
+		o.cold.charge(memory)
+	}
+	if o.hasNewObject() || memory < 0 { // a follower drops the bytes that are in cold objects now
+		o.flushed()
+	}
+	o.forks.Applied(o.g)
+	if len(events) == 0 {
+		return
+	}
+	c := o.o.Cluster
+	if slices.ContainsFunc(events, func(e stream.Event) bool { return e.Gone }) {
+		o.cold.ended.Applied(events, o.groups.Map().Groups())
+		o.forks.Removed(o.g.ID)
+		if c != nil && c.Deleted != nil && o.g.IsOpen() {
+			c.Deleted(events)
+		}
+	}
+	o.o.Publish(events)
+	if c != nil && o.g.Leads() && o.g.IsOpen() {
+		c.Tails(o.g.ID, o.g.Raft.Term(), events)
+	}
+}
+
+// hasNewObject reports whether a member's state refers to a new cold object. The change of memory does not tell: the same
+// entry may use again what a flush frees.
+func (o *observer) hasNewObject() bool {
+	if o.o.Cluster == nil || !o.g.IsOpen() { // until then there may be no engine
+		return false
+	}
+	var last uint64
+	o.g.View(func(m *stream.Machine) { last = m.LastObject() })
+	return o.cold.named.Swap(last) != last
+}
+
+func (o *observer) flushed() {
+	if c := o.o.Cluster; c != nil {
+		c.Flushed(coldobject.Prefix(o.g.ID))
+	}
+}
+
+// committed tells the followers of a new commit index, so that they apply an entry while the leader does.
+func (o *observer) committed() {
+	if o.notices != nil && o.g.Leads() {
+		o.notices.Committed(o.g.ID)
+	}
+}
+
+// Restored implements group.Observer.
+func (o *observer) Restored(memory int64) {
+	o.cold.charge(memory)
+	o.flusher.Kick()
+	o.flushed()
+	o.rerouted.Mark(o.g.ID)
+	o.o.Restored()
+}
+
+// Led implements group.Observer.
+func (o *observer) Led(leads bool) {
+	o.g.SetLeads(leads)
+	if !leads {
+		o.cold.ended.Reset()
+	} else if c := o.o.Cluster; c != nil && c.Elected != nil {
+		c.Elected(o.g.ID)
+	}
+	o.committed() // the followers may not have heard of all that the previous leader committed
+	o.flusher.Kick()
+	o.forks.Wake(o.g.ID)
+	o.expiry.wake()
+	o.o.Led()
+}

@@ -1,0 +1,219 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"ursula/core/cold"
+	"ursula/core/node/buckets"
+	"ursula/core/node/replica"
+	"ursula/core/stream"
+)
+
+// memory accounts for the ring bytes of all groups, and for admitted data that no ring counts yet.
+type memory struct {
+	budget   *cold.Budget
+	arriving atomic.Int64
+}
+
+// Reserve counts data as arriving until Release. It refuses data that would exceed the reject watermark.
+func (m *memory) Reserve(bytes int64) error {
+	arriving := m.arriving.Add(bytes)
+	if bytes == 0 {
+		return nil
+	}
+	err := m.budget.Admit(arriving)
+	if err != nil {
+		m.Release(bytes)
+	}
+	return err
+}
+
+// Release ends a reservation.
+func (m *memory) Release(bytes int64) { m.arriving.Add(-bytes) }
+
+// Scarce implements fork.Memory.
+func (m *memory) Scarce() bool {
+	marks := m.budget.Watermarks()
+	return m.budget.Hot()+m.arriving.Load() > (marks.Evict+marks.Reject)/2
+}
+
+// proposer takes every command of this node to its group. It admits the command, fills in what the state machine cannot
+// know, and tells the object store's side of the outcome.
+type proposer struct {
+	groups     *replica.Set
+	journal    *journals
+	store      *objectStore
+	policy     *buckets.Policy
+	now        func() int64
+	changed    func(stream.Name) // Options.Changed
+	maxStreams int               // 0: no limit
+
+	creating atomic.Int64 // creations in progress
+	grace    atomic.Int64 // for how many milliseconds expired streams are kept at the moment
+}
+
+// Propose proposes a command wherever the group is led, and follows splits. The command's own refusal is in Result.Err.
+//
+// A Result is large. If Find returned it, each append would have to grow its stack again after the collector has shrunk it.
+func (p *proposer) Propose(ctx context.Context, id uint32, c *stream.Command) (r stream.Result, err error) {
+	_, err = replica.Find(ctx, p.groups, id, func(g *replica.Group) (_ struct{}, err error) {
+		ctx, cancel := g.LimitWait(ctx)
+		defer cancel()
+		to := engine(g.Engine)
+		if g.Remote != nil {
+			to = g.Remote
+			defer p.changed(c.Name)
+		}
+		if r, err = p.proposeTo(ctx, g, to, c); err == nil && errors.Is(r.Err, stream.ErrMoved) {
+			err = r.Err
+		}
+		return struct{}{}, err
+	})
+	return r, err
+}
+
+// Do is Propose for callers that need only to know whether the command was carried out.
+func (p *proposer) Do(ctx context.Context, id uint32, c *stream.Command) error {
+	r, err := p.Propose(ctx, id, c)
+	return cmp.Or(err, r.Err)
+}
+
+// engine is a replica's engine, or the route to other nodes.
+type engine interface {
+	Propose(ctx context.Context, c *stream.Command) (stream.Result, error)
+}
+
+// proposeTo admits, stamps and proposes a command. A leader on another node does all of that again.
+func (p *proposer) proposeTo(ctx context.Context, g *replica.Group, e engine, c *stream.Command) (stream.Result, error) {
+	if err := p.store.Gate.Admit(ctx, c); err != nil {
+		return stream.Result{}, err
+	}
+	load, size := p.journal.load(g.ID), int64(len(c.Data)+entryOverhead)
+	load.Add(size)
+	defer load.Add(-size)
+	if err := p.upgrade(ctx, g, e, c); err != nil {
+		return stream.Result{}, err
+	}
+	asked := c.Expiry
+	if g.Engine != nil { // otherwise the leader does this
+		if refused, err := p.policy.Admit(ctx, g, c); refused != nil || err != nil {
+			return stream.Result{Err: refused}, err
+		}
+	}
+	p.stamp(c)
+	defer p.stamped(c.Op)
+	r, err := e.Propose(ctx, c)
+	if err == nil && r.Err != nil {
+		c.Expiry = asked // the command may be proposed again, when the bucket has other settings
+	}
+	if err == nil && r.Err == nil && len(c.Data) > 0 {
+		p.store.traceWrite(ctx, g)
+	}
+	p.conclude(g, c, &r, err)
+	return r, err
+}
+
+// mustWait reports whether a command needs proposeTo, because a step before the proposal may block. Otherwise it has applied
+// the bucket's settings.
+func (p *proposer) mustWait(g *replica.Group, c *stream.Command) bool {
+	return !p.store.Gate.IsOpen() || p.upgrades(g, c) || p.policy.Lacks(c) || p.policy.Apply(g, c) != nil
+}
+
+// conclude follows the outcome of a proposal.
+func (p *proposer) conclude(g *replica.Group, c *stream.Command, r *stream.Result, err error) {
+	if c.Op == stream.OpReturn {
+		p.store.flusher.Kick() // there may be garbage now
+	}
+	switch {
+	case err != nil:
+	case r.Err != nil:
+		r.Err = p.nameLimit(c, r.Err)
+	case c.Op == stream.OpTrim && !c.All, c.Op == stream.OpPublish && r.Closed:
+		p.store.outdated(g.ID, c.Name, c.ID) // a client has trimmed the stream, or published a snapshot after its end
+	}
+}
+
+// stamp fills in the time, whether there is room for one more stream, and the grace period of expired streams. The caller
+// calls stamped when it has the outcome.
+func (p *proposer) stamp(c *stream.Command) {
+	c.Now = p.now()
+	switch c.Op {
+	case stream.OpCreate:
+		more := p.creating.Add(1)
+		streams, _ := census(p.groups)
+		c.Confirm = p.tooMany(streams + more)
+	case stream.OpExpire:
+		if !c.All {
+			c.Grace = p.grace.Load()
+		}
+	}
+}
+
+func (p *proposer) stamped(op stream.Op) {
+	if op == stream.OpCreate {
+		p.creating.Add(-1)
+	}
+}
+
+// tooMany reports whether a number of streams exceeds the limit. Creations in progress count, so that concurrent ones
+// cannot exceed it together. Those of other nodes count once they have arrived here.
+func (p *proposer) tooMany(streams int64) bool {
+	return p.maxStreams != 0 && streams > int64(p.maxStreams)
+}
+
+// nameLimit adds the limit and its value to a refusal from the state machine, which knows neither. A refusal that another
+// node has explained already stays as it is.
+func (p *proposer) nameLimit(c *stream.Command, refusal error) error {
+	switch {
+	case refusal == stream.ErrTooManyStreams && c.Confirm:
+		return fmt.Errorf("%w: --max-streams is %d, and all %[2]d are in use on the node", refusal, p.maxStreams)
+	case refusal == stream.ErrTooManyProducers:
+		return fmt.Errorf("%w: --max-producers is %d, and all %[2]d have written within the last 10 minutes",
+			refusal, cmp.Or(c.Limits.Producers, stream.DefaultMaxProducers))
+	}
+	return refusal
+}
+
+// census returns the number of streams in all replicas, and of expired ones in their grace period.
+func census(groups *replica.Set) (streams, expired int64) {
+	for _, g := range groups.All() {
+		s, e := g.Engine.Replica().Streams()
+		streams, expired = streams+s, expired+e
+	}
+	return streams, expired
+}
+
+// upgrade raises the group to the highest feature version that all members support. It refuses a command that needs a
+// higher one: the client may retry after the cluster's upgrade.
+func (p *proposer) upgrade(ctx context.Context, g *replica.Group, e engine, c *stream.Command) error {
+	if !p.upgrades(g, c) {
+		return nil
+	}
+	level := p.groups.Level()
+	if c.Level() > level {
+		return replica.NeedsUpgrade()
+	}
+	_, err := e.Propose(untraced{ctx}, &stream.Command{Op: stream.OpUpgrade, Now: g.Now(), At: level})
+	return err
+}
+
+// upgrades reports whether upgrade would propose something, or refuse the command.
+func (p *proposer) upgrades(g *replica.Group, c *stream.Command) bool {
+	switch {
+	case c.Op == stream.OpUpgrade, g.Level() >= stream.Level:
+		return false
+	case g.Engine == nil: // the leader upgrades the group
+		return c.Level() > 0 && c.Level() > p.groups.Level()
+	}
+	return c.Level() > g.Level() || p.groups.Level() > g.Level()
+}
+
+// untraced keeps the upgrade of a group out of the trace of the request that happens to come first.
+type untraced struct{ context.Context }
+
+// Value implements context.Context.
+func (untraced) Value(any) any { return nil }

@@ -1,0 +1,50 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+
+	"ursula/core/cold"
+	"ursula/core/objstore"
+	"ursula/core/replication/group"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+var (
+	// ErrNotHere makes the calling node ask another one.
+	ErrNotHere = fmt.Errorf("%w here: the node does not serve the group", group.ErrNoLeader)
+	// ErrEarlierVersion is the cause of NeedsUpgrade.
+	ErrEarlierVersion = errors.New("some members of the cluster run an earlier version, which does not know this operation")
+)
+
+// NeedsUpgrade returns the refusal of an operation that some member does not support yet.
+func NeedsUpgrade() error { return &refusal{reason: ErrEarlierVersion, cause: ErrEarlierVersion} }
+
+// Answer combines the error of a proposal and the refusal of its command into one error for clients.
+func Answer(r stream.Result, err error) (stream.Result, error) {
+	if err != nil {
+		return r, Unavailable(err)
+	}
+	return r, r.Err
+}
+
+// Unavailable wraps the errors after which a client should retry in store.ErrUnavailable.
+func Unavailable(err error) error {
+	for _, transient := range []error{
+		group.ErrUnknownOutcome, cold.ErrOverBudget, group.ErrOverloaded, group.ErrNoSpace, group.ErrNoLeader,
+		group.ErrShutdown, objstore.ErrUnavailable,
+	} {
+		if errors.Is(err, transient) {
+			return &refusal{reason: transient, cause: err}
+		}
+	}
+	return err
+}
+
+// refusal is a store.ErrUnavailable. Its text is for clients: it has the reason, but not the files and addresses that
+// the cause may name.
+type refusal struct{ reason, cause error }
+
+func (r *refusal) Error() string   { return store.ErrUnavailable.Error() + ": " + r.reason.Error() }
+func (r *refusal) Unwrap() []error { return []error{store.ErrUnavailable, r.cause} }

@@ -1,0 +1,278 @@
+// Package replica is how the parts of a node reach a group: through the local replica while that serves, and otherwise
+// through the nodes that have one.
+//
+// Replicas open and close while the node runs, and splits move slots. So a request looks its group up each time
+// (Set.At, Through, Find), and does not keep the result. Lookups take no lock. All access to a replica's state goes through
+// Group.View and Group.Maintain.
+//
+// The package does not open or close replicas, and does not propose commands.
+package replica
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/base/trace"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/raftlog"
+	"ursula/core/storage/raftsnap"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// ElectionTimeout is how long a request waits for a group that has no leader.
+const ElectionTimeout = 10 * time.Second
+
+// Group is either a local replica or a route to the nodes that have one. Only a route has Remote, and it has no Engine.
+// The fields do not change once the group is in a Set. Methods may be called concurrently.
+type Group struct {
+	ID        uint32
+	Engine    group.Engine      // forwards to the leader, if that is another node
+	Raft      *raftgroup.Engine // nil without replication
+	Log       *raftlog.Log      // nil without a durable log
+	Snapshots *raftsnap.Store   // nil without a durable log
+	Remote    *forward.Remote
+
+	Leaving atomic.Bool // the replica will be dropped if the leader agrees
+
+	set   *Set
+	leads atomic.Bool
+	alone atomic.Int64 // when no leader last answered this node, in Unix nanoseconds
+
+	mu     sync.Mutex
+	leases map[uint64]*time.Timer // by incarnation
+}
+
+// View calls read with the replica's state, which it must not change or keep.
+func (g *Group) View(read func(*stream.Machine)) { g.Engine.Replica().View(read) }
+
+// Maintain calls change with the replica's state. It may only change what is not replicated.
+func (g *Group) Maintain(change func(*stream.Machine)) { g.Engine.Replica().Maintain(change) }
+
+// Leads reports what SetLeads was last told. Unlike Engine.Leads, it may be called on a route and while the engine opens.
+func (g *Group) Leads() bool { return g.leads.Load() }
+
+// SetLeads records that this node has begun or ceased to lead the group.
+func (g *Group) SetLeads(leads bool) { g.leads.Store(leads) }
+
+// IsOpen reports whether g is one of the replicas in its Set.
+func (g *Group) IsOpen() bool { return g.set.Get(g.ID) == g }
+
+// Serves reports whether requests go through this replica. They do while it votes, as far as it knows: before that it
+// has not caught up, and afterwards it gets no more entries.
+func (g *Group) Serves() bool {
+	return !g.set.Clustered() || g.Leads() || !g.Leaving.Load() && g.Raft.Votes()
+}
+
+// Now returns the leader's time in Unix milliseconds, as far as this node knows it.
+func (g *Group) Now() int64 {
+	if e, ok := g.Engine.(interface{ Clock() int64 }); ok {
+		return e.Clock()
+	}
+	return g.set.o.Now()
+}
+
+// Level returns the group's feature version as the replica knows it, or 0 for a route.
+func (g *Group) Level() uint64 {
+	if g.Engine == nil {
+		return 0
+	}
+	return g.Engine.Replica().Level()
+}
+
+// LimitWait limits the wait for an election on a standalone node; the engine of a member does so itself. It costs nothing
+// while this node leads.
+func (g *Group) LimitWait(ctx context.Context) (context.Context, context.CancelFunc) {
+	if g.set.Clustered() || g.Engine.Leads() {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, ElectionTimeout)
+}
+
+// Confirm makes the next View linearizable. On a route it does nothing, because the node that is asked confirms.
+func (g *Group) Confirm(ctx context.Context) error {
+	if g.Remote != nil {
+		return nil
+	}
+	ctx, cancel := g.LimitWait(ctx)
+	defer cancel()
+	span := g.traceConfirm(ctx)
+	err := g.Engine.Confirm(ctx)
+	if span != nil {
+		span.End(time.Now(), err)
+	}
+	return err
+}
+
+// Current is Confirm for reads that can do without a leader. It does not wait for an election.
+func (g *Group) Current(ctx context.Context) bool {
+	e, ok := g.Engine.(*forward.Engine)
+	if !ok {
+		return false
+	}
+	span := g.traceConfirm(ctx)
+	current := e.Current(ctx)
+	if span != nil {
+		span.End(time.Now(), nil)
+	}
+	return current
+}
+
+// traceConfirm starts the span of a confirmation. It returns nil if the request is not traced.
+func (g *Group) traceConfirm(ctx context.Context) trace.Span {
+	t := g.set.o.Tracer
+	if t == nil {
+		return nil
+	}
+	request := t.Span(ctx)
+	if request == nil {
+		return nil
+	}
+	span := request.Child("confirm", trace.Internal, time.Now())
+	span.Note(trace.Attribute{Key: "ursula.group", Number: int64(g.ID)})
+	return span
+}
+
+// AloneTime is how long Outdated waits for a leader, and then does not ask again, so that a long read does not wait
+// before each page.
+const AloneTime = time.Second
+
+// Outdated reports whether the replica has heard no leader for longer than an election takes although this node can reach
+// one. The replica may have been removed while the node was cut off, and the stream may have been deleted since.
+func (g *Group) Outdated(ctx context.Context, name stream.Name) bool {
+	if g.Raft.Silence() < ElectionTimeout || time.Since(time.Unix(0, g.alone.Load())) < AloneTime {
+		return false
+	}
+	asking, cancel := context.WithTimeout(ctx, AloneTime)
+	defer cancel()
+	others := g.set.Route(g.ID).Remote
+	_, err := others.Leader(asking)
+	if err == nil {
+		_, err = others.Plan(asking, &forward.Query{Name: name})
+	}
+	answered := asking.Err() == nil && !errors.Is(Unavailable(err), store.ErrUnavailable)
+	if !answered && ctx.Err() == nil { // otherwise the client has left, and nothing is known
+		g.alone.Store(time.Now().UnixNano())
+	}
+	return answered
+}
+
+// MaxListed limits the streams in one answer of List, and so those that are examined under one lock.
+const MaxListed = 256
+
+// List answers a query about streams, metadata entries or a bucket, linearizably. The error wraps stream.ErrMoved if the
+// metadata entries of q.Home are in another group.
+func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed, err error) {
+	if g.Remote != nil {
+		listed, err = g.Remote.List(ctx, q)
+		return listed, Unavailable(err)
+	}
+	if err := g.Confirm(ctx); err != nil {
+		return listed, Unavailable(err)
+	}
+	if !q.Metadata && q.Bucket == "" && q.Leftovers == "" && q.ForksOf == "" {
+		return g.Streams(q.Prefix, q.First, q.Limit), nil
+	}
+	g.View(func(m *stream.Machine) {
+		if q.Metadata {
+			err = m.CheckHome(q.Home)
+			m.EachMetadata(q.Prefix, func(key string, value []byte, version uint64) bool {
+				listed.Metadata = append(listed.Metadata, forward.Entry{Key: key, Value: value, Version: version})
+				return true
+			})
+			return
+		}
+		switch listed.Given = Children(m); {
+		case q.Leftovers != "":
+			listed.Streams = m.Leftovers(q.Leftovers, g.Now(), MaxListed)
+		case q.ForksOf != "":
+			listed.Streams = m.ForeignForks(q.ForksOf, MaxListed)
+		default:
+			listed.Usage = new(m.BucketUsage(q.Bucket, g.Now()))
+		}
+	})
+	return listed, err
+}
+
+// Streams lists the replica's streams whose names begin with prefix, in order, from first on. It returns fewer than
+// limit only at the end. A limit outside of 1 to MaxListed means MaxListed.
+func (g *Group) Streams(prefix string, first stream.Name, limit int) (listed forward.Listed) {
+	if limit < 1 || limit > MaxListed {
+		limit = MaxListed
+	}
+	for more := true; more && len(listed.Streams) < limit; more = first != "" {
+		g.View(func(m *stream.Machine) {
+			listed.Given = Children(m)
+			var found []stream.Info
+			found, first = m.List(prefix, first, g.Now(), limit)
+			listed.Streams = append(listed.Streams, found...)
+		})
+	}
+	listed.Streams = listed.Streams[:min(len(listed.Streams), limit)]
+	return listed
+}
+
+// Children returns the groups that a group has given slots to.
+func Children(m *stream.Machine) (groups []uint32) {
+	for _, to := range m.Given() {
+		groups = append(groups, to.Group)
+	}
+	return groups
+}
+
+// Hold keeps an incarnation readable until LetGo, even if it is deleted.
+func (g *Group) Hold(id uint64) { g.Maintain(func(m *stream.Machine) { m.Hold(id) }) }
+
+// LetGo ends a Hold.
+func (g *Group) LetGo(id uint64) { g.Maintain(func(m *stream.Machine) { m.LetGo(id) }) }
+
+// LeaseTime is how long a stream is held for a reader on another node after its last call.
+const LeaseTime = time.Minute
+
+// Lease holds an incarnation for another LeaseTime. Readers on other nodes do not say when they are done.
+func (g *Group) Lease(id uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if t := g.leases[id]; t != nil && t.Stop() {
+		t.Reset(LeaseTime)
+		return
+	}
+	g.Hold(id)
+	g.startLease(id)
+}
+
+// InheritLeases turns the holds that the child of a split has inherited into leases. Their readers began in the parent.
+func (g *Group) InheritLeases() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.View(func(m *stream.Machine) {
+		for _, id := range m.Held() {
+			g.startLease(id)
+		}
+	})
+}
+
+// startLease schedules the end of a hold. The caller holds g.mu.
+func (g *Group) startLease(id uint64) {
+	g.leases[id] = time.AfterFunc(LeaseTime, func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.leases, id)
+		g.LetGo(id)
+	})
+}
+
+// StopLeases cancels the timers of a dropped replica, which would keep its state in memory.
+func (g *Group) StopLeases() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, t := range g.leases {
+		t.Stop()
+	}
+	clear(g.leases)
+}

@@ -1,0 +1,159 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ursula/core/node/fork"
+	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
+	"ursula/core/stream"
+)
+
+// responder implements forward.Node: it answers the calls of other nodes from the local replicas.
+type responder struct {
+	groups   *replica.Set
+	proposer *proposer
+	memory   *memory
+	reader   *reader
+	forks    *fork.Driver
+	expiry   *expiry
+}
+
+// Local implements forward.Node.
+func (p *responder) Local(id uint32) forward.Local {
+	if g := p.groups.Get(id); g != nil && g.Raft != nil {
+		return g.Raft
+	}
+	return nil
+}
+
+// Clock implements forward.Node.
+func (p *responder) Clock() int64 { return p.proposer.now() }
+
+// ProposeHere implements forward.Node. The command counts against this node's memory and journal too.
+func (p *responder) ProposeHere(ctx context.Context, id uint32, c *stream.Command) (stream.Result, error) {
+	g, size := p.groups.Get(id), int64(len(c.Data))
+	if g == nil || !g.Serves() {
+		return stream.Result{}, replica.ErrNotHere
+	}
+	if err := p.memory.Reserve(size); err != nil {
+		return stream.Result{}, fmt.Errorf("%w: %w", group.ErrOverloaded, err)
+	}
+	defer p.memory.Release(size)
+	r, err := p.proposer.proposeTo(ctx, g, g.Raft, c)
+	p.expect(c, &r, err)
+	return r, err
+}
+
+// expect plans the expiry of a stream that another node has created here: that is the leader's job.
+func (p *responder) expect(c *stream.Command, r *stream.Result, err error) {
+	if err == nil && r.Info != nil {
+		p.expiry.expect(r.Info.Expiry, c.Now)
+	}
+}
+
+// BeginHere implements forward.Node.
+func (p *responder) BeginHere(id uint32, c *stream.Command, reply group.Reply) error {
+	g := p.groups.Get(id)
+	if g == nil {
+		return group.ErrNoLeader
+	}
+	if p.proposer.mustWait(g, c) {
+		return forward.ErrWaits
+	}
+	a := &arrival{Reply: reply, responder: p, group: g, command: c, op: c.Op, size: int64(len(c.Data))}
+	if err := p.memory.Reserve(a.size); err != nil {
+		return fmt.Errorf("%w: %w", group.ErrOverloaded, err)
+	}
+	p.proposer.journal.load(id).Add(a.size + entryOverhead)
+	p.proposer.stamp(c)
+	err := g.Raft.Begin(c, a)
+	if err != nil {
+		a.leave()
+	}
+	return err
+}
+
+// arrival is a command of BeginHere. It counts against the memory and the journal until its outcome is known.
+type arrival struct {
+	group.Reply
+	responder *responder
+	group     *replica.Group
+	command   *stream.Command
+	op        stream.Op
+	size      int64
+}
+
+func (a *arrival) leave() {
+	a.responder.proposer.journal.load(a.group.ID).Add(-a.size - entryOverhead)
+	a.responder.memory.Release(a.size)
+	a.responder.proposer.stamped(a.op)
+}
+
+// Outcome implements group.Reply.
+func (a *arrival) Outcome(r stream.Result, err error) {
+	a.leave()
+	a.responder.expect(a.command, &r, err)
+	a.responder.proposer.conclude(a.group, a.command, &r, err)
+	a.Reply.Outcome(r, err)
+}
+
+// DriveHere implements forward.Node.
+func (p *responder) DriveHere(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
+	if !p.groups.Leads(p.groups.CurrentGroup(name)) {
+		return stream.Result{}, group.ErrNoLeader
+	}
+	return p.forks.Drive(ctx, name, f)
+}
+
+// PlanHere implements forward.Node.
+func (p *responder) PlanHere(ctx context.Context, id uint32, q *forward.Query) (stream.Plan, error) {
+	g := p.groups.Get(id)
+	if g == nil || !g.Serves() {
+		return stream.Plan{}, replica.Unavailable(replica.ErrNotHere)
+	}
+	plan, err := p.reader.planFor(ctx, g, q)
+	return plan, replica.Unavailable(err)
+}
+
+// ListHere implements forward.Node.
+func (p *responder) ListHere(ctx context.Context, l *forward.List) (forward.Listed, error) {
+	g := p.groups.Get(l.Group)
+	if g == nil || !g.Serves() {
+		return forward.Listed{}, replica.ErrNotHere
+	}
+	return g.List(ctx, *l)
+}
+
+// ReleaseHere implements forward.Node.
+func (p *responder) ReleaseHere(ctx context.Context, id uint32, node string) (group.Position, error) {
+	g := p.groups.Get(id)
+	if g == nil || !g.Leads() {
+		return group.Position{}, replica.ErrNotHere
+	}
+	at, err := g.Raft.MayRelease(ctx, node)
+	if err == nil && slices.Contains(p.groups.Nodes(id), node) {
+		err = fmt.Errorf("node %s is to have a replica of group %d", node, id)
+	}
+	return group.Position{Term: at.Term, Commit: at.Index}, err
+}
+
+// AgreeToVote implements forward.Node. The leader asks before it promotes this node.
+func (p *responder) AgreeToVote(id uint32) error { return mayVote(p.groups, id) }
+
+// mayVote returns nil if the node has a replica that is ready to vote, keeps it, and can do without its parent.
+func mayVote(groups *replica.Set, id uint32) error {
+	g := groups.Get(id)
+	if g == nil || g.Leaving.Load() {
+		return fmt.Errorf("the node has no replica of group %d, or drops it", id)
+	}
+	err := g.Raft.Ready()
+	if !g.Raft.Stored() {
+		err = errors.Join(err, fmt.Errorf("group %d: the state that the group began with is not on this node's disk yet", id))
+	}
+	return err
+}

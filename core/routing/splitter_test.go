@@ -1,0 +1,101 @@
+package routing
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+
+	"ursula/core/stream"
+)
+
+// lone is a Host and a Record with one group that it leads.
+type lone struct {
+	value             []byte
+	parent            Parent
+	stored, published bool
+	opened            bool
+}
+
+func (l *lone) Next(ctx context.Context, _ uint64) ([]byte, uint64, error) { return nil, 0, ctx.Err() }
+
+func (l *lone) Update(_ context.Context, change func([]byte) ([]byte, error)) error {
+	next, err := change(l.value)
+	if next != nil {
+		l.value = next
+	}
+	return err
+}
+
+func (l *lone) SplitState(uint32) (Parent, bool)         { return l.parent, true }
+func (l *lone) StoredByAll(context.Context, uint32) bool { return l.stored }
+
+func (l *lone) BeginSplit(_ context.Context, _, child uint32, _ bool) error {
+	l.parent.Child, l.parent.Children = &stream.Half{Group: child}, append(l.parent.Children, child)
+	return nil
+}
+
+func (l *lone) OpenChild(context.Context, uint32, *stream.Half) error {
+	l.opened = true
+	return nil
+}
+
+func (l *lone) EndSplit(context.Context, uint32, uint32) error {
+	l.parent.Child = nil
+	return nil
+}
+
+// files is a Directory in memory.
+type files map[string][]byte
+
+func (f files) Load(name string) ([]byte, error) { return f[name], nil }
+func (f files) AllowSplits() error               { return f.Save("allowed", []byte("yes")) }
+
+func (f files) Save(name string, content []byte) error {
+	f[name] = content
+	return nil
+}
+
+func TestASplitWaitsForTheDisksAndThenForTheObjectStore(t *testing.T) {
+	host, dir := &lone{parent: Parent{Leads: true}}, files{}
+	table, err := OpenTable(dir, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := NewSplitter(SplitterOptions{
+		Table: table, Record: host, Host: host, Logger: slog.New(slog.DiscardHandler),
+		Published: func(context.Context, uint32) bool { return host.published }, Rerouted: func(uint32) {},
+	})
+	for range 2 {
+		if child, err := s.Split(t.Context(), 0, false); child != 1 || err != nil {
+			t.Fatalf("planned child %d: %v", child, err)
+		}
+	}
+	if _, err := s.Split(t.Context(), 7, false); !errors.Is(err, ErrFull) {
+		t.Errorf("split of a group that does not exist: %v", err)
+	}
+	steps := func() (done bool, err error) {
+		for range 3 {
+			done, err = s.step(t.Context(), 0)
+		}
+		return done, err
+	}
+	if done, err := steps(); done || err != nil || !host.opened || table.HasSplit(0, 1) {
+		t.Fatalf("before the child is on disk: done %v, opened %v, recorded %v, %v", done, host.opened, table.HasSplit(0, 1), err)
+	}
+	host.stored = true
+	if _, err := steps(); !errors.Is(err, errUnpublished) || !table.HasSplit(0, 1) || host.parent.Child == nil {
+		t.Fatalf("before the child is in the object store: recorded %v, %+v, %v", table.HasSplit(0, 1), host.parent, err)
+	}
+	host.published = true
+	if done, err := steps(); !done || err != nil {
+		t.Fatalf("at the end: done %v, %v", done, err)
+	}
+	if slots, into := s.Slots(); len(slots) != 2 || slots[0] != slots[1] || !slices.Equal(into, []uint32{0, 0}) {
+		t.Errorf("slots %v, planned %v", slots, into)
+	}
+	if again, err := OpenTable(dir, 1); err != nil || !again.HasSplit(0, 1) || dir["allowed"] == nil {
+		t.Errorf("the directory does not have the split: %v", err)
+	}
+}

@@ -1,0 +1,303 @@
+// Package datadir owns a node's data directory: its lock, its identity file, its layout, and the small files that other
+// packages keep in it (docs/formats/README.md).
+//
+// Invariants:
+//   - one process uses a directory at a time;
+//   - the engine, the node ID and the initial number of groups never change;
+//   - a node has a replica of a group if and only if the group's folder exists.
+//
+// The package does not read the journal or Raft snapshots, except to have package migrate convert those of release cdaa77f.
+package datadir
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"path"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/node/migrate"
+	"ursula/core/node/setup"
+	"ursula/core/storage/vfs"
+	"ursula/core/stream"
+)
+
+// Names in the data directory.
+const (
+	identityFile = "node.json"
+	lockFile     = "LOCK"
+	journalDir   = "journal"
+	groupsDir    = "groups"
+
+	// RefusalFile marks a directory that must not serve again: its object store belongs to a restored cluster, or has a
+	// history that the directory lacks.
+	RefusalFile = "refused.json"
+)
+
+// Reasons why a data directory cannot be used.
+var (
+	ErrInUse    = errors.New("data directory is in use by another process")
+	ErrMismatch = errors.New("data directory was made with other settings")
+	ErrDamaged  = errors.New("data directory is damaged")
+	ErrRefused  = errors.New("this data directory must not serve") // it has a RefusalFile
+)
+
+// Options say which directory to claim, and for which node. FS, Dir, NodeID and Engine are required.
+type Options struct {
+	FS     vfs.FS
+	Dir    string
+	NodeID string
+	Engine setup.Engine
+	Groups int // 0: the number that the directory or its cluster has
+
+	Logger *slog.Logger // for the progress of a migration
+
+	// Seeding marks a new directory as incomplete. No node can claim it before FinishSeed.
+	Seeding bool
+}
+
+// Directory is a data directory that this process has locked. Only one goroutine at a time may change its identity.
+// The other methods may be called concurrently.
+type Directory struct {
+	files vfs.FS
+	dir   string
+	lock  io.Closer
+	id    atomic.Pointer[Identity] // replaced, never modified
+}
+
+// Claim locks a directory and reads its identity, or creates one if the directory is new. It migrates a directory of
+// release cdaa77f. ErrInUse, ErrMismatch, ErrDamaged and ErrRefused say why a directory cannot be used.
+func Claim(o Options) (*Directory, error) {
+	if err := o.FS.MkdirAll(o.Dir); err != nil {
+		return nil, fmt.Errorf("data directory: %w", err)
+	}
+	lock, err := o.FS.Lock(path.Join(o.Dir, lockFile))
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil, fmt.Errorf("%w: %s", ErrInUse, o.Dir)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("lock data directory: %w", err)
+	}
+	d := &Directory{files: o.FS, dir: o.Dir, lock: lock}
+	if err := d.identify(&o); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return d, nil
+}
+
+func (d *Directory) identify(o *Options) error {
+	if o.Seeding {
+		if err := d.Save(seedingFile, nil); err != nil {
+			return err
+		}
+	} else if err := checkSeeded(d.files, d.dir); err != nil {
+		return err
+	}
+	if err := d.checkRefusal(); err != nil {
+		return err
+	}
+	id, err := Inspect(d.files, d.dir)
+	d.id.Store(&id)
+	switch {
+	case err == nil:
+		if err := id.allows(o); err != nil {
+			return err
+		}
+		if err := d.migrate(o.Logger); err != nil {
+			return err
+		}
+		return d.checkBegun()
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if err := checkJournal(d.files, d.dir, false); err != nil {
+		return err
+	}
+	return d.write(newIdentity(o))
+}
+
+// checkBegun returns an error if the directory must have a journal and has none.
+func (d *Directory) checkBegun() error {
+	if id := d.Identity(); !id.Begun || !id.Engine.Durable() {
+		return nil
+	}
+	return checkJournal(d.files, d.dir, true)
+}
+
+// migrate converts a directory of release cdaa77f, or completes a conversion that was interrupted.
+func (d *Directory) migrate(log *slog.Logger) error {
+	id := d.Identity()
+	o := migrate.Options{
+		FS: d.files, Dir: d.dir, Logger: cmp.Or(log, slog.New(slog.DiscardHandler)),
+		Commit: func() error {
+			id.Version = migratedVersion
+			return d.write(id)
+		},
+	}
+	switch {
+	case id.Version == migratedVersion:
+		return migrate.Finish(o)
+	case id.Version == identityVersion && id.Engine.Durable():
+		if err := d.checkBegun(); err != nil { // the migration would create a missing journal
+			return err
+		}
+		return migrate.Start(o)
+	}
+	return nil
+}
+
+// Identity returns the content of node.json.
+func (d *Directory) Identity() Identity { return *d.id.Load() }
+
+// Formed reports whether the number of groups and the cluster or its initial members are recorded.
+func (d *Directory) Formed() bool {
+	id := d.Identity()
+	return id.Groups > 0 && (id.Cluster != "" || len(id.Founders) > 0)
+}
+
+// Form durably records the node's cluster. The founders are its initial members; a node that joins has none.
+func (d *Directory) Form(cluster string, groups int, founders []string) error {
+	id := d.Identity()
+	id.Cluster, id.Groups, id.Founders = cluster, groups, founders
+	return d.write(id)
+}
+
+// Begin syncs the directories that the journal and the groups have created, and records that the node has served.
+// Call it before anything is acknowledged: a synced file is lost if a power failure removes its directory.
+func (d *Directory) Begin() error {
+	id := d.Identity()
+	dirs := []string{d.dir, path.Dir(path.Clean(d.dir))}
+	if id.Engine.Durable() {
+		groups := path.Join(d.dir, groupsDir)
+		if err := d.files.MkdirAll(groups); err != nil {
+			return fmt.Errorf("data directory: %w", err)
+		}
+		dirs = append([]string{groups}, dirs...)
+	}
+	for _, dir := range dirs {
+		if err := d.files.SyncDir(dir); err != nil {
+			return fmt.Errorf("data directory: %w", err)
+		}
+	}
+	if id.Begun {
+		return nil
+	}
+	id.Begun = true
+	return d.write(id)
+}
+
+// AllowSplits raises the directory's version, so that programs without support for splits refuse it.
+func (d *Directory) AllowSplits() error {
+	id := d.Identity()
+	if id.Version >= SplitVersion {
+		return nil
+	}
+	id.Version = SplitVersion
+	return d.write(id)
+}
+
+func (d *Directory) write(id Identity) error {
+	id.Checksum = id.sum()
+	encoded, err := json.MarshalIndent(id, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encode %s: %w", identityFile, err)
+	}
+	if err := d.Save(identityFile, append(encoded, '\n')); err != nil {
+		return err
+	}
+	d.id.Store(&id)
+	return nil
+}
+
+// Close unlocks the directory.
+func (d *Directory) Close() error { return d.lock.Close() }
+
+// JournalPath returns the directory of the journal in the data directory dir.
+func JournalPath(dir string) string { return path.Join(dir, journalDir) }
+
+// GroupPath returns the folder of a group's Raft snapshots in the data directory dir.
+func GroupPath(dir string, group uint32) string {
+	return path.Join(dir, groupsDir, fmt.Sprintf("%05d", group))
+}
+
+// Groups returns the groups that have a folder in the data directory dir, in ascending order.
+func Groups(files vfs.FS, dir string) (groups []uint32, err error) {
+	names, err := files.List(path.Join(dir, groupsDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("data directory: %w", err)
+	}
+	for _, name := range names {
+		id, err := strconv.ParseUint(name, 10, 32)
+		if err == nil && id < stream.MaxGroups && name == path.Base(GroupPath(dir, uint32(id))) {
+			groups = append(groups, uint32(id))
+		}
+	}
+	slices.Sort(groups)
+	return groups, nil
+}
+
+// SyncGroups makes the creation or removal of a group's folder durable.
+func (d *Directory) SyncGroups() error {
+	if err := d.files.SyncDir(path.Join(d.dir, groupsDir)); err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	return nil
+}
+
+// maxSmallFile limits the bytes that Load reads.
+const maxSmallFile = 16 << 20
+
+// Save replaces a small file in the directory, atomically and durably.
+func (d *Directory) Save(file string, content []byte) error {
+	if err := vfs.ReplaceFile(d.files, path.Join(d.dir, file), content); err != nil {
+		return fmt.Errorf("write %s: %w", file, err)
+	}
+	return nil
+}
+
+// Load returns the content of a small file, or nil if it does not exist.
+func (d *Directory) Load(file string) ([]byte, error) {
+	content, err := vfs.ReadFile(d.files, path.Join(d.dir, file), maxSmallFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read %s: %w", file, err)
+	}
+	return content, nil
+}
+
+// recordedRefusal is the content of RefusalFile.
+type recordedRefusal struct {
+	Time   time.Time `json:"time"`
+	Reason string    `json:"reason"`
+}
+
+const refusalAdvice = "Keep the directory: it may have appends that the object store lacks. " +
+	"\"ursula ctl recover\" creates a new cluster from it, see docs/recovery.md"
+
+// Refuse records why the directory must not serve again, and returns the error for the operator.
+func (d *Directory) Refuse(reason error, now time.Time) error {
+	content, err := json.MarshalIndent(recordedRefusal{Time: now.UTC(), Reason: reason.Error()}, "", "  ")
+	if err == nil {
+		err = d.Save(RefusalFile, append(content, '\n'))
+	}
+	return errors.Join(fmt.Errorf("%w: %w. %s", ErrRefused, reason, refusalAdvice), err)
+}
+
+// checkRefusal returns ErrRefused if an earlier process has recorded a refusal, readable or not.
+func (d *Directory) checkRefusal() error {
+	content, err := d.Load(RefusalFile)
+	if content == nil || err != nil {
+		return err
+	}
+	var r recordedRefusal
+	if err := json.Unmarshal(content, &r); err != nil {
+		r.Reason = "the reason is unreadable"
+	}
+	return fmt.Errorf("%w: %s: %s. %s", ErrRefused, path.Join(d.dir, RefusalFile), r.Reason, refusalAdvice)
+}

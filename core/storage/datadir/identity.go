@@ -1,0 +1,125 @@
+package datadir
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path"
+	"runtime"
+
+	"ursula/core/node/setup"
+	"ursula/core/storage/vfs"
+	"ursula/core/stream"
+)
+
+// Versions of node.json.
+const (
+	identityVersion = 2
+	// SplitVersion marks a directory whose cluster splits groups. A program without support for splits refuses it at
+	// startup, instead of at the first log entry that it cannot read.
+	SplitVersion = 3
+	// migratedVersion marks a directory of release cdaa77f whose migration is committed.
+	migratedVersion = 4
+)
+
+const maxIdentityBytes = 16 << 10
+
+// Identity is the content of node.json (docs/formats/node.md). Each field but Version is set once.
+type Identity struct {
+	Version  int          `json:"version"`
+	NodeID   string       `json:"node_id"`
+	Disk     string       `json:"disk"` // random: tells this directory from others with the same node ID
+	Engine   setup.Engine `json:"engine"`
+	Groups   int          `json:"groups"`   // the initial number; 0 until a member has formed or joined its cluster
+	Cluster  string       `json:"cluster"`  // "" on a node that was never part of one
+	Founders []string     `json:"founders"` // the initial members; none on a node that was added later
+	Begun    bool         `json:"begun"`    // the groups were opened, so there is a journal
+	Checksum uint32       `json:"checksum"` // of the fields before it
+}
+
+func newIdentity(o *Options) Identity {
+	return Identity{
+		Version: identityVersion, NodeID: o.NodeID, Disk: rand.Text(), Engine: o.Engine, Groups: o.Groups,
+	}
+}
+
+// DefaultGroups returns the number of groups for a node that is not configured with one.
+func DefaultGroups() int { return groupsFor(runtime.NumCPU()) }
+
+// groupsFor returns two groups for each core, rounded up to a multiple of three: three
+// nodes then lead the same number of groups each.
+func groupsFor(cores int) int { return (2*cores + 2) / 3 * 3 }
+
+// sum returns the checksum. Without it, a flipped bit in the number of groups would silently hide streams.
+func (id Identity) sum() uint32 {
+	id.Checksum = 0
+	fields, err := json.Marshal(id)
+	if err != nil {
+		panic("datadir: identity cannot be encoded: " + err.Error()) // it has strings and numbers only
+	}
+	return crc32.Checksum(fields, crc32.MakeTable(crc32.Castagnoli))
+}
+
+// allows returns ErrMismatch unless the directory may be opened with o.
+func (id *Identity) allows(o *Options) error {
+	switch {
+	case o.Groups != 0 && id.Groups != 0 && o.Groups != id.Groups:
+		return fmt.Errorf("%w: it has %d groups, not %d; the number of groups is fixed when the "+
+			"directory is created: leave --groups out, or choose another --data", ErrMismatch, id.Groups, o.Groups)
+	case o.Engine != id.Engine:
+		return fmt.Errorf("%w: its engine is %s, not %s: choose another --data", ErrMismatch, id.Engine, o.Engine)
+	case o.NodeID != id.NodeID:
+		return fmt.Errorf("%w: it belongs to node %q, not to node %q: choose another --data, or give --node-id %s",
+			ErrMismatch, id.NodeID, o.NodeID, id.NodeID)
+	}
+	return nil
+}
+
+// Inspect reads a directory's identity, also while a process uses it. The error wraps fs.ErrNotExist if there is none
+// yet, and ErrDamaged if it cannot be trusted.
+func Inspect(files vfs.FS, dir string) (id Identity, err error) {
+	name := path.Join(dir, identityFile)
+	encoded, err := vfs.ReadFile(files, name, maxIdentityBytes)
+	if err != nil {
+		return id, fmt.Errorf("read %s: %w", name, err)
+	}
+	if err := json.Unmarshal(encoded, &id); err != nil {
+		return id, damaged(name, err.Error())
+	}
+	switch {
+	case (id.Version < identityVersion || id.Version > migratedVersion) && id.Checksum == id.sum():
+		return id, fmt.Errorf("%s has version %d; this build reads %d to %d", name, id.Version, identityVersion, migratedVersion)
+	case id.Checksum == id.sum() && id.Groups > stream.MaxGroups:
+		return id, fmt.Errorf("%s: the directory has %d groups, and this build supports %d: "+
+			"run release cdaa77f on it, and copy the streams by HTTP", name, id.Groups, stream.MaxGroups)
+	case id.Checksum != id.sum() || id.Groups < 0 || id.Groups > stream.MaxGroups:
+		return id, damaged(name, "its checksum does not match")
+	}
+	return id, nil
+}
+
+func damaged(name, why string) error {
+	return fmt.Errorf("%w: %s: %s; it holds what the directory was created with: restore it from a backup",
+		ErrDamaged, name, why)
+}
+
+// checkJournal refuses a directory that has only one of identity and journal. Without the identity, another number of
+// groups would hide its streams. Without the journal, a voter would forget its vote and what it acknowledged.
+func checkJournal(files vfs.FS, dir string, begun bool) error {
+	names, err := files.List(path.Join(dir, journalDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	switch {
+	case !begun && len(names) > 0:
+		return damaged(path.Join(dir, identityFile), "it is missing although there is a journal")
+	case begun && len(names) == 0:
+		return fmt.Errorf("%w: %s is missing or empty although the node has written to it: put it back; "+
+			"or, where other nodes have the data, start with an empty --data and have this node replaced: "+
+			"ursula ctl cluster replace", ErrDamaged, path.Join(dir, journalDir))
+	}
+	return nil
+}
