@@ -51,7 +51,7 @@ func TestStoresAreRemembered(t *testing.T) {
 	} {
 		use(t, history(t, disk), step.url)
 		if h := history(t, disk); !h.Knows(step.url) || !h.Knows("") || h.Knows("dir:/c") {
-			t.Errorf("with %q: it does not know its known", step.url)
+			t.Errorf("with %q: it does not know its stores", step.url)
 		}
 		if got := history(t, disk).Former(); !reflect.DeepEqual(got, step.want) {
 			t.Errorf("with %q: former stores are %v, want %v", step.url, got, step.want)

@@ -67,7 +67,7 @@ type Options struct {
 	Logger *slog.Logger // nil discards
 }
 
-// Store is a objstore.Store over two stores. Its methods may be called concurrently with
+// Store is an objstore.Store over two stores. Its methods may be called concurrently with
 // each other and with Run.
 type Store struct {
 	options Options

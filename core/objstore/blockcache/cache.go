@@ -63,7 +63,7 @@ type Options struct {
 	KeepFree int64
 }
 
-// Cache is a objstore.Store in front of another one.
+// Cache is an objstore.Store in front of another one.
 type Cache struct {
 	store   objstore.Store
 	budget  int64 // of memory

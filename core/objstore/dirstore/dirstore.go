@@ -1,4 +1,4 @@
-// Package dirstore keeps the objects of a objstore.Store as files below a
+// Package dirstore keeps the objects of an objstore.Store as files below a
 // directory, one file an object, at the path that its key spells.
 //
 // An object is written under a temporary name, synced, renamed into place, and
@@ -43,7 +43,7 @@ type Options struct {
 	Reading bool
 }
 
-// Store is a objstore.Store over a directory.
+// Store is an objstore.Store over a directory.
 type Store struct {
 	fs      vfs.FS
 	dir     string

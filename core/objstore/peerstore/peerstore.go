@@ -50,7 +50,7 @@ type Options struct {
 	Logger *slog.Logger // nil discards
 }
 
-// Store is a objstore.Store whose objects lie on the members of a cluster. An
+// Store is an objstore.Store whose objects lie on the members of a cluster. An
 // object must not be replaced while a peer reads it; the cold tier never uses a
 // key twice.
 type Store struct {
