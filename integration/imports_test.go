@@ -124,7 +124,7 @@ func owners() map[string][]string {
 		"github.com/nats-io/...":        {"ursula/infra/natsd/..."},
 		"github.com/prometheus/...":     {"ursula/infra/otel/..."},
 		"go.opentelemetry.io/...":       {"ursula/infra/otel/..."},
-		"google.golang.org/...":         {"ursula/infra/otel/..."},
+		"google.golang.org/...":         {"ursula/infra/otel/...", "ursula/integration/terraform"},
 		"github.com/spf13/...":          {"ursula/cmd/..."},
 		"github.com/coreos/...":         {"ursula/cmd/ursula"},
 		"maragu.dev/...":                {"ursula/control/console"},
