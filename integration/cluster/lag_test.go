@@ -23,24 +23,3 @@ func TestANodeComesBackAfterTheLogIsGone(t *testing.T) {
 		w.require(t, c)
 	}
 }
-
-// TestAnIsolatedNodeCatchesUp is the same with a node that lives on by itself, and
-// whose clients must not be given an old tail meanwhile.
-func TestAnIsolatedNodeCatchesUp(t *testing.T) {
-	t.Parallel()
-	c, writers := startWritten(t, 20_000, 5)
-	alone, other := c.Node(2), c.Node(3)
-	c.Network.Isolate(alone.ID)
-	measure(t, writers, 200)
-	for _, w := range writers {
-		requireNoOldTail(t, w, alone)
-	}
-	c.Network.Heal()
-	measure(t, writers, 50)
-	awaitCaughtUp(t, c, alone)
-	other.Kill()
-	measure(t, writers, 5)
-	for _, w := range writers {
-		w.require(t, c)
-	}
-}

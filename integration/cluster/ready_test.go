@@ -8,46 +8,9 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"ursula/integration/harness"
 )
-
-// TestAnIsolatedNodeIsNotReady cuts a node off. A load balancer must hear of it, and
-// of nothing while the others elect, nor when the node is back.
-func TestAnIsolatedNodeIsNotReady(t *testing.T) {
-	t.Parallel()
-	c := Start(t, Config{Args: smallFlags()})
-	alone := awaitLeader(t, c)
-	var others []*Node
-	for _, node := range c.Nodes() {
-		if node != alone {
-			others = append(others, node)
-		}
-	}
-	requireHealth(t, "/readyz", 200, "ready", c.Nodes()...)
-	begin := time.Now()
-	c.Network.Isolate(alone.ID)
-	harness.Await(t, func(ctx context.Context) error {
-		requireHealth(t, "/readyz", 200, "ready", others...)
-		return health(ctx, alone, "/readyz", 503, "not ready: 4 of 4 groups have no leader that this node can ask")
-	})
-	t.Logf("cut off, a node was not ready after %v", time.Since(begin).Round(time.Millisecond))
-	requireHealth(t, "/healthz", 200, "ok", c.Nodes()...)
-	begin = time.Now()
-	c.Network.Heal()
-	harness.Await(t, func(ctx context.Context) error {
-		requireHealth(t, "/readyz", 200, "ready", others...)
-		return health(ctx, alone, "/readyz", 200, "ready")
-	})
-	t.Logf("back, it was ready after %v", time.Since(begin).Round(time.Millisecond))
-	tick := time.NewTicker(again)
-	defer tick.Stop()
-	for range 150 { // it stays so, while leaders move back
-		requireHealth(t, "/readyz", 200, "ready", c.Nodes()...)
-		<-tick.C
-	}
-}
 
 // TestAStartSaysWhatItWaitsFor starts one node of three again, which gets nowhere alone.
 // Both who probes it and who reads its log are told.

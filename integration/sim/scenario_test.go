@@ -1,0 +1,336 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ursula/cmd/ursula/config"
+	"ursula/integration/wire"
+)
+
+// The tests of this file are fixed scenarios that mostly wait for the cluster's timers.
+
+// TestAnIsolatedNodeIsNotReady cuts off the node that leads most groups. A load balancer must see
+// that, and must see no change on the other nodes, or after the node is back.
+func TestAnIsolatedNodeIsNotReady(t *testing.T) {
+	play(t, scenePlan(3), func(s *scene) {
+		alone := s.leader()
+		others := slices.DeleteFunc(s.Nodes(), func(n *Server) bool { return n == alone })
+		awaitProbe := func(status int, text string) {
+			s.await(func() error {
+				s.must(s.probe("/readyz", 200, "ready", others...))
+				return s.probe("/readyz", status, text, alone)
+			})
+		}
+		s.must(s.probe("/readyz", 200, "ready", s.Nodes()...))
+		heal := s.Isolate(alone)
+		awaitProbe(503, "not ready: 4 of 4 groups have no leader that this node can ask")
+		s.must(s.probe("/healthz", 200, "ok", s.Nodes()...))
+		heal()
+		awaitProbe(200, "ready")
+		for range 500 { // while leaderships move back
+			s.must(s.probe("/readyz", 200, "ready", s.Nodes()...))
+			time.Sleep(scenePause)
+		}
+	})
+}
+
+// TestAnIsolatedNodeCatchesUp cuts a node off until the others have dropped the log that it needs.
+// Its clients must not get an old tail meanwhile. Killing another node afterwards shows that it
+// has everything and votes.
+func TestAnIsolatedNodeCatchesUp(t *testing.T) {
+	play(t, scenePlan(3), func(s *scene) {
+		alone, other := s.Nodes()[1], s.Nodes()[2]
+		s.write(5)
+		heal := s.Isolate(alone)
+		s.write(200) // four times the hot bytes
+		for _, w := range s.writers {
+			ctx, cancel := context.WithTimeout(context.Background(), sceneAttempt)
+			reply, err := s.client(alone).Head(ctx, w.stream)
+			cancel()
+			if at, _ := wire.Position(reply.Next()); err == nil && !reply.Unsure() && at != int64(len(w.written)) {
+				s.must(fmt.Errorf("the isolated node answers HEAD with %v, want 503 or the tail %d", reply, len(w.written)))
+			}
+		}
+		heal()
+		s.write(50)
+		s.await(func() error {
+			status, err := s.status(alone)
+			for _, m := range status.Members {
+				if m.ID == alone.ID && m.CaughtUp == len(status.Groups) && m.Votes == len(status.Groups) {
+					return nil
+				}
+			}
+			return fmt.Errorf("%s is behind: %+v, %v", alone, status.Members, err)
+		})
+		other.Kill()
+		s.write(5)
+		s.requireWritten()
+	})
+}
+
+// TestFiveNodesDoWithoutTwo kills two of five nodes, and then a third. Without a majority nothing
+// is acknowledged, and clients are told to retry.
+func TestFiveNodesDoWithoutTwo(t *testing.T) {
+	play(t, scenePlan(5), func(s *scene) {
+		for range 2 {
+			s.write(20)
+			s.leader().Kill()
+		}
+		s.write(20)
+		third, w := s.leader(), s.writers[0]
+		third.Kill()
+		for _, n := range s.living() {
+			requireRefusal := func(reply wire.Reply, err error) {
+				if err != nil || reply.Status != http.StatusServiceUnavailable || reply.Header.Get("Retry-After") == "" {
+					s.must(fmt.Errorf("%s has no majority and answers %v, Retry-After %q (%v)", n, reply, reply.Header.Get("Retry-After"), err))
+				}
+			}
+			requireRefusal(w.appendNext(context.Background(), s.client(n)))
+			requireRefusal(s.client(n).Head(context.Background(), w.stream))
+		}
+		third.Start()
+		s.must(third.AwaitReady(context.Background()))
+		s.write(20)
+		s.requireWritten()
+
+		s.must(s.Start(context.Background()))
+		s.write(5)
+		s.must(s.CompareReplicas())
+		s.requireWritten()
+	})
+}
+
+// TestTheHeartbeatNamesAllGroups has one node write what it learns from the leaders of other groups.
+func TestTheHeartbeatNamesAllGroups(t *testing.T) {
+	p := scenePlan(3)
+	p.Config.Groups, p.Config.Cold.Store.URL = 6, StoreURL
+	play(t, p, func(s *scene) {
+		store, err := s.OpenStore(context.Background(), p.Config.Cold.Store)
+		s.must(err)
+		s.await(func() error {
+			type group struct{ Term uint64 }
+			var heartbeat struct{ Content struct{ Groups []group } }
+			text, _, err := store.Read(context.Background(), "heartbeat.json", 1<<20)
+			err = errors.Join(err, json.Unmarshal(text, &heartbeat))
+			if groups := heartbeat.Content.Groups; err != nil || len(groups) < p.Config.Groups || slices.Contains(groups, group{}) {
+				return fmt.Errorf("the heartbeat has the terms %v (%v)", groups, err)
+			}
+			return nil
+		})
+	})
+}
+
+const (
+	scenePause   = 20 * time.Millisecond // between two polls or attempts
+	sceneAttempt = 3 * time.Second       // until a writer asks another node
+	sceneLine    = 20_000                // bytes of an append
+)
+
+// scenePlan is a cluster with default settings, but so small that little data reaches every tier.
+func scenePlan(nodes int) Plan {
+	c := config.Default()
+	c.Groups, c.Hot.Bytes, c.SegmentBytes, c.Access.Insecure = 4, 4<<20, 1<<20, true
+	return Plan{
+		Seed: 1, Nodes: nodes, Config: c, Shards: 1,
+		NetworkLatency: 300 * time.Microsecond, SyncLatency: time.Millisecond, StoreLatency: time.Millisecond,
+	}
+}
+
+// scene is a started cluster with the helpers of scenarios. They end the scenario at the first
+// failure, so they are for its own goroutine.
+type scene struct {
+	*Cluster
+	transport http.RoundTripper
+	writers   []*sceneWriter // of four streams, from the first write on
+}
+
+// sceneFailure is the panic with which a scenario ends early.
+type sceneFailure struct{ error }
+
+func play(t *testing.T, p Plan, scenario func(*scene)) {
+	t.Parallel()
+	r := Run(t, p, func(c *Cluster) (err error) {
+		defer func() {
+			switch v := recover().(type) {
+			case nil:
+			case sceneFailure:
+				err = v.error
+			default:
+				panic(v)
+			}
+		}()
+		s := &scene{Cluster: c, transport: c.Client().Transport}
+		s.must(c.Start(context.Background()))
+		scenario(s)
+		return nil
+	})
+	t.Logf("simulated %v in %v of CPU time", r.Simulated, r.CPU)
+}
+
+func (s *scene) must(err error) {
+	if err != nil {
+		panic(sceneFailure{err})
+	}
+}
+
+// retry calls check until it returns nil, and returns its last error if that takes too long.
+func (*scene) retry(check func() error) error {
+	for end := time.Now().Add(patience); ; time.Sleep(scenePause) {
+		if err := check(); err == nil || time.Now().After(end) {
+			return err
+		}
+	}
+}
+
+func (s *scene) await(check func() error) { s.must(s.retry(check)) }
+
+func (s *scene) client(n *Server) *wire.Client { return wire.Over(n.URL(), s.transport) }
+
+func (s *scene) living() []*Server {
+	return slices.DeleteFunc(s.Nodes(), func(n *Server) bool { return !n.Running() })
+}
+
+// admin gets a path from a node's admin port.
+func (s *scene) admin(n *Server, path string) (status int, body []byte, err error) {
+	response, err := (&http.Client{Transport: s.transport}).Get(n.AdminURL() + path)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer response.Body.Close()
+	body, err = io.ReadAll(response.Body)
+	return response.StatusCode, body, err
+}
+
+// probe returns nil if all nodes answer with the status, and a body that begins with the text.
+func (s *scene) probe(path string, status int, text string, nodes ...*Server) error {
+	for _, n := range nodes {
+		if got, body, err := s.admin(n, path); err != nil || got != status || !bytes.HasPrefix(body, []byte(text)) {
+			return fmt.Errorf("%s of %s is %d %q (%v), want %d %q", path, n, got, body, err, status, text)
+		}
+	}
+	return nil
+}
+
+func (s *scene) decode(n *Server, path string, into any) error {
+	status, body, err := s.admin(n, path)
+	if err != nil || status != http.StatusOK {
+		return fmt.Errorf("%s of %s is %d %q (%v)", path, n, status, body, err)
+	}
+	return json.Unmarshal(body, into)
+}
+
+type sceneStatus struct {
+	Members []struct {
+		ID              string
+		Votes, CaughtUp int
+	}
+	Groups []struct{ Leader string }
+}
+
+func (s *scene) status(n *Server) (status sceneStatus, err error) {
+	err = s.decode(n, "/v1/cluster", &status)
+	return status, err
+}
+
+// leader returns the node that leads most groups, once every group has a living leader.
+func (s *scene) leader() (best *Server) {
+	s.await(func() error {
+		living := s.living()
+		status, err := s.status(living[0])
+		leads, led := map[string]int{}, 0
+		for _, g := range status.Groups {
+			leads[g.Leader]++
+		}
+		for _, n := range living {
+			led += leads[n.ID]
+		}
+		if err != nil || led < len(status.Groups) {
+			return fmt.Errorf("the leaders are %v (%v)", leads, err)
+		}
+		best = slices.MaxFunc(living, func(a, b *Server) int { return leads[a.ID] - leads[b.ID] })
+		return nil
+	})
+	return best
+}
+
+// sceneWriter appends numbered lines to one stream as a producer.
+type sceneWriter struct {
+	stream  string
+	node    int // the one that answered last
+	written []byte
+}
+
+func (w *sceneWriter) next() []byte {
+	return fmt.Appendf(nil, "%0*d\n", sceneLine-1, len(w.written)/sceneLine)
+}
+
+func (w *sceneWriter) appendNext(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+	return node.Append(ctx, w.stream, w.next(), wire.Producer("writer", 0, len(w.written)/sceneLine)...)
+}
+
+// insist tries one node after the other until a request succeeds. A definite refusal is an error.
+func (s *scene) insist(w *sceneWriter, send func(context.Context, *wire.Client) (wire.Reply, error)) (refusal error) {
+	err := s.retry(func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), sceneAttempt)
+		defer cancel()
+		n := s.Nodes()[w.node%len(s.Nodes())]
+		reply, err := send(ctx, s.client(n))
+		if err == nil && reply.OK() {
+			return nil
+		}
+		w.node++
+		failure := fmt.Errorf("%s: %s answers %v (%v)", w.stream, n, reply, err)
+		if err == nil && !reply.Unsure() {
+			refusal, failure = failure, nil
+		}
+		return failure
+	})
+	return errors.Join(err, refusal)
+}
+
+// write appends so many lines to each stream, to all of them at the same time.
+func (s *scene) write(lines int) {
+	for len(s.writers) < 4 {
+		w := &sceneWriter{stream: fmt.Sprint("written/", len(s.writers))}
+		s.must(s.insist(w, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+			return node.Create(ctx, w.stream, nil)
+		}))
+		s.writers = append(s.writers, w)
+	}
+	var all errgroup.Group
+	for _, w := range s.writers {
+		all.Go(func() error {
+			for range lines {
+				if err := s.insist(w, w.appendNext); err != nil {
+					return err
+				}
+				w.written = append(w.written, w.next()...)
+			}
+			return nil
+		})
+	}
+	s.must(all.Wait())
+}
+
+// requireWritten wants every living node to return exactly what was acknowledged.
+func (s *scene) requireWritten() {
+	for _, n := range s.living() {
+		for _, w := range s.writers {
+			reply, err := wire.Patient{Client: s.client(n)}.ReadAll(context.Background(), w.stream)
+			if err != nil || !bytes.Equal(reply.Body, w.written) {
+				s.must(fmt.Errorf("%s has %d bytes of %s, want %d (%v)", n, len(reply.Body), w.stream, len(w.written), err))
+			}
+		}
+	}
+}
