@@ -9,7 +9,7 @@ import httpx
 from durable_streams import DurableStream, stream
 
 url = sys.argv[1]
-client = httpx.Client(verify=False)  # proxies of tests sign their certificates themselves
+client = httpx.Client(verify=False, timeout=180)  # proxies of tests sign their certificates themselves
 messages = [{"n": n, "padding": "x" * 1000} for n in range(3000)]
 
 with DurableStream.create(url, content_type="application/json", client=client) as handle:

@@ -157,6 +157,9 @@ func (f *faults) add(kind Kind, format string, args ...any) {
 func (s *Stream) Settle(o Observation) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !o.Present && s.inherited != nil && s.Creation.outcome == Unknown {
+		return // a server completes an interrupted fork in the background, so it may still appear
+	}
 	s.Creation.settle(o.Present || s.Removal.outcome != None)
 	s.Removal.settle(!o.Present)
 	if !o.Present {

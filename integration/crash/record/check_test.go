@@ -148,3 +148,19 @@ func TestAnyLostOrDoubledAppendIsFound(t *testing.T) {
 		}
 	})
 }
+
+// TestAnUnansweredForkMayAppearLate also checks that no other stream may, and that the fork must stay then.
+func TestAnUnansweredForkMayAppearLate(t *testing.T) {
+	for _, inherited := range [][]byte{nil, []byte("source")} {
+		s, present := NewStream("late", inherited), Observation{Present: true, Content: inherited}
+		s.Creation.Ask()
+		s.Settle(Observation{})
+		if faults := s.Check(present); (len(faults) == 0) != (inherited != nil) {
+			t.Errorf("with %q inherited: %v", inherited, faults)
+		}
+		s.Settle(present)
+		if inherited != nil && len(s.Check(Observation{})) == 0 {
+			t.Error("a fork that was seen may vanish")
+		}
+	}
+}
