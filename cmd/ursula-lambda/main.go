@@ -31,7 +31,7 @@ func main() {
 
 // open returns what answers events.
 func open(ctx context.Context) (func(context.Context, json.RawMessage) (any, error), error) {
-	loaded, err := config.LoadLambda()
+	loaded, err := config.LoadForLambda()
 	c, log := loaded.Config, loaded.Report(os.Stderr)
 	if err != nil {
 		return nil, err

@@ -239,7 +239,7 @@ func checkOtherPrograms(t *testing.T, node config.Access, args []string) {
 	for i := 0; i < len(args); i += 2 {
 		t.Setenv("URSULA_"+strings.ToUpper(strings.ReplaceAll(args[i][2:], "-", "_")), args[i+1])
 	}
-	if lambda, err := config.LoadLambda(); err != nil || lambda.Config.Access != node {
+	if lambda, err := config.LoadForLambda(); err != nil || lambda.Config.Access != node {
 		t.Errorf("the Lambda function has %+v, a node %+v: %v", lambda.Config.Access, node, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
 
+	"ursula/core/httpapi"
 	"ursula/core/node/setup"
 )
 
@@ -23,6 +24,9 @@ const (
 
 // Room is the name of setup.Room in release cdaa77f.
 type Room = setup.Room
+
+// ResponseOptions is what Config.Responses returns. In release 070537e it was Options of package core/protocol.
+type ResponseOptions = httpapi.Options
 
 // LeadRoom returns Room with its defaults filled in.
 func (c Config) LeadRoom() Room {

@@ -148,7 +148,7 @@ func TestWarningsOfSettingsForOtherRoles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lambda, _ := LoadLambda()
+	lambda, _ := LoadForLambda()
 	for want, got := range map[string][]string{
 		"a node ignores these settings: nodes (environment URSULA_NODES)":                                        mustLoad(t).Warnings,
 		"an edge ignores these settings: groups (file " + path + ")":                                             edge.Warnings,

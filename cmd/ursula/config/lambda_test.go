@@ -21,7 +21,7 @@ func TestSettingsOfALambda(t *testing.T) {
 		for name := range map[string]bool{"COLD": true, "INSECURE": true, "FORWARD": true, "AUTH": true} {
 			t.Setenv("URSULA_"+name, c.env[name])
 		}
-		loaded, err := LoadLambda()
+		loaded, err := LoadForLambda()
 		got := loaded.Config
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%v: %v, want %q", c.env, err, c.want)

@@ -66,9 +66,14 @@ func (k key) forLambda() bool {
 	}, k.name)
 }
 
-// LoadLambda returns the configuration of a Lambda function, which has no command line. The error is as
-// that of Load.
-func LoadLambda() (Loaded, error) {
+// LoadLambda is LoadForLambda without the warnings.
+func LoadLambda() (Config, error) {
+	loaded, err := LoadForLambda()
+	return loaded.Config, err
+}
+
+// LoadForLambda is Load for a Lambda function, which has no command line.
+func LoadForLambda() (Loaded, error) {
 	flags := pflag.NewFlagSet("ursula-lambda", pflag.ContinueOnError)
 	addAll(flags, slices.DeleteFunc(keys(), func(k key) bool { return !k.forLambda() }))
 	loaded, err := Load(flags)
