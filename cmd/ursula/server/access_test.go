@@ -58,6 +58,7 @@ func (reader) Allow(r *http.Request, op access.Operation, _ string) (access.Gran
 // TestProxiedRequestsKeepTheirCredentials creates subscriptions through every node,
 // most of which another node serves.
 func TestProxiedRequestsKeepTheirCredentials(t *testing.T) {
+	t.Parallel()
 	servers := runTuned(t, func(_ int, s *Server) { s.access = reader{} }, trio(t, func() config.Config { return plain(t) })...)
 	for i := range 12 {
 		url := servers[i%3].url + fmt.Sprint("__ds/subscriptions/s", i)

@@ -15,6 +15,7 @@ import (
 // A backup that one member is asked for has the parts of all groups, of every leader, without
 // waiting for the next checkpoint.
 func TestAllMembersMakeABackup(t *testing.T) {
+	t.Parallel()
 	store := inS3(t)
 	servers := run(t, trio(t, func() config.Config {
 		k := plain(t)
@@ -43,6 +44,7 @@ func TestAllMembersMakeABackup(t *testing.T) {
 
 // A named backup comes along when the store changes, and can be restored from the new one alone.
 func TestABackupMovesWithItsObjects(t *testing.T) {
+	t.Parallel()
 	k, all := smallHot(plain(t)), make(written)
 	k.Cold.Store.URL = "dir:" + t.TempDir()
 	s := run(t, k)[0]

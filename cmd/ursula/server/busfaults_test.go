@@ -11,6 +11,7 @@ import (
 
 // The same holds for a node that has no replica of the stream: it asks the leader where it hears nothing.
 func TestReadersWithoutAReplica(t *testing.T) {
+	t.Parallel()
 	for what, l := range map[string]*lanes{"": {}, "without a bus": {down: true}, "with a bus that loses events": {loses: true}} {
 		t.Run(what, func(t *testing.T) {
 			f := followOf(t, l, 2)

@@ -11,6 +11,7 @@ import (
 
 // TestCertificateExpiryIsReported uses a certificate that is valid for one more day of two.
 func TestCertificateExpiryIsReported(t *testing.T) {
+	t.Parallel()
 	if got := run(t, plain(t))[0].monitor.Metrics(); got.CertificateRemaining != otel.Absent || got.Problems != 0 {
 		t.Errorf("without TLS: %+v", got)
 	}

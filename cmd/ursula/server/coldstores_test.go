@@ -80,6 +80,7 @@ func coldFiles(t *testing.T, dir string) (n int) {
 // TestColdObjectsMoveAndComeBack starts a server with one store after the other. All is
 // there before, during and after each move.
 func TestColdObjectsMoveAndComeBack(t *testing.T) {
+	t.Parallel()
 	k, all := smallHot(plain(t)), make(written)
 	within, other := filepath.Join(k.Data, "cold"), t.TempDir()
 	for _, step := range []struct{ url, present, former string }{
@@ -97,6 +98,7 @@ func TestColdObjectsMoveAndComeBack(t *testing.T) {
 
 // TestColdObjectsMoveToS3AndComeBack begins on disk.
 func TestColdObjectsMoveToS3AndComeBack(t *testing.T) {
+	t.Parallel()
 	inS3 := inS3(t)
 	k, all := smallHot(plain(t)), make(written)
 	for _, store := range []coldstore.Description{{}, inS3, {}} {
@@ -112,6 +114,7 @@ func TestColdObjectsMoveToS3AndComeBack(t *testing.T) {
 // TestStoreThatDoesNotAnswer is what wrong credentials, or a wrong endpoint, look like. What
 // lies on the disk can be read, and moves when the store answers.
 func TestStoreThatDoesNotAnswer(t *testing.T) {
+	t.Parallel()
 	inS3 := inS3(t)
 	k, all := smallHot(plain(t)), make(written)
 	all.moveTo(t, k)
@@ -130,6 +133,7 @@ func TestStoreThatDoesNotAnswer(t *testing.T) {
 
 // TestStoreOfOthersIsRefused must leave alone what is there, and what is on the disk.
 func TestStoreOfOthersIsRefused(t *testing.T) {
+	t.Parallel()
 	inS3 := inS3(t)
 	theirs, ours := smallHot(plain(t)), smallHot(plain(t))
 	theirs.Cold.Store = inS3
@@ -163,14 +167,6 @@ func TestStoreThatLosesRacesIsRefused(t *testing.T) {
 	}
 	proxy.Set()
 	make(written).moveTo(t, k)
-}
-
-// inS3 describes a new, empty store on a server that ends with the test.
-func inS3(t *testing.T) coldstore.Description {
-	o := s3test.Options(t, s3server.Start(t))
-	return coldstore.Description{
-		URL: "s3://" + o.Bucket + "/" + o.Prefix, S3: coldstore.S3{Endpoint: o.Endpoint, PathStyle: o.PathStyle},
-	}
 }
 
 func coldObjects(t *testing.T, d coldstore.Description) (n int) {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestTheConsoleShowsAStandaloneNode(t *testing.T) {
+	t.Parallel()
 	k := plain(t)
 	k.Console = config.ConsolePublic
 	s := run(t, k)[0]
@@ -48,6 +49,7 @@ func TestTheConsoleShowsAStandaloneNode(t *testing.T) {
 
 // An edge asks its nodes what the cluster does.
 func TestTheConsoleOfAnEdge(t *testing.T) {
+	t.Parallel()
 	s := edgeOfOne(t, plain(t))
 	for _, path := range []string{"", "servers"} {
 		await(t, func() (bool, string) { // its node has just begun to look at itself

@@ -14,6 +14,7 @@ import (
 // TestRequestsAreServedDuringTheDrainDelay stops a node and an edge with a delay that does
 // not pass during the test.
 func TestRequestsAreServedDuringTheDrainDelay(t *testing.T) {
+	t.Parallel()
 	members := trio(t, func() config.Config { return plain(t) })
 	run(t, members...)
 	nodeConfig, edgeConfig := plain(t), plain(t)

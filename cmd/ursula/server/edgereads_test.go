@@ -64,6 +64,7 @@ func attribute(t *testing.T, at running, name, attributes string, elsewhere runn
 // TestAnEdgeReadsWithoutNodes reads a closed stream, and a part of an open one. A client of the edge deletes
 // the closed one, and it is gone at once. Then all nodes end.
 func TestAnEdgeReadsWithoutNodes(t *testing.T) {
+	t.Parallel()
 	shared := inS3(t)
 	often := func(_ int, s *Server) { s.heartbeat = time.Second / 2 }
 	nodes := runTuned(t, often, trio(t, func() config.Config {

@@ -27,8 +27,6 @@ import (
 
 // mockStore starts a store in memory that ends with the test.
 func mockStore(t *testing.T, q s3test.Quirks) (coldstore.Description, *s3test.Mock) {
-	t.Setenv("AWS_ACCESS_KEY_ID", "key")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 	mock := s3test.NewMock(q)
 	server := httptest.NewServer(mock)
 	t.Cleanup(server.Close)
@@ -97,6 +95,7 @@ func (w written) moveAndKeep(t *testing.T, k config.Config) running {
 }
 
 func TestForgottenColdIsRefused(t *testing.T) {
+	t.Parallel()
 	inS3, _ := mockStore(t, s3test.Quirks{})
 	for _, store := range []coldstore.Description{inS3, {URL: "dir:" + t.TempDir()}} {
 		k, all := smallHot(plain(t)), make(written)
@@ -115,6 +114,7 @@ func TestForgottenColdIsRefused(t *testing.T) {
 
 // The former store stays restorable while streams change elsewhere, and the node can return to it.
 func TestMistypedColdLeavesTheFormerStoreUnchanged(t *testing.T) {
+	t.Parallel()
 	right, mock := mockStore(t, s3test.Quirks{})
 	k, all := smallHot(plain(t)), make(written)
 	k.Cold.Store = right
@@ -161,6 +161,7 @@ func openStore(t *testing.T, d coldstore.Description) coldstore.Store {
 }
 
 func TestPurgeSparesAStoreThatWasRestoredFrom(t *testing.T) {
+	t.Parallel()
 	former, mock := mockStore(t, s3test.Quirks{})
 	k, all := smallHot(plain(t)), make(written)
 	k.Cold.Store = former
@@ -180,6 +181,7 @@ func TestPurgeSparesAStoreThatWasRestoredFrom(t *testing.T) {
 }
 
 func TestAnotherNameOfTheStoreIsNotOfferedForPurge(t *testing.T) {
+	t.Parallel()
 	k, all := smallHot(plain(t)), make(written)
 	k.Cold.Store, _ = mockStore(t, s3test.Quirks{})
 	all.moveTo(t, k)
@@ -190,6 +192,7 @@ func TestAnotherNameOfTheStoreIsNotOfferedForPurge(t *testing.T) {
 }
 
 func TestEmptyStoreInThePlaceOfTheUsedOneIsRefused(t *testing.T) {
+	t.Parallel()
 	right, _ := mockStore(t, s3test.Quirks{})
 	wrong, mock := mockStore(t, s3test.Quirks{})
 	k, all := smallHot(plain(t)), make(written)
@@ -218,6 +221,7 @@ func TestEmptyStoreInThePlaceOfTheUsedOneIsRefused(t *testing.T) {
 }
 
 func TestIncompatibleStoreIsRefusedBeforeServing(t *testing.T) {
+	t.Parallel()
 	for cause, quirks := range map[string]s3test.Quirks{
 		"501":           {RejectsConditions: true},
 		"Last-Modified": {OmitsLastModified: true},
@@ -233,6 +237,7 @@ func TestIncompatibleStoreIsRefusedBeforeServing(t *testing.T) {
 }
 
 func TestServerFlushesToAStoreWithEveryTolerableQuirk(t *testing.T) {
+	t.Parallel()
 	k, all := smallHot(plain(t)), make(written)
 	k.Cold.Store, _ = mockStore(t, s3test.Quirks{RejectsQuotedETag: true, RejectsSignedAccept: true, ThrottlesKeys: 429})
 	s := all.moveAndKeep(t, k)

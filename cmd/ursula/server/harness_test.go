@@ -2,18 +2,63 @@ package server
 
 import (
 	"context"
+	"errors"
+	"flag"
 	"fmt"
+	"log"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
 	"ursula/integration/harness"
+	"ursula/integration/s3server"
 	"ursula/integration/wire"
 )
+
+// TestMain lets more tests run at a time than there are cores, because they mostly wait. Parallel tests
+// cannot have their own environment variables, so the S3 credentials are set here.
+func TestMain(m *testing.M) {
+	err := flag.Set("test.parallel", "8") // the command line overrides it
+	for name, value := range new(s3server.Server).Environment() {
+		err = errors.Join(err, os.Setenv(name, value))
+	}
+	dir, dirErr := os.MkdirTemp("", "ursula-test-")
+	if err := errors.Join(err, dirErr); err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	trusted.path = filepath.Join(dir, "bundle.pem")
+	m.Run()
+}
+
+// trusted is the AWS SDK's CA bundle, with the certificates of all S3 servers so far.
+var trusted struct {
+	sync.Mutex
+	path string
+	pem  []byte
+}
+
+// inS3 starts an S3 server for the test, and returns an empty store in it.
+func inS3(t *testing.T) coldstore.Description {
+	t.Helper()
+	server := s3server.Start(t)
+	pem, err := os.ReadFile(server.Certificate)
+	trusted.Lock()
+	defer trusted.Unlock()
+	trusted.pem = append(trusted.pem, pem...)
+	next := trusted.path + ".next"
+	if err := errors.Join(err, os.WriteFile(next, trusted.pem, 0o600), os.Rename(next, trusted.path), os.Setenv("AWS_CA_BUNDLE", trusted.path)); err != nil {
+		t.Fatal(err)
+	}
+	return coldstore.Description{URL: "s3://" + server.NewBucket(t) + "/test", S3: coldstore.S3{Endpoint: server.URL, PathStyle: true}}
+}
 
 // greeting takes what a server says when it serves, and hands on its address.
 type greeting chan string

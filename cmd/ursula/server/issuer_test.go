@@ -77,6 +77,7 @@ concurrent          = 1000
 `
 
 func TestTokensOfTheIssuer(t *testing.T) {
+	t.Parallel()
 	i, c := newIssuer(t), plain(t)
 	c.Access = i.settings(write(t, "policy", team))
 	s := run(t, c)[0]

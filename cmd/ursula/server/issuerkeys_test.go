@@ -13,6 +13,7 @@ import (
 )
 
 func TestAServerWithoutTheIssuersKeysSaysSo(t *testing.T) {
+	t.Parallel()
 	i, c := newIssuer(t), plain(t)
 	backend, hash := tokenfile.New()
 	c.Access = i.settings(write(t, "policy", `allow = [{subject = "*", may = ["create", "administer"], streams = ["**"]}]`))
@@ -46,6 +47,7 @@ func TestAServerWithoutTheIssuersKeysSaysSo(t *testing.T) {
 }
 
 func TestWithdrawingAKeyEndsItsLiveReads(t *testing.T) {
+	t.Parallel()
 	i, c := newIssuer(t), plain(t)
 	var withdrawn atomic.Bool
 	keys := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -10,6 +10,7 @@ import (
 )
 
 func TestPurgeSparesNestedStoresAndForeignFiles(t *testing.T) {
+	t.Parallel()
 	outer, mock := mockStore(t, s3test.Quirks{})
 	k, all := smallHot(plain(t)), make(written)
 	k.Cold.Store = outer
@@ -55,6 +56,7 @@ func TestPurgeSparesNestedStoresAndForeignFiles(t *testing.T) {
 }
 
 func TestPurgeRefusesOverlappingStores(t *testing.T) {
+	t.Parallel()
 	for _, move := range [][2]string{{"", "/private"}, {"/private", ""}} {
 		store, _ := mockStore(t, s3test.Quirks{})
 		k, all := smallHot(plain(t)), make(written)

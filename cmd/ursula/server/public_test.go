@@ -58,6 +58,7 @@ func text(t *testing.T, response *http.Response) string {
 // TestTLS writes, reads and follows a stream by both versions of HTTP, and then replaces the
 // certificate.
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	dir, c := t.TempDir(), plain(t)
 	path, trust := certificate.Write(t, dir)
 	c.TLS.Cert, c.TLS.Key = path, path
@@ -88,6 +89,7 @@ func TestTLS(t *testing.T) {
 }
 
 func TestRefusedConnectionsWithTLS(t *testing.T) {
+	t.Parallel()
 	c := plain(t)
 	path, trust := certificate.Write(t, t.TempDir())
 	c.TLS.Cert, c.TLS.Key, c.Limits.Connections = path, path, 1
@@ -103,6 +105,7 @@ func TestRefusedConnectionsWithTLS(t *testing.T) {
 
 // TestTrustedProxies wants the headers of a proxy to count only if it is named.
 func TestTrustedProxies(t *testing.T) {
+	t.Parallel()
 	for networks, scheme := range map[string]string{"": "http", "10.0.0.0/8": "http", "127.0.0.0/8": "https"} {
 		c := plain(t)
 		c.TrustedProxies = networks
@@ -115,6 +118,7 @@ func TestTrustedProxies(t *testing.T) {
 }
 
 func TestHealthOnItsOwnAddress(t *testing.T) {
+	t.Parallel()
 	c := plain(t)
 	c.HealthListen = harness.Address(t, "127.0.0.1")
 	s := run(t, c)[0]
@@ -135,6 +139,7 @@ func TestHealthOnItsOwnAddress(t *testing.T) {
 // TestTokensStayOut sends a token in queries and headers, and looks for it in all that the
 // server says and logs.
 func TestTokensStayOut(t *testing.T) {
+	t.Parallel()
 	const token = "s3cr3t"
 	var logged lockedBuffer
 	s := runTuned(t, func(_ int, s *Server) {

@@ -20,6 +20,7 @@ import (
 // with a store in S3 and then without. Every node can read everything all the time, and what
 // is written on the way, too.
 func TestClusterMovesToS3AndComesBack(t *testing.T) {
+	t.Parallel()
 	inS3 := inS3(t)
 	configs := trio(t, func() config.Config { return smallHot(plain(t)) })
 	servers, all := run(t, configs...), make(written)
@@ -63,6 +64,7 @@ func (w written) checkOn(t *testing.T, when string, servers []running) {
 
 // TestDirectoryOfAnotherNodeIsRefused would count its objects as copies of the member's own.
 func TestDirectoryOfAnotherNodeIsRefused(t *testing.T) {
+	t.Parallel()
 	theirs, all := smallHot(plain(t)), make(written)
 	all.moveTo(t, theirs)
 	ours := plain(t)
@@ -80,8 +82,7 @@ func TestDirectoryOfAnotherNodeIsRefused(t *testing.T) {
 
 // TestMemberWithoutItsStoreIsNotWhole keeps a rollout from going on with wrong settings.
 func TestMemberWithoutItsStoreIsNotWhole(t *testing.T) {
-	t.Setenv("AWS_ACCESS_KEY_ID", "nobody")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "nothing")
+	t.Parallel()
 	nowhere := "http://" + harness.Address(t, "127.0.0.1")
 	for i, s := range run(t, trio(t, func() config.Config {
 		k := plain(t)
@@ -96,6 +97,7 @@ func TestMemberWithoutItsStoreIsNotWhole(t *testing.T) {
 
 // TestMembersInS3BringEachOtherNothing has no member push objects or look for them.
 func TestMembersInS3BringEachOtherNothing(t *testing.T) {
+	t.Parallel()
 	inS3 := inS3(t)
 	servers, all := run(t, trio(t, func() config.Config {
 		k := smallHot(plain(t))

@@ -108,7 +108,8 @@ func join(t *testing.T, id string, k config.Config, of running) running {
 
 // Two clusters share an S3 server. They wait for most of the time, each for its own reconcilers.
 func TestGroupsSpreadOverNodes(t *testing.T) {
-	store := inS3(t) // not in the parallel tests: it sets the environment
+	t.Parallel()
+	store := inS3(t)
 	for name, test := range map[string]func(*testing.T, coldstore.Description){"growth": growAndSplit, "members": groupsOnSome} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

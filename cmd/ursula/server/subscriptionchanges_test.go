@@ -41,6 +41,7 @@ func hook(t *testing.T) (url string, woken <-chan string) {
 // TestSubscriptionsWakeForStreamsElsewhere has a pattern, and an explicit link, that select streams of all groups. Each
 // node has three of five. Nothing comes over NATS.
 func TestSubscriptionsWakeForStreamsElsewhere(t *testing.T) {
+	t.Parallel()
 	l, store := &lanes{down: true, ctx: t.Context()}, inS3(t)
 	nodes := runTuned(t, func(_ int, s *Server) { s.tuneBus = l.tune }, trio(t, func() config.Config {
 		k := plain(t)

@@ -104,6 +104,7 @@ func crossed(t *testing.T, spans []oteltest.Span, trace, here string) bool {
 // TestATraceCrossesTheCluster appends through each of three servers, until one of
 // them forwarded, and asks the collector where each append went.
 func TestATraceCrossesTheCluster(t *testing.T) {
+	t.Parallel()
 	c := oteltest.Start(t)
 	servers := run(t, trio(t, func() config.Config { return traced(t, c) })...)
 	servers[0].ask(t, http.MethodPut, "a", "", "")
@@ -134,6 +135,7 @@ func TestATraceCrossesTheCluster(t *testing.T) {
 
 // TestATraceComesThroughAnEdge appends and reads through an edge, whose part of the trace comes first.
 func TestATraceComesThroughAnEdge(t *testing.T) {
+	t.Parallel()
 	c := oteltest.Start(t)
 	members := trio(t, func() config.Config { return traced(t, c) })
 	servers := run(t, members...)
@@ -160,6 +162,7 @@ func TestATraceComesThroughAnEdge(t *testing.T) {
 
 // TestATraceOfAFlush has the objects that it puts, and links to the append that it stores.
 func TestATraceOfAFlush(t *testing.T) {
+	t.Parallel()
 	c := oteltest.Start(t)
 	k := traced(t, c)
 	k.Cold.Store.URL, k.Cold.Interval = "dir:"+t.TempDir(), 100*time.Millisecond
@@ -181,6 +184,7 @@ func TestATraceOfAFlush(t *testing.T) {
 // TestATraceReachesS3 reads old bytes through an edge, which gets them from S3 itself, as soon as
 // they have left the members' memory.
 func TestATraceReachesS3(t *testing.T) {
+	t.Parallel()
 	c, store := oteltest.Start(t), inS3(t)
 	one := func() config.Config {
 		k := smallHot(traced(t, c))
@@ -243,6 +247,7 @@ func documented(t *testing.T, spans []oteltest.Span) {
 
 // TestTheEndSendsWhatWaits: a span of the last moment is not lost.
 func TestTheEndSendsWhatWaits(t *testing.T) {
+	t.Parallel()
 	c := oteltest.Start(t)
 	k := traced(t, c)
 	k.Engine = node.Memory
@@ -258,6 +263,7 @@ func TestTheEndSendsWhatWaits(t *testing.T) {
 // TestTheEndDoesNotWaitForACollector that hangs: it is given up within the time
 // that requests have to finish.
 func TestTheEndDoesNotWaitForACollector(t *testing.T) {
+	t.Parallel()
 	c := oteltest.Start(t)
 	c.Hang()
 	k := traced(t, c)
