@@ -56,7 +56,7 @@ func (a Admin) Transfer(ctx context.Context, id uint32, to string) error {
 	if int(id) >= a.node.Groups() {
 		return fmt.Errorf("there is no group %d", id)
 	}
-	switch leader := a.node.Leader(id); leader {
+	switch leader := a.node.ReplicaSet().Leader(id); leader {
 	case to:
 		return nil
 	case a.self.Node:
@@ -71,7 +71,7 @@ func (a Admin) Transfer(ctx context.Context, id uint32, to string) error {
 
 // Digest implements admin.Options.Digest.
 func (a Admin) Digest(ctx context.Context, id uint32, from uint64, timeout time.Duration) (admin.Digest, error) {
-	replica := a.node.Replica(id)
+	replica := a.node.Host().Replica(id)
 	if replica == nil {
 		return admin.Digest{}, admin.ErrGroup
 	}
@@ -85,7 +85,7 @@ func (a Admin) Digest(ctx context.Context, id uint32, from uint64, timeout time.
 func StandaloneStatus(n *node.Node, id, address string, reports Reports) placement.Status {
 	groups := replicas{n}
 	own := groups.View()
-	report := placement.NewReport(0, n.Unfit(), placement.Cold{}, own)
+	report := placement.NewReport(0, n.Host().Unfit(), placement.Cold{}, own)
 	report.Bill, report.Volume, report.Health = reports.Bill(), reports.Volume(), reports.Health()
 	list := membership.List{Groups: n.Groups(), Members: []membership.Member{{ID: id, Address: address, State: membership.Active}}}
 	view := placement.Assemble(list, groups.Slots(), own, map[string]placement.Report{id: report})

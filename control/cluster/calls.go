@@ -12,7 +12,7 @@ import (
 	"ursula/core/base/rpc"
 	"ursula/core/base/trace"
 	"ursula/core/node"
-	"ursula/core/node/buckets/remote"
+	"ursula/core/node/buckets"
 	"ursula/core/replication/forward"
 	"ursula/core/routing"
 	"ursula/core/store/namespace"
@@ -50,19 +50,21 @@ type metadataAnswer struct {
 
 // serveNode answers the calls that need an open node.
 func serveNode(links *transport.Transport, n *node.Node, edgeKeys []string, tracer trace.Tracer) {
-	nodes, edges := forward.NewServer(n), forward.NewServer(forward.ForEdges(n))
+	nodes, edges := forward.NewServer(n.Peer()), forward.NewServer(forward.ForEdges(n.Peer()))
 	nodes.Trace(tracer)
 	edges.Trace(tracer)
 	ServeGroups(links, nodes, edges)
-	serveMetadata(links, n.NextMetadata, edgeKeys)
+	serveMetadata(links, func(ctx context.Context, key string, version uint64) ([]byte, uint64, error) {
+		return n.ClusterMetadata(key).NextHere(ctx, version)
+	}, edgeKeys)
 	transferCall.Handle(links, func(ctx context.Context, _ string, r transferRequest) (rpc.None, error) {
 		return rpc.None{}, replicas{n}.Transfer(ctx, r.Group, r.To)
 	})
 	countCall.Handle(links, func(_ context.Context, _ string, totals map[string]namespace.Used) (namespace.Count, error) {
-		return n.Count(totals), nil
+		return n.BucketPolicy().Count(totals), nil
 	})
 	links.Handle(rpc.Buckets, func(ctx context.Context, _ string, payload []byte) ([]byte, error) {
-		return remote.Answer(ctx, n.Buckets(), payload)
+		return buckets.Answer(ctx, n.Buckets(), payload)
 	})
 }
 
@@ -114,7 +116,7 @@ var errPrivateMetadata = errors.New("edges may read the map of slots only")
 
 // serveMetadata gives edges only the listed keys, because the admin secret is shared metadata too.
 func serveMetadata(mux rpc.Mux, next func(context.Context, string, uint64) ([]byte, uint64, error), edgeKeys []string) {
-	edgeKeys = append([]string{routing.RecordKey, node.BucketsChanged}, edgeKeys...)
+	edgeKeys = append([]string{routing.RecordKey, buckets.ChangedKey}, edgeKeys...)
 	metadataCall.Handle(mux, func(ctx context.Context, from string, r metadataRequest) (a metadataAnswer, err error) {
 		if transport.IsEdge(from) && !slices.Contains(edgeKeys, r.Key) {
 			return a, errPrivateMetadata

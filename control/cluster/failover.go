@@ -14,6 +14,7 @@ import (
 	"ursula/core/replication/election"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/datadir"
 	"ursula/infra/rpc/rafttransport"
 	"ursula/infra/rpc/transport"
 )
@@ -21,7 +22,7 @@ import (
 // failover starts elections when another member fails, and stops this one if its disk was rolled
 // back, so that it does not vote without entries that it has acknowledged.
 type failover struct {
-	directory *node.Directory
+	directory *datadir.Directory
 	log       *slog.Logger
 	links     *transport.Transport
 	memory    *rollback.Memory // what other members have acknowledged
@@ -30,7 +31,7 @@ type failover struct {
 	node      *node.Node // nil until run
 }
 
-func openFailover(d *node.Directory, members func() membership.List, log *slog.Logger) (*failover, error) {
+func openFailover(d *datadir.Directory, members func() membership.List, log *slog.Logger) (*failover, error) {
 	memory, err := rollback.Open(d, members, log)
 	return &failover{directory: d, log: log, memory: memory}, err
 }
@@ -73,7 +74,7 @@ func (f *failover) prepareElections() *election.Elections {
 	f.elections = election.New(election.Options{
 		Self: id.NodeID, Timeout: timers.Heartbeat, Contact: timers.Contact(),
 		Replicas: func() (replicas []election.Replica) {
-			for _, e := range f.node.Replicas() {
+			for _, e := range f.node.Host().Replicas() {
 				replicas = append(replicas, e)
 			}
 			return replicas
@@ -100,7 +101,7 @@ func (f *failover) run(ctx context.Context, n *node.Node, reconnected func(), fa
 
 	// Ask the members that were away when this node started.
 	err := f.check.Finish(ctx, f.links.Changed, func() []rollback.LogEnd {
-		ends, err := n.LogEnds()
+		ends, err := n.Host().LogEnds()
 		if err != nil {
 			fail(err)
 		}

@@ -38,6 +38,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
 	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/datadir"
 	"ursula/infra/rpc/rafttransport"
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/nodetls"
@@ -45,10 +46,10 @@ import (
 
 // Options configure a member. Dial, TLS, EdgeKeys and Tracer are optional.
 type Options struct {
-	Directory *node.Directory   // claimed by the caller, who also closes it
-	Address   string            // to listen at for other nodes
-	Peers     map[string]string // addresses by node id, used until there is a member list
-	Groups    int               // of a new cluster
+	Directory *datadir.Directory // claimed by the caller, who also closes it
+	Address   string             // to listen at for other nodes
+	Peers     map[string]string  // addresses by node id, used until there is a member list
+	Groups    int                // of a new cluster
 
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
@@ -161,7 +162,7 @@ func (m *Member) listen() error {
 
 // directory implements bootstrap.Directory.
 type directory struct {
-	*node.Directory
+	*datadir.Directory
 	store *atomic.Pointer[fence.Identity]
 }
 
@@ -234,7 +235,7 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 	outage := 2*raftgroup.TimersFor(o.Directory.Identity().Groups).Heartbeat + 2*detector.Timeout
 	r := reconciler.New(reconciler.Options{
 		Self: m.Members.self, Members: shared, Groups: replicas{n}, Peers: reporters{m.Links},
-		First: m.Members.first(), Traits: o.Traits, ReplaceAfter: o.ReplaceAfter, Unfit: n.Unfit,
+		First: m.Members.first(), Traits: o.Traits, ReplaceAfter: o.ReplaceAfter, Unfit: n.Host().Unfit,
 		Cold: reports.Cold, Bill: reports.Bill, Volume: reports.Volume, Health: reports.Health,
 		PerGroup: reportPerGroup, Outage: outage, Log: o.Log,
 	})

@@ -16,7 +16,7 @@ type replicas struct{ node *node.Node }
 
 // View implements reconciler.Groups.
 func (r replicas) View() (all []placement.Replica) {
-	for _, e := range r.node.Replicas() {
+	for _, e := range r.node.Host().Replicas() {
 		v := e.View()
 		var load group.Load
 		var stored group.StorePosition
@@ -32,28 +32,28 @@ func (r replicas) View() (all []placement.Replica) {
 }
 
 // OpenReplica implements reconciler.Groups.
-func (r replicas) OpenReplica(group uint32) error { return r.node.OpenReplica(group) }
+func (r replicas) OpenReplica(group uint32) error { return r.node.Host().Open(group) }
 
 // DropReplica implements reconciler.Groups.
 func (r replicas) DropReplica(ctx context.Context, group uint32) error {
-	return r.node.DropReplica(ctx, group)
+	return r.node.Host().Drop(ctx, group)
 }
 
 // Slots implements reconciler.Groups.
 func (r replicas) Slots() (s placement.Slots) {
-	s.Of, s.Into = r.node.SlotsOf()
+	s.Of, s.Into = r.node.Splitter().Slots()
 	return s
 }
 
 // Split implements reconciler.Groups.
 func (r replicas) Split(ctx context.Context, group uint32, all bool) error {
-	_, err := r.node.Split(ctx, group, all)
+	_, err := r.node.Splitter().Split(ctx, group, all)
 	return err
 }
 
 // led returns the replica of a group that this node leads.
 func (r replicas) led(id uint32) (*raftgroup.Engine, error) {
-	e := r.node.Replica(id)
+	e := r.node.Host().Replica(id)
 	if e == nil {
 		return nil, fmt.Errorf("this node has no replica of group %d", id)
 	}
@@ -74,7 +74,7 @@ func (r replicas) AddLearner(ctx context.Context, group uint32, id string) error
 
 // Promote implements placement.Mover.
 func (r replicas) Promote(ctx context.Context, group uint32, id string) error {
-	return r.node.Promote(ctx, group, id)
+	return r.node.Host().Promote(ctx, group, id)
 }
 
 // Remove implements placement.Mover.

@@ -10,7 +10,7 @@ import (
 	"ursula/control/membership"
 	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
-	"ursula/core/node"
+	"ursula/core/storage/datadir"
 )
 
 // Roster answers who the members are and which of them have a group, also while a new cluster has no
@@ -18,7 +18,7 @@ import (
 type Roster struct {
 	*memberlist.Store
 
-	directory *node.Directory
+	directory *datadir.Directory
 	self      string
 	peers     map[string]string // configured addresses by id
 	log       *slog.Logger

@@ -8,12 +8,13 @@ import (
 	"ursula/control/membership"
 	"ursula/control/placement"
 	"ursula/core/node"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 )
 
 // TestFirstVotersDoNotChange has a founder open its groups for the first time when one of them has moved.
 func TestFirstVotersDoNotChange(t *testing.T) {
-	d, err := node.Claim(node.DirectoryOptions{FS: vfs.OS{}, Dir: t.TempDir(), NodeID: "1", Engine: node.RaftWAL})
+	d, err := datadir.Claim(datadir.Options{FS: vfs.OS{}, Dir: t.TempDir(), NodeID: "1", Engine: node.RaftWAL})
 	if err != nil {
 		t.Fatal(err)
 	}

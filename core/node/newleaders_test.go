@@ -69,46 +69,6 @@ func TestEveryNodeTellsOfANewLeader(t *testing.T) {
 	})
 }
 
-// TestANodeWithoutTheGroupIsToldOfANewLeader by that one, as nothing here notices it.
-func TestANodeWithoutTheGroupIsToldOfANewLeader(t *testing.T) {
-	const name = stream.Name("v1/a")
-	all := map[string]*told{"a": {}, "b": {}, "c": {}}
-	onTrio(t, func(c *trio) {
-		scattered(c)
-		c.tune = func(o *Options) {
-			id := o.Directory.Identity().NodeID
-			o.Succeeded = all[id].take(name, "v1/other")
-			o.Cluster.Elected = func(group uint32) {
-				for _, p := range c.peers {
-					if p.id != id && p.Node != nil {
-						p.Succeeded(group)
-					}
-				}
-			}
-		}
-	}, func(t *testing.T, c *trio) {
-		group := c.peers[0].groups.GroupOf(name)
-		far := c.without(name)
-		for range 4 {
-			synctest.Wait()
-			all[far.id].reset()
-			for _, p := range c.peers {
-				if p != far && !p.groups.Leads(group) {
-					if err := c.leader(group).Host().Replica(group).Transfer(t.Context(), p.id); err != nil {
-						t.Fatal(err)
-					}
-					break
-				}
-			}
-			c.ready()
-			synctest.Wait()
-			if moved, _ := all[far.id].reset(); moved != 1 {
-				t.Errorf("node %s was told %d times", far.id, moved)
-			}
-		}
-	})
-}
-
 // leader is the node that leads a group.
 func (c *trio) leader(group uint32) *peer {
 	c.t.Helper()

@@ -61,16 +61,12 @@ func (o *observer) Applied(events []stream.Event, memory int64) {
 	if len(events) == 0 {
 		return
 	}
-	c := o.o.Cluster
 	if slices.ContainsFunc(events, func(e stream.Event) bool { return e.Gone }) {
 		o.cold.ended.Applied(events, o.groups.Map().Groups())
 		o.forks.Removed(o.g.ID)
-		if c != nil && c.Deleted != nil && o.g.IsOpen() {
-			c.Deleted(events)
-		}
 	}
 	o.o.Publish(events)
-	if c != nil && o.g.Leads() && o.g.IsOpen() {
+	if c := o.o.Cluster; c != nil && o.g.Leads() && o.g.IsOpen() {
 		c.Tails(o.g.ID, o.g.Raft.Term(), events)
 	}
 }
@@ -113,8 +109,6 @@ func (o *observer) Led(leads bool) {
 	o.g.SetLeads(leads)
 	if !leads {
 		o.cold.ended.Reset()
-	} else if c := o.o.Cluster; c != nil && c.Elected != nil {
-		c.Elected(o.g.ID)
 	}
 	o.committed() // the followers may not have heard of all that the previous leader committed
 	o.flusher.Kick()

@@ -120,9 +120,6 @@ type Options struct {
 
 	// Publish takes what groups applied, on their goroutines: it must not block.
 	Publish func([]stream.Event)
-	// Changed is told of a stream that a request changed here, in a group of which this node has
-	// no replica: nothing is published then. It must not block.
-	Changed func(stream.Name)
 	// Restored is told that a group's state was replaced: what was published may
 	// not have been all that happened. It must not block.
 	Restored func()
@@ -180,8 +177,6 @@ type Cluster struct {
 	// Silent is told of a leader that a group has not heard for as long as its timers
 	// allow. It must not block. Optional.
 	Silent func(leader string)
-	// Elected is told of a group that this node has begun to lead. It must not block. Optional.
-	Elected func(group uint32)
 	// Tails takes the events of groups that this node leads, for those who wait
 	// on other nodes. It must not block.
 	Tails func(group uint32, term uint64, events []stream.Event)
@@ -193,9 +188,6 @@ type Cluster struct {
 	Metadata func(ctx context.Context, node, key string, version uint64) (value []byte, now uint64, err error)
 	// Buckets has another node carry out operations on buckets. Only edges have it: they may not change metadata.
 	Buckets buckets.Service
-	// Deleted takes the events of this node's replicas, of groups that it leads or follows, of
-	// which some end a stream. It must not block. Optional.
-	Deleted func(events []stream.Event)
 	// Flushed is told that a replica may need objects which this node lacks,
 	// under a prefix. It must not block.
 	Flushed func(prefix string)
@@ -227,9 +219,6 @@ func (o Options) withDefaults() Options {
 	o.PieceBytes = cmp.Or(o.PieceBytes, store.PieceBytes)
 	if o.Publish == nil {
 		o.Publish = func([]stream.Event) {}
-	}
-	if o.Changed == nil {
-		o.Changed = func(stream.Name) {}
 	}
 	if o.Restored == nil {
 		o.Restored = func() {}

@@ -49,8 +49,7 @@ type proposer struct {
 	store      *objectStore
 	policy     *buckets.Policy
 	now        func() int64
-	changed    func(stream.Name) // Options.Changed
-	maxStreams int               // 0: no limit
+	maxStreams int // 0: no limit
 
 	creating atomic.Int64 // creations in progress
 	grace    atomic.Int64 // for how many milliseconds expired streams are kept at the moment
@@ -66,7 +65,6 @@ func (p *proposer) Propose(ctx context.Context, id uint32, c *stream.Command) (r
 		to := engine(g.Engine)
 		if g.Remote != nil {
 			to = g.Remote
-			defer p.changed(c.Name)
 		}
 		if r, err = p.proposeTo(ctx, g, to, c); err == nil && errors.Is(r.Err, stream.ErrMoved) {
 			err = r.Err

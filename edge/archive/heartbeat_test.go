@@ -80,7 +80,7 @@ func TestAReaderSeesWhatWasThereAMomentAgo(t *testing.T) {
 		history, said := make(map[stream.Name][]*lives), make(map[string]int)
 		for number := range 1000 {
 			if number%100 == 50 {
-				if _, err := n.Split(t.Context(), rng.Uint32N(uint32(3+number/100)), rng.IntN(4) == 0); err != nil && !errors.Is(err, routing.ErrFull) {
+				if _, err := n.Splitter().Split(t.Context(), rng.Uint32N(uint32(3+number/100)), rng.IntN(4) == 0); err != nil && !errors.Is(err, routing.ErrFull) {
 					t.Fatal(err)
 				}
 			}

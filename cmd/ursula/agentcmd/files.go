@@ -23,7 +23,8 @@ import (
 	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
 	"ursula/core/base/textfile"
-	"ursula/core/node"
+	"ursula/core/node/setup"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 )
 
@@ -163,7 +164,7 @@ var _ agent.Disk = disk{}
 
 // Describe implements agent.Disk.
 func (d disk) Describe() (agent.Directory, error) {
-	id, err := node.Inspect(vfs.OS{}, d.dir)
+	id, err := datadir.Inspect(vfs.OS{}, d.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return agent.Directory{}, nil
 	}
@@ -172,19 +173,19 @@ func (d disk) Describe() (agent.Directory, error) {
 
 // Claim implements agent.Disk.
 func (d disk) Claim() error {
-	return d.use(func(*node.Directory) error { return nil })
+	return d.use(func(*datadir.Directory) error { return nil })
 }
 
 // Bootstrap implements agent.Disk. It leaves what a node leaves that crashes after it has
 // decided to begin a cluster, and the next process goes on from there.
 func (d disk) Bootstrap(id agent.Identity, w agent.Wanted) error {
-	return d.use(func(dir *node.Directory) error {
+	return d.use(func(dir *datadir.Directory) error {
 		groups := dir.Identity().Groups
 		if groups == 0 {
 			groups, _ = strconv.Atoi(w.Serve["groups"]) // the process refuses what is no number
 		}
 		if groups == 0 {
-			groups = node.DefaultGroups()
+			groups = datadir.DefaultGroups()
 		}
 		members, err := memberlist.Open(dir, func(membership.List) {}, func(placement.Placement) {})
 		if err != nil {
@@ -208,8 +209,8 @@ func (d disk) Secret() string {
 }
 
 // use locks the directory, and leaves everything in it to its owner.
-func (d disk) use(do func(*node.Directory) error) error {
-	dir, err := node.Claim(node.DirectoryOptions{FS: vfs.OS{}, Dir: d.dir, NodeID: d.node, Engine: node.RaftWAL})
+func (d disk) use(do func(*datadir.Directory) error) error {
+	dir, err := datadir.Claim(datadir.Options{FS: vfs.OS{}, Dir: d.dir, NodeID: d.node, Engine: setup.RaftWAL})
 	if err != nil {
 		return err
 	}

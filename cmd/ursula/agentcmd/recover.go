@@ -17,7 +17,7 @@ import (
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/agent"
-	"ursula/core/node"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 )
 
@@ -87,7 +87,7 @@ func (f *recoverFlags) run(cmd *cobra.Command) error {
 		return r.Cancel(cmd.Context(), f.request.Without)
 	}
 	for _, dir := range f.also {
-		id, err := node.Inspect(vfs.OS{}, dir)
+		id, err := datadir.Inspect(vfs.OS{}, dir)
 		if err != nil {
 			return fmt.Errorf("--also %s: %w", dir, err)
 		}

@@ -31,7 +31,7 @@ func (s *Server) now() time.Time { return s.env.Now().Add(s.config.ClockOffset) 
 
 // isPublic reports whether reading the streams of a bucket takes no credential, as its settings say.
 func (s *Server) isPublic(bucket string) bool {
-	return s.opened.Load() && (s.edge == nil || !s.edge.CutOff()) && s.node.IsPublic(bucket)
+	return s.opened.Load() && (s.edge == nil || !s.edge.CutOff()) && s.node.BucketPolicy().IsPublic(bucket)
 }
 
 // adminSecret returns the secret with which operators change the cluster, or "" while there

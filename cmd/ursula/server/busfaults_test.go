@@ -16,7 +16,7 @@ func TestReadersWithoutAReplica(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			f := followOf(t, l, 2)
 			for _, s := range f.servers {
-				if !s.node.Has("v1/a") {
+				if !s.node.ReplicaSet().Has("v1/a") {
 					f.writeAt(s)
 					f.steps(2)
 					return

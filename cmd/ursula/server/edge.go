@@ -9,7 +9,7 @@ import (
 	"ursula/control/scrub"
 	"ursula/core/base/rpc"
 	"ursula/core/node"
-	"ursula/core/node/buckets/remote"
+	"ursula/core/node/buckets"
 	"ursula/edge/archive"
 	edgeserver "ursula/edge/server"
 	"ursula/infra/natsd"
@@ -47,15 +47,15 @@ func (s *Server) openEdge(ctx context.Context) error {
 	options.Cluster = &node.Cluster{
 		Calls: e.Links, Peers: e.View.IDs, Replicas: e.View.Replicas, Metadata: cluster.AskMetadata(e.Links),
 		Level: func() uint64 { return e.View.List().CommonLevel() },
-		Buckets: remote.NewClient(e.View.IDs, func(ctx context.Context, member string, payload []byte) ([]byte, error) {
+		Buckets: buckets.NewClient(e.View.IDs, func(ctx context.Context, member string, payload []byte) ([]byte, error) {
 			return e.Links.Call(ctx, member, rpc.Buckets, payload)
 		}),
 	}
 	if s.node, err = node.OpenEdge(options); err != nil {
 		return err
 	}
-	e.Go(s.node.FollowSlots)
-	e.Go(s.node.FollowSettings)
+	e.Go(s.node.Splitter().Follow)
+	e.Go(s.node.BucketPolicy().Follow)
 	if err := e.Start(edgeserver.Sources{Nodes: s.node, Archive: e.archive, Current: s.feed.Current}, s.fail); err != nil {
 		return err
 	}

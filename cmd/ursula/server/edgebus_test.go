@@ -53,7 +53,7 @@ func (c counted) PlanHere(ctx context.Context, group uint32, q *forward.Query) (
 func (f *edged) count() *atomic.Int64 {
 	reads := new(atomic.Int64)
 	for _, s := range f.servers {
-		cluster.ServeGroups(s.cluster.Links, forward.NewServer(s.node), forward.NewServer(counted{forward.ForEdges(s.node), reads}))
+		cluster.ServeGroups(s.cluster.Links, forward.NewServer(s.node.Peer()), forward.NewServer(counted{forward.ForEdges(s.node.Peer()), reads}))
 	}
 	return reads
 }

@@ -69,7 +69,7 @@ func (s *Server) runFeed(bus feed.Bus, nodes func() []string, sync compat.Sync) 
 	return func(ctx context.Context) {
 		s.feed.Run(ctx, feed.Cluster{
 			Self: s.config.Cluster.NodeID, Nodes: nodes, Groups: s.feedGroups, Bus: bus, Sync: sync,
-			Leaders: s.node, Has: s.node.Has, HasAll: s.node.HasAll,
+			Leaders: s.node, Has: s.node.ReplicaSet().Has, HasAll: s.node.ReplicaSet().HasAll,
 		})
 	}
 }
@@ -84,7 +84,7 @@ func syncOver(links *transport.Transport) compat.Sync {
 }
 
 func (s *Server) feedGroups() (groups []uint32) {
-	slots, _ := s.node.SlotsOf()
+	slots, _ := s.node.Splitter().Slots()
 	for group, count := range slots {
 		if count > 0 {
 			groups = append(groups, uint32(group))
@@ -94,7 +94,7 @@ func (s *Server) feedGroups() (groups []uint32) {
 }
 
 func (s *Server) feedReplicas() (replicas []feed.Replica) {
-	for _, engine := range s.node.Replicas() {
+	for _, engine := range s.node.Host().Replicas() {
 		r := feed.Replica{Group: engine.Group(), Leads: engine.Leads()}
 		r.Restored, r.Begun, r.Applied = engine.Published()
 		replicas = append(replicas, r)
@@ -104,7 +104,7 @@ func (s *Server) feedReplicas() (replicas []feed.Replica) {
 
 // succeeded implements node.Options.Succeeded: after a change of leader, a read may show more than the replica has published.
 func (s *Server) succeeded(of func(stream.Name) bool) {
-	s.feed.Wake(func(name stream.Name) bool { return s.node.Has(name) && of(name) })
+	s.feed.Wake(func(name stream.Name) bool { return s.node.ReplicaSet().Has(name) && of(name) })
 }
 
 // isTail implements httpapi.Options.IsTail.

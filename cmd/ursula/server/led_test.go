@@ -24,7 +24,7 @@ func (f *tailed) lead(successor running) {
 	id := successor.config.Cluster.NodeID
 	for successor.ledGroups() < successor.node.Groups() {
 		for _, s := range f.servers {
-			for _, e := range s.node.Replicas() {
+			for _, e := range s.node.Host().Replicas() {
 				if e.Leads() && s.Server != successor.Server {
 					_ = e.Transfer(f.t.Context(), id) // or another did
 				}
@@ -35,7 +35,7 @@ func (f *tailed) lead(successor running) {
 }
 
 func (s running) ledGroups() (count int) {
-	for _, e := range s.node.Replicas() {
+	for _, e := range s.node.Host().Replicas() {
 		if e.Leads() {
 			count++
 		}

@@ -19,6 +19,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/heartbeat"
 	"ursula/core/node"
+	"ursula/core/storage/datadir"
 	"ursula/core/stream"
 	"ursula/infra/natsd"
 )
@@ -92,7 +93,7 @@ type member struct {
 	env       Environment
 	config    config.Cluster
 	log       *slog.Logger
-	directory *node.Directory
+	directory *datadir.Directory
 	node      *node.Node
 
 	bus atomic.Pointer[natsd.Node] // nil until there is one
@@ -101,7 +102,7 @@ type member struct {
 // joinCluster waits until the data directory belongs to a cluster, and completes the node's options.
 func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	c := &s.config
-	o.Directory, err = node.Claim(node.DirectoryOptions{
+	o.Directory, err = datadir.Claim(datadir.Options{
 		FS: s.env.FS, Dir: c.Data, NodeID: c.Cluster.NodeID, Engine: c.Engine, Groups: c.Groups, Logger: s.log,
 	})
 	if err != nil {
@@ -109,7 +110,7 @@ func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	}
 	m := &member{env: s.env, config: c.Cluster, log: s.log, directory: o.Directory}
 	m.Member, err = cluster.Open(ctx, cluster.Options{
-		Directory: o.Directory, Address: c.Cluster.Listen, Peers: c.Cluster.Peers.Addresses(), Groups: cmp.Or(c.Groups, node.DefaultGroups()),
+		Directory: o.Directory, Address: c.Cluster.Listen, Peers: c.Cluster.Peers.Addresses(), Groups: cmp.Or(c.Groups, datadir.DefaultGroups()),
 		Listen: s.env.Listen, Dial: s.env.Dial, TLS: tlsFiles(c.Cluster.TLS),
 		Traits: s.traits, SharedStore: c.Cold.Store.Shared(), ReplaceAfter: c.Cluster.ReplaceAfter, EdgeKeys: []string{scrub.RecordKey},
 		Changed: m.setBusPeers, Step: s.state.At, Fail: s.fail, Tracer: s.telemetry.Tracer(), Log: s.log,

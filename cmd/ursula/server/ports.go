@@ -114,7 +114,7 @@ func (s *Server) protocolOptions() httpapi.Options {
 	if s.edge != nil {
 		o.Reader, o.Writer = s.edge.Reads, s.edge.Writer(s.node)
 		o.IsTail, o.PieceBytes, o.Present = s.isTail, edgeserver.PieceBytes, s.node
-		o.Access = s.edge.Policy(s.access, s.node.IsPublic)
+		o.Access = s.edge.Policy(s.access, s.node.BucketPolicy().IsPublic)
 	}
 	return o
 }
@@ -122,7 +122,7 @@ func (s *Server) protocolOptions() httpapi.Options {
 // controlHandler serves requests about subscriptions, or passes them to the node that drives them.
 func (s *Server) controlHandler() http.Handler {
 	hop := func(links *transport.Transport) *control.Hop {
-		return control.NewHop(s.node.LeaderOfHome, links.Dialer(rpc.ServiceControl), s.telemetry.Inject)
+		return control.NewHop(s.node.ReplicaSet().LeaderOfHome, links.Dialer(rpc.ServiceControl), s.telemetry.Inject)
 	}
 	if s.edge != nil {
 		return hop(s.edge.Links).OrAny(s.edge.Reachable)

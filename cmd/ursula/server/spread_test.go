@@ -30,7 +30,7 @@ func awaitReplicas(t *testing.T, nodes []running, want int) {
 	await(t, func() (bool, string) {
 		total := 0
 		for _, n := range nodes {
-			total += len(n.node.Replicas())
+			total += len(n.node.Host().Replicas())
 		}
 		return total == want, fmt.Sprintf("%d replicas, want %d", total, want)
 	})
@@ -189,7 +189,7 @@ func groupsOnSome(t *testing.T, store coldstore.Description) {
 	}
 	streamsEverywhere(t, "founded", nodes)
 
-	without := slices.IndexFunc(nodes, func(n running) bool { return n.node.Replica(0) == nil })
+	without := slices.IndexFunc(nodes, func(n running) bool { return n.node.Host().Replica(0) == nil })
 	if without < 0 {
 		t.Fatal("every node has group 0")
 	}
@@ -213,7 +213,7 @@ func groupsOnSome(t *testing.T, store coldstore.Description) {
 		}
 		return admin.Healthy(s)
 	})
-	if n := len(rest[6].node.Replicas()); n > 20 {
+	if n := len(rest[6].node.Host().Replicas()); n > 20 {
 		t.Errorf("the new node has %d of 29 groups", n)
 	}
 	streamsEverywhere(t, "joined", rest)

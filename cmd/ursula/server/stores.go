@@ -74,8 +74,9 @@ func (s *Server) startStores() (err error) {
 		learning.Go(func() { s.secret.Learn(ctx, n.ClusterMetadata(admin.RecordKey)) })
 		s.stopSecret = func() { cancel(); learning.Wait() }
 	}
-	s.stores.Start(stores.Node{Catalog: n, Leads: n.Leads, Groups: n.Groups, Identity: parts.Identity.Read})
-	s.startMonitor(&health.Node{Replicas: n, Leaders: n, Directory: n.Directory(), Audit: parts.Audit, Interval: s.config.Cold.Interval})
+	groups := n.ReplicaSet()
+	s.stores.Start(stores.Node{Catalog: node.Catalog{Groups: groups}, Leads: groups.Leads, Groups: n.Groups, Identity: parts.Identity.Read})
+	s.startMonitor(&health.Node{Replicas: n.Host(), Leaders: groups, Directory: n.Directory(), Audit: parts.Audit, Interval: s.config.Cold.Interval})
 	s.scrub = scrub.Start(scrubbing)
 
 	s.storeAdmin.scrub.Set(admin.NewScrub(s.scrub, s.secret.Get, s.log))

@@ -58,14 +58,14 @@ func TestSubscriptionsWakeForStreamsElsewhere(t *testing.T) {
 	url, woken := hook(t)
 	must(client.Create(t.Context(), "__ds/subscriptions/sub",
 		fmt.Appendf(nil, `{"type":"webhook","pattern":"some/*","streams":["one"],"webhook":{"url":%q}}`, url), wire.Type("application/json")))
-	driver, _ := nodes[0].node.LeaderOfHome("sub/sub")
+	driver, _ := nodes[0].node.ReplicaSet().LeaderOfHome("sub/sub")
 	paths, far := []string{"one"}, 0
 	for i := range 10 {
 		paths = append(paths, fmt.Sprintf("some/%d", i))
 	}
 	for _, s := range nodes {
 		for _, path := range paths {
-			if s.config.Cluster.NodeID == driver && !s.node.Has(stream.Name("v1/"+path)) {
+			if s.config.Cluster.NodeID == driver && !s.node.ReplicaSet().Has(stream.Name("v1/"+path)) {
 				far++
 			}
 		}

@@ -21,7 +21,7 @@ func (s *Server) openSubscriptions() error {
 		Limits: subscription.Limits{Deliveries: webhooksWithin(s.env.OpenFiles)},
 	}
 	if s.cluster != nil {
-		options.HandOver = cluster.HandOver(s.cluster.Links, s.node.LeaderOfHome)
+		options.HandOver = cluster.HandOver(s.cluster.Links, s.node.ReplicaSet().LeaderOfHome)
 	}
 	manager, err := subscription.Open(s.node.Metadata(), s.node.Streams(), options)
 	if err != nil {

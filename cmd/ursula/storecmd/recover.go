@@ -15,8 +15,8 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/stores"
-	"ursula/core/node"
 	"ursula/core/node/restore"
+	"ursula/core/storage/datadir"
 )
 
 // NewRecover returns `recover`.
@@ -134,7 +134,7 @@ type survivor struct {
 
 // openSurvivor opens a data directory. With localOnly it does not use former stores in S3.
 func (m Machine) openSurvivor(ctx context.Context, dir string, localOnly bool) (*survivor, error) {
-	opened, err := node.OpenSurvivor(m.FS, dir)
+	opened, err := datadir.OpenSurvivor(m.FS, dir)
 	if err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 	"ursula/core/stream"
 )
@@ -80,7 +81,7 @@ func epochOf(t *testing.T, d coldstore.Description) uint64 {
 func TestRecoverNeedsOnlyTheDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, dir, store := startWithStore(t)
-		if _, err := run(t, NewRecover(), "--data", dir); !errors.Is(err, node.ErrInUse) {
+		if _, err := run(t, NewRecover(), "--data", dir); !errors.Is(err, datadir.ErrInUse) {
 			t.Errorf("beside the node: %v", err)
 		}
 		if err := n.Close(); err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"ursula/core/base/rpc"
 
-	"ursula/core/node/buckets/remote"
+	"ursula/core/node/buckets"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
@@ -65,18 +65,18 @@ func (h *here) Streams(_ context.Context, prefix string, after stream.Name, limi
 }
 
 // operations calls each method, and returns what it has returned.
-func operations(ctx context.Context) map[string]func(b remote.Buckets) []any {
+func operations(ctx context.Context) map[string]func(b buckets.Service) []any {
 	results := func(all ...any) []any { return all }
-	return map[string]func(b remote.Buckets) []any{
-		"create":    func(b remote.Buckets) []any { return results(b.Create(ctx, "docs", namespace.Settings{TTL: 60})) },
-		"configure": func(b remote.Buckets) []any { return results(b.Configure(ctx, "docs", []byte(`{"max_bytes":null}`))) },
-		"get":       func(b remote.Buckets) []any { return results(b.Get(ctx, "docs")) },
-		"delete":    func(b remote.Buckets) []any { return results(b.Delete(ctx, "docs")) },
-		"list":      func(b remote.Buckets) []any { return results(b.List(ctx, "do")) },
-		"refresh":   func(b remote.Buckets) []any { return results(b.Refresh(ctx, nil)) },
-		"open":      func(b remote.Buckets) []any { return results(b.Open(ctx, "docs/a")) },
-		"usage":     func(b remote.Buckets) []any { return results(b.Usage(ctx, "docs")) },
-		"streams":   func(b remote.Buckets) []any { return results(b.Streams(ctx, "docs/a", "docs/a1", 3)) },
+	return map[string]func(b buckets.Service) []any{
+		"create":    func(b buckets.Service) []any { return results(b.Create(ctx, "docs", namespace.Settings{TTL: 60})) },
+		"configure": func(b buckets.Service) []any { return results(b.Configure(ctx, "docs", []byte(`{"max_bytes":null}`))) },
+		"get":       func(b buckets.Service) []any { return results(b.Get(ctx, "docs")) },
+		"delete":    func(b buckets.Service) []any { return results(b.Delete(ctx, "docs")) },
+		"list":      func(b buckets.Service) []any { return results(b.List(ctx, "do")) },
+		"refresh":   func(b buckets.Service) []any { return results(b.Refresh(ctx, nil)) },
+		"open":      func(b buckets.Service) []any { return results(b.Open(ctx, "docs/a")) },
+		"usage":     func(b buckets.Service) []any { return results(b.Usage(ctx, "docs")) },
+		"streams":   func(b buckets.Service) []any { return results(b.Streams(ctx, "docs/a", "docs/a1", 3)) },
 	}
 }
 
@@ -84,10 +84,10 @@ func operations(ctx context.Context) map[string]func(b remote.Buckets) []any {
 var errDown = errors.New("no leader at 10.0.0.1")
 
 // client asks these members, in turn.
-func client(members ...*here) *remote.Client {
+func client(members ...*here) *buckets.Client {
 	names := []string{"0", "1", "2"}[:len(members)]
-	return remote.NewClient(func() []string { return names }, func(ctx context.Context, member string, payload []byte) ([]byte, error) {
-		return remote.Answer(ctx, members[member[0]-'0'], payload)
+	return buckets.NewClient(func() []string { return names }, func(ctx context.Context, member string, payload []byte) ([]byte, error) {
+		return buckets.Answer(ctx, members[member[0]-'0'], payload)
 	})
 }
 
@@ -138,7 +138,7 @@ func TestAMemberThatFailsIsLeft(t *testing.T) {
 // An edge may be of another version, and cannot have a member list more than a client gets.
 func TestRequestsAreChecked(t *testing.T) {
 	for _, payload := range []string{"", "[]", `{"operation":"rename","bucket":"docs"}`} {
-		if answer, err := remote.Answer(t.Context(), &here{}, []byte(payload)); err == nil {
+		if answer, err := buckets.Answer(t.Context(), &here{}, []byte(payload)); err == nil {
 			t.Errorf("%s is answered %s", payload, answer)
 		}
 	}

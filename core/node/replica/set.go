@@ -225,15 +225,6 @@ func (s *Set) Leader(group uint32) (id string) {
 	return id
 }
 
-// KnownLeader returns the leader of a stream's group as far as this node knows without asking.
-func (s *Set) KnownLeader(name stream.Name) string {
-	g := s.At(s.CurrentGroup(name))
-	if g.Remote != nil {
-		return g.Remote.Known()
-	}
-	return s.Leader(g.ID)
-}
-
 // LeaderOfHome is Leader for the group of a home, and reports whether that is this node.
 func (s *Set) LeaderOfHome(home string) (id string, here bool) {
 	id = s.Leader(s.CurrentHome(home))

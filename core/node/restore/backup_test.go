@@ -36,7 +36,7 @@ func backUp(t *testing.T, n *node.Node, name string) {
 
 func split(t *testing.T, n *node.Node, group uint32, all bool) {
 	t.Helper()
-	if _, err := n.Split(t.Context(), group, all); err != nil {
+	if _, err := n.Splitter().Split(t.Context(), group, all); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -37,7 +37,7 @@ func TestTheBuiltInBucketKeepsItsSettingsAndUsage(t *testing.T) {
 		if got, err := n.Buckets().Usage(t.Context(), stream.DefaultBucket); err != nil || got != want {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
 		}
-		if err := create("v1/b"); !errors.Is(err, stream.ErrBucketFull) || !n.IsPublic(stream.DefaultBucket) {
+		if err := create("v1/b"); !errors.Is(err, stream.ErrBucketFull) || !n.BucketPolicy().IsPublic(stream.DefaultBucket) {
 			t.Errorf("a stream too many gets %v, or the bucket is not public", err)
 		}
 	})

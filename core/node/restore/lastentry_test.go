@@ -9,6 +9,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
 	"ursula/core/node/restore"
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 )
 
@@ -17,7 +18,7 @@ import (
 func asMember(t *testing.T, disk *faultfs.FS) *faultfs.FS {
 	t.Helper()
 	disk = disk.KillClone()
-	d, err := node.Claim(node.DirectoryOptions{FS: disk, Dir: "data", NodeID: node.DefaultNodeID, Engine: node.RaftWAL})
+	d, err := datadir.Claim(datadir.Options{FS: disk, Dir: "data", NodeID: node.DefaultNodeID, Engine: node.RaftWAL})
 	if err != nil {
 		t.Fatal(err)
 	}

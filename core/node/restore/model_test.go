@@ -190,7 +190,7 @@ func (l *life) delete() {
 
 // split splits one of the groups that there are, or may be.
 func (l *life) split() {
-	_, err := l.node.Split(l.t.Context(), l.random.Uint32N(uint32(3+l.splits)), l.random.IntN(4) == 0)
+	_, err := l.node.Splitter().Split(l.t.Context(), l.random.Uint32N(uint32(3+l.splits)), l.random.IntN(4) == 0)
 	switch {
 	case err == nil:
 		l.splits++

@@ -224,7 +224,7 @@ func TestAGroupSplitsDuringAVerification(t *testing.T) {
 			fill(t, n)
 			time.Sleep(time.Minute)
 			split := func() {
-				if _, err := n.Split(t.Context(), 2, false); err != nil {
+				if _, err := n.Splitter().Split(t.Context(), 2, false); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(time.Minute)
