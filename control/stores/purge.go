@@ -1,17 +1,22 @@
 package stores
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 	"time"
 
 	"ursula/control/admin"
 	"ursula/control/stores/moving"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
+	"ursula/core/storage/vfs"
 )
 
 // purgeSlice is how long one admin request deletes objects.
@@ -94,8 +99,30 @@ func (m *Manager) Purge(ctx context.Context, r admin.PurgeRequest) (done admin.P
 	if done.Deleted, done.Left, err = purge.Run(ctx, m.node.Catalog); err != nil || done.Left > 0 {
 		return done, err
 	}
+	if !k.Shared() { // or a power loss would bring back objects of a store that is forgotten
+		dir := cmp.Or(strings.TrimPrefix(k.URL, "dir:"), filepath.Join(m.options.Data, localDir))
+		if err := syncTree(m.options.FS, dir); err != nil {
+			return done, fmt.Errorf("purge %s: %w", k.Name(), err)
+		}
+	}
 	m.options.Log.Info("purged a former store", "store", k.Name())
 	return done, m.History.Forget(k.URL)
+}
+
+// syncTree makes the deletions in a directory and in all below it durable.
+func syncTree(files vfs.FS, dir string) error {
+	names, err := files.List(dir)
+	if errors.Is(err, syscall.ENOTDIR) || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := syncTree(files, filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return files.SyncDir(dir)
 }
 
 // purgeable returns the kept store with a name.
