@@ -39,13 +39,14 @@ type Cluster struct {
 	injecting atomic.Bool    // InjectFaults runs
 	running   sync.WaitGroup // the processes
 
-	mu       sync.Mutex
-	random   *rand.Rand // for latencies
-	servers  []*Server
-	added    int
-	counts   map[string]int
-	failures []error
-	checks   []func() error
+	mu        sync.Mutex
+	random    *rand.Rand // for latencies
+	servers   []*Server
+	added     int
+	counts    map[string]int
+	failures  []error
+	fullDisks [][2]time.Time // from when to when
+	checks    []func() error
 }
 
 func newCluster(p Plan, dir string, log, schedule io.Writer) *Cluster {

@@ -93,6 +93,23 @@ func (c *Cluster) InjectFaults(ctx context.Context, notify func(healthy bool)) {
 	}
 }
 
+// firstStartFault names the fault of startRoughly.
+const firstStartFault = "power loss during the first start"
+
+// startRoughly is Start for a new cluster, with a power loss of one node meanwhile.
+func (c *Cluster) startRoughly(ctx context.Context) error {
+	r := c.Plan.Rand("first start")
+	in := &incident{fault: fault{name: firstStartFault}, cluster: c, random: r, length: between(r, time.Millisecond, 10*time.Second), notify: func(bool) {}}
+	for _, s := range c.Servers() {
+		s.Start()
+	}
+	if in.withTraps(in.reserve(1, c.Nodes()), pick(r, nil, inFile("node.json")), pick(r, 4, 60), func() {}) {
+		c.Count(faultPrefix+firstStartFault, 1)
+	}
+	in.finish()
+	return c.Start(ctx)
+}
+
 // Quiet waits for the end of the present episode of faults, and holds off the next one until
 // resume is called. Do not call it while you have a server reserved and stopped that the
 // others need in order to become ready.
@@ -282,6 +299,9 @@ func (in *incident) fillDisk(s *Server) bool {
 	in.cluster.Logf("%s has %d bytes free", s, free)
 	before, served := d.Faults(), s.last().serves()
 	d.SetFree(free)
+	in.cluster.mu.Lock()
+	in.cluster.fullDisks = append(in.cluster.fullDisks, [2]time.Time{time.Now(), time.Now().Add(in.length)})
+	in.cluster.mu.Unlock()
 	time.Sleep(in.length)
 	d.SetFree(-1)
 	if served && !s.Running() { // a start may fail
@@ -385,7 +405,7 @@ func (in *incident) resetConnections() (found bool) {
 // onStore returns a fault of all or some requests, of all servers or of one.
 func onStore(f StoreFault) func(*incident) bool {
 	return func(in *incident) (hit bool) {
-		only, share := pick(in.random, nil, pick(in.random, in.cluster.Servers()...)), pick(in.random, 1, 0.3)
+		only, share := pick(in.random, nil, nil, pick(in.random, in.cluster.Servers()...)), pick(in.random, 1, 0.3)
 		in.cluster.Logf("%s: %.0f%% of the requests of %v (nil: of all servers)", in.name, 100*share, only)
 		remove := in.cluster.AddStoreFault(func(r StoreRequest) StoreFault {
 			if only != nil && r.Server != only || in.random.Float64() > share {

@@ -137,6 +137,9 @@ func (l *load) run(op *operator) {
 // record counts the clients' successes, and registers the check of their history.
 func (l *load) record() {
 	c := l.cluster
+	for _, full := range c.fullDisks {
+		l.DiskFull(full[0], full[1].Add(3*time.Second))
+	}
 	for kind, n := range l.Done() {
 		c.Count(donePrefix+kind, n)
 	}
