@@ -2,6 +2,8 @@ package wire
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"net/http"
 )
@@ -58,4 +60,10 @@ func (c *Client) ReadAll(ctx context.Context, stream string) (Reply, error) {
 		}
 		offset = page.Next()
 	}
+}
+
+// Digest is what HEAD has to say in Stream-Digest of these bytes.
+func Digest(content []byte) string {
+	sum := sha256.Sum256(content)
+	return "sha-256=:" + base64.StdEncoding.EncodeToString(sum[:]) + ":"
 }

@@ -5,16 +5,16 @@ import (
 	"testing"
 
 	"ursula/control/admin"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 func TestBills(t *testing.T) {
-	s := admin.Status{Status: place.Status{Members: []place.MemberStatus{{ID: "1"}, {ID: "2"}}}}
+	s := admin.Status{Status: placement.Status{Members: []placement.MemberStatus{{ID: "1"}, {ID: "2"}}}}
 	var out strings.Builder
 	if err := printBills(&out, s); err != nil || out.String() != "" {
 		t.Errorf("%v, printed %q without a bill", err, out.String())
 	}
-	s.Members[1].Bill = place.Bill{Gets: 12345, Stats: 6, Puts: 789, Deletes: 1, Lists: 16, Dollars: 0.00896}
+	s.Members[1].Bill = placement.Bill{Gets: 12345, Stats: 6, Puts: 789, Deletes: 1, Lists: 16, Dollars: 0.00896}
 	const want = `
 REQUESTS TO S3 SINCE THE START
 NODE  PUT  LIST  GET    STAT  DELETE  COST

@@ -16,7 +16,7 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
 	"ursula/control/admin/admintest"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // node is a node's admin port. When it is stopped, its supervisor starts it again.
@@ -238,10 +238,10 @@ func TestASixthNodeNeedsAStore(t *testing.T) {
 func TestTheStatusOfALargeClusterIsShort(t *testing.T) {
 	s := admin.Status{}
 	for i := range 50 {
-		s.Members = append(s.Members, place.MemberStatus{ID: strconv.Itoa(i), Zone: "a", Bill: place.Bill{Puts: 1}})
+		s.Members = append(s.Members, placement.MemberStatus{ID: strconv.Itoa(i), Zone: "a", Bill: placement.Bill{Puts: 1}})
 	}
 	for i := range 1000 {
-		s.Groups = append(s.Groups, place.GroupStatus{ID: uint32(i), Voters: []string{"1"}, Nodes: []string{"2"}})
+		s.Groups = append(s.Groups, placement.GroupStatus{ID: uint32(i), Voters: []string{"1"}, Nodes: []string{"2"}})
 		s.Moves = append(s.Moves, "a move")
 	}
 	var short, all strings.Builder
@@ -257,11 +257,11 @@ func TestTheStatusOfALargeClusterIsShort(t *testing.T) {
 }
 
 func TestTheNoteTellsEverything(t *testing.T) {
-	for want, m := range map[string]place.MemberStatus{
+	for want, m := range map[string]placement.MemberStatus{
 		"-":                                 {Disk: "d"},
 		"has not come yet":                  {},
-		"lacks 7 cold objects":              {Disk: "d", Cold: place.Cold{Missing: 7}},
-		"full; no member has 1 cold object": {Disk: "d", Unfit: "full", Cold: place.Cold{Missing: 1, Lost: 1}},
+		"lacks 7 cold objects":              {Disk: "d", Cold: placement.Cold{Missing: 7}},
+		"full; no member has 1 cold object": {Disk: "d", Unfit: "full", Cold: placement.Cold{Missing: 1, Lost: 1}},
 	} {
 		if got := note(m); got != want {
 			t.Errorf("%+v: %q, want %q", m, got, want)

@@ -9,17 +9,17 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin/admintest"
 	"ursula/control/membership"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 )
 
 // threeOfThree is a cluster in which every member has every group, and that can grow.
-func threeOfThree(groups int) place.Status {
-	s := place.Status{PerGroup: 3}
+func threeOfThree(groups int) placement.Status {
+	s := placement.Status{PerGroup: 3}
 	for i, zone := range []string{"a", "b", "c"} {
-		s.Members = append(s.Members, place.MemberStatus{ID: fmt.Sprint(i + 1), Zone: zone, State: membership.Active, Reachable: true})
+		s.Members = append(s.Members, placement.MemberStatus{ID: fmt.Sprint(i + 1), Zone: zone, State: membership.Active, Reachable: true})
 	}
 	for g := range groups {
-		s.Groups = append(s.Groups, place.GroupStatus{
+		s.Groups = append(s.Groups, placement.GroupStatus{
 			ID: uint32(g), Leader: "1", Voters: []string{"1", "2", "3"}, Settled: true, Bytes: 1 << 30, Streams: 10, Appends: 2,
 		})
 	}

@@ -14,7 +14,7 @@ import (
 
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 	"ursula/control/rollout"
 	"ursula/core/base/quantity"
 )
@@ -96,7 +96,7 @@ const most = 20
 
 func printMembers(w io.Writer, s admin.Status) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	zones := slices.ContainsFunc(s.Members, func(m place.MemberStatus) bool { return m.Zone != "" })
+	zones := slices.ContainsFunc(s.Members, func(m placement.MemberStatus) bool { return m.Zone != "" })
 	zone := func(text string) string {
 		if !zones {
 			return ""
@@ -119,7 +119,7 @@ func printMembers(w io.Writer, s admin.Status) error {
 	return table.Flush()
 }
 
-func note(m place.MemberStatus) string {
+func note(m placement.MemberStatus) string {
 	var notes []string
 	switch {
 	case m.Unfit != "":
@@ -131,7 +131,7 @@ func note(m place.MemberStatus) string {
 	case m.Gone && m.Votes == 0:
 		notes = append(notes, "others have its groups")
 	}
-	if store := m.Health.Store; store == place.StoreFailing || store == place.StoreRecovering {
+	if store := m.Health.Store; store == placement.StoreFailing || store == placement.StoreRecovering {
 		notes = append(notes, "object store "+string(store))
 	}
 	if cold := m.Cold.String(); cold != "" && !m.LockedOut() {
@@ -212,11 +212,11 @@ func printBills(w io.Writer, s admin.Status) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	listed, members := false, s.Members
 	if len(members) > most {
-		members = []place.MemberStatus{{ID: "all", Bill: total(members)}}
+		members = []placement.MemberStatus{{ID: "all", Bill: total(members)}}
 	}
 	for _, m := range members {
 		b := m.Bill
-		if b == (place.Bill{}) {
+		if b == (placement.Bill{}) {
 			continue
 		}
 		if !listed {
@@ -228,7 +228,7 @@ func printBills(w io.Writer, s admin.Status) error {
 	return table.Flush()
 }
 
-func total(members []place.MemberStatus) (sum place.Bill) {
+func total(members []placement.MemberStatus) (sum placement.Bill) {
 	for _, m := range members {
 		sum.Gets += m.Bill.Gets
 		sum.Stats += m.Bill.Stats

@@ -11,7 +11,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
-	"ursula/control/placement/place"
+	"ursula/control/placement"
 	"ursula/control/stores"
 	"ursula/integration/harness"
 )
@@ -111,7 +111,7 @@ func TestMembersInS3BringEachOtherNothing(t *testing.T) {
 	all.appendTo(t, clientOf(servers[0]))
 	all.checkOn(t, "in S3", servers)
 	for i, s := range servers {
-		if cold := s.stores.Peers.Report(); cold != (place.Cold{Store: inS3.URL}) {
+		if cold := s.stores.Peers.Report(); cold != (placement.Cold{Store: inS3.URL}) {
 			t.Errorf("node %d says %+v", i+1, cold)
 		}
 		if others := s.stores.Peers.Holders("g00000/0000000100000000.cold"); others != nil {

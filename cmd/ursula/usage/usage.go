@@ -4,6 +4,8 @@ package usage
 
 import (
 	"fmt"
+	"net/url"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -44,4 +46,42 @@ func Group(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	}
 	cmd.AddCommand(subcommands...)
 	return cmd
+}
+
+// Warn prints a line about input that the command accepts but that may not do what the user expects.
+func Warn(cmd *cobra.Command, format string, args ...any) {
+	fmt.Fprintf(cmd.ErrOrStderr(), "ursula: "+format+"\n", args...)
+}
+
+// NoEffect warns about each of the named flags that the command line has. The reason completes
+// "--flag has no effect". Use it where ignoring a flag is harmless, so that scripts keep working.
+func NoEffect(cmd *cobra.Command, reason string, names ...string) {
+	for _, name := range names {
+		if cmd.Flags().Changed(name) {
+			Warn(cmd, "--%s has no effect %s", name, reason)
+		}
+	}
+}
+
+// WarnEmpty warns about each of the named flags that has been given an empty value. That is usually
+// an unset shell variable, and the command then acts as if the flag were absent.
+func WarnEmpty(cmd *cobra.Command, names ...string) {
+	for _, name := range names {
+		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed && flag.Value.String() == "" {
+			Warn(cmd, "--%s is empty, which counts as leaving it out", name)
+		}
+	}
+}
+
+// BaseURL refuses a query or fragment in the value of a flag that names a server. The error does
+// not repeat them, because they may contain a token.
+func BaseURL(flag, rawURL string) error {
+	if i := strings.IndexAny(rawURL, "?#"); i >= 0 {
+		base := rawURL[:i]
+		if u, err := url.Parse(base); err == nil {
+			base = u.Redacted()
+		}
+		return Errorf("--%s names a server and takes no query or fragment: use %s", flag, base)
+	}
+	return nil
 }

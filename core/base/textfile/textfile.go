@@ -18,6 +18,8 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -62,4 +64,86 @@ func hasASCIILine(raw []byte) bool {
 	isLine := bytes.Contains(tail, []byte("\n")) || bytes.HasPrefix(tail, []byte("# "))
 	between := regexp.MustCompile(`\n[ -~]*[a-z]{3}[ -~]{12,}\r?\n`) // kana are ASCII bytes too, but every second one is '0'
 	return len(tail) >= 4 && isLine && utf8.Valid(tail) || between.Match(raw)
+}
+
+// EncodeLike encodes text, which is UTF-8 with LF, so that it can be appended to a file with the contents existing:
+// in the encoding of that file, and with its line endings.
+func EncodeLike(existing, text []byte) []byte {
+	order := detect(existing)
+	encode := func(s []byte) []byte {
+		if order == nil {
+			return s
+		}
+		units := utf16.Encode(bytes.Runes(s))
+		raw := make([]byte, 2*len(units))
+		for i, unit := range units {
+			order.PutUint16(raw[2*i:], unit)
+		}
+		return raw
+	}
+	lf, cr, crlf := []byte("\n"), []byte("\r"), []byte("\r\n")
+	switch {
+	case bytes.Contains(existing, encode(crlf)):
+		text = bytes.ReplaceAll(text, lf, crlf)
+	case bytes.Contains(existing, encode(cr)) && !bytes.Contains(existing, encode(lf)):
+		text = bytes.ReplaceAll(text, lf, cr)
+	}
+	return encode(text)
+}
+
+// Hint returns an addition to the message of a syntax error at a line and byte column of decoded text, both counted
+// from 1. It names what an editor does not show there, such as a no-break space from a web page. It is usually empty.
+func Hint(text []byte, line, column int) string {
+	lines := bytes.Split(text, []byte("\n"))
+	if line < 1 || line > len(lines) || column < 1 || column > len(lines[line-1]) {
+		return ""
+	}
+	switch c, size := utf8.DecodeRune(lines[line-1][column-1:]); {
+	case c == utf8.RuneError && size == 1:
+		return " (the text is not UTF-8 here; save the file as UTF-8)"
+	case c >= utf8.RuneSelf:
+		return fmt.Sprintf(" (column %d has the character %#U; use plain spaces and quotes)", column, c)
+	}
+	return ""
+}
+
+// DecodeSecrets is Decode for files whose lines may be random bytes. It decodes only what is unmistakably text, in
+// UTF-16 or with CR line endings, and returns everything else unchanged. Pass each line of the result to TrimLine.
+func DecodeSecrets(raw []byte) ([]byte, error) {
+	text, err := Decode(raw)
+	unprintable := func(c rune) bool { return !unicode.IsPrint(c) && !unicode.IsSpace(c) }
+	if hasUTF16Word(raw) || err == nil && detect(raw) != nil && bytes.Contains(text, []byte("\n")) && !bytes.ContainsFunc(text, unprintable) {
+		return text, err
+	}
+	if err == nil && !bytes.Contains(raw, []byte("\n")) && utf8.Valid(raw) && !bytes.ContainsFunc(text, unprintable) {
+		return bytes.ReplaceAll(raw, []byte("\r"), []byte("\n")), nil
+	}
+	return raw, nil
+}
+
+// hasUTF16Word reports whether raw contains eight ASCII characters in UTF-16. In random bytes, the chance of that
+// is below 2^-64 at each position.
+func hasUTF16Word(raw []byte) bool {
+	var runs [2]int // for even and odd positions
+	for i := range len(raw) - 1 {
+		if runs[i%2]++; raw[i] < ' ' || raw[i] > '~' || raw[i+1] != 0 {
+			runs[i%2] = 0
+		}
+		if runs[i%2] == 8 {
+			return true
+		}
+	}
+	return false
+}
+
+// TrimLine removes the white space around a line, and the BOMs before it. That includes a BOM that a program has read
+// as Windows-1252 and saved again.
+func TrimLine(line []byte) []byte {
+	for {
+		before := len(line)
+		line = bytes.TrimPrefix(bytes.TrimPrefix(bytes.TrimSpace(line), []byte(bom)), []byte("ï»¿"))
+		if len(line) == before {
+			return line
+		}
+	}
 }
