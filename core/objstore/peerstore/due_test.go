@@ -50,3 +50,15 @@ func TestWithoutPushesThereIsNothingToWaitFor(t *testing.T) {
 		}
 	})
 }
+
+// A split or a move gives a node a group that it did not have when the mirror was created.
+func TestALaterGroupLeavesTheMirrorWhole(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, c *cluster) {
+		c.run()
+		c.mirror.Kick("later/")
+		after(peerstore.DefaultSettle)
+		if got := c.mirror.Stats(); got.Due != 0 || !got.Whole() {
+			t.Errorf("%+v", got)
+		}
+	})
+}

@@ -80,9 +80,8 @@ func (m *Mirror) lookAtGroup(ctx context.Context, prefix string, list bool) erro
 
 // keep remembers a look that is complete.
 func (m *Mirror) keep(prefix string, old, fresh *holding) {
-	if m.groups[prefix] == nil {
-		m.count.unseen.Add(-1)
-	}
+	delete(m.unseen, prefix)
+	m.count.unseen.Store(int64(len(m.unseen)))
 	m.groups[prefix] = fresh
 	m.count.missing.Add(int64(len(fresh.missing) - len(old.missing)))
 	m.count.lost.Add(fresh.lost() - old.lost())

@@ -61,6 +61,7 @@ type Mirror struct {
 
 	// The rest belongs to Run's goroutine.
 	groups map[string]*holding // by prefix
+	unseen map[string]bool     // the prefixes that existed at the start and have not been checked
 	queue  queue
 	flying int       // fetches under way
 	lookAt time.Time // zero when nothing is dirty
@@ -78,9 +79,12 @@ func NewMirror(o MirrorOptions) *Mirror {
 	m := &Mirror{
 		options: o, sources: sources{peers: o.Peers}, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
 		kick: make(chan struct{}, 1), retry: make(chan struct{}, 1), landed: make(chan landing, maxFetches),
-		dirty: make(map[string]bool), groups: make(map[string]*holding),
+		dirty: make(map[string]bool), groups: make(map[string]*holding), unseen: make(map[string]bool),
 	}
-	m.count.unseen.Store(int64(len(o.Catalog.Prefixes())))
+	for _, prefix := range o.Catalog.Prefixes() {
+		m.unseen[prefix] = true
+	}
+	m.count.unseen.Store(int64(len(m.unseen)))
 	return m
 }
 
