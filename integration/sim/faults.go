@@ -271,9 +271,21 @@ func (in *incident) crashAtVote() bool {
 	})
 }
 
-// crashAtSnapshot stops a node, which makes it take snapshots, and cuts its power meanwhile.
+// crashAtSnapshot leaves a node little space, which makes it take snapshots, and cuts its power meanwhile.
 func (in *incident) crashAtSnapshot(s *Server) bool {
-	return in.withTraps([]*Server{s}, inFile("/groups/"), 12, s.Stop)
+	defer in.limitSpace(s, in.cluster.Plan.Config.SegmentBytes, trapWait)()
+	return in.withTraps([]*Server{s}, inFile("/groups/"), 8, func() {})
+}
+
+// limitSpace leaves a server so many free bytes until lift is called, after about length.
+func (in *incident) limitSpace(s *Server, free int64, length time.Duration) (lift func()) {
+	c, d := in.cluster, s.last().disk
+	c.Logf("%s has %d bytes free", s, free)
+	d.SetFree(free)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.fullDisks = append(c.fullDisks, [2]time.Time{time.Now(), time.Now().Add(length)})
+	return func() { d.SetFree(-1) }
 }
 
 // crashInRecovery cuts the power of a node, and again while it starts.
@@ -295,15 +307,11 @@ func (in *incident) slowDisk(s *Server) bool {
 }
 
 func (in *incident) fillDisk(s *Server) bool {
-	d, free := s.last().disk, pick[int64](in.random, 0, 0, 8<<10, 100<<10)
-	in.cluster.Logf("%s has %d bytes free", s, free)
+	d := s.last().disk
 	before, served := d.Faults(), s.last().serves()
-	d.SetFree(free)
-	in.cluster.mu.Lock()
-	in.cluster.fullDisks = append(in.cluster.fullDisks, [2]time.Time{time.Now(), time.Now().Add(in.length)})
-	in.cluster.mu.Unlock()
+	lift := in.limitSpace(s, pick[int64](in.random, 0, 0, 8<<10, 100<<10), in.length)
 	time.Sleep(in.length)
-	d.SetFree(-1)
+	lift()
 	if served && !s.Running() { // a start may fail
 		in.cluster.Fail(fmt.Errorf("%s exited on a full disk: %w", s, s.Err()))
 	}
