@@ -130,6 +130,22 @@ func (h *history) loseNodesWhileGroupsSplit() {
 	h.verifyIntact()
 }
 
+// TestABackupIsRestoredTwice lets two histories continue from one state. They must not share offsets or ETags.
+func TestABackupIsRestoredTwice(t *testing.T) {
+	t.Parallel()
+	s := shape{1, true}
+	simulate(t, s, s.plan(*firstSeed), func(h *history) {
+		h.createBackup()
+		for range 2 {
+			h.stopAll()
+			h.takeDisks()
+			h.restore(h.backups[0].has, "--backup", h.backups[0].name)
+			h.work(60)
+			h.verifyIntact()
+		}
+	})
+}
+
 // What must happen in the fixed histories for their checks to mean anything.
 const (
 	histories      = "completed histories"
