@@ -7,20 +7,14 @@ package oteltest
 
 import (
 	"compress/gzip"
-	"encoding/hex"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 
-	collector "go.opentelemetry.io/proto/otlp/collector/metrics/v1"
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
-	common "go.opentelemetry.io/proto/otlp/common/v1"
-	metrics "go.opentelemetry.io/proto/otlp/metrics/v1"
-	spans "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -194,88 +188,4 @@ func (c *Collector) keepSpans(body []byte) error {
 func (c *Collector) tell() {
 	close(c.changed)
 	c.changed = make(chan struct{})
-}
-
-// Span is one span, with what it is made of as text.
-type Span struct {
-	Trace, ID, Parent string // in hexadecimal; Parent is empty for a root
-	Name, Kind        string
-	Service, Instance string
-	State             string // tracestate
-	Failed            bool
-	Began, Ended      uint64 // Unix nanoseconds
-	Attributes        map[string]string
-	Links             []string // ids of spans
-}
-
-func read(s *spans.Span, about map[string]string) Span {
-	return Span{
-		Trace: hex.EncodeToString(s.TraceId), ID: hex.EncodeToString(s.SpanId), Parent: hex.EncodeToString(s.ParentSpanId),
-		Name: s.Name, Kind: s.Kind.String(), State: s.TraceState,
-		Service: about["service.name"], Instance: about["service.instance.id"],
-		Failed: s.Status.GetCode() == spans.Status_STATUS_CODE_ERROR,
-		Began:  s.StartTimeUnixNano, Ended: s.EndTimeUnixNano,
-		Attributes: texts(s.Attributes), Links: ids(s.Links),
-	}
-}
-
-func ids(links []*spans.Span_Link) (all []string) {
-	for _, l := range links {
-		all = append(all, hex.EncodeToString(l.SpanId))
-	}
-	return all
-}
-
-// texts are attributes as text.
-func texts(attributes []*common.KeyValue) map[string]string {
-	said := make(map[string]string, len(attributes))
-	for _, a := range attributes {
-		switch v := a.Value.Value.(type) {
-		case *common.AnyValue_StringValue:
-			said[a.Key] = v.StringValue
-		case *common.AnyValue_IntValue:
-			said[a.Key] = strconv.FormatInt(v.IntValue, 10)
-		}
-	}
-	return said
-}
-
-// Metric is one figure of a report.
-type Metric struct {
-	Name, Unit        string
-	Service, Instance string
-	Attributes        map[string]string
-	Value             float64 // the number of measurements, of a histogram
-}
-
-func (c *Collector) keepMetrics(body []byte) error {
-	var sent collector.ExportMetricsServiceRequest
-	if err := proto.Unmarshal(body, &sent); err != nil {
-		return err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, resource := range sent.ResourceMetrics {
-		about := texts(resource.Resource.GetAttributes())
-		for _, scope := range resource.ScopeMetrics {
-			for _, m := range scope.Metrics {
-				c.metrics = append(c.metrics, figures(m, about)...)
-			}
-		}
-	}
-	c.tell()
-	return nil
-}
-
-func figures(m *metrics.Metric, about map[string]string) (all []Metric) {
-	one := Metric{Name: m.Name, Unit: m.Unit, Service: about["service.name"], Instance: about["service.instance.id"]}
-	for _, p := range append(m.GetSum().GetDataPoints(), m.GetGauge().GetDataPoints()...) {
-		one.Attributes, one.Value = texts(p.Attributes), p.GetAsDouble()+float64(p.GetAsInt())
-		all = append(all, one)
-	}
-	for _, p := range m.GetHistogram().GetDataPoints() {
-		one.Attributes, one.Value = texts(p.Attributes), float64(p.Count)
-		all = append(all, one)
-	}
-	return all
 }
