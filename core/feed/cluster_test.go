@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,7 +80,7 @@ func (w *world) restart(i int) {
 	n.serve = n.feed.Serve(feed.Node{ID: fmt.Sprint(i), Send: w.hint, Replicas: func() (all []feed.Replica) {
 		w.do(func() {
 			for g, r := range n.replicas {
-				all = append(all, feed.Replica{Group: g, Leads: w.leaders[g] == i, Restored: r.Restored, Begun: r.Applied, Applied: r.Applied})
+				all = append(all, feed.Replica{Group: g, Leads: w.leaders[g] == i, Restored: r.Restored, Begun: max(r.Begun, r.Applied), Applied: r.Applied})
 			}
 		})
 		return all
@@ -457,6 +458,87 @@ func TestALogThatGoesBackIsAGap(t *testing.T) {
 			w.logs[0], w.streams = nil, map[stream.Name]stream.Event{}
 			for i := range w.nodes {
 				w.restart(i)
+			}
+		})
+		pass(time.Second)
+		w.check(m)
+	})
+}
+
+// The sessions are open before the restarted nodes have elected a leader.
+func TestALogThatGoesBackIsAGapAfterALateElection(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		m := w.mirror("b/", 100, 0)
+		w.do(func() { w.change("b/0", 0) })
+		pass(time.Second)
+		w.do(func() {
+			w.logs[0], w.streams, w.leaders[0] = nil, map[stream.Name]stream.Event{}, -1
+			for i := range w.nodes {
+				w.restart(i)
+			}
+		})
+		pass(time.Second)
+		w.do(func() { w.elect(0, 0) })
+		pass(time.Second)
+		w.check(m)
+	})
+}
+
+// A session begins while the leader applies an entry, and is lost before it has reported that entry.
+func TestAnEntryInProgressDoesNotCountAsReported(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.do(func() { w.noBus, w.nodes[0].replicas[0].Begun = true, 1 })
+		m := w.mirror("b/", 100, 0)
+		pass(time.Second)
+		w.do(func() {
+			w.change("b/0", 0)
+			w.restart(0)
+		})
+		pass(time.Second)
+		w.check(m)
+	})
+}
+
+func TestANodeSyncsOnlyWhileItLacksAReplica(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		var hasAll atomic.Bool
+		hasAll.Store(true)
+		node, queue := feed.New(feed.Options{}), feed.NewQueue(10)
+		defer run(w.t, node, feed.Cluster{
+			Self: "edge", Nodes: func() []string { return []string{"0", "1", "2"} }, Leaders: w, Bus: new(interests), Sync: w.sync,
+			Groups: w.groups, Has: func(stream.Name) bool { return false }, HasAll: hasAll.Load,
+		})()
+		node.Follow(queue).Add(feed.Prefix("b/"))
+		expect := func(when string, change func(), wantCalls bool, wantChanges int, wantGap bool) {
+			t.Helper()
+			calls, _ := w.traffic(change)
+			if changes, gap := queue.Take(); (calls > 0) != wantCalls || len(changes) != wantChanges || gap != wantGap {
+				t.Errorf("%s: %d calls, changes %v, gap %v", when, calls, changes, gap)
+			}
+		}
+		expect("with all replicas", func() {}, false, 0, false)
+		expect("a snapshot without syncs", node.Restored, false, 0, true)
+		expect("a replica is dropped", func() { hasAll.Store(false) }, true, 0, true)
+		expect("a change elsewhere", func() { w.change("b/0", 0) }, true, 1, false)
+		expect("a snapshot with syncs", node.Restored, true, 0, false)
+		hasAll.Store(true)
+		pass(time.Second)
+		expect("the replica is back", func() {}, false, 0, true)
+	})
+}
+
+func TestManyChangesShareSyncs(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		m := w.mirror("b/", 10_000, 0)
+		pass(time.Second)
+		w.do(func() { w.calls = 0 })
+		for i := range 1000 {
+			w.do(func() { w.change(stream.Name(fmt.Sprint("b/", 2*i)), 0) })
+			pass(time.Millisecond)
+		}
+		w.do(func() {
+			if most := 41 + 2*5; w.calls > most { // the leader's node is nudged, the others are not
+				t.Errorf("%d calls, want at most %d", w.calls, most)
 			}
 		})
 		pass(time.Second)

@@ -56,6 +56,7 @@ type peer struct {
 	dirty  map[Key]struct{} // added or removed since the last sync
 	synced uint64           // the version of wanted at the last attempt, successful or not
 	at     time.Time        // when the last successful sync began
+	led    map[uint32]bool  // the groups of which its session has had a span
 }
 
 func newTracker(changed func([]stream.Event), gap func()) *tracker {
@@ -240,8 +241,10 @@ func (t *tracker) sync(ctx context.Context, c *Cluster, p *peer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if ok && t.peers[p.id] == p {
-		p.at = began
-		t.advance(a.spans, began, r.open)
+		if p.at = began; r.open {
+			p.led = make(map[uint32]bool)
+		}
+		t.advance(p, a.spans)
 	}
 	p.synced = version
 	t.move()
@@ -284,15 +287,16 @@ func (t *tracker) request(p *peer, open bool) (r request, version uint64) {
 
 // advance applies the spans of an answer whose changes have been delivered; t.mu is held. There is a gap
 // if a leader's span does not connect to what any earlier leader has reported.
-func (t *tracker) advance(spans []span, began time.Time, opened bool) {
+func (t *tracker) advance(from *peer, spans []span) {
 	gap := false
 	for _, s := range spans {
 		g, known := t.known[s.Group]
-		// A log goes back when all replicas of a group that is kept in memory restart.
-		if !known || s.After > g.through || opened && s.Through < g.through {
-			gap, g.through = true, s.After
+		// A log goes back when all replicas of a group that is kept in memory restart. That shows in the
+		// session's first span of the group, which comes only after an election.
+		if !known || s.After > g.through || !from.led[s.Group] && s.Through < g.through {
+			gap, g.through = true, s.Through // not s.After: a read need not show an entry that is being applied
 		}
-		t.known[s.Group] = progress{max(g.through, s.Through), began}
+		t.known[s.Group], from.led[s.Group] = progress{max(g.through, s.Through), from.at}, true
 	}
 	if gap {
 		t.gap()
