@@ -62,7 +62,7 @@ func orElse(sync Sync, fallback func(ctx context.Context, node string)) Sync {
 }
 
 // NodeSync extends a node's syncs: it has earlier nodes report all changes in the built-in bucket.
-func NodeSync(sync Sync, f *feed.Feed, calls rpc.Caller, mux rpc.Mux) Sync {
+func NodeSync(call Sync, f *feed.Feed, calls rpc.Caller, mux rpc.Mux) Sync {
 	changesCall.Handle(mux, func(_ context.Context, _ string, c changedPaths) (rpc.None, error) {
 		for _, path := range c.Paths {
 			f.Report([]feed.Change{feed.Unknown(builtIn + path)})
@@ -72,8 +72,12 @@ func NodeSync(sync Sync, f *feed.Feed, calls rpc.Caller, mux rpc.Mux) Sync {
 		}
 		return rpc.None{}, nil
 	})
-	return orElse(sync, func(ctx context.Context, node string) {
-		if known, err := listenCall.Ask(ctx, calls, node, listenRequest{1, []uint64{xxhash.Sum64String("")}}); err == nil && !known {
+	var unanswered sync.Map // nodes whose last answer was lost. It may have been false, which they say only once
+	return orElse(call, func(ctx context.Context, node string) {
+		known, err := listenCall.Ask(ctx, calls, node, listenRequest{1, []uint64{xxhash.Sum64String("")}})
+		if err != nil {
+			unanswered.Store(node, true)
+		} else if _, lost := unanswered.LoadAndDelete(node); lost || !known {
 			f.Gap()
 		}
 	})

@@ -178,6 +178,15 @@ func TestChangesOfEarlierNodesReachFollowers(t *testing.T) {
 			e.expect(t, `10 {"version":1,"keys":[17241709254077376921]}`)
 			expect(0, !known)
 		}
+		// The lost answer may have been false, and the node says that only once.
+		e.do(func() { e.answer = "" })
+		sync(t.Context(), "2", nil)
+		expect(0, false)
+		e.do(func() { e.answer = "true" })
+		for _, wantGap := range []bool{true, false} {
+			sync(t.Context(), "2", nil)
+			expect(0, wantGap)
+		}
 		e.handlers[rpc.Changes](t.Context(), "2", []byte(`{"paths":["a","b"],"lost":true}`))
 		expect(2, true)
 		EdgeSync(refuse, f, func(_ string, receive func([]byte)) {
