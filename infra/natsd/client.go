@@ -177,13 +177,13 @@ func (c *client) dispatch(m *nats.Msg) {
 		raw(m.Data)
 		return
 	}
-	_, e, err := decodeMessage(m.Data)
+	from, e, err := decodeMessage(m.Data)
 	if err != nil {
 		c.refused.Add(1)
 		c.log.Debug("event refused", "error", err)
 		return
 	}
-	c.received.Add(1)
+	c.received.Add(from.count())
 	c.deliver(&e)
 }
 

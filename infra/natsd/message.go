@@ -58,6 +58,9 @@ type origin struct {
 	term  uint64
 }
 
+// count returns 1 for the event of a stream, and 0 for a nudge, which has no term and is no tail event.
+func (o origin) count() uint64 { return min(o.term, 1) }
+
 // appendMessage encodes an event, with its data unless that is missing or longer
 // than limit.
 func appendMessage(dst []byte, o origin, e *stream.Event, limit int) []byte {

@@ -198,6 +198,23 @@ func TestOptionsThatAreMissing(t *testing.T) {
 }
 
 // TestDroppedEventsAreCounted publishes more events at once than there is room for.
+func TestNudgesAreNotCountedAsEvents(t *testing.T) {
+	w, delivered := newNetwork(), make(chan struct{}, 2)
+	leader := start(t, w, "1", nil)
+	other := start(t, w, "2", func(o *natsd.Options) { o.Deliver = func(*stream.Event) { delivered <- struct{}{} } })
+	leader.setPeers(t, "2")
+	other.setPeers(t, "1")
+	other.Interest("@2")
+	until(t, func() bool { return leader.HasSubscribers(natsd.SubjectOf("@2")) })
+	for range cap(delivered) { // the sender has counted the first when the second arrives
+		leader.Publish(0, 0, []stream.Event{event("@2", 0, "1")})
+		<-delivered
+	}
+	if sent, received := leader.Stats().Published, other.Stats().Received; sent+received != 0 {
+		t.Errorf("%d sent, %d received", sent, received)
+	}
+}
+
 func TestDroppedEventsAreCounted(t *testing.T) {
 	w := newNetwork()
 	leader := start(t, w, "1", func(o *natsd.Options) { o.Queue = 1 })

@@ -36,7 +36,7 @@ func (n *Node) offer(o origin, e *stream.Event) {
 	select {
 	case n.queue <- out:
 	default:
-		n.dropped.Add(1)
+		n.dropped.Add(o.count())
 	}
 }
 
@@ -64,9 +64,9 @@ func (n *Node) publishQueued() {
 		case o := <-n.queue:
 			message = appendMessage(message[:0], o.origin, &o.event, n.opts.MaxData)
 			if n.send(o.subject, message) {
-				n.published.Add(1)
+				n.published.Add(o.origin.count())
 			} else {
-				n.dropped.Add(1)
+				n.dropped.Add(o.origin.count())
 			}
 		case <-n.done:
 			return
