@@ -36,7 +36,7 @@ func edgeSeries() []clusterFigure {
 			plain(func(c *Cluster) int64 { return c.Edge.Members })},
 		{"ursula.edge.view.age", "s", false, "Time since this edge last received the member list.",
 			plain(func(c *Cluster) int64 { return c.Edge.ViewAge })},
-		{"ursula.edge.hearing", "", false, "1 while this edge hears tail events and deletions from all members but one that is gone for long, else 0.",
+		{"ursula.edge.hearing", "", false, "1 while this edge receives tail events, and changes from every leader and all members but one, else 0.",
 			plain(func(c *Cluster) int64 { return c.Edge.Hearing })},
 		{"ursula.edge.queries", "{query}", true, "Stream queries that this edge sent to members for its readers.",
 			plain(func(c *Cluster) int64 { return c.Edge.Queries })},
