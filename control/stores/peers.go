@@ -221,9 +221,7 @@ func (p *Peers) Flushed(prefix string) {
 // object that its state names. On others, a change that is not checked yet means nothing.
 func (p *Peers) Report() (cold placement.Cold) {
 	if idle := p.idle(); p.wasIdle.Swap(idle) && !idle {
-		for _, prefix := range p.node.Catalog.Prefixes() {
-			p.Mirror().Kick(prefix)
-		}
+		p.Mirror().KickAll()
 	}
 	if s := p.Mirror().Stats(); !p.Shares() {
 		cold = placement.Cold{Unseen: s.Unseen, Missing: s.Missing, Lost: s.Lost}

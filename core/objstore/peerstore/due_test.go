@@ -1,6 +1,7 @@
 package peerstore_test
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -56,6 +57,34 @@ func TestALaterGroupLeavesTheMirrorWhole(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, c *cluster) {
 		c.run()
 		c.mirror.Kick("later/")
+		after(peerstore.DefaultSettle)
+		if got := c.mirror.Stats(); got.Due != 0 || !got.Whole() {
+			t.Errorf("%+v", got)
+		}
+	})
+}
+
+// changingGroups is a catalog whose groups a test sets.
+type changingGroups struct {
+	peerstore.Catalog
+	prefixes atomic.Pointer[[]string]
+}
+
+func (c *changingGroups) Prefixes() []string { return *c.prefixes.Load() }
+
+// While all members share a store the catalog shows no groups, so the node may drop one that was never checked.
+func TestADroppedGroupLeavesTheMirrorWhole(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, c *cluster) {
+		groups := &changingGroups{Catalog: c.state}
+		groups.prefixes.Store(&[]string{"g/", "dropped/"})
+		c.mirror = peerstore.NewMirror(peerstore.MirrorOptions{Local: c.local, Remote: c.mesh, Peers: c.peers("1"), Catalog: groups})
+		groups.prefixes.Store(new([]string))
+		c.run()
+		if got := c.mirror.Stats(); got.Unseen != 2 {
+			t.Fatalf("while idle: %+v", got)
+		}
+		groups.prefixes.Store(&[]string{"g/"})
+		c.mirror.KickAll()
 		after(peerstore.DefaultSettle)
 		if got := c.mirror.Stats(); got.Due != 0 || !got.Whole() {
 			t.Errorf("%+v", got)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,6 +56,7 @@ type Mirror struct {
 	retry   chan struct{}
 	landed  chan landing
 	count   mirrorCounters
+	initial []string // the prefixes that existed at the start
 
 	mu    sync.Mutex
 	dirty map[string]bool // prefixes to look at; true: also list what is here
@@ -81,7 +83,8 @@ func NewMirror(o MirrorOptions) *Mirror {
 		kick: make(chan struct{}, 1), retry: make(chan struct{}, 1), landed: make(chan landing, maxFetches),
 		dirty: make(map[string]bool), groups: make(map[string]*holding), unseen: make(map[string]bool),
 	}
-	for _, prefix := range o.Catalog.Prefixes() {
+	m.initial = o.Catalog.Prefixes()
+	for _, prefix := range m.initial {
 		m.unseen[prefix] = true
 	}
 	m.count.unseen.Store(int64(len(m.unseen)))
@@ -91,6 +94,10 @@ func NewMirror(o MirrorOptions) *Mirror {
 // Kick has the mirror look at a group soon. Call it when a replica has applied a
 // flush or a sweep, or has installed a snapshot. It never waits.
 func (m *Mirror) Kick(prefix string) { m.mark(false, prefix) }
+
+// KickAll is Kick for every group. It includes the groups that the node has dropped since the start,
+// because one that was never checked would otherwise count as Unseen forever.
+func (m *Mirror) KickAll() { m.mark(false, slices.Concat(m.initial, m.options.Catalog.Prefixes())...) }
 
 // mark has groups looked at, and with list also what is here of them.
 func (m *Mirror) mark(list bool, prefixes ...string) {
