@@ -33,6 +33,15 @@ func Plan(v Input, now Placement) (next Placement, why []Change) {
 	return next, p.changes
 }
 
+// Extend adds the groups that a placement with lists does not have yet, on their present voters. Unlike
+// Plan it moves no replica, so it is safe while the members use different stores.
+func Extend(v Input, now Placement) Placement {
+	if lists := v.list(now.Groups); now.Groups != nil && len(lists) > len(now.Groups) {
+		return Placement{Version: now.Version + 1, Groups: lists}
+	}
+	return now
+}
+
 // lists returns the first lists of a cluster that has none: the voters of each group. It returns nil if the
 // cluster needs no lists, or if the voters of some group are not known.
 func (v Input) lists() (lists [][]string) {

@@ -11,7 +11,8 @@ import (
 )
 
 // keepPlacement replaces the placement by the next one, if there is one. The groups have to reach each
-// before there is another for them. While members move their cold objects from one store to another it stays.
+// before there is another for them. While members move their cold objects from one store to another no
+// group moves, but the child of a split is still listed: a rollout waits until each group is where it belongs.
 func (k *Reconciler) keepPlacement(ctx context.Context, r records, v placement.View) (progress bool) {
 	next, why := r.placement, []placement.Change(nil)
 	switch {
@@ -19,6 +20,8 @@ func (k *Reconciler) keepPlacement(ctx context.Context, r records, v placement.V
 		next = placement.Placement{Version: r.placement.Version + 1}
 	case r.list.Replicas() > 0 && r.list.Shared():
 		next, why = placement.Plan(v.Input(r.list.Replicas(), true), r.placement)
+	case r.placement.Groups != nil:
+		next = placement.Extend(v.Input(r.list.Replicas(), false), r.placement)
 	}
 	if next.Version == r.placement.Version {
 		return false

@@ -102,3 +102,29 @@ func TestGroupsWaitForTheUpgradeOfAllMembers(t *testing.T) {
 		w.await("more groups", func() bool { return len(w.groups) == 25 })
 	})
 }
+
+// A split that was planned before a store migration may complete during it.
+func TestAGroupThatSplitsDuringAStoreMigrationIsPlaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := sharing(t, 3)
+		w.slots = []int{64, 64, 64}
+		growWide(w)
+		spread := w.spread("1", "2", "3", "4", "5", "6")
+		w.await("25 groups", func() bool { return len(w.groups) == 25 && w.split == nil && spread() })
+		w.mu.Lock()
+		before := w.traits
+		w.traits = func(id string) membership.Traits {
+			traits := before(id)
+			if id == "1" {
+				traits.Store = "s3://b"
+			}
+			return traits
+		}
+		w.mu.Unlock()
+		w.await("two stores", func() bool { return !w.list.Shared() && spread() })
+		w.mu.Lock()
+		w.split, w.slots = &fakeSplit{group: 1}, append(w.slots, 0)
+		w.mu.Unlock()
+		w.await("the new group is placed", func() bool { return len(w.groups) == 26 && spread() })
+	})
+}
