@@ -15,26 +15,23 @@ import (
 // RunWithSockets is Run with listening sockets that the process has inherited. Each takes the place
 // of the listener that the configuration has at the same address. The caller keeps the files open.
 func RunWithSockets(ctx context.Context, sockets []*os.File, c config.Config, log *slog.Logger, out io.Writer) error {
-	inherited, err := matchSockets(sockets, []string{c.Listen, c.AdminListen, c.HealthListen, c.Cluster.Listen})
+	env := System()
+	listen, err := inheritSockets(sockets, []string{c.Listen, c.AdminListen, c.HealthListen, c.Cluster.Listen}, env.Listen)
 	if err != nil {
 		return err
 	}
-	env := System()
-	listen := env.Listen
-	env.Listen = func(address string) (net.Listener, error) {
-		if socket, ok := inherited[address]; ok {
-			return net.FileListener(socket) // a copy, because an edge listens again for a successor of its cluster
-		}
-		return listen(address)
-	}
+	env.Listen = listen
 	defer tuneCollector()()
 	return RunIn(ctx, env, c, log, out)
 }
 
-// matchSockets returns the sockets by their configured addresses. Sockets are matched by address and
-// not by name, so that the rules for ports beyond loopback judge the address that is really in use.
+// listenFunc is the type of Environment.Listen.
+type listenFunc = func(address string) (net.Listener, error)
+
+// inheritSockets returns listen with the sockets in place of their addresses. Sockets are matched by address
+// and not by name, so that the rules for ports beyond loopback judge the address that is really in use.
 // A socket that matches none is an error: its clients would wait forever.
-func matchSockets(sockets []*os.File, addresses []string) (map[string]*os.File, error) {
+func inheritSockets(sockets []*os.File, addresses []string, listen listenFunc) (listenFunc, error) {
 	matched := map[string]*os.File{}
 	for _, socket := range sockets {
 		l, err := net.FileListener(socket)
@@ -47,9 +44,15 @@ func matchSockets(sockets []*os.File, addresses []string) (map[string]*os.File, 
 		if i < 0 {
 			return nil, fmt.Errorf("inherited socket %s: set --listen, --admin-listen, --health-listen or --cluster-listen to its address", bound)
 		}
-		matched[addresses[i]] = socket
+		// An edge listens again for a successor of its cluster, at the address that its listener reported.
+		matched[addresses[i]], matched[bound.String()] = socket, socket
 	}
-	return matched, nil
+	return func(address string) (net.Listener, error) {
+		if socket, ok := matched[address]; ok {
+			return net.FileListener(socket) // a copy, so closing it leaves the socket open
+		}
+		return listen(address)
+	}, nil
 }
 
 // sameAddress treats all spellings of the wildcard address as equal, as net.Listen does.
