@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/accesspolicy"
-	"ursula/infra/credentials/jwt"
 )
 
 // openAccess makes the policy of both ports from the configuration.
@@ -18,14 +17,6 @@ func (s *Server) openAccess() (*accesspolicy.Policy, error) {
 	return p, err
 }
 
-// directory returns the node's, nil at an edge, which has none.
-func (s *Server) directory() jwt.Directory {
-	if s.edge != nil {
-		return nil
-	}
-	return s.node.Directory()
-}
-
 // now is the time by which credentials expire.
 func (s *Server) now() time.Time { return s.env.Now().Add(s.config.ClockOffset) }
 
@@ -37,15 +28,10 @@ func (s *Server) isPublic(bucket string) bool {
 // adminSecret returns the secret with which operators change the cluster, or "" while there
 // is none.
 func (s *Server) adminSecret() string {
-	switch {
-	case !s.opened.Load():
+	if !s.opened.Load() || s.secret == nil { // an edge has none
 		return ""
-	case s.cluster != nil:
-		return s.cluster.Secret.Get()
-	case s.secret != nil:
-		return s.secret.Get()
 	}
-	return ""
+	return s.secret.Get()
 }
 
 // degraded implements ports.State.Degraded. An identity provider's outage must not take all servers out

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"ursula/cmd/ursula/config"
@@ -16,8 +17,8 @@ import (
 
 // openCertificate returns the TLS side of the port for clients, nil without one. It reads
 // the files again when they change, until ctx ends.
-func (s *Server) openCertificate(ctx context.Context) (*tls.Config, error) {
-	pair := s.config.TLS
+func openCertificate(ctx context.Context, c *config.Config, log *slog.Logger) (*tls.Config, error) {
+	pair := c.TLS
 	if !pair.Enabled() {
 		return nil, nil
 	}
@@ -31,7 +32,7 @@ func (s *Server) openCertificate(ctx context.Context) (*tls.Config, error) {
 		Name: func(c *tls.Certificate) []any {
 			return []any{"names", c.Leaf.DNSNames, "until", c.Leaf.NotAfter.UTC()}
 		},
-		Log: s.log,
+		Log: log,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate for clients: %w", err)
@@ -68,22 +69,19 @@ func (s *Server) urgentCertificate(now time.Time) (urgent placement.Certificate)
 			urgent = next
 		}
 	}
-	consider("clients", s.clientCertificate())
-	if s.cluster != nil {
-		consider("cluster", s.cluster.Links.FirstToExpire())
-	}
-	if s.edge != nil {
-		consider("cluster", s.edge.Links.FirstToExpire())
+	consider("clients", clientCertificate(s.secure))
+	if s.links != nil {
+		consider("cluster", s.links.FirstToExpire())
 	}
 	return urgent
 }
 
 // clientCertificate returns the first to expire of the chain that clients get, nil without TLS.
-func (s *Server) clientCertificate() *x509.Certificate {
-	if s.secure == nil {
+func clientCertificate(secure *tls.Config) *x509.Certificate {
+	if secure == nil {
 		return nil
 	}
-	pair, err := s.secure.GetCertificate(nil)
+	pair, err := secure.GetCertificate(nil)
 	if err != nil {
 		return nil
 	}

@@ -7,7 +7,9 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/control/cluster"
 	"ursula/control/scrub"
+	"ursula/control/stores"
 	"ursula/core/base/rpc"
+	"ursula/core/feed"
 	"ursula/core/node"
 	"ursula/core/node/buckets"
 	"ursula/edge/archive"
@@ -15,12 +17,12 @@ import (
 	"ursula/infra/natsd"
 )
 
-// edge is an edge with its parts of the object store and the change feed.
+// edge is an edge with its part of the change feed.
 type edge struct {
 	*edgeserver.Edge
-	log     *slog.Logger
-	archive archive.Options // of the store that all nodes share; zero without one
-	bus     *natsd.Edge     // nil until the cluster is found
+	log  *slog.Logger
+	feed *feed.Feed
+	bus  *natsd.Edge // nil until the cluster is found
 }
 
 // openEdge waits for a node of the cluster to answer, and opens a node without replicas to route requests.
@@ -33,8 +35,8 @@ func (s *Server) openEdge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	e := &edge{Edge: connected, log: s.log}
-	s.edge = e
+	e := &edge{Edge: connected, log: s.log, feed: s.feed}
+	s.edge, s.links = e, e.Links
 	s.state.At("looking for a node of the cluster at " + c.Nodes)
 	if err := e.Find(ctx); err != nil {
 		return err
@@ -42,8 +44,12 @@ func (s *Server) openEdge(ctx context.Context) error {
 	c.Hot.Bytes = 2 * c.Limits.InflightBytes // only requests in progress use it
 	s.stores = s.newStores()
 	options := s.nodeOptions()
-	options.Groups, options.CheckpointEvery = e.View.List().Groups, 0
-	options.Objects, options.PieceBytes = s.openEdgeObjects, edgeserver.PieceBytes
+	options.Groups, options.CheckpointEvery, options.PieceBytes = e.View.List().Groups, 0, edgeserver.PieceBytes
+	var shared stores.Archive
+	options.Objects = func() (objects node.Objects, err error) {
+		objects, shared, err = s.stores.OpenEdge(stores.Members{Remote: e.Objects, IDs: e.View.IDs, Reachable: func() bool { return e.Reachable() != "" }})
+		return objects, err
+	}
 	options.Cluster = &node.Cluster{
 		Calls: e.Links, Peers: e.View.IDs, Replicas: e.View.Replicas, Metadata: cluster.AskMetadata(e.Links),
 		Level: func() uint64 { return e.View.List().CommonLevel() },
@@ -56,14 +62,18 @@ func (s *Server) openEdge(ctx context.Context) error {
 	}
 	e.Go(s.node.Splitter().Follow)
 	e.Go(s.node.BucketPolicy().Follow)
-	if err := e.Start(edgeserver.Sources{Nodes: s.node, Archive: e.archive, Current: s.feed.Current}, s.fail); err != nil {
+	archived := archive.Options{Roots: shared.Roots, Objects: shared.Objects, HeartbeatEvery: s.heartbeat, PieceBytes: edgeserver.PieceBytes}
+	if shared.Roots != nil && c.Stale == config.StaleServe {
+		archived.StaleReads = archive.Serve
+	}
+	if err := e.Start(edgeserver.Sources{Nodes: s.node, Archive: archived, Current: s.feed.Current}, s.fail); err != nil {
 		return err
 	}
 	s.startMonitor(nil)
 	if cache := s.stores.Cache; cache != nil {
 		e.Go(func(ctx context.Context) { scrub.Edge(ctx, cache, s.node.ClusterMetadata(scrub.RecordKey), s.log) })
 	}
-	return s.startEdgeFeed()
+	return e.startFeed(c.Cluster.NodeID, s.node, s.tuneEdge)
 }
 
 func (e *edge) close() error {

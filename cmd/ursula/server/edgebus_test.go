@@ -193,7 +193,7 @@ func TestAnEdgeKnowsTheTailWhereAPollEnded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		known = edge.isTail("v1/a", at)
+		known = edge.edge.isTail("v1/a", at)
 	}
 	var polled sync.WaitGroup
 	polled.Go(func() {

@@ -12,20 +12,20 @@ import (
 	"ursula/control/membership"
 	"ursula/core/base/rpc"
 	"ursula/core/feed"
+	"ursula/core/node"
 	"ursula/core/stream"
 	"ursula/infra/natsd"
 	"ursula/infra/rpc/transport"
 )
 
-// startMemberFeed connects a member's change feed to the other nodes and to edges.
-func (s *Server) startMemberFeed() error {
-	m, self := s.cluster, s.config.Cluster.NodeID
+// startFeed connects a member's change feed to the other nodes and to edges.
+func (m *member) startFeed(f *feed.Feed, relay natsd.StartRelay, tune func(*natsd.Options)) error {
 	options := natsd.Options{
-		NodeID: self, Cluster: m.directory.Identity().Cluster, Open: m.Links.Dialer(rpc.ServiceTails), Relay: s.env.Relay,
-		Listener: m.Links.Service(rpc.ServiceTails), Edges: m.Links.Service(rpc.ServiceEvents), Deliver: s.feed.Hint, Logger: s.log,
+		NodeID: m.id, Cluster: m.node.Directory().Identity().Cluster, Open: m.Links.Dialer(rpc.ServiceTails), Relay: relay,
+		Listener: m.Links.Service(rpc.ServiceTails), Edges: m.Links.Service(rpc.ServiceEvents), Deliver: f.Hint, Logger: m.log,
 	}
-	if s.tuneBus != nil {
-		s.tuneBus(&options)
+	if tune != nil {
+		tune(&options)
 	}
 	bus, err := natsd.Start(options)
 	if err != nil {
@@ -34,42 +34,41 @@ func (s *Server) startMemberFeed() error {
 	m.bus.Store(bus)
 	m.setBusPeers(m.Members.List())
 
-	node := feed.Node{ID: self, Replicas: s.feedReplicas, Send: func(e *stream.Event) { bus.Publish(0, 0, []stream.Event{*e}) }}
-	serve := s.feed.Serve(node)
+	self := feed.Node{ID: m.id, Replicas: m.feedReplicas, Send: func(e *stream.Event) { bus.Publish(0, 0, []stream.Event{*e}) }}
+	serve := f.Serve(self)
 	m.Links.Handle(rpc.Sync, serve)
-	m.Go((&compat.FeedServer{Feed: s.feed, Node: node, Peers: m.Links.PeerIDs, Calls: m.Links, Mux: m.Links, Bus: bus}).Run)
+	m.Go((&compat.FeedServer{Feed: f, Node: self, Peers: m.Links.PeerIDs, Calls: m.Links, Mux: m.Links, Bus: bus}).Run)
 
-	remote := compat.NodeSync(syncOver(m.Links), s.feed, m.Links, m.Links)
-	m.Go(s.runFeed(bus, func() []string { return append(m.Links.PeerIDs(), self) },
+	remote := compat.NodeSync(syncOver(m.Links), f, m.Links, m.Links)
+	m.Go(runFeed(f, m.id, m.node, bus, func() []string { return append(m.Links.PeerIDs(), m.id) },
 		func(ctx context.Context, id string, request []byte) ([]byte, error) {
-			if id == self {
-				return serve(ctx, self, request)
+			if id == m.id {
+				return serve(ctx, id, request)
 			}
 			return remote(ctx, id, request)
 		}))
 	return nil
 }
 
-// startEdgeFeed connects an edge's change feed to the nodes.
-func (s *Server) startEdgeFeed() (err error) {
-	e := s.edge
-	options := natsd.EdgeOptions{Open: e.openEvents, Deliver: s.feed.Hint, Logger: s.log}
-	if s.tuneEdge != nil {
-		s.tuneEdge(&options)
+// startFeed connects an edge's change feed to the nodes.
+func (e *edge) startFeed(id string, n *node.Node, tune func(*natsd.EdgeOptions)) (err error) {
+	options := natsd.EdgeOptions{Open: e.openEvents, Deliver: e.feed.Hint, Logger: e.log}
+	if tune != nil {
+		tune(&options)
 	}
 	if e.bus, err = natsd.StartEdge(options); err != nil {
 		return fmt.Errorf("start NATS: %w", err)
 	}
-	s.feed.Follow(e.Reads.Deletions()).Add(feed.Deletions)
-	e.Go(s.runFeed(e.bus, e.View.IDs, compat.EdgeSync(syncOver(e.Links), s.feed, e.bus.SubscribeRaw)))
+	e.feed.Follow(e.Reads.Deletions()).Add(feed.Deletions)
+	e.Go(runFeed(e.feed, id, n, e.bus, e.View.IDs, compat.EdgeSync(syncOver(e.Links), e.feed, e.bus.SubscribeRaw)))
 	return nil
 }
 
-func (s *Server) runFeed(bus feed.Bus, nodes func() []string, sync compat.Sync) func(context.Context) {
+func runFeed(f *feed.Feed, self string, n *node.Node, bus feed.Bus, nodes func() []string, sync compat.Sync) func(context.Context) {
 	return func(ctx context.Context) {
-		s.feed.Run(ctx, feed.Cluster{
-			Self: s.config.Cluster.NodeID, Nodes: nodes, Groups: s.feedGroups, Bus: bus, Sync: sync,
-			Leaders: s.node, Has: s.node.ReplicaSet().Has, HasAll: s.node.ReplicaSet().HasAll,
+		f.Run(ctx, feed.Cluster{
+			Self: self, Nodes: nodes, Groups: func() []uint32 { return groupsWithSlots(n) }, Bus: bus, Sync: sync,
+			Leaders: n, Has: n.ReplicaSet().Has, HasAll: n.ReplicaSet().HasAll,
 		})
 	}
 }
@@ -83,8 +82,8 @@ func syncOver(links *transport.Transport) compat.Sync {
 	}
 }
 
-func (s *Server) feedGroups() (groups []uint32) {
-	slots, _ := s.node.Splitter().Slots()
+func groupsWithSlots(n *node.Node) (groups []uint32) {
+	slots, _ := n.Splitter().Slots()
 	for group, count := range slots {
 		if count > 0 {
 			groups = append(groups, uint32(group))
@@ -93,8 +92,8 @@ func (s *Server) feedGroups() (groups []uint32) {
 	return groups
 }
 
-func (s *Server) feedReplicas() (replicas []feed.Replica) {
-	for _, engine := range s.node.Host().Replicas() {
+func (m *member) feedReplicas() (replicas []feed.Replica) {
+	for _, engine := range m.node.Host().Replicas() {
 		r := feed.Replica{Group: engine.Group(), Leads: engine.Leads()}
 		r.Restored, r.Begun, r.Applied = engine.Published()
 		replicas = append(replicas, r)
@@ -108,8 +107,8 @@ func (s *Server) succeeded(of func(stream.Name) bool) {
 }
 
 // isTail implements httpapi.Options.IsTail.
-func (s *Server) isTail(name stream.Name, at stream.Offset) bool {
-	return s.edge.Reads.MayWait(name, at.Incarnation) && s.feed.IsTail(name, at)
+func (e *edge) isTail(name stream.Name, at stream.Offset) bool {
+	return e.Reads.MayWait(name, at.Incarnation) && e.feed.IsTail(name, at)
 }
 
 // setBusPeers tells NATS who the members are.

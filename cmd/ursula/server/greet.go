@@ -10,9 +10,13 @@ import (
 
 // greet tells a person at a shell what runs here and what to try.
 func (s *Server) greet(w io.Writer, address string) {
+	consoleLine := ""
+	if s.config.ConsoleAtAdmin() {
+		consoleLine = "\n  console  http://" + s.config.AdminListen + console.Root
+	}
 	if s.edge != nil {
 		fmt.Fprintf(w, "Ursula serves the streams of a cluster.\n\n  streams  http://%s/v1/stream/\n  admin    http://%s (/healthz /readyz /metrics)%s\n  nodes    %s\n\n",
-			address, s.config.AdminListen, s.consoleLine(), s.config.Nodes)
+			address, s.config.AdminListen, consoleLine, s.config.Nodes)
 		return
 	}
 	durability := "no: a restart loses everything"
@@ -39,16 +43,8 @@ Try it:
   curl -X PUT %shello -H 'Content-Type: text/plain' -d 'Hello, stream!'%s
   curl -N '%shello?offset=-1&live=sse'%s
 
-`, url, s.config.AdminListen, s.consoleLine(), s.config.Data, s.config.Engine,
+`, url, s.config.AdminListen, consoleLine, s.config.Data, s.config.Engine,
 		count(s.node.Groups(), "group"), count(s.node.Shards(), "shard"), durability, url, credential, url, credential)
-}
-
-// consoleLine says where a browser shows all this.
-func (s *Server) consoleLine() string {
-	if !s.config.ConsoleAtAdmin() {
-		return ""
-	}
-	return "\n  console  http://" + s.config.AdminListen + console.Root
 }
 
 func count(n int, what string) string {

@@ -1,6 +1,9 @@
 package server
 
 import (
+	"log/slog"
+
+	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/ports"
 	"ursula/core/node"
 	"ursula/core/subscription/webhook"
@@ -20,23 +23,20 @@ func webhooksWithin(descriptors int) int { return min(max(descriptors/32, 4), 19
 
 // connectionLimit returns how many clients may be connected at a time, by what is
 // configured and by how many files the process may open.
-func (s *Server) connectionLimit() int {
-	most := connectionsWithin(s.env.OpenFiles)
-	configured := s.config.Limits.Connections
+func connectionLimit(configured, openFiles int, log *slog.Logger) int {
+	most := connectionsWithin(openFiles)
 	if configured == 0 {
 		return min(most, mostConnections)
 	}
 	if configured > most {
-		s.log.Warn("connections are limited by the number of files that the process may open",
-			"max_connections", most, "open_files", s.env.OpenFiles)
+		log.Warn("connections are limited by the number of files that the process may open",
+			"max_connections", most, "open_files", openFiles)
 	}
 	return min(configured, most)
 }
 
 // waiters limits live readers, which hold a connection indefinitely, so that some are left for other clients.
-func (s *Server) waiters() int {
-	return min(s.config.Limits.Waiters, max(s.connections*7/10, 1))
-}
+func waiters(configured, connections int) int { return min(configured, max(connections*7/10, 1)) }
 
 // connectionsWithin returns how many of so many file descriptors clients may take.
 // Under a very low limit they take a quarter, and the rest has to do for the node.
@@ -51,14 +51,13 @@ const mostPassed = 40 << 20
 
 // maxBody is the longest request body that can be stored. It must fit under the hot
 // budget's reject mark beside others: a longer body would be told to try again for ever.
-func (s *Server) maxBody() int64 {
-	c := &s.config
-	most := min(c.Limits.Body, s.hotMark(c.Hot.RejectAt)/2)
-	if s.cluster != nil || s.edge != nil {
+func maxBody(c *config.Config, clustered bool, log *slog.Logger) int64 {
+	most := min(c.Limits.Body, hotMark(c, c.Hot.RejectAt)/2)
+	if clustered {
 		most = min(most, mostPassed)
 	}
 	if most < c.Limits.Body {
-		s.log.Warn("request bodies are limited by hot-bytes, or what nodes pass each other", "max_body", most)
+		log.Warn("request bodies are limited by hot-bytes, or what nodes pass each other", "max_body", most)
 	}
 	return most
 }

@@ -21,12 +21,14 @@ import (
 	"ursula/core/node"
 	"ursula/core/storage/datadir"
 	"ursula/core/stream"
+	"ursula/core/subscription"
+	"ursula/core/subscription/webhook"
 	"ursula/infra/natsd"
 )
 
 // openNode opens the data directory, standalone or as a member of a cluster.
 func (s *Server) openNode(ctx context.Context) (err error) {
-	if err := s.fitVolume(); err != nil {
+	if s.shards, err = fitVolume(&s.config, s.env, s.log); err != nil {
 		return err
 	}
 	s.stores = s.newStores()
@@ -47,7 +49,10 @@ func (s *Server) openNode(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return s.openSubscriptions()
+	webhooks := webhook.NewClient(webhook.Policy{AllowLoopback: s.config.AllowLoopbackWebhooks}, nil, s.env.Dial)
+	return s.subscriptions.open(s.node, s.links, webhooks, subscription.Options{
+		Feed: s.feed, Log: s.log, Limits: subscription.Limits{Deliveries: webhooksWithin(s.env.OpenFiles)},
+	})
 }
 
 // nodeOptions translates the configuration into the node's terms.
@@ -58,11 +63,11 @@ func (s *Server) nodeOptions() node.Options {
 		Groups: c.Groups, Shards: s.shards, SegmentBytes: c.SegmentBytes, MaxStreams: c.Limits.Streams, MaxProducers: c.Limits.Producers,
 		ExpiryGrace: c.ExpiryGrace,
 		Watermarks: cold.Watermarks{
-			Flush: s.hotMark(c.Hot.FlushAt), Evict: s.hotMark(c.Hot.Evict()), Reject: s.hotMark(c.Hot.RejectAt),
+			Flush: hotMark(c, c.Hot.FlushAt), Evict: hotMark(c, c.Hot.Evict()), Reject: hotMark(c, c.Hot.RejectAt),
 		},
 		Objects: s.stores.Open, CheckpointEvery: c.Cold.Interval, CheckpointGrace: c.Cold.Grace, HeartbeatEvery: s.heartbeat, Claimed: s.stores.Claimed,
 		Room:    c.Room,
-		Publish: s.feed.Publish, Led: s.led, Restored: s.feed.Restored, Succeeded: s.succeeded,
+		Publish: s.feed.Publish, Led: s.subscriptions.led, Restored: s.feed.Restored, Succeeded: s.succeeded,
 		Now:     s.now,
 		OnFatal: s.fail, Starting: s.state.At,
 		OnSync: s.telemetry.Synced,
@@ -72,29 +77,27 @@ func (s *Server) nodeOptions() node.Options {
 }
 
 // hotMark is a share of the memory for hot bytes.
-func (s *Server) hotMark(share float64) int64 { return int64(share * float64(s.config.Hot.Bytes)) }
+func hotMark(c *config.Config, share float64) int64 { return int64(share * float64(c.Hot.Bytes)) }
 
 // minCheckpointTimeout is the least time that the final checkpoint gets. A longer --drain-timeout extends it.
 const minCheckpointTimeout = 15 * time.Second
 
 // closeNode closes the node, with a final checkpoint if the server was asked to stop.
-func (s *Server) closeNode(requested bool) error {
+func closeNode(n *node.Node, requested bool, drainTimeout time.Duration) error {
 	if !requested {
-		return s.node.Close()
+		return n.Close()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), max(s.config.DrainTimeout, minCheckpointTimeout))
+	ctx, cancel := context.WithTimeout(context.Background(), max(drainTimeout, minCheckpointTimeout))
 	defer cancel()
-	return s.node.Shutdown(ctx)
+	return n.Shutdown(ctx)
 }
 
 // member is a cluster member with its parts of the change feed.
 type member struct {
 	*cluster.Member
-	env       Environment
-	config    config.Cluster
-	log       *slog.Logger
-	directory *datadir.Directory
-	node      *node.Node
+	id   string
+	log  *slog.Logger
+	node *node.Node
 
 	bus atomic.Pointer[natsd.Node] // nil until there is one
 }
@@ -108,29 +111,26 @@ func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	if err != nil {
 		return err
 	}
-	m := &member{env: s.env, config: c.Cluster, log: s.log, directory: o.Directory}
+	traits := func() membership.Traits {
+		return membership.Traits{
+			Zone: c.Cluster.Zone, Store: s.stores.SharedURL(), Replicas: c.Cluster.Replicas, Splits: true, Extensions: true, Settings: true, Level: stream.Level,
+		}
+	}
+	m := &member{id: c.Cluster.NodeID, log: s.log}
 	m.Member, err = cluster.Open(ctx, cluster.Options{
 		Directory: o.Directory, Address: c.Cluster.Listen, Peers: c.Cluster.Peers.Addresses(), Groups: cmp.Or(c.Groups, datadir.DefaultGroups()),
 		Listen: s.env.Listen, Dial: s.env.Dial, TLS: tlsFiles(c.Cluster.TLS),
-		Traits: s.traits, SharedStore: c.Cold.Store.Shared(), ReplaceAfter: c.Cluster.ReplaceAfter, EdgeKeys: []string{scrub.RecordKey},
+		Traits: traits, SharedStore: c.Cold.Store.Shared(), ReplaceAfter: c.Cluster.ReplaceAfter, EdgeKeys: []string{scrub.RecordKey},
 		Changed: m.setBusPeers, Step: s.state.At, Fail: s.fail, Tracer: s.telemetry.Tracer(), Log: s.log,
 	})
 	if err != nil {
 		return errors.Join(err, o.Directory.Close())
 	}
-	s.cluster, o.Cluster = m, m.Connect()
+	s.cluster, s.links, o.Cluster = m, m.Links, m.Connect()
 	s.stores.Join(stores.Cluster{Self: c.Cluster.NodeID, Members: m.Members, Links: m.Links, Status: m.Status})
 	o.Cluster.Flushed, o.Cluster.Statuses = s.stores.Peers.Flushed, heartbeat.Asker(m.Links)
 	o.Cluster.Tails = m.sendTails
 	return nil
-}
-
-// traits are what this node says of itself in the member list.
-func (s *Server) traits() membership.Traits {
-	c := &s.config
-	return membership.Traits{
-		Zone: c.Cluster.Zone, Store: s.stores.SharedURL(), Replicas: c.Cluster.Replicas, Splits: true, Extensions: true, Settings: true, Level: stream.Level,
-	}
 }
 
 func (s *Server) reports() cluster.Reports {
@@ -143,10 +143,10 @@ func (s *Server) startMember() error {
 	m.node, reports.Cold = s.node, s.stores.Peers.Report
 	m.Start(s.node, reports, s.stores.Peers.Mirror().Retry)
 
-	operations, o := m.Admin(s.node), s.adminOptions()
+	operations, o := m.Admin(s.node), adminOptions(m.id, s.log)
 	o.Secret, o.Stop, o.Digest = m.Secret.Get, s.quit, operations.Digest
 	s.clusterAdmin.Set(admin.New(operations, o))
-	return s.startMemberFeed()
+	return m.startFeed(s.feed, s.env.Relay, s.tuneBus)
 }
 
 // close stops the member's background work. The node is closed next, and then the connections.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"crypto/rand"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/pprof"
@@ -20,7 +21,6 @@ import (
 	"ursula/core/httpapi/problem"
 	"ursula/core/httpapi/proxies"
 	edgeserver "ursula/edge/server"
-	"ursula/infra/rpc/transport"
 )
 
 func (s *Server) ports() ports.Ports {
@@ -71,8 +71,8 @@ func refuseWithoutCluster(w http.ResponseWriter, _ *http.Request) {
 		Detail: "this node is not a member of a cluster: it runs without --cluster-listen"})
 }
 
-func (s *Server) adminOptions() admin.Options {
-	return admin.Options{Node: s.config.Cluster.NodeID, Version: release.Version(), Boot: rand.Text(), Log: s.log}
+func adminOptions(node string, log *slog.Logger) admin.Options {
+	return admin.Options{Node: node, Version: release.Version(), Boot: rand.Text(), Log: log}
 }
 
 // openPublic prepares the public port, and everything on the admin port that needs open streams.
@@ -88,11 +88,12 @@ func (s *Server) openPublic() error {
 		TLS:     s.secure, Connections: s.connections, HeaderBytes: int(c.Limits.HeaderBytes), Lean: c.HTTPFront != config.HTTPStandard,
 	})
 
-	o := console.Options{Streams: s.telemetry.Middleware(s.handler), Access: s.access, URL: s.urlFor, Status: s.status}
+	url := func(r *http.Request) string { return publicURL(c, r) }
+	o := console.Options{Streams: s.telemetry.Middleware(s.handler), Access: s.access, URL: url, Status: s.status}
 	if s.edge != nil {
 		o.EdgeHealth = s.monitor.Health
 	} else if s.cluster == nil {
-		s.clusterAdmin.Set(admin.NewStandalone(s.standaloneStatus, s.adminOptions()))
+		s.clusterAdmin.Set(admin.NewStandalone(s.standaloneStatus, adminOptions(c.Cluster.NodeID, s.log)))
 	}
 	if c.ConsoleAtAdmin() {
 		s.consoles.admin.Set(admin.Protect(c.AdminNames(), console.New(o)))
@@ -110,10 +111,10 @@ func (s *Server) protocolOptions() httpapi.Options {
 	o.Reader, o.Writer, o.Records, o.Buckets = s.node, s.node, s.node, s.node.Buckets()
 	o.Access, o.Tails, o.Control, o.Logger = s.access, s.feed, s.controlHandler(), s.log
 	o.LongPoll, o.Heartbeat, o.Rotate = c.LongPollTimeout, c.SSEHeartbeat, c.SSERotate
-	o.MaxBody, o.InFlight, o.Answers, o.PageBytes = s.maxBody(), c.Limits.InflightBytes, c.Limits.AnswerBytes, c.Limits.PageBytes
+	o.MaxBody, o.InFlight, o.Answers, o.PageBytes = maxBody(c, s.links != nil, s.log), c.Limits.InflightBytes, c.Limits.AnswerBytes, c.Limits.PageBytes
 	if s.edge != nil {
 		o.Reader, o.Writer = s.edge.Reads, s.edge.Writer(s.node)
-		o.IsTail, o.PieceBytes, o.Present = s.isTail, edgeserver.PieceBytes, s.node
+		o.IsTail, o.PieceBytes, o.Present = s.edge.isTail, edgeserver.PieceBytes, s.node
 		o.Access = s.edge.Policy(s.access, s.node.BucketPolicy().IsPublic)
 	}
 	return o
@@ -121,34 +122,32 @@ func (s *Server) protocolOptions() httpapi.Options {
 
 // controlHandler serves requests about subscriptions, or passes them to the node that drives them.
 func (s *Server) controlHandler() http.Handler {
-	hop := func(links *transport.Transport) *control.Hop {
-		return control.NewHop(s.node.ReplicaSet().LeaderOfHome, links.Dialer(rpc.ServiceControl), s.telemetry.Inject)
-	}
-	if s.edge != nil {
-		return hop(s.edge.Links).OrAny(s.edge.Reachable)
-	}
 	options := control.Options{Access: s.access, PublicURL: s.config.PublicURL, TLS: s.secure != nil, Log: s.log}
-	here := control.New(s.subscriptions.Load(), options)
-	if s.cluster == nil {
-		return here
+	if s.links == nil {
+		return control.New(s.subscriptions.manager, options)
 	}
+	hop := control.NewHop(s.node.ReplicaSet().LeaderOfHome, s.links.Dialer(rpc.ServiceControl), s.telemetry.Inject)
+	if s.edge != nil {
+		return hop.OrAny(s.edge.Reachable)
+	}
+	here := control.New(s.subscriptions.manager, options)
 	options.Proxied = true
-	s.ports().Internal(s.cluster.Links.Service(rpc.ServiceControl), s.telemetry.Hop(control.New(s.subscriptions.Load(), options)))
-	return hop(s.cluster.Links).Or(here)
+	s.ports().Internal(s.links.Service(rpc.ServiceControl), s.telemetry.Hop(control.New(s.subscriptions.manager, options)))
+	return hop.Or(here)
 }
 
-// urlFor returns the base URL of the public port for a person who has reached the server as r says.
-func (s *Server) urlFor(r *http.Request) string {
-	if s.config.PublicURL != "" {
-		return strings.TrimSuffix(s.config.PublicURL, "/")
+// publicURL returns the base URL of the public port for a person who has reached the server as r says.
+func publicURL(c *config.Config, r *http.Request) string {
+	if c.PublicURL != "" {
+		return strings.TrimSuffix(c.PublicURL, "/")
 	}
 	host := r.Host
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
-	_, port, _ := net.SplitHostPort(s.config.Listen) // Validate has checked it
+	_, port, _ := net.SplitHostPort(c.Listen) // Validate has checked it
 	scheme := "http://"
-	if s.secure != nil {
+	if c.TLS.Enabled() {
 		scheme = "https://"
 	}
 	return scheme + net.JoinHostPort(strings.Trim(host, "[]"), port)

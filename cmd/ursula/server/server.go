@@ -17,7 +17,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,8 +32,6 @@ import (
 	"ursula/core/httpapi/ports"
 	"ursula/core/node"
 	"ursula/core/replication/group"
-	"ursula/core/subscription"
-	"ursula/core/subscription/webhook"
 	edgeserver "ursula/edge/server"
 	"ursula/infra/credentials/jwt"
 	"ursula/infra/natsd"
@@ -54,11 +51,11 @@ type Server struct {
 	feed          *feed.Feed
 	stores        *stores.Manager
 	node          *node.Node
-	cluster       *member           // nil on a standalone node
-	edge          *edge             // nil on a node
-	origin        membership.Origin // of the restored cluster that an edge follows; zero at first
-	subscriptions atomic.Pointer[subscription.Manager]
-	webhooks      *webhook.Client
+	cluster       *member              // nil on a standalone node
+	edge          *edge                // nil on a node
+	links         *transport.Transport // of the member or the edge; nil on a standalone node
+	origin        membership.Origin    // of the restored cluster that an edge follows; zero at first
+	subscriptions subscriptions
 	handler       *httpapi.Handler
 	telemetry     *otel.Telemetry
 	monitor       *health.Monitor
@@ -88,17 +85,12 @@ type Server struct {
 	heartbeat time.Duration
 
 	failed chan error // what ends the server before its time
-
-	reload    chan struct{} // holds a token when leadership has changed
-	reloading sync.WaitGroup
-	stop      context.CancelFunc
 }
 
 // Run runs a server until ctx ends and drains it then. It greets on out once it
 // serves. The error is why it could not start, or what ended it.
 func Run(ctx context.Context, c config.Config, log *slog.Logger, out io.Writer) error {
-	defer tuneCollector()()
-	return RunIn(ctx, System(), c, log, out)
+	return RunWithSockets(ctx, nil, c, log, out)
 }
 
 // RunIn is Run in the given environment. It changes nothing that is global to the process, so
@@ -133,7 +125,7 @@ func newServer(c config.Config, log *slog.Logger) *Server {
 	}
 	s := &Server{
 		env: System(), config: c, log: log, access: access.AllowAll{},
-		failed: make(chan error, 8), reload: make(chan struct{}, 1),
+		failed: make(chan error, 8), subscriptions: subscriptions{reload: make(chan struct{}, 1)},
 	}
 	s.state = ports.State{Log: log, Unserved: s.unserved, Degraded: s.degraded}
 	return s
@@ -189,8 +181,8 @@ const pollsAgain = time.Second
 
 // open starts everything behind the public listener.
 func (s *Server) open(ctx context.Context) (err error) {
-	s.connections = s.connectionLimit()
-	s.feed = feed.New(feed.Options{Watches: s.waiters(), Linger: pollsAgain})
+	s.connections = connectionLimit(s.config.Limits.Connections, s.env.OpenFiles, s.log)
+	s.feed = feed.New(feed.Options{Watches: waiters(s.config.Limits.Waiters, s.connections), Linger: pollsAgain})
 	if s.telemetry, err = newTelemetry(s); err != nil {
 		return err
 	}
@@ -201,18 +193,19 @@ func (s *Server) open(ctx context.Context) (err error) {
 	if err := s.openAdmin(); err != nil {
 		return err
 	}
-	if s.secure, err = s.openCertificate(ctx); err != nil {
+	if s.secure, err = openCertificate(ctx, &s.config, s.log); err != nil {
 		return err
 	}
+	var directory jwt.Directory // an edge has none
 	if s.config.Edge() {
 		err = s.openEdge(ctx)
-	} else {
-		err = s.openNode(ctx)
+	} else if err = s.openNode(ctx); err == nil {
+		directory = s.node.Directory()
 	}
 	if err != nil {
 		return err
 	}
-	policy.Follow(ctx, s.directory())
+	policy.Follow(ctx, directory)
 	if err := s.openPublic(); err != nil {
 		return err
 	}
@@ -301,22 +294,13 @@ func (s *Server) close() error {
 	if s.telemetry != nil {
 		errs = append(errs, s.telemetry.Close(context.Background()))
 	}
-	if s.stop != nil {
-		s.stop()
-		s.reloading.Wait()
-	}
-	if m := s.subscriptions.Load(); m != nil {
-		m.Close()
-	}
-	if s.webhooks != nil {
-		s.webhooks.Close()
-	}
+	s.subscriptions.close()
 	if s.cluster != nil {
 		s.cluster.close()
 	}
 	errs = append(errs, s.stopStores())
 	if s.node != nil {
-		errs = append(errs, s.closeNode(s.drained))
+		errs = append(errs, closeNode(s.node, s.drained, s.config.DrainTimeout))
 	}
 	if s.cluster != nil {
 		errs = append(errs, s.cluster.Close())

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"sync"
 	"time"
@@ -16,26 +17,24 @@ import (
 	"ursula/core/httpapi/problem"
 	"ursula/core/node"
 	"ursula/core/objstore/observed"
-	"ursula/edge/archive"
-	edgeserver "ursula/edge/server"
 )
 
-// fitVolume reduces the configured sizes if the data directory's volume is small.
-func (s *Server) fitVolume() error {
-	c := &s.config
+// fitVolume reduces the configured sizes if the data directory's volume is small. It returns the
+// number of journal shards, or 0 to leave that to the node.
+func fitVolume(c *config.Config, env Environment, log *slog.Logger) (shards int, err error) {
 	if c.Engine != node.RaftWAL {
-		return nil
+		return 0, nil
 	}
-	fitted, err := health.FitVolume(s.env.FS, c.Data, health.Sizes{SegmentBytes: c.SegmentBytes, HotBytes: c.Hot.Bytes, Shards: s.env.Shards})
+	fitted, err := health.FitVolume(env.FS, c.Data, health.Sizes{SegmentBytes: c.SegmentBytes, HotBytes: c.Hot.Bytes, Shards: env.Shards})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if fitted.SegmentBytes != c.SegmentBytes || fitted.HotBytes != c.Hot.Bytes {
-		s.log.Info("segment-bytes and hot-bytes are smaller than configured, because the volume is small",
-			"volume_mib", health.Volume(s.env.FS, c.Data).Size>>20, "segment_bytes", fitted.SegmentBytes, "hot_bytes", fitted.HotBytes)
+		log.Info("segment-bytes and hot-bytes are smaller than configured, because the volume is small",
+			"volume_mib", health.Volume(env.FS, c.Data).Size>>20, "segment_bytes", fitted.SegmentBytes, "hot_bytes", fitted.HotBytes)
 	}
-	c.SegmentBytes, c.Hot.Bytes, s.shards = fitted.SegmentBytes, fitted.HotBytes, fitted.Shards
-	return nil
+	c.SegmentBytes, c.Hot.Bytes = fitted.SegmentBytes, fitted.HotBytes
+	return fitted.Shards, nil
 }
 
 // newStores returns the manager of the configured object store. The node opens it.
@@ -46,7 +45,7 @@ func (s *Server) newStores() *stores.Manager {
 	}
 	return stores.New(stores.Options{
 		FS: s.env.FS, Data: c.Data, Store: c.Cold.Store, Local: c.Cold.Local, Volatile: !c.Engine.Durable(),
-		CacheBytes: c.Cold.CacheBytes, KeepFree: c.Room.OrDefault(c.SegmentBytes, s.hotMark(c.Hot.FlushAt)).High,
+		CacheBytes: c.Cold.CacheBytes, KeepFree: c.Room.OrDefault(c.SegmentBytes, hotMark(c, c.Hot.FlushAt)).High,
 		Open: open, Fail: s.fail, Log: s.log,
 		Observe: observed.Options{
 			Tracer: s.telemetry.Tracer(),
@@ -99,17 +98,6 @@ func (s *Server) startMonitor(n *health.Node) {
 		status = s.cluster.Status
 	}
 	s.monitor = health.Start(health.Options{Stores: s.stores, Node: n, Status: status, Certificate: s.urgentCertificate, Now: s.now, Log: s.log})
-}
-
-// openEdgeObjects implements node.Options.Objects at an edge.
-func (s *Server) openEdgeObjects() (node.Objects, error) {
-	e := s.edge
-	objects, shared, err := s.stores.OpenEdge(stores.Members{Remote: e.Objects, IDs: e.View.IDs, Reachable: func() bool { return e.Reachable() != "" }})
-	e.archive = archive.Options{Roots: shared.Roots, Objects: shared.Objects, HeartbeatEvery: s.heartbeat, PieceBytes: edgeserver.PieceBytes}
-	if shared.Roots != nil && s.config.Stale == config.StaleServe {
-		e.archive.StaleReads = archive.Serve
-	}
-	return objects, err
 }
 
 // stopStores stops what startStores and startMonitor have started. The node is closed next.

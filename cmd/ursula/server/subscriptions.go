@@ -3,60 +3,78 @@ package server
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"sync"
 	"time"
 
 	"ursula/control/cluster"
-
+	"ursula/core/node"
 	"ursula/core/subscription"
 	"ursula/core/subscription/webhook"
+	"ursula/infra/rpc/transport"
 )
 
 // reloadPause is how long after a failure subscriptions are looked at again.
 const reloadPause = time.Second
 
-func (s *Server) openSubscriptions() error {
-	s.webhooks = webhook.NewClient(webhook.Policy{AllowLoopback: s.config.AllowLoopbackWebhooks}, nil, s.env.Dial)
-	options := subscription.Options{
-		Sender: s.webhooks, Feed: s.feed, Log: s.log,
-		Limits: subscription.Limits{Deliveries: webhooksWithin(s.env.OpenFiles)},
+// subscriptions drives the subscriptions of the groups that this node leads.
+type subscriptions struct {
+	reload chan struct{} // holds a token when leadership has changed
+
+	manager   *subscription.Manager // nil until open
+	webhooks  *webhook.Client
+	stop      context.CancelFunc
+	reloading sync.WaitGroup
+}
+
+// open starts the manager. links is nil on a standalone node.
+func (d *subscriptions) open(n *node.Node, links *transport.Transport, webhooks *webhook.Client, o subscription.Options) (err error) {
+	d.webhooks, o.Sender = webhooks, webhooks
+	if links != nil {
+		o.HandOver = cluster.HandOver(links, n.ReplicaSet().LeaderOfHome)
 	}
-	if s.cluster != nil {
-		options.HandOver = cluster.HandOver(s.cluster.Links, s.node.ReplicaSet().LeaderOfHome)
-	}
-	manager, err := subscription.Open(s.node.Metadata(), s.node.Streams(), options)
-	if err != nil {
+	if d.manager, err = subscription.Open(n.Metadata(), n.Streams(), o); err != nil {
 		return fmt.Errorf("open subscriptions: %w", err)
 	}
-	s.subscriptions.Store(manager)
-	if s.cluster != nil {
-		cluster.ServeHandOver(s.cluster.Links, manager)
+	if links != nil {
+		cluster.ServeHandOver(links, d.manager)
 	}
-	s.led()
-	following, stop := context.WithCancel(context.Background())
-	s.stop = stop
-	s.reloading.Go(func() { s.followLeadership(following, manager) })
+	d.led()
+	ctx, stop := context.WithCancel(context.Background())
+	d.stop = stop
+	d.reloading.Go(func() { d.followLeadership(ctx, o.Log) })
 	return nil
 }
 
-// led has subscriptions looked at anew.
-func (s *Server) led() {
+// led has the subscriptions reloaded. It may be called before open.
+func (d *subscriptions) led() {
 	select {
-	case s.reload <- struct{}{}:
+	case d.reload <- struct{}{}:
 	default:
 	}
 }
 
-// followLeadership drives the subscriptions of the groups that this node leads.
-func (s *Server) followLeadership(ctx context.Context, m *subscription.Manager) {
+func (d *subscriptions) followLeadership(ctx context.Context, log *slog.Logger) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.reload:
-			if err := m.Reload(ctx); err != nil && ctx.Err() == nil {
-				s.log.Warn("cannot load subscriptions yet", "error", err)
-				time.AfterFunc(reloadPause, s.led)
+		case <-d.reload:
+			if err := d.manager.Reload(ctx); err != nil && ctx.Err() == nil {
+				log.Warn("cannot load subscriptions yet", "error", err)
+				time.AfterFunc(reloadPause, d.led)
 			}
 		}
+	}
+}
+
+func (d *subscriptions) close() {
+	if d.manager != nil {
+		d.stop()
+		d.reloading.Wait()
+		d.manager.Close()
+	}
+	if d.webhooks != nil {
+		d.webhooks.Close()
 	}
 }

@@ -43,7 +43,7 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 	}
 	told.StreamLimit = int64(s.config.Limits.Streams)
 	told.Cold.Moving = s.stores.Remaining()
-	told.Memory.Limit = s.hotMark(s.config.Hot.RejectAt)
+	told.Memory.Limit = hotMark(&s.config, s.config.Hot.RejectAt)
 	told.Readers = otel.Readers{
 		Live:    int64(s.handler.LiveReaders()),
 		Watches: int64(s.feed.Watches()),
@@ -159,7 +159,7 @@ func asksLive(query string) bool {
 // clusterSnapshot is what a member or an edge tells about itself and the members.
 func (s *Server) clusterSnapshot() (otel.Cluster, bool) {
 	if s.opened.Load() && s.edge != nil {
-		return s.edge.tell(s.node.ClusterStats(), s.feed.Current()), true
+		return s.edge.tell(s.node.ClusterStats()), true
 	}
 	if !s.opened.Load() || s.cluster == nil {
 		return otel.Cluster{}, false
@@ -175,7 +175,7 @@ func (c *member) tell() otel.Cluster {
 	told := tellGroups(c.node.ClusterStats())
 	told.Unserved = int64(k.UnservedGroups())
 	status := k.Status()
-	if self, ok := status.Member(c.config.NodeID); ok {
+	if self, ok := status.Member(c.id); ok {
 		told.Lag = int64(self.Lag)
 	}
 	told.Weakened, told.Splitting = int64(status.Weakened()), int64(status.Splitting())
@@ -196,13 +196,13 @@ func (c *member) tell() otel.Cluster {
 }
 
 // tell is what an edge knows of the members, and has asked of them.
-func (e *edge) tell(n node.ClusterStats, current bool) otel.Cluster {
+func (e *edge) tell(n node.ClusterStats) otel.Cluster {
 	told := tellGroups(n)
 	told.Edge = otel.Edge{
 		Members: int64(len(e.View.IDs())), ViewAge: int64(e.View.Age().Seconds()),
 		Queries: int64(n.Plans.Queries), Calls: int64(n.Plans.Calls), Direct: int64(e.Reads.Direct()),
 	}
-	if current && e.bus.Connected() {
+	if e.feed.Current() && e.bus.Connected() {
 		told.Edge.Hearing = 1
 	}
 	for _, p := range e.Links.Peers() {

@@ -200,13 +200,14 @@ type Late struct{ handler atomic.Pointer[http.Handler] }
 // Set passes all later requests to h.
 func (l *Late) Set(h http.Handler) { l.handler.Store(&h) }
 
-// ServeHTTP implements http.Handler. It answers with Starting until Set is called.
+// ServeHTTP implements http.Handler. Until Set is called, it tells clients to retry.
 func (l *Late) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h := l.handler.Load(); h != nil {
 		(*h).ServeHTTP(w, r)
 		return
 	}
-	Starting(w)
+	w.Header().Set("Retry-After", "1")
+	problem.Write(w, problem.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: "the node is starting"})
 }
 
 // Under serves the paths with a prefix once Set has been called, and passes all other requests to rest.
@@ -218,10 +219,4 @@ func (l *Late) Under(prefix string, rest http.Handler) http.Handler {
 		}
 		rest.ServeHTTP(w, r)
 	})
-}
-
-// Starting tells a client to retry because the server is still starting.
-func Starting(w http.ResponseWriter) {
-	w.Header().Set("Retry-After", "1")
-	problem.Write(w, problem.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: "the node is starting"})
 }
