@@ -143,6 +143,8 @@ func (g *fakeGroup) Evict(limit int64) int64 {
 	return freed
 }
 
+func (g *fakeGroup) Shrink(int64) int64 { return 0 }
+
 func (g *fakeGroup) Unflushed() int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -2,6 +2,7 @@ package cold_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,6 +59,41 @@ func TestTheFullestLeadingGroupIsFlushed(t *testing.T) {
 			t.Fatalf("unflushed: %d, %d, %d", small.Unflushed(), large.Unflushed(), foreign.Unflushed())
 		}
 	})
+}
+
+// TestPartlyFilledChunksDoNotStallAppends has a few unflushed bytes keep chunks that exceed the
+// reject watermark. Nobody flushes them: the group is too small, or its leader has no pressure.
+func TestPartlyFilledChunksDoNotStallAppends(t *testing.T) {
+	for name, leads := range map[string]bool{"leader": true, "follower": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNode(t, faultfs.New())
+				g := newMachineGroup(n.budget)
+				g.succeed(leads)
+				n.flusher.Add(g)
+				const streams, flushed, rest = 8, 40_000, 100
+				for i := range streams {
+					c := stream.Command{Op: stream.OpCreate, Name: stream.Name(fmt.Sprint("v1/s", i)), Data: record(i, flushed), Expiry: stream.Forever()}
+					created := g.do(c)
+					if created.Err != nil {
+						t.Fatal(created.Err)
+					}
+					c.Op, c.ContentType, c.Data = stream.OpAppend, stream.DefaultContentType, record(i, rest)
+					g.do(c)
+					ranges := []stream.FlushedRange{{Name: c.Name, ID: created.Info.ID, To: flushed}}
+					g.do(stream.Command{Op: stream.OpFlush, Flush: &stream.Flush{Object: g.NextObject(), Size: flushed, Ranges: ranges}})
+				}
+				g.Evict(1 << 30)
+				if n.budget.Admit(1) == nil || g.Unflushed() != streams*rest {
+					t.Fatalf("before: hot %d, unflushed %d", n.budget.Hot(), g.Unflushed())
+				}
+				n.settled(t)
+				if hot, objects := n.budget.Hot(), n.flusher.Stats().Objects; hot > testWatermarks.Evict || objects != 0 {
+					t.Fatalf("hot %d, %d objects", hot, objects)
+				}
+			})
+		})
+	}
 }
 
 // TestLeadershipStartsFlushing is told of it by a Kick, or finds out beyond the

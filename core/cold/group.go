@@ -18,6 +18,9 @@ type Group interface {
 	// Evict drops up to about max flushed bytes from memory, reports the change
 	// to the Budget, and returns how many bytes of memory that freed.
 	Evict(max int64) int64
+	// Shrink is like Evict, but frees the memory that unflushed bytes occupy
+	// beyond their size. It is expensive: it copies them.
+	Shrink(max int64) int64
 
 	Flushable
 	Sweepable

@@ -137,6 +137,12 @@ func (g *machineGroup) Evict(most int64) (freed int64) {
 	return freed
 }
 
+func (g *machineGroup) Shrink(most int64) (freed int64) {
+	g.view(func(m *stream.Machine) { freed = m.Shrink(most) })
+	g.budget.Add(-freed)
+	return freed
+}
+
 func (g *machineGroup) Unflushed() (n int64) {
 	g.view(func(m *stream.Machine) { n = m.Unflushed() })
 	return n

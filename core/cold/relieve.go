@@ -20,7 +20,7 @@ var errNothing = errors.New("no candidates")
 func (f *Flusher) relieve(ctx context.Context) {
 	for ctx.Err() == nil {
 		grown := f.budget.grown.Load() // before looking, so that no growth is missed
-		f.evict()
+		f.free(Group.Evict)
 		unflushed, fullest := f.survey()
 		if !f.pressed(unflushed) && !f.fills(fullest) {
 			f.budget.alarmAt(grown + f.room(unflushed))
@@ -28,12 +28,22 @@ func (f *Flusher) relieve(ctx context.Context) {
 			return
 		}
 		if fullest == nil || f.mayNotPut(time.Now()) {
+			if f.shrink() {
+				continue
+			}
 			f.budget.alarmAt(grown + f.budget.watermarks.Flush/64 + 1)
 			f.standBy()
 			return
 		}
 		f.flush(ctx, fullest)
 	}
+}
+
+// shrink is the last resort when nothing can be evicted or flushed here, and reports whether it
+// brought memory down to the evict watermark. Partly filled chunks differ between replicas, so the
+// leaders may see no pressure and never flush. The pause of standBy spaces out the failed attempts.
+func (f *Flusher) shrink() bool {
+	return !f.helpless.Closed(time.Now()) && f.free(Group.Shrink) && f.budget.Hot() <= f.budget.watermarks.Evict
 }
 
 // standBy starts a pause while the flusher can do nothing: the object store fails, or other
@@ -209,34 +219,36 @@ func payload(f stream.Flush) int64 {
 // excess is not taken from every group in crumbs.
 const smallestEviction = 64 << 10
 
-// evict frees memory when the evict watermark is passed: down to half way between it
-// and the flush watermark, so that it is not back at once.
-func (f *Flusher) evict() {
+// free frees memory with Group.Evict or Group.Shrink when the evict watermark is passed: down to
+// half way between it and the flush watermark, so that it is not back at once. It reports whether
+// it freed any.
+func (f *Flusher) free(method func(Group, int64) int64) (some bool) {
 	watermarks := f.budget.watermarks
 	if f.budget.Hot() <= watermarks.Evict {
-		return
+		return false
 	}
 	target := watermarks.Flush + (watermarks.Evict-watermarks.Flush)/2
-	for excess := f.budget.Hot() - target; excess > 0; {
-		freed := f.evictRound(excess)
+	for excess := f.budget.Hot() - target; excess > 0; some = true {
+		freed := f.freeRound(method, excess)
 		f.count.evict.Add(freed)
 		if freed == 0 {
-			return
+			break
 		}
 		excess -= freed
 	}
+	return some
 }
 
-// evictRound asks each group once for its share of the excess, beginning with
+// freeRound asks each group once for its share of the excess, beginning with
 // the group after the one that it stopped at last, and returns what was freed.
-func (f *Flusher) evictRound(excess int64) int64 {
+func (f *Flusher) freeRound(method func(Group, int64) int64, excess int64) int64 {
 	share := max(excess/int64(max(len(f.replicas), 1)), smallestEviction)
 	freed := int64(0)
 	for range f.replicas {
 		if freed >= excess {
 			break
 		}
-		freed += f.replicas[f.evictNext%len(f.replicas)].Evict(min(share, excess-freed))
+		freed += method(f.replicas[f.evictNext%len(f.replicas)].Group, min(share, excess-freed))
 		f.evictNext++
 	}
 	return freed

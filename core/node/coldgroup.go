@@ -109,6 +109,12 @@ func (c *coldGroup) Evict(most int64) (freed int64) {
 	return freed
 }
 
+// Shrink implements cold.Group.
+func (c *coldGroup) Shrink(most int64) (freed int64) {
+	c.g.Maintain(func(m *stream.Machine) { freed = m.Shrink(most) })
+	return freed
+}
+
 // Candidates implements cold.Flushable.
 func (c *coldGroup) Candidates(most int64) (chunks []cold.Chunk) {
 	c.g.View(func(m *stream.Machine) {

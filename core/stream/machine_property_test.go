@@ -58,6 +58,7 @@ func (x *experiment) steps() map[string]func(*rapid.T) {
 		"compact":  x.compact,
 		"record":   x.record,
 		"evict":    func(t *rapid.T) { x.machine.Evict(rapid.Int64Range(1, 500).Draw(t, "target")) },
+		"shrink":   func(t *rapid.T) { x.machine.Shrink(rapid.Int64Range(1, 500).Draw(t, "target")) },
 		"jump":     x.jump,
 		"correct":  x.correct,
 		"clock":    func(t *rapid.T) { x.now += rapid.Int64Range(1, 4000).Draw(t, "by") },

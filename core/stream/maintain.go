@@ -61,3 +61,24 @@ func (m *Machine) Evict(target int64) (freed int64) {
 	m.local.memory -= freed
 	return freed
 }
+
+// Shrink frees up to about target bytes of the ring memory that Evict cannot: a few unflushed
+// bytes keep their whole chunk. It copies them to smaller chunks, and returns how much that freed.
+// It may visit every stream that has unflushed bytes.
+func (m *Machine) Shrink(target int64) (freed int64) {
+	for _, d := range m.local.dirty.entries {
+		if freed >= target {
+			break
+		}
+		if !m.isDirty(d) {
+			continue
+		}
+		s, _ := m.streams.Get(d.name)
+		if hot := s.hot.Shrunk(); hot.Size() < s.hot.Size() {
+			freed += int64(s.hot.Size() - hot.Size())
+			m.unshared(s).hot = hot
+		}
+	}
+	m.local.memory -= freed
+	return freed
+}

@@ -21,6 +21,27 @@ func (c *chunk) end() uint64 { return c.start + uint64(len(c.data)) }
 // size is the memory that the chunk occupies, in bytes.
 func (c *chunk) size() int { return cap(c.data) + 4*cap(c.ends) }
 
+// sparse reports whether more than an eighth of the chunk's capacity is spare, or lies before an offset.
+func (c *chunk) sparse(from uint64) bool {
+	used := int(c.end() - max(from, c.start))
+	return cap(c.data)-used > cap(c.data)/8
+}
+
+// copyFrom returns the part of the chunk from an offset on, without spare capacity.
+func (c *chunk) copyFrom(from uint64) chunk {
+	skip := uint32(max(from, c.start) - c.start)
+	tight := newChunk(c.start+uint64(skip), len(c.data)-int(skip))
+	tight.data = append(tight.data, c.data[skip:]...)
+	first := sort.Search(len(c.ends), func(i int) bool { return c.ends[i] > skip })
+	if ends := c.ends[first:]; len(ends) > 1 {
+		tight.ends = make([]uint32, len(ends))
+		for i, end := range ends {
+			tight.ends[i] = end - skip
+		}
+	}
+	return tight
+}
+
 func (c *chunk) append(p []byte, ends []uint64) []byte {
 	from := len(c.data)
 	if from > 0 || len(ends) > 0 {

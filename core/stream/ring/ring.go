@@ -99,6 +99,25 @@ func (b *Buffer) Drop(before uint64) int {
 	return freed
 }
 
+// Shrunk returns a buffer with the same content, in which each chunk that has
+// much unused memory is replaced by a copy of exactly its size. It does not
+// change b. As with Clone, only one of the two may be appended to.
+func (b *Buffer) Shrunk() Buffer {
+	shrunk := *b
+	for i := range b.chunks {
+		c := &b.chunks[i]
+		if !c.sparse(b.start) {
+			continue
+		}
+		if shrunk.size == b.size { // the first one
+			shrunk = b.Clone()
+		}
+		shrunk.chunks[i] = c.copyFrom(b.start)
+		shrunk.size -= c.size() - shrunk.chunks[i].size()
+	}
+	return shrunk
+}
+
 // Clone returns a buffer with the same content; drops and appends to one do not
 // show in the other. It copies chunk headers, not bytes, and both share the
 // spare capacity of the last chunk: only one of the two may be appended to.

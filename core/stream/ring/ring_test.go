@@ -53,6 +53,18 @@ func TestBufferBehavesLikeItsModel(t *testing.T) {
 					m.bytes, m.start = m.bytes[to-m.start:], to
 				}
 			},
+			"shrink": func(t *rapid.T) {
+				old := b
+				b = b.Shrunk()
+				compare(t, &old, &m)
+				size, capacity := 0, 0
+				for _, c := range b.chunks {
+					size, capacity = size+c.size(), capacity+cap(c.data)
+				}
+				if size != b.Size() || size > old.Size() || 7*capacity > 8*b.Len() {
+					t.Fatalf("%d bytes have a capacity of %d; Size is %d, was %d, want %d", b.Len(), capacity, b.Size(), old.Size(), size)
+				}
+			},
 			"": func(t *rapid.T) { compare(t, &b, &m) },
 		})
 	})
