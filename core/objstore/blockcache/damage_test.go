@@ -40,7 +40,6 @@ func TestADamagedDiskIsNotTheObject(t *testing.T) {
 						damage(t, disk)
 					}
 					readBlocks(t, c, id, data)
-					synctest.Wait()
 				}
 				if c.Stats().Disk.Count == 0 {
 					t.Error("nothing was read from the disk")
@@ -59,6 +58,7 @@ func readBlocks(t *testing.T, c *blockcache.Cache, id coldobject.ID, data []byte
 		if err != nil || !bytes.Equal(bytes.Join(parts, nil), data[at:][:coldobject.BlockSize]) {
 			t.Fatalf("read at %d: %v, or other bytes", at, err)
 		}
+		synctest.Wait() // the cache drops windows that it has had no time to write
 	}
 }
 
