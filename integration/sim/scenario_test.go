@@ -45,6 +45,20 @@ func TestAnIsolatedNodeIsNotReady(t *testing.T) {
 	})
 }
 
+// TestAStopDuringTheStartIsClean stops a node that still waits for its peers.
+func TestAStopDuringTheStartIsClean(t *testing.T) {
+	Run(t, scenePlan(3), func(c *Cluster) error {
+		alone := c.Nodes()[0]
+		alone.Start()
+		time.Sleep(10 * time.Second)
+		if !alone.Running() {
+			return fmt.Errorf("the node did not wait: %v", alone.Err())
+		}
+		alone.Stop()
+		return alone.Err()
+	})
+}
+
 // TestAnIsolatedNodeCatchesUp cuts a node off until the others have dropped the log that it needs.
 // Its clients must not get an old tail meanwhile. Killing another node afterwards shows that it
 // has everything and votes.

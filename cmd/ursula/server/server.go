@@ -141,13 +141,15 @@ func (s *Server) run(ctx context.Context, out io.Writer) (err error) {
 	starting, started := context.WithCancel(ctx)
 	defer started()
 	go s.state.LogStart(starting)
-	if err := s.open(ctx); err != nil {
-		return err
+	err = s.open(ctx)
+	if err == nil && s.cluster == nil { // a member needs its peers for this, and holds back writes meanwhile
+		err = s.awaitStore(ctx)
 	}
-	if s.cluster == nil { // a member needs its peers for this, and holds back writes meanwhile
-		if err := s.awaitStore(ctx); err != nil {
-			return err
-		}
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		return nil // a stop during the start is no failure
+	}
+	if err != nil {
+		return err
 	}
 	if s.address, err = s.public.Open(s.config.Listen); err != nil {
 		return err
