@@ -22,7 +22,7 @@ export default defineConfig({
     ...test,
     browser: {
       enabled: true, provider: chromium, headless: true, screenshotFailures: false, instances: [{ browser: "chromium" }],
-      connectTimeout: 600_000, // Chromium can take minutes to start on a busy machine
+      connectTimeout: 180_000, // Chromium can take minutes to start on a busy machine
     },
   },
 });

@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"sync"
 	"testing"
 
 	"ursula/integration/credentials"
@@ -133,8 +134,14 @@ func TestBrowserBehindProxies(t *testing.T) {
 	})
 }
 
+// browserMode is held by the one vitest that may run in browser mode. Several would compete for
+// its fixed port and for Vite's cache, and a page may then never connect.
+var browserMode sync.Mutex
+
 // inChromium runs suites against the URL that leads to a server.
 func inChromium(t *testing.T, server *deployment.Deployment, c *credentials.Credentials, url string, suites ...string) {
+	browserMode.Lock()
+	defer browserMode.Unlock()
 	run(t, server, c, url, suites, inBrowser)
 }
 

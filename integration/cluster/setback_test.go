@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"testing"
+	"time"
 
 	"ursula/integration/harness"
 )
@@ -27,8 +28,10 @@ func TestADiskThatWasSetBackIsRefused(t *testing.T) {
 	node.Restart() // with all that it had: nobody minds
 	awaitCaughtUp(t, c, node)
 	measure(t, writers, 20)
+	written := time.Now()
+	measure(t, writers, 5) // so that the others save once more
 
-	awaitSameMemory(t, c, node)
+	awaitSameMemory(t, c, node, written)
 	node.Kill()
 	restore(t, node, copies)
 	requireRefusal(t, node, "knows a later state of this data directory", "ursula ctl cluster replace 3=")
@@ -87,16 +90,20 @@ func stop(t *testing.T, node *Node) {
 	}
 }
 
-// awaitSameMemory returns when the other nodes know the same of what the node's disk has
-// acknowledged.
-func awaitSameMemory(t *testing.T, c *Cluster, node *Node) {
+// awaitSameMemory returns when the other nodes have saved the same of what the node's disk has
+// acknowledged, after a time.
+func awaitSameMemory(t *testing.T, c *Cluster, node *Node, after time.Time) {
 	t.Helper()
 	identity := map[string]any{}
 	readJSON(t, filepath.Join(node.Dir(), "node.json"), &identity)
 	harness.Await(t, func(context.Context) error {
 		var known [2]map[string]any
 		for i := range known {
-			readJSON(t, filepath.Join(c.Node(i+1).Dir(), "acknowledged.json"), &known[i])
+			file := filepath.Join(c.Node(i+1).Dir(), "acknowledged.json")
+			if info, err := os.Stat(file); err != nil || !info.ModTime().After(after) {
+				return errors.Join(err, fmt.Errorf("node %d has not saved since the writes", i+1))
+			}
+			readJSON(t, file, &known[i])
 		}
 		disk := fmt.Sprint(identity["disk"])
 		if known[0][disk] == nil || !reflect.DeepEqual(known[0][disk], known[1][disk]) {
