@@ -8,13 +8,14 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/integration/scenario"
 )
 
 // Both planners keep a cluster together: nodes join, leave, fail and come back while groups are moved.
 // One fails at a time, also while another gets its groups, and the next one after all groups are complete again. So
 // every group always has two living voters that are a majority, and in the end three.
 func TestGroupsMoveWhileNodesComeAndGo(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range scenario.Seeds(10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			j := newJourney(seed)
 			for range 12 {

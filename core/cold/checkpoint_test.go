@@ -20,6 +20,7 @@ import (
 	"ursula/core/objstore/dirstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 const (
@@ -363,7 +364,7 @@ func TestAnOldStateIsRefused(t *testing.T) {
 // proposals, successions and restarts. Whenever all is well again, the object store has what the
 // group has, and nothing else.
 func TestCheckpointsBehaveLikeTheirGroup(t *testing.T) {
-	for seed := range seeds(300) {
+	for seed := range scenario.Seeds(300) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
 			defer func() { w.stop() }()

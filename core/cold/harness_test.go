@@ -20,15 +20,6 @@ import (
 
 var errFault = errors.New("injected fault")
 
-// seeds returns the numbers of random histories. With -short, as under the race detector, there are fewer: all histories differ
-// in what happens, and few in what happens at the same time.
-func seeds(n uint64) uint64 {
-	if testing.Short() {
-		return n / 5
-	}
-	return n
-}
-
 // tester is what *testing.T and *rapid.T have in common here.
 type tester interface {
 	Helper()

@@ -12,6 +12,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // scrub scrubs all groups, again while they return objects to each other.
@@ -165,7 +166,7 @@ func TestAScrubBlamesOnlyBackupsWithDeletedBytes(t *testing.T) {
 
 // Scrubs at random moments of a random history lose nothing, and the last one leaves only ranges of live streams.
 func TestScrubsInRandomHistories(t *testing.T) {
-	for seed := range seeds(25) {
+	for seed := range scenario.Seeds(25) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
 			defer func() { w.stop() }()

@@ -10,6 +10,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
+	"ursula/integration/scenario"
 )
 
 // groups returns the first group, and those that came of splits.
@@ -118,7 +119,7 @@ func (w *world) checkOld(t *testing.T) {
 // TestSplitGroupsBehaveLikeOne is TestCheckpointsBehaveLikeTheirGroup for groups that split meanwhile. At every moment the
 // newest roots with each slot have all streams of old.
 func TestSplitGroupsBehaveLikeOne(t *testing.T) {
-	for seed := range seeds(60) {
+	for seed := range scenario.Seeds(60) {
 		synctest.Test(t, func(t *testing.T) {
 			defer func() {
 				if t.Failed() {

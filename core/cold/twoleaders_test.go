@@ -15,6 +15,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // distant is an object store behind a bad network: calls take up to a minute on either way, and some
@@ -109,7 +110,7 @@ func (w *world) checkNeeded(t tester) {
 // over a network that is slow and loses answers. Nothing that is needed is ever deleted, no
 // root goes back, and in the end nothing is left that nobody needs.
 func TestTwoLeadersThatBothBelieve(t *testing.T) {
-	for seed := range seeds(250) {
+	for seed := range scenario.Seeds(250) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
 			defer func() { w.stop() }()

@@ -17,6 +17,7 @@ import (
 	"ursula/core/feed"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // world is a model of three nodes with real feeds, and an edge that follows them. Each entry of a
@@ -323,7 +324,7 @@ func (d *deletions) Gap() {
 // calls fail, nodes restart, replicas lag or are restored, leaders change and groups split. While the feed is current,
 // no deletion that is older than a second may be unknown.
 func TestFollowersReachTheFinalState(t *testing.T) {
-	for seed := range uint64(150) {
+	for seed := range scenario.Seeds(150) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inWorld(t, seed, func(w *world) {
 				r := rand.New(rand.NewPCG(seed, 1))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // client appends numbered records to a stream of its own, and others read it. The stream is a register that only grows:
@@ -133,7 +134,7 @@ func (c *client) check() {
 
 // Clients notice nothing of groups that move: no request fails, and none waits for long.
 func TestClientsNoticeNoMoves(t *testing.T) {
-	for seed := range uint64(2) {
+	for seed := range scenario.Seeds(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onMoving(t, nil, func(t *testing.T, m *moving) {
 				rng := rand.New(rand.NewPCG(seed, 7))
@@ -153,7 +154,7 @@ func TestClientsNoticeNoMoves(t *testing.T) {
 // Groups move, nodes lose power, links fail and leaderships change, all at random, while clients write and read. Reads are
 // linearizable, and everything acknowledged is there once.
 func TestMovesAmongFaults(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range scenario.Seeds(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onMoving(t, nil, func(t *testing.T, m *moving) {
 				d := &disturbance{moving: m, rng: rand.New(rand.NewPCG(seed, 8))}

@@ -9,6 +9,7 @@ import (
 
 	"ursula/core/cold/compaction"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // group is the flushed part of a group, with objects that have no bytes.
@@ -112,7 +113,7 @@ func (w writing) carryOut(t *testing.T, r *rand.Rand) *group {
 // However streams are written, a reader needs few requests for them afterwards, and their bytes
 // were not copied often.
 func TestFewReadsForFewCopies(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range scenario.Seeds(60) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		w := anyWriting(r)
 		g := w.carryOut(t, r)

@@ -10,6 +10,7 @@ import (
 	"ursula/core/replication/group/grouptest"
 	"ursula/core/replication/raftgroup/rafttest"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/scenario"
 )
 
 // member is a node with a disk.
@@ -50,7 +51,7 @@ func (m *member) crash(c *cluster, id string, rng *rand.Rand) {
 // the lost node comes back with what its disk kept. Nothing that was acknowledged
 // is lost, and nothing is there twice.
 func TestNodesLosePower(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range scenario.Seeds(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { losePower(t, rand.New(rand.NewPCG(seed, 5))) })
 		})

@@ -15,12 +15,13 @@ import (
 	"ursula/core/replication/raftgroup"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // Nodes lose power while a group splits, one after the other or all together, and logs are
 // shortened at any time. Nothing that was acknowledged is lost or there twice.
 func TestPowerIsLostDuringSplits(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range scenario.Seeds(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { losePowerInSplit(t, rand.New(rand.NewPCG(seed, 7))) })
 		})
