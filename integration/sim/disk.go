@@ -1,6 +1,9 @@
 package sim
 
 import (
+	"errors"
+	"io"
+	"io/fs"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -66,6 +69,22 @@ func (*disk) Volume(string) (int64, error) { return volumeBytes, nil }
 func (d *disk) Free(dir string) (int64, error) {
 	free, err := d.FS.Free(dir)
 	return min(free, volumeBytes), err
+}
+
+// Lock implements vfs.FS. Unlike faultfs it leaves a file, as the real one does: the journal of
+// a node without replicas may have no other.
+func (d *disk) Lock(name string) (io.Closer, error) {
+	f, err := d.FS.Open(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		f, err = d.FS.Create(name)
+	}
+	if err == nil {
+		err = f.Close()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return d.FS.Lock(name)
 }
 
 // Create implements vfs.FS.
