@@ -172,7 +172,7 @@ func (w *world) sync(ctx context.Context, node string, request []byte) ([]byte, 
 	var late, lost bool
 	var delay time.Duration
 	w.do(func() {
-		n, late, lost = *w.nodes[node[0]-'0'], w.fault() && w.fault(), w.fault() && w.fault()
+		n, late, lost = *w.nodes[node[0]-'0'], w.rareFault(), w.rareFault()
 		delay = time.Duration(w.faults*float64(w.rand.IntN(500))) * time.Millisecond
 	})
 	switch {
@@ -644,4 +644,12 @@ func TestPublishAllocatesNothingForOtherStreams(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() { f.Publish(events) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
+}
+
+// rareFault is true when two draws of fault in a row are.
+func (w *world) rareFault() bool {
+	if !w.fault() {
+		return false
+	}
+	return w.fault()
 }

@@ -68,15 +68,3 @@ func TestEveryNodeTellsOfANewLeader(t *testing.T) {
 		}
 	})
 }
-
-// leader is the node that leads a group.
-func (c *trio) leader(group uint32) *peer {
-	c.t.Helper()
-	for _, p := range c.peers {
-		if p.groups.Leads(group) {
-			return p
-		}
-	}
-	c.t.Fatalf("nobody leads group %d", group)
-	return nil
-}
