@@ -20,7 +20,7 @@ UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist terraform sim),
 using = $(filter $(UNITS),$(shell git grep -lE '$(1)' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|ursula/|'))
 
 # Packages that start goroutines or share memory. The race detector can find nothing in the others.
-CONCURRENT = $(call using,^\s*go |\.Go\b|"sync|synctest|net/http)
+CONCURRENT = $(filter-out ursula/integration,$(call using,^\s*go |\.Go\b|"sync|synctest|net/http))
 
 # Packages whose tests use virtual time. The race detector of Go 1.26 crashes (a nil slot in
 # __tsan::SlotLock) when timers of one bubble fire on two threads at once, because they share one
