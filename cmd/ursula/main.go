@@ -4,11 +4,23 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
+	"time"
 
+	"github.com/coreos/go-systemd/v22/activation"
+
+	"ursula/cmd/ursula/config"
+	"ursula/cmd/ursula/server"
+	"ursula/infra/aws/remotefile"
+	"ursula/infra/aws/s3"
 	"ursula/infra/timerslack"
 )
 
@@ -19,4 +31,63 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+}
+
+// serve runs a server until ctx ends. It greets on standard output; everything
+// after that is a log record.
+func serve(ctx context.Context, cfg config.Config, log *slog.Logger) error {
+	sockets := activation.Files(true) // from systemd, or whoever else follows its protocol
+	return withFiles(ctx, cfg, log, func(ctx context.Context, cfg config.Config, log *slog.Logger) error {
+		return server.RunWithSockets(ctx, sockets, cfg, log, os.Stdout)
+	})
+}
+
+// withFiles runs a server with copies of the remote files that cfg names, as soon as it has them all. A node keeps
+// them with its data, and can start while the originals cannot be read.
+func withFiles(ctx context.Context, cfg config.Config, log *slog.Logger, serve serveFunc) (err error) {
+	dir, store := filepath.Join(cfg.Data, "files"), cfg.Cold.Store
+	if cfg.Edge() {
+		dir = filepath.Join(os.TempDir(), "ursula-"+rand.Text())
+		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	}
+	copies := remotefile.New(dir, s3.Options{Endpoint: store.Endpoint, Region: store.Region, PathStyle: store.PathStyle})
+	cfg.PlaceFiles(copies.Path)
+	if err := await(ctx, copies, log); err != nil {
+		return err
+	}
+	var keeper sync.WaitGroup
+	defer keeper.Wait()
+	keeping, stop := context.WithCancel(ctx)
+	defer stop()
+	keeper.Go(func() { copies.Keep(keeping, log) })
+	return copies.Explain(serve(ctx, cfg, log))
+}
+
+const (
+	// filesPause is the time between two attempts to get the files before the start.
+	filesPause = 5 * time.Second
+	// filesTimeout is how long an attempt may take.
+	filesTimeout = 10 * time.Second
+)
+
+// await gets the files, and does with earlier copies. The nodes of a new cluster may not have written them yet.
+func await(ctx context.Context, copies *remotefile.Copies, log *slog.Logger) error {
+	for {
+		fetching, cancel := context.WithTimeout(ctx, filesTimeout)
+		err := copies.Fetch(fetching)
+		cancel()
+		if err == nil {
+			return nil
+		}
+		if copies.Complete() {
+			log.Warn("remote files cannot be read, starting with their last copies", "error", err)
+			return nil
+		}
+		log.Warn("waiting for remote files", "error", err)
+		select {
+		case <-time.After(filesPause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
 }
