@@ -25,7 +25,8 @@ CONCURRENT = $(filter-out ursula/integration,$(call using,^\s*go |\.Go\b|"sync|s
 # Packages whose tests use virtual time. The race detector of Go 1.26 crashes (a nil slot in
 # __tsan::SlotLock) when timers of one bubble fire on two threads at once, because they share one
 # race context. With one thread that cannot happen, and it still sees every unordered access.
-BUBBLES = $(call using,testing/synctest)
+# The tests of the server run in real time, and need their threads.
+BUBBLES = $(filter-out ursula/cmd/ursula/server,$(call using,testing/synctest))
 
 # The version of the program, and of the files of a release: the git tag without its v, such
 # as 0.9.0; between two tags also the commit; `make dist VERSION=...` for another.
@@ -80,12 +81,12 @@ $(DIST_PROGRAMS): $(CURDIR)/bin/linux-%:
 check: ## lint, and run the unit tests with fewer random seeds: before each commit
 	@MAKE=$(MAKE) integration/stages.sh lint test-short
 
-# The tests on real processes have deadlines, so they start when the CPU-bound stages are done.
+# Tests with real deadlines (the server's, and those on processes) do not run beside other stages.
 .PHONY: test
 test: ## install what is missing, run all tests, and print a summary
 	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' 'terraform-tools node-modules python-modules' -- \
-	    'test-terraform test-dist' 'lint lint-new test-monitoring test-unit test-sim test-race fuzz' -- \
-	    'test-e2e test-e2e-race'
+	    test-terraform 'lint lint-new test-monitoring test-sim fuzz' -- \
+	    'test-unit test-e2e test-dist test-race test-e2e-race'
 
 .PHONY: test-long
 test-long: ## the tests on real processes with all repetitions and deployments, and longer fuzzing: before a release
@@ -101,7 +102,7 @@ test-short: s3-server
 
 .PHONY: test-race
 test-race: s3-server ## run the unit tests under the race detector, with fewer random seeds
-	$(UNIT) -race -short -timeout 30m $(filter-out $(BUBBLES),$(CONCURRENT))
+	$(UNIT) -race -short -parallel 1 -timeout 30m $(filter-out $(BUBBLES),$(CONCURRENT))
 	$(UNIT) -race -short -cpu 1 -timeout 30m $(BUBBLES)
 
 .PHONY: test-sim
