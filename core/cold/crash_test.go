@@ -9,7 +9,6 @@ import (
 
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
 )
 
 // snapshot is the disk and the log at one moment of a flush.
@@ -36,7 +35,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 func crashWorkload(t *testing.T, n *node, g *fakeGroup) []snapshot {
 	var all []snapshot
 	take := func(when string) {
-		for seed := range scenario.Seeds(2) {
+		for seed := range uint64(2) {
 			clone := n.disk.CrashClone(rand.New(rand.NewPCG(seed, uint64(len(all)))))
 			all = append(all, snapshot{when, clone, g.crashed()})
 		}

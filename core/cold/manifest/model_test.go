@@ -10,7 +10,6 @@ import (
 
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
-	"ursula/integration/scenario"
 )
 
 // TestLeadersThatAllBelieve lets leaders of several terms and epochs replace one root over
@@ -18,7 +17,7 @@ import (
 // whenever it turns to the object store.
 func TestLeadersThatAllBelieve(t *testing.T) {
 	fenced, late := 0, 0
-	for seed := range scenario.Seeds(1000) {
+	for seed := range uint64(1000) {
 		w := &world{T: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), objects: openStore(t)}
 		w.run(
 			&leader{epoch: 1, term: 1, applied: 100}, &leader{epoch: 1, term: 2, applied: 200},

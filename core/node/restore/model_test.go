@@ -19,7 +19,6 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
-	"ursula/integration/scenario"
 )
 
 // safeAfter is the age from which on everything that was acknowledged survives the loss of all
@@ -70,7 +69,7 @@ type life struct {
 // when its producer repeats everything, each record is there once.
 func TestAStoreOutlivesItsNodes(t *testing.T) {
 	lost, split, cuts := 0, 0, 0
-	for seed := range scenario.Seeds(60) {
+	for seed := range uint64(60) {
 		synctest.Test(t, func(t *testing.T) {
 			l := &life{
 				t: t, bucket: newShared(t), disk: faultfs.New(), random: rand.New(rand.NewPCG(seed, 3)),

@@ -5,8 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-
-	"ursula/integration/scenario"
 )
 
 // The proof in core/replication/group/DESIGN.md for new disks, as a model that is run at random: members come and go, and come back on
@@ -251,7 +249,7 @@ func (r *membersModel) run(steps int) error {
 // Nobody is elected without what is committed, and somebody can always be.
 func TestNewDisksAreSafe(t *testing.T) {
 	renewed := 0
-	for seed := range scenario.Seeds(20_000) {
+	for seed := range uint64(20_000) {
 		r := newMembersModel(seed, false)
 		if err := r.run(300); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

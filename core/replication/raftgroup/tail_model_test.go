@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-
-	"ursula/integration/scenario"
 )
 
 // send has a leader send a part of what it has.
@@ -142,7 +140,7 @@ func (r *raftModel) run(steps int) (holes int, err error) {
 // voters with a hole claim what they have cleared.
 func TestHolesAreSafe(t *testing.T) {
 	holes := 0
-	for seed := range scenario.Seeds(20_000) {
+	for seed := range uint64(20_000) {
 		won, err := newRaftModel(seed, none).run(120)
 		if holes += won; err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
