@@ -166,7 +166,7 @@ func (s Status) Splitting() (n int) {
 	return n
 }
 
-// Weakened counts the groups of which fewer replicas answer and vote than there are to be.
+// Weakened counts the under-replicated groups.
 func (s Status) Weakened() (n int) {
 	answers := make(map[string]bool, len(s.Members))
 	for _, m := range s.Members {

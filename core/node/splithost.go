@@ -1,0 +1,113 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/routing"
+	"ursula/core/stream"
+)
+
+// splitHost implements routing.Host.
+type splitHost struct{ *Host }
+
+// SplitState implements routing.Host.
+func (h splitHost) SplitState(id uint32) (p routing.Parent, ok bool) {
+	g := h.groups.Get(id)
+	if g != nil {
+		g.View(func(m *stream.Machine) {
+			p = routing.Parent{Child: m.Half(), Children: replica.Children(m), Leads: g.Leads()}
+		})
+	}
+	return p, g != nil
+}
+
+// BeginSplit implements routing.Host.
+func (h splitHost) BeginSplit(ctx context.Context, parent, child uint32, all bool) error {
+	g := h.groups.Get(parent)
+	if g == nil {
+		return replica.ErrNotHere
+	}
+	return h.proposer.Do(ctx, parent, &stream.Command{Op: stream.OpSplit, Group: child, All: all, Voters: g.Raft.Voters()})
+}
+
+// EndSplit implements routing.Host.
+func (h splitHost) EndSplit(ctx context.Context, parent, child uint32) error {
+	return h.proposer.Do(ctx, parent, &stream.Command{Op: stream.OpSplitDone, Group: child})
+}
+
+// OpenChild implements routing.Host.
+func (h splitHost) OpenChild(ctx context.Context, parent uint32, child *stream.Half) error {
+	if !slices.Contains(child.Voters, h.id.NodeID) {
+		return nil
+	}
+	if err := h.changing.Lock(ctx, child.Group); err != nil {
+		return err
+	}
+	defer h.changing.Unlock(child.Group)
+	if h.groups.Get(child.Group) != nil {
+		return nil
+	}
+	r, err := h.prepare(child.Group)
+	if err != nil {
+		return err
+	}
+	if r.g.Log != nil {
+		if released, err := raftgroup.Released(r.g.Log); released || err != nil {
+			return err
+		}
+	}
+	r.raft.Half = child
+	if err := h.openEngine(r); err != nil {
+		return err
+	}
+	r.g.InheritLeases()
+	h.enter(r)
+	h.notifier.rerouted.Mark(parent)
+	h.notifier.rerouted.Mark(child.Group)
+	h.o.Logger.Info("new group opened", "group", child.Group, "from", parent)
+	if h.groups.Leads(parent) {
+		h.workers.Go(func() { _ = r.g.Raft.LeadFirst(ctx) })
+	}
+	return nil
+}
+
+// StoredByAll implements routing.Host. This node may have no replica of the child: both groups may have moved since.
+func (h splitHost) StoredByAll(ctx context.Context, child uint32) bool {
+	var voters []string
+	if g := h.groups.Get(child); g != nil && g.Serves() {
+		voters = g.Raft.Voters()
+	} else if h.o.Cluster != nil {
+		voters = h.groups.Nodes(child)
+	}
+	return len(voters) > 0 && !slices.ContainsFunc(voters, func(id string) bool {
+		if id == h.id.NodeID {
+			return mayVote(h.groups, child) != nil
+		}
+		return forward.Agree(ctx, h.o.Cluster.Calls, id, child) != nil
+	})
+}
+
+// childElection is how long a shutdown waits for the first leaders of the children of splits.
+const childElection = 2 * time.Second
+
+// electChildren lets the children of splits in progress get their first leader, after the background work has stopped. Only
+// a leader writes a group's root, and the parent's checkpoint waits for that.
+func (h splitHost) electChildren(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, childElection)
+	defer h.workers.Wait()
+	defer cancel()
+	for _, g := range h.groups.All() {
+		half := g.Engine.Replica().Half()
+		if half == nil || !g.Leads() || h.OpenChild(ctx, g.ID, half) != nil {
+			continue
+		}
+		if child := h.store.get(half.Group); child != nil && child.lastTerm.Load() == 0 {
+			_ = child.g.Engine.Confirm(ctx) // otherwise the parent's final checkpoint fails, and logs that
+		}
+	}
+}
