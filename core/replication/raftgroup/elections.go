@@ -107,8 +107,9 @@ type atomicStore interface {
 //   - A replica that has forgotten entries votes only for candidates that have them (Engine.mayVote).
 //   - The stored term never decreases, and no vote is given for an earlier one. Raft handles heartbeats outside its main loop,
 //     and one that coincides with the start of a campaign writes the leader's term over the new one.
-//   - Raft panics if it cannot store a term, so that error is withheld, and the replica refuses votes and entries until the
-//     term is stored. A crash meanwhile is as if it had never heard of the term.
+//   - Raft panics if it cannot store a term, so that error is withheld. Until the term is stored, the replica sends no
+//     response and no request for a vote, and no leader changes its log or snapshot (requireTerm). After a crash meanwhile,
+//     it is as if it had never heard of the term.
 //
 // Raft stores a vote before it grants it, and grants none after an error.
 type voteStore struct {
@@ -150,7 +151,7 @@ func (s *voteStore) storeTerm(term uint64) error {
 	return err
 }
 
-// requireTerm returns an error unless Raft's current term is stored.
+// requireTerm returns an error unless Raft's current term is stored. It repeats a write that has failed.
 func (s *voteStore) requireTerm() error {
 	if s.unstored.Load() == 0 {
 		return nil
@@ -158,10 +159,11 @@ func (s *voteStore) requireTerm() error {
 	return s.storeTerm(0)
 }
 
-// termLog takes entries only while Raft's current term is stored.
+// termLog lets a leader change the log only while Raft's current term is stored.
 type termLog struct {
 	raft.LogStore
-	votes *voteStore
+	votes     *voteStore
+	snapshots raft.SnapshotStore
 }
 
 // IsMonotonic implements raft.MonotonicLogStore for the log beneath.
@@ -170,12 +172,22 @@ func (l termLog) IsMonotonic() bool { return monotonic(l.LogStore) }
 // StoreLog implements raft.LogStore.
 func (l termLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements raft.LogStore.
+// StoreLogs implements raft.LogStore. A correction of the log's end stores nothing, and must work on a full disk.
 func (l termLog) StoreLogs(entries []*raft.Log) error {
-	if err := l.votes.requireTerm(); err != nil {
+	if err := l.votes.requireTerm(); err != nil && entries[0].Index != beyond {
 		return err
 	}
 	return l.LogStore.StoreLogs(entries)
+}
+
+// DeleteRange implements raft.LogStore. Entries that a snapshot covers may always be deleted: that makes room for the term.
+func (l termLog) DeleteRange(from, to uint64) error {
+	if unstored := l.votes.requireTerm(); unstored != nil {
+		if newest, err := l.snapshots.List(); len(newest) == 0 || newest[0].Index < to {
+			return errors.Join(unstored, err)
+		}
+	}
+	return l.LogStore.DeleteRange(from, to)
 }
 
 // beginVote keeps the term of a vote until Raft names the candidate.

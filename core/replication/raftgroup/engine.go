@@ -276,13 +276,13 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	if e.votes, err = e.remember(); err != nil {
 		return err
 	}
-	logs := termLog{e.logs(base), e.votes}
+	logs := termLog{e.logs(base), e.votes, o.Snapshots}
 	m := &machine{engine: e}
 	if first != nil {
 		m.arrived.Store(first)
 	}
-	snapshots := &snapshotStore{SnapshotStore: o.Snapshots, tail: e.tail, arrived: &m.arrived}
-	transport := newCheckedTransport(o.Transport, config)
+	snapshots := &snapshotStore{SnapshotStore: o.Snapshots, tail: e.tail, votes: e.votes, arrived: &m.arrived}
+	transport := newCheckedTransport(o.Transport, config, e.votes)
 	if e.raft, err = raft.NewRaft(config, m, logs, e.votes, snapshots, transport); err != nil {
 		return fmt.Errorf("start: %w", errors.Join(err, snapshots.cause(), m.broken))
 	}

@@ -20,8 +20,11 @@ var (
 // checkedTransport is the transport that Raft uses. Raft reads the entries of a request one by one and without a lock, so the
 // log can change in between. checkedTransport fails the requests that this may have corrupted. Raft then builds the request
 // again, sends a snapshot, or finds that it no longer leads.
+//
+// It also keeps a term that is not stored from leaving the node, in a response or in a request for a vote.
 type checkedTransport struct {
 	raft.Transport
+	votes  *voteStore
 	sender atomic.Pointer[raft.Raft] // nil until Raft has started
 }
 
@@ -30,11 +33,20 @@ var (
 	_ raft.WithClose   = (*checkedTransport)(nil)
 )
 
+// responder is a transport that receives requests from other nodes.
+type responder interface {
+	// CheckResponses has the transport call check before it sends a response, and send the error instead if there is one.
+	CheckResponses(check func() error)
+}
+
 // newCheckedTransport wraps a transport, and turns pre-votes off in config if it has none.
-func newCheckedTransport(t Transport, config *raft.Config) *checkedTransport {
+func newCheckedTransport(t Transport, config *raft.Config, votes *voteStore) *checkedTransport {
+	if r, ok := t.(responder); ok {
+		r.CheckResponses(votes.requireTerm)
+	}
 	_, preVotes := t.(raft.WithPreVote)
 	config.PreVoteDisabled = !preVotes
-	return &checkedTransport{Transport: t}
+	return &checkedTransport{Transport: t, votes: votes}
 }
 
 // check returns nil if the entries of a request are a range of the log of its term's leader.
@@ -69,6 +81,16 @@ func (t *checkedTransport) AppendEntriesPipeline(id raft.ServerID, to raft.Serve
 		return nil, err
 	}
 	return checkedPipeline{p, t}, nil
+}
+
+// RequestVote implements raft.Transport. Raft may ask other voters before it stores its own vote.
+func (t *checkedTransport) RequestVote(
+	id raft.ServerID, to raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
+) error {
+	if err := t.votes.requireTerm(); err != nil {
+		return err
+	}
+	return t.Transport.RequestVote(id, to, request, response)
 }
 
 // RequestPreVote implements raft.WithPreVote.

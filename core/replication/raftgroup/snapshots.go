@@ -89,6 +89,7 @@ func (s sink) Cancel() error { return s.Abort() }
 type snapshotStore struct {
 	raft.SnapshotStore
 	tail    *tailLog
+	votes   *voteStore
 	arrived *atomic.Pointer[decoder] // the machine's
 
 	mu     sync.Mutex
@@ -215,6 +216,9 @@ func (s *incoming) Write(b []byte) (int, error) {
 		return s.SnapshotSink.Write(b)
 	}
 	if s.received == nil {
+		if err := s.store.votes.requireTerm(); err != nil {
+			return 0, err
+		}
 		if s.held() {
 			return 0, heldError{s.last.Index}
 		}

@@ -24,6 +24,7 @@ type Group struct {
 	answered chan struct{} // closed when all of them are answered
 
 	heartbeat atomic.Pointer[func(raft.RPC)]
+	check     atomic.Pointer[func() error]
 	term      atomic.Uint64 // in which the main loop last followed or voted; 0 while it may be a candidate
 
 	mu     sync.Mutex // serializes what puts into given and consumer
@@ -98,6 +99,20 @@ func (g *Group) Inject(rpc raft.RPC) bool {
 	default:
 		return false
 	}
+}
+
+// CheckResponses has the group call check before it sends a response of Raft's main loop. If
+// check fails, the peer gets its error instead. check may wait for the disk.
+func (g *Group) CheckResponses(check func() error) { g.check.Store(&check) }
+
+// checked returns the response that may be sent in place of r.
+func (g *Group) checked(r raft.RPCResponse) raft.RPCResponse {
+	if check := g.check.Load(); check != nil && r.Response != nil {
+		if err := (*check)(); err != nil {
+			return raft.RPCResponse{Error: err}
+		}
+	}
+	return r
 }
 
 // LocalAddr implements raft.Transport.

@@ -2,6 +2,7 @@ package rafttransport_test
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -181,6 +182,31 @@ func TestAVoterConfirmsHeartbeatsOfItsLeader(t *testing.T) {
 		synctest.Wait()
 		if err := <-beatFrom(one, 7); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// A group that cannot store its term sends no response, and so confirms no heartbeat of that term either.
+func TestAFailedCheckWithholdsResponses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two := pair(t)
+		var full atomic.Bool
+		g := two.Group(7)
+		g.CheckResponses(func() error {
+			if full.Load() {
+				return errors.New("no space")
+			}
+			return nil
+		})
+		accept := func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{Term: 1, Success: true}, nil) }
+		g.SetHeartbeatHandler(accept)
+		for _, fails := range []bool{true, true, false} {
+			full.Store(fails)
+			done := beatFrom(one, 7)
+			accept(<-g.Consumer())
+			if err := <-done; (err != nil) != fails {
+				t.Errorf("the check fails: %t; the heartbeat: %v", fails, err)
+			}
 		}
 	})
 }

@@ -127,7 +127,7 @@ func (g *Group) answer() {
 		case r := <-g.given:
 			select {
 			case a := <-r.answer:
-				g.respond(r, a)
+				g.respond(r, g.checked(a))
 			case <-g.done:
 				g.respond(r, raft.RPCResponse{Error: raft.ErrRaftShutdown})
 			}

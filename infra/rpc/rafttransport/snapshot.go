@@ -132,7 +132,7 @@ func (t *Transport) receiveSnapshot(s idleLimited) {
 	}
 	select {
 	case r := <-answered:
-		t.answerSnapshot(s, r)
+		t.answerSnapshot(s, g.checked(r))
 		_, _ = io.Copy(io.Discard, s) // the leader reads the answer after it has sent all
 	case <-g.done:
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -154,3 +155,12 @@ type readerFunc func([]byte) (int, error)
 
 // Read implements io.Reader.
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+func TestAFailedCheckWithholdsTheResponseToASnapshot(t *testing.T) {
+	one, two := tcpPair(t)
+	two.Group(7).CheckResponses(func() error { return errors.New("no space") })
+	installing(two.Group(7))
+	if response, err := install(one, 1, strings.NewReader("x")); err == nil || !strings.Contains(err.Error(), "no space") {
+		t.Errorf("the response is %+v, %v", response, err)
+	}
+}

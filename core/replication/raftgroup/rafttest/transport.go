@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +18,7 @@ type Transport struct {
 	inbox   chan raft.RPC
 	closed  chan struct{}
 	closing sync.Once
+	check   atomic.Pointer[func() error]
 }
 
 var (
@@ -49,6 +51,9 @@ func (t *Transport) Inject(rpc raft.RPC) bool {
 		return false
 	}
 }
+
+// CheckResponses has the error of check, if there is one, take the place of each response.
+func (t *Transport) CheckResponses(check func() error) { t.check.Store(&check) }
 
 // Close implements raft.WithClose: nobody reaches this end any more.
 func (t *Transport) Close() error {
@@ -102,6 +107,11 @@ func (t *Transport) deliver(rpc raft.RPC) (any, error) {
 	}
 	select {
 	case answer := <-answers:
+		if check := t.check.Load(); check != nil {
+			if err := (*check)(); err != nil {
+				return nil, err
+			}
+		}
 		var held interface{ Held() bool }
 		if response, ok := answer.Response.(*raft.InstallSnapshotResponse); ok && errors.As(answer.Error, &held) {
 			response.Success = held.Held()
