@@ -166,8 +166,8 @@ func (s Status) Splitting() (n int) {
 	return n
 }
 
-// Weakened counts the under-replicated groups.
-func (s Status) Weakened() (n int) {
+// UnderReplicated counts the under-replicated groups.
+func (s Status) UnderReplicated() (n int) {
 	answers := make(map[string]bool, len(s.Members))
 	for _, m := range s.Members {
 		answers[m.ID] = m.Reachable

@@ -178,7 +178,7 @@ func (c *member) tell() otel.Cluster {
 	if self, ok := status.Member(c.id); ok {
 		told.Lag = int64(self.Lag)
 	}
-	told.Weakened, told.Splitting = int64(status.Weakened()), int64(status.Splitting())
+	told.Weakened, told.Splitting = int64(status.UnderReplicated()), int64(status.Splitting())
 	for _, g := range status.Groups {
 		if status.Moving(g) {
 			told.Moving++

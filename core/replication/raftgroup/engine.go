@@ -37,7 +37,7 @@ type Engine struct {
 	leader     *leader
 	progress   progress
 	instant    instant
-	foretold   foretold
+	pending    pendingCommit
 	forged     forged
 	elections  elections
 	tail       *tailLog

@@ -196,10 +196,10 @@ func (e *Engine) leadsIn(term uint64) bool {
 	return term != 0 && e.leadership.term() == term && e.raft.CurrentTerm() == term
 }
 
-// foretold is the leader's newest position that this node's log had not reached
+// pendingCommit is the leader's newest position that this node's log had not reached
 // when it was told. An entry that a majority has may still be on its way here, or
 // be being written.
-type foretold struct {
+type pendingCommit struct {
 	mu     sync.Mutex
 	leader string
 	at     group.Position
@@ -218,7 +218,7 @@ func (e *Engine) Advance(leader string, p group.Position) {
 	if e.tell(leader, p) {
 		return
 	}
-	f := &e.foretold
+	f := &e.pending
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	planned := f.pause > 0
@@ -231,9 +231,9 @@ func (e *Engine) Advance(leader string, p group.Position) {
 	}
 }
 
-// retell looks at what was foretold once more.
+// retell tries once more to pass the pending commit to Raft.
 func (e *Engine) retell() {
-	f := &e.foretold
+	f := &e.pending
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.pause *= 2
