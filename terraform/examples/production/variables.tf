@@ -117,7 +117,7 @@ variable "remove_policy" {
 }
 
 variable "alarm_email" {
-  description = "Address that gets the alarms."
+  description = "Email address for alarms."
   type        = string
   default     = null
 }

@@ -1,5 +1,5 @@
 output "monthly_price" {
-  description = "List price of the smallest number of edges for a month, in US dollars."
+  description = "Monthly list price of the minimum number of edges, in US dollars."
   value = local.prices.secret_month + local.prices.hours * var.minimum * (
     local.prices.address_hour + local.prices.fargate_vcpu_hour * var.cpu / 1024 + local.prices.fargate_gb_hour * var.memory / 1024 +
     3 * 3600 / 4 * local.prices.secret_call # looks at the certificate, the tokens and the key every 4 s

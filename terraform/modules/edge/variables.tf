@@ -1,5 +1,5 @@
 variable "name" {
-  description = "Name of the cluster, and the prefix of everything's name."
+  description = "Name of the cluster, and the prefix of all resource names."
   type        = string
 
   validation {
@@ -9,7 +9,7 @@ variable "name" {
 }
 
 variable "repository" {
-  description = "Repository in ECR that push-image.sh has filled."
+  description = "ECR repository to which push-image.sh has pushed the image."
   type        = string
   default     = "ursula"
 }
@@ -30,23 +30,23 @@ variable "nodes" {
 }
 
 variable "settings" {
-  description = "Settings of ursula edge by key, as the module nodes puts them out."
+  description = "Settings of ursula edge by key, from the output of the module nodes."
   type        = map(string)
 }
 
 variable "collector" {
-  description = "Collector of metrics and traces beside each edge, as the module telemetry puts it out. Default: none."
+  description = "Sidecar collector for metrics and traces, from the output of the module telemetry. Default: none."
   type        = object({ config = string, policy = string, secret = optional(string) })
   default     = null
 }
 
 variable "bucket" {
-  description = "Bucket of the cluster."
+  description = "S3 bucket of the cluster."
   type        = string
 }
 
 variable "kms_key_arn" {
-  description = "KMS key of the bucket and the secrets, if they have one."
+  description = "KMS key of the S3 bucket and the secrets, if any."
   type        = string
   default     = null
 
@@ -82,7 +82,7 @@ variable "load_balancer" {
 }
 
 variable "minimum" {
-  description = "Smallest number of edges."
+  description = "Minimum number of edges."
   type        = number
   default     = 2
 
@@ -93,7 +93,7 @@ variable "minimum" {
 }
 
 variable "maximum" {
-  description = "Largest number of edges."
+  description = "Maximum number of edges."
   type        = number
   default     = 20
 
@@ -104,7 +104,7 @@ variable "maximum" {
 }
 
 variable "connections" {
-  description = "Open connections of clients for which one edge is enough. With more, further edges start."
+  description = "Target number of client connections per edge, for auto scaling."
   type        = number
   default     = 10000
 }
@@ -121,7 +121,7 @@ variable "cpu" {
 }
 
 variable "memory" {
-  description = "Memory of an edge in MiB. Fargate wants two to eight times cpu."
+  description = "Memory of an edge in MiB. Fargate requires two to eight times cpu."
   type        = number
   default     = 2048
 

@@ -1,5 +1,5 @@
 variable "name" {
-  description = "Name of the cluster, and the prefix of everything's name."
+  description = "Name of the cluster, and the prefix of all resource names."
   type        = string
 
   validation {
@@ -9,7 +9,7 @@ variable "name" {
 }
 
 variable "dist" {
-  description = "Folder that make dist filled with the function's zip."
+  description = "Output folder of make dist, with the function's zip file."
   type        = string
 
   validation {
@@ -19,22 +19,22 @@ variable "dist" {
 }
 
 variable "settings" {
-  description = "Settings of the Lambda by key, as the module nodes puts them out."
+  description = "Settings of the Lambda by key, from the output of the module nodes."
   type        = map(string)
 }
 
 variable "endpoint" {
-  description = "URL of the cluster, which gets what the Lambda cannot answer from the bucket."
+  description = "URL of the cluster, to which the Lambda forwards requests that it cannot answer from S3."
   type        = string
 }
 
 variable "bucket" {
-  description = "Bucket of the cluster."
+  description = "S3 bucket of the cluster."
   type        = string
 }
 
 variable "kms_key_arn" {
-  description = "KMS key of the bucket and the secrets, if they have one."
+  description = "KMS key of the S3 bucket and the secrets, if any."
   type        = string
   default     = null
 
@@ -50,12 +50,12 @@ variable "listener_arn" {
 }
 
 variable "nodes_target_group_arn" {
-  description = "ARN of the target group with the nodes, which get what the Lambda passes on."
+  description = "ARN of the nodes' target group, which receives the requests that the Lambda forwards."
   type        = string
 }
 
 variable "memory" {
-  description = "Memory in MB. The CPU grows with it: 1769 MB have a whole one."
+  description = "Memory in MB. CPU scales with it: 1769 MB is one vCPU."
   type        = number
   default     = 512
 

@@ -1,5 +1,5 @@
 variable "name" {
-  description = "Name of the cluster, and the prefix of everything's name."
+  description = "Name of the cluster, and the prefix of all resource names."
   type        = string
 
   validation {
@@ -60,7 +60,7 @@ variable "addresses" {
 }
 
 variable "access_logs_bucket" {
-  description = "Bucket for access logs. Default: none, because they contain whole URLs, and so the tokens of EventSource clients."
+  description = "S3 bucket for access logs. Default: none, because they contain whole URLs, and so the tokens of EventSource clients."
   type        = string
   default     = null
 

@@ -1,5 +1,5 @@
 variable "name" {
-  description = "Name of the cluster, and the prefix of everything's name."
+  description = "Name of the cluster, and the prefix of all resource names."
   type        = string
 
   validation {
@@ -41,7 +41,7 @@ variable "zones" {
 }
 
 variable "cidr" {
-  description = "Addresses of the VPC."
+  description = "Address range of the VPC."
   type        = string
   default     = "10.42.0.0/16"
 

@@ -19,7 +19,7 @@ output "version" {
 }
 
 output "settings" {
-  description = "The settings for edges and the Lambda. Without those that only nodes have, and without otlp-endpoint, because the collector is on the machines."
+  description = "Settings for edges and the Lambda. They exclude node-only settings, and otlp-endpoint, because that collector runs on the nodes' machines."
   value = { for key, value in local.serve : key => value if !contains([
     "otlp-endpoint", "data", "engine", "groups", "node-id", "cluster-listen", "peers", "replicas", "zone", "replace-after", "hot-bytes",
     "flush-at", "evict-at", "reject-at", "cold-interval", "cold-grace", "s3-kms-key", "segment-bytes", "unfit-below", "fit-above",

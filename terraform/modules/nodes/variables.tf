@@ -1,5 +1,5 @@
 variable "name" {
-  description = "Name of the cluster, and the prefix of everything's name."
+  description = "Name of the cluster, and the prefix of all resource names."
   type        = string
 
   validation {
@@ -9,7 +9,7 @@ variable "name" {
 }
 
 variable "nodes" {
-  description = "The nodes by name, each with the number of its subnet, from 0. Names and numbers stay: to replace a node for good, add another name."
+  description = "The nodes by name, each with the number of its subnet, from 0. Neither can change: to replace a node permanently, add another name."
   type        = map(number)
   default     = { a = 0, b = 1, c = 2 }
 
@@ -25,7 +25,7 @@ variable "nodes" {
 }
 
 variable "leaving" {
-  description = "Names of nodes that hand their data over to the others. Take them out of nodes when they are no members any more."
+  description = "Names of nodes that hand their data over to the others. Remove them from nodes once they have left the cluster."
   type        = set(string)
   default     = []
 
@@ -73,12 +73,12 @@ variable "image_id" {
 }
 
 variable "bucket" {
-  description = "Bucket of the cluster."
+  description = "S3 bucket of the cluster."
   type        = string
 }
 
 variable "kms_key_arn" {
-  description = "KMS key of the bucket and the secrets, if they have one."
+  description = "KMS key of the S3 bucket and the secrets, if any."
   type        = string
   default     = null
 
@@ -89,7 +89,7 @@ variable "kms_key_arn" {
 }
 
 variable "program" {
-  description = "The program: the folder that make dist filled, or a version with the HTTPS address of its build for linux/arm64 and the SHA-256 checksum."
+  description = "The binary: the output folder of make dist, or a version with the HTTPS URL of its build for linux/arm64 and the SHA-256 checksum."
   type = object({
     dist    = optional(string)
     version = optional(string)
@@ -136,7 +136,7 @@ variable "settings" {
 }
 
 variable "files" {
-  description = "Texts by name, which settings name as s3://BUCKET/deploy/files/NAME. Settings name secrets themselves, as secret:ARN."
+  description = "File contents by name. Settings refer to them as s3://BUCKET/deploy/files/NAME, and to secrets as secret:ARN."
   type        = map(string)
   default     = {}
 
@@ -147,7 +147,7 @@ variable "files" {
 }
 
 variable "remove_policy" {
-  description = "Confirms that settings no longer has the access policy that is deployed. Without it, such a plan is refused."
+  description = "Confirms the removal of the deployed access policy from settings. Without it, such a plan is refused."
   type        = bool
   default     = false
 }

@@ -1,5 +1,5 @@
 output "bucket" {
-  description = "Name of the bucket."
+  description = "Name of the S3 bucket."
   value       = aws_s3_bucket.this.bucket
 }
 
@@ -14,6 +14,6 @@ output "token_command" {
 }
 
 output "monthly_price" {
-  description = "List price of the secrets for a month, in US dollars, with the CA of the nodes. What is in the bucket comes on top."
+  description = "List price of the secrets for a month, in US dollars, including the nodes' CA. S3 storage is extra."
   value       = 3 * jsondecode(file("${path.module}/../prices.json")).secret_month
 }

@@ -1,5 +1,5 @@
 variable "name" {
-  description = "Name of the cluster, and the prefix of everything's name."
+  description = "Name of the cluster, and the prefix of all resource names."
   type        = string
 
   validation {
@@ -9,7 +9,7 @@ variable "name" {
 }
 
 variable "kms_key_arn" {
-  description = "KMS key that encrypts the bucket and the secret. Default: the keys of AWS, which cost nothing."
+  description = "KMS key that encrypts the S3 bucket and the secrets. Default: AWS-managed keys, which are free."
   type        = string
   default     = null
 

@@ -9,7 +9,7 @@ output "alarms_topic_arn" {
 }
 
 output "edge_collector" {
-  description = "Collector for the module edge: its configuration, its rights, and the secret of the OTLP receiver."
+  description = "Collector for the module edge: its configuration, its permissions, and the secret of the OTLP receiver."
   value = {
     # All edges have one name, because CloudWatch bills each.
     config = replace(replace(jsonencode(local.collectors.edge), "\"NODE\"", "\"edge\""), "\"AUTHORIZATION\"", "\"$${env:AUTHORIZATION}\"")
@@ -19,7 +19,7 @@ output "edge_collector" {
 }
 
 output "monthly_price" {
-  description = "List price of metrics, alarms and dashboard for a month, in US dollars. Traces and logs come on top."
+  description = "List price of metrics, alarms and dashboard for a month, in US dollars. Traces and logs are extra."
   value = (
     local.prices.metric_month * (length(var.nodes) + (var.otlp_endpoint == null ? length(local.sources) * length(local.metrics) : 0))
     + local.prices.alarm_month * (length(local.alarms) + length(local.watched) + length(local.health_watched))

@@ -1,5 +1,5 @@
 variable "name" {
-  description = "Name of the cluster, and the prefix of everything's name."
+  description = "Name of the cluster, and the prefix of all resource names."
   type        = string
 
   validation {
@@ -9,7 +9,7 @@ variable "name" {
 }
 
 variable "bucket" {
-  description = "Bucket of the cluster: the machines read the collector's configuration there."
+  description = "S3 bucket of the cluster, which holds the collector's configuration."
   type        = string
 }
 
@@ -40,7 +40,7 @@ variable "target_group" {
 }
 
 variable "metrics" {
-  description = "Metrics of docs/metrics.md that are kept, without labels of their own. CloudWatch bills each of them for each node."
+  description = "Metrics from docs/metrics.md to export, without their labels. CloudWatch bills each of them for each node."
   type        = list(string)
   default = [
     "ursula_ready",
@@ -81,7 +81,7 @@ variable "otlp_secret" {
 }
 
 variable "alarm_email" {
-  description = "Address that gets the alarms. It must confirm the subscription. Default: alarms show in the console only."
+  description = "Email address for alarms. It must confirm the subscription. Default: alarms show in the console only."
   type        = string
   default     = null
 
