@@ -101,8 +101,8 @@ that store until one is restored there.`,
 		}
 		return copyBackup(cmd, source, target, args[0])
 	}
-	cmd.Flags().StringVar(&from, "from", "", "`store` that has the backup: s3://BUCKET/PREFIX or dir:PATH")
-	cmd.Flags().StringVar(&to, "to", "", "`store` that gets the copy")
+	cmd.Flags().StringVar(&from, "from", "", "source `store`: s3://BUCKET/PREFIX or dir:PATH")
+	cmd.Flags().StringVar(&to, "to", "", "destination `store`")
 	config.AddStoreFlags(cmd.Flags())
 	return cmd
 }
