@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"ursula/core/storage/vfs"
 )
@@ -89,7 +90,7 @@ type Writer struct {
 func newWriter(s *Store, f vfs.File, id string, meta []byte) *Writer {
 	w := &Writer{store: s, file: f, id: id}
 	w.put(encodeHeader(meta))
-	w.block = make([]byte, blockHeader, blockHeader+blockBytes)
+	w.block = make([]byte, blockHeader) // grows, since many snapshots are small
 	return w
 }
 
@@ -201,9 +202,7 @@ func (r *reader) Close() error { return r.file.Close() }
 // file.
 func (r *reader) next() error {
 	at := r.offset
-	if r.buf == nil {
-		r.buf = make([]byte, blockHeader+blockBytes)
-	}
+	r.buf = slices.Grow(r.buf[:0], blockHeader)
 	head, err := r.take(r.buf[:blockHeader], at)
 	if err != nil {
 		return err
@@ -212,6 +211,7 @@ func (r *reader) next() error {
 	if n > blockBytes {
 		return &CorruptionError{File: r.name, Offset: at}
 	}
+	r.buf = slices.Grow(head, int(n))
 	if _, err := r.take(r.buf[blockHeader:blockHeader+n], at); err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func (s Share) EachSlot(visit func(slot uint32)) {
 	if s.Parts == 0 {
 		return
 	}
-	for slot := s.Part*s.Groups + s.Root; slot < Count(s.Groups); slot += s.Parts * s.Groups {
+	for slot, end := s.Part*s.Groups+s.Root, Count(s.Groups); slot < end; slot += s.Parts * s.Groups {
 		visit(slot)
 	}
 }
