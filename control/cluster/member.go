@@ -50,6 +50,7 @@ type Options struct {
 	Address   string             // to listen at for other nodes
 	Peers     map[string]string  // addresses by node id, used until there is a member list
 	Groups    int                // of a new cluster
+	PerNode   int                // see placement.Input
 
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
@@ -237,7 +238,7 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 		Self: m.Members.self, Members: shared, Groups: replicas{n}, Peers: reporters{m.Links},
 		First: m.Members.first(), Traits: o.Traits, ReplaceAfter: o.ReplaceAfter, Unfit: n.Host().Unfit,
 		Cold: reports.Cold, Bill: reports.Bill, Volume: reports.Volume, Health: reports.Health,
-		PerGroup: reportPerGroup, Outage: outage, Log: o.Log,
+		PerNode: o.PerNode, PerGroup: reportPerGroup, Outage: outage, Log: o.Log,
 	})
 	m.reconciler.Store(r)
 	m.store.Store(n.Cold().Identity)

@@ -81,6 +81,7 @@ func (v Input) list(lists [][]string) [][]string {
 type Input struct {
 	Replicas int  // of a group
 	Shared   bool // every member keeps its cold objects in the same store, so that a node can do without a group
+	PerNode  int  // groups for each node below which groups split; 4 if 0
 	Nodes    []Node
 	Groups   []GroupLoad
 

@@ -85,7 +85,7 @@ func (v Input) tooFew(now Placement) func(GroupLoad) string {
 	for _, g := range v.Groups {
 		slots += g.Slots
 	}
-	most := 1.1 * float64(slots) / float64(perNode*nodes) // halves may differ by one
+	most := 1.1 * float64(slots) / float64(cmp.Or(v.PerNode, perNode)*nodes) // halves may differ by one
 	return func(g GroupLoad) string {
 		if now.Groups == nil || float64(g.Slots) <= most {
 			return ""

@@ -33,7 +33,7 @@ func (s shape) String() string {
 // plan makes a small workload reach cold objects, Raft snapshots and the deletion of objects.
 func (s shape) plan(seed uint64) sim.Plan {
 	p := sim.NewPlan(seed, 0)
-	p.Nodes, p.Edges, p.Skew = s.nodes, 0, 0
+	p.Nodes, p.Edges, p.Skew, p.PerNode = s.nodes, 0, 0, 0
 	c := &p.Config
 	c.Groups, c.SegmentBytes, c.Cluster.ReplaceAfter = 3, 1<<20, 10*time.Minute
 	c.Hot.Bytes, c.Hot.FlushAt, c.Hot.EvictAt = 16<<20, 0.01, 0.02

@@ -18,6 +18,7 @@ type Plan struct {
 	Nodes, Edges int           // one node is a standalone server
 	Config       config.Config // what all servers have in common; Config.Cold.Store names their object store
 	Shards       int           // of each journal
+	PerNode      int           // see server.Environment.GroupsPerNode
 
 	Skew time.Duration // the most by which two clocks differ
 
@@ -54,6 +55,7 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	c.Cold.CacheBytes = pick[int64](r, 0, 4<<20)
 	c.Cluster.ReplaceAfter = pick(r, 15*time.Second, 10*time.Minute)
 	c.HTTPFront = pick(r, config.HTTPFast, config.HTTPStandard)
+	p.PerNode = pick(r, 1, 1, 1, 1, 1, 1, 2, 4) // CPU time grows with the number of groups
 	c.Access.Insecure, c.AllowLoopbackWebhooks = true, true
 	return p
 }
@@ -72,9 +74,9 @@ func (p Plan) Rand(purpose string) *rand.Rand {
 // String describes the plan in one line.
 func (p Plan) String() string {
 	c := p.Config
-	return fmt.Sprintf("seed %d: %v, %d nodes, %d edges, %d groups, %d shards, objects in %v, segments of %d KiB, %d KiB hot, "+
+	return fmt.Sprintf("seed %d: %v, %d nodes, %d edges, %d groups, %d for each node, %d shards, objects in %v, segments of %d KiB, %d KiB hot, "+
 		"checkpoints every %v, skew %v, latency of network %v, disk %v, store %v",
-		p.Seed, p.Length, p.Nodes, p.Edges, c.Groups, p.Shards, c.Cold.Store, c.SegmentBytes>>10, c.Hot.Bytes>>10,
+		p.Seed, p.Length, p.Nodes, p.Edges, c.Groups, p.PerNode, p.Shards, c.Cold.Store, c.SegmentBytes>>10, c.Hot.Bytes>>10,
 		c.Cold.Interval, p.Skew, p.NetworkLatency, p.SyncLatency, p.StoreLatency)
 }
 

@@ -34,6 +34,8 @@ type Environment struct {
 	OpenFiles int
 	// Shards is the highest number of shards of a new journal.
 	Shards int
+	// GroupsPerNode is how many groups a growing cluster splits into, for each node. 0 is the default.
+	GroupsPerNode int
 }
 
 // Disk is a file system of a known size.

@@ -119,7 +119,7 @@ func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	m := &member{id: c.Cluster.NodeID, log: s.log}
 	m.Member, err = cluster.Open(ctx, cluster.Options{
 		Directory: o.Directory, Address: c.Cluster.Listen, Peers: c.Cluster.Peers.Addresses(), Groups: cmp.Or(c.Groups, datadir.DefaultGroups()),
-		Listen: s.env.Listen, Dial: s.env.Dial, TLS: tlsFiles(c.Cluster.TLS),
+		Listen: s.env.Listen, Dial: s.env.Dial, TLS: tlsFiles(c.Cluster.TLS), PerNode: s.env.GroupsPerNode,
 		Traits: traits, SharedStore: c.Cold.Store.Shared(), ReplaceAfter: c.Cluster.ReplaceAfter, EdgeKeys: []string{scrub.RecordKey},
 		Changed: m.setBusPeers, Step: s.state.At, Fail: s.fail, Tracer: s.telemetry.Tracer(), Log: s.log,
 	})

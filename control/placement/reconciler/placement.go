@@ -54,7 +54,9 @@ func (r records) needless() bool {
 // keepSplits has the next group split that is too large, or of which the nodes need more. The group's leader does so
 // when it reads the map of slots. During an upgrade, some members could not read what comes of it.
 func (k *Reconciler) keepSplits(ctx context.Context, r records, v placement.View) (progress bool) {
-	split, due := placement.NextSplit(v.Input(r.list.Replicas(), r.list.Shared()), r.placement)
+	input := v.Input(r.list.Replicas(), r.list.Shared())
+	input.PerNode = k.PerNode
+	split, due := placement.NextSplit(input, r.placement)
 	if !due || !r.list.Divisible() {
 		return false
 	}

@@ -79,6 +79,7 @@ type Options struct {
 	ReplaceAfter time.Duration // for which a member is silent until others get its groups; 10 min if 0
 
 	Limits   placement.Limits // placement.DefaultLimits if zero
+	PerNode  int              // see placement.Input
 	Interval time.Duration    // between rounds when nothing happens; 1 s if 0
 	PerGroup time.Duration    // the same for each group of the cluster, if that is longer
 	Timeout  time.Duration    // for a report, and for a move; 1 s and 10 times that if 0
