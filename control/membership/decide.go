@@ -31,6 +31,8 @@ type Decision struct {
 	Cluster  string    // Found, Join, Proceed
 	Groups   int       // of the cluster: Found, Join, Proceed
 	Founders []Founder // Found
+	// Provisional marks a refusal that a silent peer may overrule, because it may have a newer member list.
+	Provisional bool
 }
 
 // Decide judges by what the node knows of itself and what its peers answered to
@@ -46,7 +48,9 @@ func Decide(self Hello, answers map[string]Hello) Decision {
 	if c, exists, err := existing(answers); err != nil {
 		return refused("%v", err)
 	} else if exists {
-		return c.receive(self)
+		d := c.receive(self)
+		d.Provisional = d.Do == Refuse && self.Empty && len(silent(self, answers)) > 0
+		return d
 	}
 	if len(self.others()) == 0 {
 		return foundAlone(self)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -42,6 +43,24 @@ func TestAnIsolatedNodeIsNotReady(t *testing.T) {
 			s.must(s.probe("/readyz", 200, "ready", s.Nodes()...))
 			time.Sleep(scenePause)
 		}
+	})
+}
+
+// TestANewDiskOutwaitsAStalePeer replaces a disk while the node reaches only a peer that has not heard of that.
+func TestANewDiskOutwaitsAStalePeer(t *testing.T) {
+	p := scenePlan(5)
+	p.Config.Groups = 1
+	play(t, p, func(s *scene) {
+		stale, replaced := s.Nodes()[3], s.Nodes()[4]
+		cutOff := func(ip netip.Addr) bool { return ip == stale.ip || ip == replaced.ip }
+		heal := s.network.add(rule{hold: true, match: func(from, to netip.Addr) bool {
+			return cutOff(from) != cutOff(to) && from != s.clients.ip && to != s.clients.ip
+		}})
+		s.must(s.ReplaceDisk(replaced, func() {
+			time.Sleep(20 * time.Second)
+			s.must(replaced.Err())
+			heal()
+		}))
 	})
 }
 

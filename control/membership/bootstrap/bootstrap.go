@@ -62,11 +62,17 @@ const (
 	pause         = 250 * time.Millisecond
 )
 
+// silenceTimeout is how long a start waits for silent peers before it accepts a provisional refusal.
+const silenceTimeout = time.Minute
+
 // Run returns once the directory belongs to a cluster, or with the reason why it cannot.
 func (b *Bootstrap) Run(ctx context.Context) error {
-	for said := ""; ; {
+	for said, began := "", time.Now(); ; {
 		answers := b.ask(ctx)
 		d := membership.Decide(b.hello(), answers)
+		if d.Provisional && time.Since(began) < silenceTimeout {
+			d.Do, d.Reason = membership.Wait, "waiting for silent peers, because the others say: "+d.Reason
+		}
 		if d.Reason != "" && d.Reason != said {
 			b.Log.Info("cluster: "+d.Reason, "decision", d.Do.String())
 			b.Step(d.Reason)
