@@ -73,7 +73,7 @@ func NewWith(o Options) *Crowd {
 		&mayfly{person: hire(), ttl: time.Second}, &mayfly{person: hire(), ttl: ttl},
 		&mayfly{person: hire(), ttl: ttl, shared: true}, &tenant{person: hire()}, &tenant{person: hire()},
 		&publisher{hire()}, &publisher{hire()}, &watcher{person: hire()},
-		newRecorder(hire()), newAccountant(hire()), newSubscriber(hire(), ""))
+		newRecorder(hire()), newAccountant(hire()), newSequencer(hire()), newSubscriber(hire(), ""))
 	for number := range 4 {
 		t := newTailer(hire(), number%2 == 0)
 		c.tailers = append(c.tailers, t)

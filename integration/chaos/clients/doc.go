@@ -18,9 +18,9 @@
 //	/bucket-  streams of a bucket that is created and deleted
 //
 // The other clients are the only writers of their resources, and check each answer themselves:
-// recorder (records, epochs, trims, bootstraps), accountant (usage, quotas, purges) and subscriber
-// (pull-wake and webhooks). An answer that breaks a rule is a surprise, and is reported beside the
-// history.
+// recorder (records, epochs, trims, bootstraps), sequencer (Stream-Seq, sub-offsets, expiry times),
+// accountant (usage, quotas, purges) and subscriber (pull-wake and webhooks). An answer that breaks
+// a rule is a surprise, and is reported beside the history.
 //
 // The seed determines what each client chooses, but not how the clients interleave. The package
 // injects no faults.

@@ -222,7 +222,7 @@ func (m *mayfly) make(ctx context.Context) {
 func (m *mayfly) look(ctx context.Context, kind linear.Kind, send request) {
 	o := &linear.Op{Stream: m.stream, Kind: kind}
 	m.ask(ctx, o, send)
-	m.mourn(o)
+	m.mourn(ctx, o)
 }
 
 func (m *mayfly) write(ctx context.Context) {
@@ -230,11 +230,13 @@ func (m *mayfly) write(ctx context.Context) {
 	m.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
 		return node.Append(ctx, o.Stream, linear.Payload(o.Token, o.Size))
 	})
-	m.mourn(o)
+	m.mourn(ctx, o)
 }
 
-func (m *mayfly) mourn(o *linear.Op) {
+// mourn gives up a stream that has expired. It asks once more, since another node's clock may be behind.
+func (m *mayfly) mourn(ctx context.Context, o *linear.Op) {
 	if o.Outcome == linear.Absent {
+		m.ask(ctx, &linear.Op{Stream: m.stream, Kind: linear.Head}, head(m.stream))
 		m.world.ended(m.stream)
 		m.stream = ""
 	}

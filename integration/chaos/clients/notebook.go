@@ -126,6 +126,10 @@ const (
 	kindTrim         = "trim"
 	kindBootstrap    = "bootstrap"
 	kindTrimmedFork  = "fork during a trim"
+	kindSeq          = "append with Stream-Seq"
+	kindStaleSeq     = "refused stale Stream-Seq"
+	kindSubOffset    = "fork at a sub-offset"
+	kindExpiresAt    = "end at Stream-Expires-At"
 	kindUsage        = "usage"
 	kindQuota        = "refusal by a quota"
 	kindPurge        = "purge"
@@ -144,7 +148,7 @@ func Kinds() []string {
 		kindProducer, kindRange, kindConditional, kindUnmet, kindBatch, kindTransaction, kindFork, kindCopy, kindForkedDelete,
 		kindExpiry, kindSSE, kindLongPoll, kindListing, kindSnapshot, kindAttributes, kindBucketCreate, kindBucketDelete,
 		kindRecords, kindStaleEpoch, kindTrim, kindBootstrap, kindTrimmedFork, kindUsage, kindQuota, kindPurge,
-		kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback,
+		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback,
 	}
 }
 

@@ -13,11 +13,17 @@ import (
 // plain appends without producer headers and never sends anything twice.
 type plain struct{ person }
 
+// longBody is the size above which a server checks the stream before it reads the body of an append.
+const longBody = 64 << 10
+
 func (p *plain) step(ctx context.Context) {
 	o := &linear.Op{Stream: p.world.pick(p.random), Kind: linear.Append, Token: p.token(), Size: p.size()}
 	switch {
 	case isPair(o.Stream) && p.chance(3):
 		p.spoil(ctx, o)
+	case slices.Contains(p.world.reborn, o.Stream) && p.chance(12):
+		o.Size += longBody
+		p.send(ctx, o)
 	case slices.Contains(p.world.lasting, o.Stream) && p.chance(4):
 		p.sendIfUnchanged(ctx, o)
 	case slices.Contains(p.world.lasting, o.Stream) && p.chance(4):
