@@ -30,6 +30,7 @@ type Cluster struct {
 	Plan Plan
 	Dir  string // for files that explain a failure; removed after a success
 
+	watch     journalWatch // may be nil; set while no server runs
 	network   *network
 	clients   *host
 	stores    stores

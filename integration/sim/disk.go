@@ -23,8 +23,19 @@ type disk struct {
 	latency func() time.Duration // draws the usual time of a sync
 	stall   atomic.Int64         // nanoseconds that a sync takes on top of that
 
+	wrote  func(segment string, data []byte) // called before each write
+	synced func(segment string)
+
 	mu   sync.Mutex
 	trap *trap
+}
+
+// journalWatch is told what happens to the journals of running servers. It must not call a Server's methods that lock.
+type journalWatch interface {
+	wrote(s *Server, segment string, data []byte)
+	synced(s *Server, segment string)
+	ended(s *Server, left *faultfs.FS)
+	replaced(s *Server) // its disk
 }
 
 // trap fires after an operation that changes the disk.
@@ -35,7 +46,7 @@ type trap struct {
 }
 
 func newDisk(files *faultfs.FS, latency func() time.Duration) *disk {
-	d := &disk{FS: files, latency: latency}
+	d := &disk{FS: files, latency: latency, wrote: func(string, []byte) {}, synced: func(string) {}}
 	files.Observe(d.changed)
 	return d
 }
@@ -114,6 +125,9 @@ func (f file) WriteAt(p []byte, offset int64) (int, error) {
 		t.aim = nil
 	}
 	f.disk.mu.Unlock()
+	if isSegment(f.name) {
+		f.disk.wrote(f.name, p)
+	}
 	return f.File.WriteAt(p, offset)
 }
 
@@ -123,7 +137,11 @@ func (f file) Sync() error {
 	if isSegment(f.name) {
 		time.Sleep(f.disk.latency() + time.Duration(f.disk.stall.Load()))
 	}
-	return f.File.Sync()
+	err := f.File.Sync()
+	if err == nil {
+		f.disk.synced(f.name)
+	}
+	return err
 }
 
 func isSegment(name string) bool { return strings.HasSuffix(name, ".seg") }

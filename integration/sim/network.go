@@ -41,6 +41,8 @@ type rule struct {
 	refuse bool          // new connections are refused
 	delay  time.Duration // each segment takes up to this much longer
 
+	some float64 // if not 0, hold applies only to this share of the connections, and not to dialling
+
 	hits int
 }
 
@@ -89,8 +91,9 @@ func (n *network) applies(kind func(*rule) bool, from, to netip.Addr) (found boo
 	return found
 }
 
-func (n *network) holds(from, to netip.Addr) bool {
-	return n.off[from] || n.off[to] || n.applies(func(r *rule) bool { return r.hold }, from, to)
+// holds reports whether nothing arrives in a direction. lot is that of a connection, and 1 for dialling.
+func (n *network) holds(from, to netip.Addr, lot float64) bool {
+	return n.off[from] || n.off[to] || n.applies(func(r *rule) bool { return r.hold && (r.some == 0 || lot < r.some) }, from, to)
 }
 
 // travel draws the time that a segment takes.
@@ -190,7 +193,7 @@ func (h *host) connect(to netip.AddrPort) (*conn, error) {
 	switch {
 	case h.dead:
 		return nil, syscall.ENETDOWN
-	case h.holds(h.ip, to.Addr()) || h.holds(to.Addr(), h.ip):
+	case h.holds(h.ip, to.Addr(), 1) || h.holds(to.Addr(), h.ip, 1):
 		return nil, nil
 	case l == nil || len(l.backlog) == backlog || h.applies(func(r *rule) bool { return r.refuse }, h.ip, to.Addr()):
 		return nil, syscall.ECONNREFUSED
@@ -244,6 +247,7 @@ type conn struct {
 	host          *host
 	local, remote netip.AddrPort
 	peer          *conn
+	lot           float64 // random, below 1; see rule.some
 
 	inbox                       []segment
 	err                         error // set once this end is closed or reset
@@ -261,7 +265,7 @@ type segment struct {
 }
 
 func (h *host) newConn(local, remote netip.AddrPort) *conn {
-	c := &conn{host: h, local: local, remote: remote, timer: time.NewTimer(0), woken: make(chan struct{}, 1)}
+	c := &conn{host: h, local: local, remote: remote, lot: h.random.Float64(), timer: time.NewTimer(0), woken: make(chan struct{}, 1)}
 	h.conns[c] = struct{}{}
 	return c
 }
@@ -286,7 +290,7 @@ func (c *conn) arm(now time.Time) {
 
 // arrived returns the first segment if it can be read.
 func (c *conn) arrived(now time.Time) *segment {
-	if len(c.inbox) == 0 || c.inbox[0].due.After(now) || c.host.holds(c.remote.Addr(), c.local.Addr()) {
+	if len(c.inbox) == 0 || c.inbox[0].due.After(now) || c.host.holds(c.remote.Addr(), c.local.Addr(), c.lot) {
 		return nil
 	}
 	return &c.inbox[0]

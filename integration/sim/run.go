@@ -12,6 +12,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
+	"runtime/metrics"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -85,6 +87,7 @@ func Run(t *testing.T, p Plan, simulate func(*Cluster) error) (r Result) {
 
 // runHere runs the simulation in this process.
 func runHere(t *testing.T, p Plan, dir string, simulate func(*Cluster) error) {
+	runtime.MemProfileRate = 0
 	var files []*os.File
 	for _, name := range []string{"servers.log", "schedule.txt", "result.json"} {
 		f, err := os.Create(filepath.Join(dir, name))
@@ -130,22 +133,25 @@ func runHere(t *testing.T, p Plan, dir string, simulate func(*Cluster) error) {
 }
 
 // watchClock ends the process with the stacks of all goroutines if the bubble's clock stands
-// still. It goes by CPU time, so that a busy machine does not look like a hang.
+// still. It goes by CPU time and by runnable goroutines, so that a busy machine does not look like a hang.
 func watchClock(seconds *atomic.Int64) (stop func()) {
-	tick := time.NewTicker(5 * time.Second)
+	tick := time.NewTicker(time.Second)
 	go func() {
-		last, moved, before := int64(-1), cpuTime(), cpuTime()
+		busy := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+		last, moved, idle := int64(-1), cpuTime(), 0
 		for range tick.C {
-			now := cpuTime()
-			switch {
+			switch metrics.Read(busy); {
 			case seconds.Load() != last:
-				last, moved = seconds.Load(), now
-			case now-before < 10*time.Millisecond:
-				panic("the clock stands still: look for a goroutine that waits for a mutex, and for who holds it")
-			case now-moved > 8*time.Second:
+				last, moved, idle = seconds.Load(), cpuTime(), 0
+			case cpuTime()-moved > 15*time.Second:
 				panic("the clock stands still: look for a goroutine that spins")
+			case busy[0].Value.Uint64() > 0:
+				idle = 0
+			default:
+				if idle++; idle == 20 {
+					panic("the clock stands still: look for a goroutine that waits for a mutex, and for who holds it")
+				}
 			}
-			before = now
 		}
 	}()
 	return tick.Stop

@@ -88,6 +88,10 @@ func (s *Server) Start() {
 		disk:  newDisk(s.files, func() time.Duration { return c.draw(c.Plan.SyncLatency) }),
 		ready: make(chan struct{}), gone: make(chan struct{}), done: make(chan struct{}),
 	}
+	if c.watch != nil {
+		p.disk.wrote = func(segment string, data []byte) { p.ifAlive(func() { c.watch.wrote(s, segment, data) }) }
+		p.disk.synced = func(segment string) { p.ifAlive(func() { c.watch.synced(s, segment) }) }
+	}
 	s.process = p
 	s.starts++
 	settings := s.Config
@@ -105,7 +109,7 @@ func (p *process) run(ctx context.Context, settings config.Config) {
 	}
 	env := server.Environment{
 		FS: p.disk, Listen: p.host.Listen, Dial: p.host.Dial, Relay: natsdtest.StartRelay,
-		OpenStore: open, OpenStoreForReading: open, Now: time.Now, OpenFiles: 1 << 16, Shards: c.Plan.Shards,
+		OpenStore: open, OpenStoreForReading: open, Now: time.Now, OpenFiles: 1 << 16, Shards: c.Plan.Shards, GroupsPerNode: c.Plan.PerNode,
 	}
 	if err := p.disk.MkdirAll(os.TempDir()); err != nil { // for the cache of an edge
 		c.Fail(err)
@@ -137,12 +141,18 @@ func withoutTime(_ []string, a slog.Attr) slog.Attr {
 }
 
 func (p *process) record(line []byte) {
-	s := p.server
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !p.dead.Load() {
+	p.ifAlive(func() {
 		p.log.Write(line)
-		fmt.Fprintf(s.cluster.log, "%s %s %s", time.Now().UTC().Format(timeLayout), s, line)
+		fmt.Fprintf(p.server.cluster.log, "%s %s %s", time.Now().UTC().Format(timeLayout), p.server, line)
+	})
+}
+
+// ifAlive calls do with the server's mutex, unless the process has ended.
+func (p *process) ifAlive(do func()) {
+	p.server.mu.Lock()
+	defer p.server.mu.Unlock()
+	if !p.dead.Load() {
+		do()
 	}
 }
 
@@ -164,6 +174,9 @@ func (p *process) end(err error, how string, powerLoss bool) {
 		s.files = p.disk.KillClone()
 	}
 	c.Logf("%s %s", s, how)
+	if c.watch != nil {
+		c.watch.ended(s, s.files)
+	}
 	p.err = err
 	p.disk.ClearRules()
 	p.disk.SetFree(-1)
@@ -284,7 +297,9 @@ func (s *Server) SetFS(files *faultfs.FS) {
 	s.cluster.Logf("%s gets another disk", s)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.files = files
+	if s.files = files; s.cluster.watch != nil {
+		s.cluster.watch.replaced(s)
+	}
 }
 
 // Wipe kills the server and gives it an empty disk.

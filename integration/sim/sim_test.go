@@ -30,11 +30,13 @@ func TestSeeds(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			r := Run(t, NewPlan(seed, *length), func(c *Cluster) error {
+				watchRaft(c)
 				if err := c.startRoughly(context.Background()); err != nil {
 					return err
 				}
 				return simulate(c)
 			})
+			t.Logf("simulated %v in %v of CPU time", r.Simulated.Round(time.Second), r.CPU.Round(100*time.Millisecond))
 			mu.Lock()
 			defer mu.Unlock()
 			seeds, sum.Simulated, sum.CPU = seeds+1, sum.Simulated+r.Simulated, sum.CPU+r.CPU
@@ -63,7 +65,7 @@ func TestSeeds(t *testing.T) {
 
 // checkCoverage fails unless every fault has had an effect, and every operation has succeeded.
 func checkCoverage(t *testing.T, counts map[string]int) {
-	names := []string{faultPrefix + firstStartFault}
+	names := []string{faultPrefix + firstStartFault, watchedEntries, watchedVotes}
 	for _, f := range faults() {
 		names = append(names, faultPrefix+f.name)
 	}

@@ -49,6 +49,7 @@ func faults() []fault {
 		{"refused connections", peers, onLinks(rule{refuse: true}, around(true, true))},
 		{"slow network", nil, onLinks(rule{delay: 300 * time.Millisecond}, (*incident).machine)},
 		{"stall", nil, onLinks(rule{hold: true}, (*incident).machine)},
+		{"stalled connections", peers, onLinks(rule{hold: true, some: 0.3}, around(true, true))},
 		{"connection resets", nil, (*incident).resetConnections},
 
 		{"slow store", Plan.Store, onStore(StoreFault{Delay: 8 * time.Second})},
