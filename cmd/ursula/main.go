@@ -19,6 +19,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/server"
+	"ursula/core/base/backoff"
 	"ursula/infra/aws/remotefile"
 	"ursula/infra/aws/s3"
 	"ursula/infra/timerslack"
@@ -84,10 +85,8 @@ func await(ctx context.Context, copies *remotefile.Copies, log *slog.Logger) err
 			return nil
 		}
 		log.Warn("waiting for remote files", "error", err)
-		select {
-		case <-time.After(filesPause):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := backoff.Sleep(ctx, filesPause); err != nil {
+			return err
 		}
 	}
 }

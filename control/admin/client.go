@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ursula/control/membership"
+	"ursula/core/base/backoff"
 )
 
 // Problem is a refusal by the server.
@@ -200,10 +201,8 @@ func (c *Client) Await(ctx context.Context, g Goal, say func(progress string)) e
 		if reached {
 			return nil
 		}
-		select {
-		case <-time.After(c.Pause):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := backoff.Sleep(ctx, c.Pause); err != nil {
+			return err
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"ursula/core/base/backoff"
 )
 
 // ScrubStep is one phase of the forced removal of deleted bytes.
@@ -151,7 +153,7 @@ type scrubRun struct {
 // step repeats a request until done is content. It repeats it after errors that may pass, once the cluster has answered.
 func (r *scrubRun) step(ctx context.Context, step ScrubStep, done func(ScrubStatus) (string, bool)) error {
 	request := ScrubRequest{rand.Text(), step}
-	for r.began = time.Now(); ; pause(ctx, r.client.Pause) {
+	for r.began = time.Now(); ; _ = backoff.Sleep(ctx, r.client.Pause) {
 		var status ScrubStatus
 		err := r.client.call(ctx, http.MethodPost, request, &status, "v1", "scrub")
 		switch {

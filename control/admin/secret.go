@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/base/textfile"
 )
 
@@ -71,9 +72,7 @@ func (s *Secret) Learn(ctx context.Context, r Record) {
 			return
 		}
 		s.log.Warn("cluster: cannot learn the admin secret yet", "error", err)
-		select {
-		case <-time.After(secretPause):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, secretPause) != nil {
 			return
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"ursula/core/base/backoff"
 )
 
 // Digest sums up the state of one group as one node has it. Two nodes that have
@@ -143,7 +145,7 @@ func (c *Comparison) round(ctx context.Context, nodes []*Client, from uint64, wa
 		}
 	}
 	if err != nil {
-		pause(ctx, nodes[0].Pause)
+		_ = backoff.Sleep(ctx, nodes[0].Pause)
 	}
 	return newest, err
 }
@@ -171,11 +173,4 @@ func (c Comparison) String() string {
 		return fmt.Sprintf("group %d is undecided: %s", c.Group, c.Why)
 	}
 	return fmt.Sprintf("group %d: replicas %s at %d", c.Group, c.Verdict, c.Digests[0].Applied)
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/agent/datadir"
 	"ursula/control/rollout"
+	"ursula/core/base/backoff"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs"
 )
@@ -117,9 +118,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		if step, err := a.step(ctx); err == nil && step.Do == Idle {
 			pause = a.Interval
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, pause) != nil {
 			return nil
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ursula/control/agent/datadir"
+	"ursula/core/base/backoff"
 	"ursula/core/storage/vfs"
 )
 
@@ -356,9 +357,7 @@ func (r *Recovery) poll(ctx context.Context, timeout time.Duration, done func() 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for !done() {
-		select {
-		case <-time.After(r.Busy / 5):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, r.Busy/5) != nil {
 			return false
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"ursula/core/base/backoff"
 	"ursula/core/base/rpc"
 	"ursula/core/feed"
 )
@@ -134,7 +135,7 @@ func (s *FeedServer) listen(ctx context.Context, node string) (known bool) {
 		follower.Add(key)
 		s.work.Go(func() {
 			defer follower.Remove(key)
-			for sleep(ctx, changesPause) && s.stillListens(node) {
+			for backoff.Sleep(ctx, changesPause) == nil && s.stillListens(node) {
 				s.sendChanges(ctx, node, queue)
 			}
 		})
@@ -172,7 +173,7 @@ func (s *FeedServer) sendChanges(ctx context.Context, node string, queue *feed.Q
 // sendResyncs names the groups that this node has begun to lead, and all that it leads after it has
 // dropped events. Without it, an earlier node notices a lost last event only after 15 s.
 func (s *FeedServer) sendResyncs(ctx context.Context) {
-	for led, dropped := map[uint32]bool{}, uint64(0); sleep(ctx, noticeEvery); {
+	for led, dropped := map[uint32]bool{}, uint64(0); backoff.Sleep(ctx, noticeEvery) == nil; {
 		if now := s.Bus.Dropped(); now != dropped {
 			dropped = now
 			clear(led)
@@ -194,7 +195,7 @@ func (s *FeedServer) sendResyncs(ctx context.Context) {
 
 // sendNotices sends notices while an edge subscribes to them. A new run tells it that deletions are missing.
 func (s *FeedServer) sendNotices(ctx context.Context) {
-	for sleep(ctx, noticeEvery) {
+	for backoff.Sleep(ctx, noticeEvery) == nil {
 		if !s.Bus.HasSubscribers(noticeSubject) {
 			continue
 		}
@@ -219,16 +220,6 @@ func (s *FeedServer) sendNotices(ctx context.Context) {
 			}
 		}
 		follower.Remove(feed.Deletions)
-	}
-}
-
-// sleep reports whether the time has passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

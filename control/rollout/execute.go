@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ursula/control/admin"
+	"ursula/core/base/backoff"
 )
 
 // Cluster is asked through any of its nodes.
@@ -92,9 +93,7 @@ func (e *Executor) step(ctx context.Context, p Plan, i int) error {
 			}
 			started = started || v.Act == Start && err == nil
 		}
-		select {
-		case <-time.After(e.Pause):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, e.Pause) != nil {
 			return stuck(ctx, p, i, why)
 		}
 	}

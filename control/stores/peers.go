@@ -14,6 +14,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/backoff"
 	"ursula/core/base/rpc"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
@@ -255,12 +256,7 @@ func (p *Peers) RemoveForgotten(ctx context.Context) error {
 // warnOfOtherStores warns while another member uses a shared store that this one does not use.
 // A new member has no history by which a forgotten --cold could be refused.
 func (p *Peers) warnOfOtherStores(ctx context.Context) {
-	for pause := compareStoresEvery; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	for pause := compareStoresEvery; backoff.Sleep(ctx, pause) == nil; {
 		pause = compareStoresEvery
 		for _, m := range p.others() {
 			if m.Cold.Store != "" && m.Cold.Store != p.location.URL {

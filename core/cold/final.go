@@ -83,10 +83,7 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 		if pauses.Failures+1 == finalAttempts {
 			break
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pauses.Next()):
-		}
+		_ = backoff.Sleep(ctx, pauses.Next())
 	}
 	return false
 }

@@ -21,8 +21,8 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/base/dirty"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -171,12 +171,8 @@ func (f *Feed) Run(ctx context.Context, c Cluster) {
 	defer work.Wait()
 	work.Go(func() { f.tracker.run(ctx, &c) })
 	work.Go(func() { f.rereader.run(ctx, &c) })
-	for ctx.Err() == nil {
-		select {
-		case <-time.After(sessionTimeout / 2):
-			f.source.expire()
-		case <-ctx.Done():
-		}
+	for backoff.Sleep(ctx, sessionTimeout/2) == nil {
+		f.source.expire()
 	}
 }
 

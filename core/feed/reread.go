@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/base/dirty"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -96,10 +97,7 @@ func (r *rereader) admit(ctx context.Context) {
 				r.doubtful.Mark(name)
 			}
 		}
-		select {
-		case <-time.After(newPause):
-		case <-ctx.Done():
-		}
+		_ = backoff.Sleep(ctx, newPause)
 	}
 }
 

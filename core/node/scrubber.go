@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/cold"
 	"ursula/core/node/replica"
 	"ursula/core/storage/datadir"
@@ -112,10 +113,8 @@ func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group) error {
 // Run scrubs the journal whenever the last scrub is a day old, until ctx ends. It must return before the node is closed.
 func (s *Scrubber) Run(ctx context.Context) {
 	for {
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, s.scrubIfDue(ctx)) != nil {
 			return
-		case <-time.After(s.scrubIfDue(ctx)):
 		}
 	}
 }

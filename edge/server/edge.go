@@ -18,6 +18,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/backoff"
 	"ursula/core/base/rpc"
 	"ursula/core/httpapi/problem"
 	"ursula/core/store"
@@ -141,9 +142,7 @@ func (e *Edge) openArchive(ctx context.Context, o archive.Options) {
 		if !warned {
 			e.options.Log.Warn("the nodes answer all reads until the store of cold objects has a manifest", "error", err)
 		}
-		select {
-		case <-time.After(archivePause):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, archivePause) != nil {
 			return
 		}
 	}

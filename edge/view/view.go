@@ -16,6 +16,7 @@ import (
 
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/core/base/backoff"
 )
 
 // Nodes are the nodes of the cluster.
@@ -97,15 +98,15 @@ func (v *View) Find(ctx context.Context) error {
 			last = text
 			v.options.Log.Warn("no node has told the members of the cluster yet", "error", err)
 		}
-		if !pause(ctx) {
-			return context.Cause(ctx)
+		if err := backoff.Sleep(ctx, refreshEvery); err != nil {
+			return err
 		}
 	}
 }
 
 // Run keeps the list fresh until ctx ends.
 func (v *View) Run(ctx context.Context) {
-	for pause(ctx) {
+	for backoff.Sleep(ctx, refreshEvery) == nil {
 		v.round(ctx)
 	}
 }
@@ -113,15 +114,6 @@ func (v *View) Run(ctx context.Context) {
 func (v *View) round(ctx context.Context) {
 	if v.refresh(ctx) != nil {
 		_ = v.search(ctx) // the next round tries again
-	}
-}
-
-func pause(ctx context.Context) bool {
-	select {
-	case <-time.After(refreshEvery):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -243,7 +235,7 @@ func (v *View) Origin() membership.Origin { return *v.origin.Load() }
 // AwaitSuccessor returns the origin of a cluster that was restored or recovered from this view's,
 // once one answers at the addresses that the edge was started with. It fails only when ctx ends.
 func (v *View) AwaitSuccessor(ctx context.Context, s Scout) (membership.Origin, error) {
-	for last := time.Now(); pause(ctx); {
+	for last := time.Now(); backoff.Sleep(ctx, refreshEvery) == nil; {
 		lost := v.Age() > lostAfter
 		if !lost && time.Since(last) < scoutEvery {
 			continue

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"ursula/core/base/backoff"
 	"ursula/core/base/dirty"
 	"ursula/core/stream"
 )
@@ -50,9 +51,7 @@ func (c *client) start(inbox int, open func(context.Context) (net.Conn, error)) 
 				c.log.Debug("nats client", "error", err)
 			}
 			c.changed.Take() // the next connection subscribes to all that is wanted
-			select {
-			case <-time.After(reconnectPause + rand.N(reconnectPause)):
-			case <-ctx.Done():
+			if backoff.Sleep(ctx, reconnectPause+rand.N(reconnectPause)) != nil {
 				return
 			}
 		}

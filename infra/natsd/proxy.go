@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"ursula/core/base/backoff"
 )
 
 const (
@@ -131,10 +133,8 @@ func (x *proxy) keepRelayed(p *peer) {
 			x.log.Debug("no route", "peer", p.id, "error", err)
 		}
 		local.Close()
-		select {
-		case <-x.ctx.Done():
+		if backoff.Sleep(x.ctx, time.Second) != nil {
 			return
-		case <-time.After(time.Second):
 		}
 	}
 }

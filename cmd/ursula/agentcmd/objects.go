@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
+	"ursula/core/base/backoff"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/storage/vfs"
@@ -65,10 +66,8 @@ func (s *shared) alone(ctx context.Context, do func() error) error {
 		if !errors.Is(err, vfs.ErrLocked) {
 			return err
 		}
-		select {
-		case <-time.After(lockPause):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := backoff.Sleep(ctx, lockPause); err != nil {
+			return err
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"ursula/cmd/ursula/storecmd"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
+	"ursula/core/base/backoff"
 	"ursula/core/cold/manifest"
 )
 
@@ -109,10 +110,8 @@ func (w *waiting) awaitBackup(cmd *cobra.Command, client *admin.Client, name str
 			return fmt.Errorf("backup %s is incomplete because the store lacks objects. It is kept for a partial restore; "+
 				"ursula ctl cold verify lists the affected streams", name)
 		}
-		select {
-		case <-time.After(client.Pause):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := backoff.Sleep(ctx, client.Pause); err != nil {
+			return err
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"ursula/control/membership"
 	"ursula/control/placement"
 	"ursula/core/base/ask"
+	"ursula/core/base/backoff"
 	"ursula/core/base/rpc"
 )
 
@@ -82,10 +83,8 @@ func (b *Bootstrap) Run(ctx context.Context) error {
 		if done || err != nil {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := backoff.Sleep(ctx, pause); err != nil {
+			return err
 		}
 	}
 }

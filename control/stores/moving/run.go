@@ -33,7 +33,7 @@ type Catalog interface {
 // Run moves objects until nothing is left to move, and returns true then; the former store
 // may be forgotten. It returns false when ctx is done. It may be called once.
 func (b *Store) Run(ctx context.Context, c Catalog) bool {
-	wait(ctx, b.options.Settle)
+	_ = backoff.Sleep(ctx, b.options.Settle)
 	pause := backoff.Backoff{Schedule: backoff.Schedule{Longest: longestPause}}
 	for ctx.Err() == nil {
 		left, err := b.round(ctx, c)
@@ -50,18 +50,9 @@ func (b *Store) Run(ctx context.Context, c Catalog) bool {
 		if err != nil && ctx.Err() == nil && pause.Failures == 0 {
 			b.options.Logger.Warn("cannot move cold objects to the new store; they are read where they are, trying again with pauses", "error", err)
 		}
-		wait(ctx, pause.Next())
+		_ = backoff.Sleep(ctx, pause.Next())
 	}
 	return false
-}
-
-func wait(ctx context.Context, pause time.Duration) {
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
 }
 
 // round goes once through the former store, and returns how many objects stay there that

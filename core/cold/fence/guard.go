@@ -159,10 +159,7 @@ func (g *Guard) verify(ctx context.Context) (id manifest.Identity, ok bool) {
 		if errors.Is(err, group.ErrNoLeader) { // writes wait for the next attempt
 			pause = leaderRetry
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		_ = backoff.Sleep(ctx, pause)
 	}
 }
 

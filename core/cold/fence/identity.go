@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
@@ -52,10 +53,8 @@ func (i *Identity) Learn(ctx context.Context) {
 		if _, err := i.Ensure(ctx); err == nil {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, time.Second) != nil {
 			return
-		case <-time.After(time.Second):
 		}
 	}
 }

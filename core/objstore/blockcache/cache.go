@@ -30,6 +30,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs"
 )
@@ -302,13 +303,8 @@ func (c *Cache) forgetAll() {
 
 // ClearRegularly clears the cache twice a day until ctx ends. It must return before Close is called.
 func (c *Cache) ClearRegularly(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(clearEvery):
-			_ = c.Clear() // Stats counts the failure, and the next round tries again
-		}
+	for backoff.Sleep(ctx, clearEvery) == nil {
+		_ = c.Clear() // Stats counts the failure, and the next round tries again
 	}
 }
 

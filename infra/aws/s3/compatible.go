@@ -15,6 +15,7 @@ import (
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"ursula/core/base/backoff"
 	"ursula/core/objstore"
 )
 
@@ -52,9 +53,7 @@ func paced(ctx context.Context, write func() error) error {
 		if status(err) != http.StatusTooManyRequests || attempt == maxPaced {
 			return err
 		}
-		select {
-		case <-time.After(keyInterval + rand.N(time.Duration(attempt)*keyInterval/4)):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, keyInterval+rand.N(time.Duration(attempt)*keyInterval/4)) != nil {
 			return err
 		}
 	}

@@ -240,12 +240,7 @@ func (t *Transport) pause(err error, d time.Duration) {
 		return
 	}
 	t.options.Logger.Warn("cannot accept connections of nodes", "error", err)
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-t.ctx.Done():
-	}
+	_ = backoff.Sleep(t.ctx, d)
 }
 
 // FirstToExpire returns the certificate whose end will make peers refuse this node, nil without TLS.

@@ -14,6 +14,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"ursula/core/base/backoff"
 )
 
 // Why a message was not carried.
@@ -103,7 +105,10 @@ func (n *Network) Carry(ctx context.Context, from, to string) error {
 	if lost {
 		takes = timeout
 	}
-	if err := wait(ctx, takes); err != nil {
+	if takes == 0 {
+		return nil
+	}
+	if err := backoff.Sleep(ctx, takes); err != nil {
 		return err
 	}
 	if lost {
@@ -119,18 +124,4 @@ func (n *Network) draw(from, to string) (takes time.Duration, lost bool) {
 		takes = time.Duration(n.rng.Int64N(int64(n.slowest)))
 	}
 	return takes, n.lost != nil && n.lost(from, to)
-}
-
-func wait(ctx context.Context, d time.Duration) error {
-	if d == 0 {
-		return nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
