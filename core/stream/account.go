@@ -164,11 +164,11 @@ func (a *account) append(dst []byte, bucket string) []byte {
 	return appendUints(dst, []uint64{a.appends, a.written, a.stored[0], a.stored[1]})
 }
 
-func (m *Machine) decodeAccount(d *decoder) {
-	bucket, a := string(d.bytes()), &account{generation: m.generation, time: d.varint()}
+func (m *Machine) decodeAccount(d *Decoder) {
+	bucket, a := string(d.Bytes()), &account{generation: m.generation, time: d.Varint()}
 	counters := d.uints()
 	if len(counters) != 4 {
-		d.fail()
+		d.Fail()
 		return
 	}
 	a.appends, a.written = counters[0], counters[1]

@@ -17,42 +17,54 @@ func appendBytes[T ~string | ~[]byte](dst []byte, v T) []byte {
 	return append(dst, v...)
 }
 
-// decoder reads primitives off a buffer. After the first error it returns zero
-// values, so that callers check err once, at the end.
-type decoder struct {
+// Decoder reads primitives off a buffer. After the first error it returns zero
+// values, so that callers check Err once, at the end.
+type Decoder struct {
 	buf []byte
 	err error
 }
 
-func (d *decoder) fail() {
+// NewDecoder returns a Decoder of buf, for formats outside this package that use the same primitives.
+func NewDecoder(buf []byte) Decoder { return Decoder{buf: buf} }
+
+// Rest returns the bytes that are not read yet.
+func (d *Decoder) Rest() []byte { return d.buf }
+
+// Err returns ErrCodec if a read has failed.
+func (d *Decoder) Err() error { return d.err }
+
+// Fail marks the input as malformed.
+func (d *Decoder) Fail() {
 	d.buf, d.err = nil, ErrCodec
 }
 
-func (d *decoder) uvarint() uint64 {
+// Uvarint reads an unsigned varint.
+func (d *Decoder) Uvarint() uint64 {
 	v, n := binary.Uvarint(d.buf)
 	if n <= 0 {
-		d.fail()
+		d.Fail()
 		return 0
 	}
 	d.buf = d.buf[n:]
 	return v
 }
 
-func (d *decoder) varint() int64 {
+// Varint reads a zig-zag varint.
+func (d *Decoder) Varint() int64 {
 	v, n := binary.Varint(d.buf)
 	if n <= 0 {
-		d.fail()
+		d.Fail()
 		return 0
 	}
 	d.buf = d.buf[n:]
 	return v
 }
 
-// bytes returns a slice of the buffer itself.
-func (d *decoder) bytes() []byte {
-	n := d.uvarint()
+// Bytes returns a slice of the buffer itself.
+func (d *Decoder) Bytes() []byte {
+	n := d.Uvarint()
 	if n > uint64(len(d.buf)) {
-		d.fail()
+		d.Fail()
 		return nil
 	}
 	v := d.buf[:n:n]
@@ -62,22 +74,22 @@ func (d *decoder) bytes() []byte {
 
 // string returns a string that shares the buffer, which nobody may modify. The
 // machine clones what it keeps, so that a kept name does not pin a log entry.
-func (d *decoder) string() string {
-	b := d.bytes()
+func (d *Decoder) string() string {
+	b := d.Bytes()
 	if len(b) == 0 {
 		return ""
 	}
 	return unsafe.String(&b[0], len(b))
 }
 
-func (d *decoder) bool() bool { return d.uvarint() != 0 }
+func (d *Decoder) bool() bool { return d.Uvarint() != 0 }
 
-// count reads the length of a list whose items take at least size bytes each,
+// Count reads the length of a list whose items take at least size bytes each,
 // so that a damaged length cannot make the caller allocate more than the input.
-func (d *decoder) count(size int) int {
-	n := d.uvarint()
+func (d *Decoder) Count(size int) int {
+	n := d.Uvarint()
 	if n > uint64(len(d.buf)/size) {
-		d.fail()
+		d.Fail()
 		return 0
 	}
 	return int(n)

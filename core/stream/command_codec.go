@@ -149,9 +149,9 @@ func DecodeCommand(buf []byte) (Command, error) {
 		return Command{}, fmt.Errorf("command: %w", ErrCodec)
 	}
 	c := Command{Op: Op(buf[0])}
-	d := decoder{buf: buf[1:]}
+	d := Decoder{buf: buf[1:]}
 	for {
-		tag := d.uvarint()
+		tag := d.Uvarint()
 		if tag == tagEnd || d.err != nil {
 			break
 		}
@@ -163,16 +163,16 @@ func DecodeCommand(buf []byte) (Command, error) {
 	return c, nil
 }
 
-func (c *Command) decodeField(tag uint64, d *decoder) {
+func (c *Command) decodeField(tag uint64, d *Decoder) {
 	switch tag {
 	case tagNow:
-		c.Now = d.varint()
+		c.Now = d.Varint()
 	case tagName:
 		c.Name = Name(d.string())
 	case tagContentType:
 		c.ContentType = d.string()
 	case tagData:
-		c.Data = d.bytes()
+		c.Data = d.Bytes()
 	case tagClose:
 		c.Close = true
 	case tagSeq:
@@ -180,7 +180,7 @@ func (c *Command) decodeField(tag uint64, d *decoder) {
 	case tagProducer:
 		c.Producer = d.producer()
 	case tagLimits:
-		c.Limits.Producers = int(d.uvarint() & (1<<31 - 1))
+		c.Limits.Producers = int(d.Uvarint() & (1<<31 - 1))
 	case tagExpiry:
 		c.Expiry = d.expiry()
 	default:
@@ -188,7 +188,7 @@ func (c *Command) decodeField(tag uint64, d *decoder) {
 	}
 }
 
-func (c *Command) decodeRare(tag uint64, d *decoder) {
+func (c *Command) decodeRare(tag uint64, d *Decoder) {
 	switch tag {
 	case tagFork:
 		c.Fork = d.fork()
@@ -199,17 +199,17 @@ func (c *Command) decodeRare(tag uint64, d *decoder) {
 	case tagRef:
 		c.Ref = d.string()
 	case tagID:
-		c.ID = d.uvarint()
+		c.ID = d.Uvarint()
 	case tagAt:
-		c.At = d.uvarint()
+		c.At = d.Uvarint()
 	case tagLevel:
-		if c.At = d.uvarint(); c.At > Level {
-			d.fail()
+		if c.At = d.Uvarint(); c.At > Level {
+			d.Fail()
 		}
 	case tagGrace:
-		c.Grace = d.varint()
+		c.Grace = d.Varint()
 	case tagOutbox:
-		c.Outbox = d.uvarint()
+		c.Outbox = d.Uvarint()
 	case tagFlush:
 		c.Flush = d.flush()
 	case tagObjects:
@@ -225,11 +225,11 @@ func (c *Command) decodeRare(tag uint64, d *decoder) {
 	case tagEnds:
 		c.Ends = d.uints()
 	case tagMatch:
-		c.Match = new(d.uvarint())
+		c.Match = new(d.Uvarint())
 	case tagBefore:
-		c.Before = new(d.uvarint())
+		c.Before = new(d.Uvarint())
 	case tagAttributes:
-		c.Attributes = d.bytes()
+		c.Attributes = d.Bytes()
 	case tagAppends:
 		c.decodeAppends(d)
 	case tagFirst:
@@ -241,13 +241,13 @@ func (c *Command) decodeRare(tag uint64, d *decoder) {
 	case tagBucket:
 		c.Bucket = d.string()
 	case tagSeqSpan:
-		c.SeqSpan = d.uvarint()
+		c.SeqSpan = d.Uvarint()
 	case tagCondition:
 		c.If = d.condition()
 	case tagGate:
-		c.Gate = Gate(d.uvarint())
+		c.Gate = Gate(d.Uvarint())
 	default:
-		d.fail()
+		d.Fail()
 	}
 }
 

@@ -120,6 +120,6 @@ func appendCondition(dst []byte, c *Condition) []byte {
 	return appendStrings(appendStrings(dst, c.Match), c.NoneMatch)
 }
 
-func (d *decoder) condition() *Condition {
+func (d *Decoder) condition() *Condition {
 	return &Condition{Match: d.strings(), NoneMatch: d.strings()}
 }

@@ -122,9 +122,6 @@ func (c *Cut) Streams() int { return c.snapshot.streams.Len() }
 // Time is the time of the last command before the cut, in Unix milliseconds.
 func (c *Cut) Time() int64 { return int64(c.snapshot.counters[4]) }
 
-// LastObject is the greatest object number that the state has seen.
-func (c *Cut) LastObject() uint64 { return c.snapshot.counters[2] }
-
 // Newest is the newest incarnation that the group has given to a stream.
 func (c *Cut) Newest() uint64 { return c.snapshot.counters[0] }
 

@@ -51,8 +51,8 @@ func (s *state) appendDates(dst []byte) []byte {
 	return dst
 }
 
-func (s *state) decodeDates(d *decoder) {
-	for range d.count(2) {
-		s.change().dates = append(s.rare.dates, Dated{Time: d.varint(), Tail: d.uvarint()})
+func (s *state) decodeDates(d *Decoder) {
+	for range d.Count(2) {
+		s.change().dates = append(s.rare.dates, Dated{Time: d.Varint(), Tail: d.Uvarint()})
 	}
 }

@@ -99,9 +99,9 @@ func (d *Digest) append(dst []byte) []byte {
 	return append(dst, d.state[sha256.Size:][:d.length()%sha256.BlockSize]...)
 }
 
-func (d *decoder) digest() *Digest {
-	s := newDigest(d.uvarint())
-	length := d.uvarint()
+func (d *Decoder) digest() *Digest {
+	s := newDigest(d.Uvarint())
+	length := d.Uvarint()
 	if length >= sha256.BlockSize {
 		d.fill(s.state[:sha256.Size])
 	}
@@ -111,9 +111,9 @@ func (d *decoder) digest() *Digest {
 }
 
 // fill reads as many bytes as fit into dst.
-func (d *decoder) fill(dst []byte) {
+func (d *Decoder) fill(dst []byte) {
 	if len(dst) > len(d.buf) {
-		d.fail()
+		d.Fail()
 		return
 	}
 	d.buf = d.buf[copy(dst, d.buf):]

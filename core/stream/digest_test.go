@@ -13,7 +13,7 @@ func TestADigestGoesOnFromItsEncoding(t *testing.T) {
 	for from, size := 0, 0; from < len(data); size++ {
 		to := min(from+size, len(data))
 		d = d.extend(h, data[from:to], false)
-		in := decoder{buf: d.append(nil)}
+		in := Decoder{buf: d.append(nil)}
 		if d = in.digest(); in.err != nil || len(in.buf) > 0 {
 			t.Fatalf("%d bytes: %v, %d left", to, in.err, len(in.buf))
 		}

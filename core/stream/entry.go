@@ -6,7 +6,7 @@ type Entry struct{ state *state }
 
 // DecodeEntry reads what Changed.Entry wrote. The error wraps ErrCodec.
 func DecodeEntry(entry []byte) (Entry, error) {
-	d := decoder{buf: entry}
+	d := Decoder{buf: entry}
 	s := NewMachine(0).decodeState(&d)
 	if d.err != nil || len(d.buf) > 0 {
 		return Entry{}, ErrCodec

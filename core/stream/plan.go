@@ -78,16 +78,16 @@ func appendSpan(dst []byte, s *Span) []byte {
 // DecodePlan reads one plan that fills buf, which its spans keep: nobody may modify it
 // afterwards. Its Info keeps nothing of buf, because live readers keep the Info.
 func DecodePlan(buf []byte) (p Plan, err error) {
-	d := decoder{buf: buf}
+	d := Decoder{buf: buf}
 	if d.byte() != planVersion {
 		return p, fmt.Errorf("plan: %w", ErrCodec)
 	}
 	p.Info = *d.info()
 	p.Info.Name, p.Info.ContentType = Name(strings.Clone(string(p.Info.Name))), strings.Clone(p.Info.ContentType)
 	p.Info.Fork, p.Info.Snapshot = p.Info.Fork.clone(), p.Info.Snapshot.clone()
-	p.From = d.uvarint()
+	p.From = d.Uvarint()
 	p.To = p.From
-	for range d.count(2) {
+	for range d.Count(2) {
 		p.add(d.span(p.To))
 	}
 	if len(d.buf) > 0 {
@@ -99,26 +99,26 @@ func DecodePlan(buf []byte) (p Plan, err error) {
 	return p, nil
 }
 
-func (d *decoder) span(from uint64) Span {
-	s := Span{From: from, To: d.uvarint()}
+func (d *Decoder) span(from uint64) Span {
+	s := Span{From: from, To: d.Uvarint()}
 	form := d.byte()
 	if s.To < from {
-		d.fail()
+		d.Fail()
 	}
 	switch form {
 	case spanHot:
 		if s.To-from > uint64(len(d.buf)) {
-			d.fail()
+			d.Fail()
 			return s
 		}
 		s.Hot = [][]byte{d.buf[:s.To-from]}
 		d.buf = d.buf[s.To-from:]
 	case spanCold:
-		s.Cold = &Cold{Object: d.uvarint(), Offset: d.uvarint()}
+		s.Cold = &Cold{Object: d.Uvarint(), Offset: d.Uvarint()}
 	case spanInherited:
 		s.Inherited = d.fork()
 	default:
-		d.fail()
+		d.Fail()
 	}
 	return s
 }

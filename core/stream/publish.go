@@ -124,15 +124,15 @@ func appendPublished(dst []byte, p *Published) []byte {
 	return appendBytes(appendBytes(dst, p.ContentType), p.Digest)
 }
 
-func (d *decoder) published() *Published {
-	return &Published{At: d.uvarint(), Records: d.uvarint(), Size: d.uvarint(), ID: d.uvarint(), ContentType: d.string(), Digest: d.string()}
+func (d *Decoder) published() *Published {
+	return &Published{At: d.Uvarint(), Records: d.Uvarint(), Size: d.Uvarint(), ID: d.Uvarint(), ContentType: d.string(), Digest: d.string()}
 }
 
 func appendMark(dst []byte, m Mark) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, m.Position), m.Records)
 }
 
-func (d *decoder) mark() Mark { return Mark{d.uvarint(), d.uvarint()} }
+func (d *Decoder) mark() Mark { return Mark{d.Uvarint(), d.Uvarint()} }
 
 func (s *state) appendRetained(dst []byte) []byte {
 	few := s.few()
@@ -145,7 +145,7 @@ func (s *state) appendRetained(dst []byte) []byte {
 	return dst
 }
 
-func (s *state) decodeRetained(d *decoder, flags uint64) {
+func (s *state) decodeRetained(d *Decoder, flags uint64) {
 	if flags&flagTrimmed != 0 {
 		s.change().first, s.rare.start = d.mark(), d.mark()
 	}
@@ -164,7 +164,7 @@ func (i *Info) appendRetained(dst []byte) []byte {
 	return dst
 }
 
-func (i *Info) decodeRetained(d *decoder, flags byte) {
+func (i *Info) decodeRetained(d *Decoder, flags byte) {
 	if flags&infoFirst != 0 {
 		first := d.mark()
 		i.First, i.FirstRecord = first.Position, first.Records

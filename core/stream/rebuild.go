@@ -31,7 +31,7 @@ func NewRebuild(state, metadata []byte) (*Rebuild, error) {
 func (r *Rebuild) Add(entry []byte) error { return r.item(itemStream, entry) }
 
 func (r *Rebuild) item(kind byte, body []byte) error {
-	d := decoder{buf: body}
+	d := Decoder{buf: body}
 	if r.in.item(kind, &d); d.err != nil || len(d.buf) > 0 {
 		return ErrCodec
 	}

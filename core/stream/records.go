@@ -210,18 +210,18 @@ func (s *state) appendRecords(dst []byte) []byte {
 	return dst
 }
 
-func (s *state) decodeRecords(d *decoder) {
-	s.records = d.uvarint()
-	if before := d.uvarint(); before > 0 {
+func (s *state) decodeRecords(d *Decoder) {
+	s.records = d.Uvarint()
+	if before := d.Uvarint(); before > 0 {
 		s.change().before = before
 	}
 	for i := range s.cold {
-		s.cold[i].records = d.uvarint()
+		s.cold[i].records = d.Uvarint()
 	}
 	producers := s.written().producers
 	producers.each(func(p *producer) { p.answers = d.answers() })
 	if !s.ascends(s.begin().Records) {
-		d.fail()
+		d.Fail()
 	}
 }
 
@@ -238,17 +238,17 @@ func (a *answers) append(dst []byte) []byte {
 	return dst
 }
 
-func (d *decoder) answers() *answers {
+func (d *Decoder) answers() *answers {
 	n := d.byte()
 	if n > maxAnswers {
-		d.fail()
+		d.Fail()
 	}
 	if n == 0 || d.err != nil {
 		return nil
 	}
 	a := new(answers)
 	for i := range n {
-		a[i] = Records{From: d.uvarint(), To: d.uvarint(), Counted: true}
+		a[i] = Records{From: d.Uvarint(), To: d.Uvarint(), Counted: true}
 	}
 	return a
 }

@@ -97,16 +97,16 @@ func appendMore(dst []byte, r *Result) []byte {
 	return dst
 }
 
-func (d *decoder) more(r *Result) {
+func (d *Decoder) more(r *Result) {
 	flags := d.byte()
 	if flags&^(hasParts|hasRecords) != 0 {
-		d.fail()
+		d.Fail()
 	}
 	if flags&hasParts != 0 {
 		r.Parts = d.parts()
 	}
 	if flags&hasRecords != 0 {
-		r.Records = Records{From: d.uvarint(), To: d.uvarint(), Counted: true}
+		r.Records = Records{From: d.Uvarint(), To: d.Uvarint(), Counted: true}
 	}
 }
 
@@ -149,11 +149,11 @@ func DecodeResult(buf []byte) (r Result, err error) {
 	if len(buf) < 3 || buf[0] != resultVersion {
 		return r, fmt.Errorf("result: %w", ErrCodec)
 	}
-	flags, d := buf[1], decoder{buf: buf[2:]}
+	flags, d := buf[1], Decoder{buf: buf[2:]}
 	r.Created, r.Duplicate, r.Closed = flags&saysCreated != 0, flags&saysDuplicate != 0, flags&saysClosed != 0
 	r.Err = d.refusal()
 	if flags&hasProducerError != 0 {
-		r.Err = &ProducerError{Epoch: d.uvarint(), Expected: d.uvarint(), Received: d.uvarint(), Err: r.Err}
+		r.Err = &ProducerError{Epoch: d.Uvarint(), Expected: d.Uvarint(), Received: d.Uvarint(), Err: r.Err}
 	}
 	if flags&hasMovedError != 0 {
 		r.Err = &MovedError{d.uint32()}
@@ -175,7 +175,7 @@ func DecodeResult(buf []byte) (r Result, err error) {
 	return r, nil
 }
 
-func (d *decoder) refusal() error {
+func (d *Decoder) refusal() error {
 	code := d.byte()
 	if code == 0 {
 		return nil
@@ -185,7 +185,7 @@ func (d *decoder) refusal() error {
 	case code == codeOther:
 		return errors.New(text)
 	case int(code) >= len(known):
-		d.fail()
+		d.Fail()
 		return nil
 	case text == "":
 		return known[code]
@@ -193,9 +193,9 @@ func (d *decoder) refusal() error {
 	return &refusal{known[code], text}
 }
 
-func (d *decoder) byte() byte {
+func (d *Decoder) byte() byte {
 	if len(d.buf) == 0 {
-		d.fail()
+		d.Fail()
 		return 0
 	}
 	b := d.buf[0]
@@ -241,16 +241,16 @@ const (
 	infoAttributes
 )
 
-func (d *decoder) info() *Info {
-	i := &Info{Name: Name(d.string()), ID: d.uvarint(), ContentType: d.string(), JSON: d.bool(), Closed: d.bool(),
-		Base: d.uvarint(), Tail: d.uvarint(), Created: d.varint(), Expiry: d.expiry(), Past: d.past()}
+func (d *Decoder) info() *Info {
+	i := &Info{Name: Name(d.string()), ID: d.Uvarint(), ContentType: d.string(), JSON: d.bool(), Closed: d.bool(),
+		Base: d.Uvarint(), Tail: d.Uvarint(), Created: d.Varint(), Expiry: d.expiry(), Past: d.past()}
 	flags := d.byte()
 	if flags&infoFork != 0 {
 		i.Fork = d.fork()
 	}
 	i.decodeRetained(d, flags)
 	if i.Counted = flags&infoRecords != 0; i.Counted {
-		i.Records = d.uvarint()
+		i.Records = d.Uvarint()
 	}
 	if flags&infoDigest != 0 {
 		i.Digest = d.digest()

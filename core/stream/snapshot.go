@@ -189,7 +189,7 @@ func readSnapshot(r io.Reader) (*Machine, error) {
 		if kind, body, err = readItem(r); err != nil {
 			return nil, fmt.Errorf("snapshot item: %w", err)
 		}
-		d := decoder{buf: body}
+		d := Decoder{buf: body}
 		in.item(kind, &d)
 		if d.err != nil || len(d.buf) > 0 {
 			return nil, fmt.Errorf("snapshot item of kind %d: %w", kind, ErrCodec)
@@ -220,10 +220,10 @@ type restorer struct {
 	last *state // the stream that hot items belong to
 }
 
-func (in *restorer) item(kind byte, d *decoder) {
+func (in *restorer) item(kind byte, d *Decoder) {
 	if kind != itemHot {
 		if in.last != nil && in.last.hot.End() != in.last.tail {
-			d.fail()
+			d.Fail()
 			return
 		}
 		in.last = nil
@@ -232,7 +232,7 @@ func (in *restorer) item(kind byte, d *decoder) {
 	case itemEnd:
 	case itemHot:
 		if in.last == nil {
-			d.fail()
+			d.Fail()
 			return
 		}
 		in.last.decodeHot(d)
@@ -243,7 +243,7 @@ func (in *restorer) item(kind byte, d *decoder) {
 	}
 }
 
-func (in *restorer) stream(d *decoder) {
+func (in *restorer) stream(d *Decoder) {
 	s := in.m.decodeState(d)
 	if d.err != nil {
 		return
@@ -256,10 +256,10 @@ func (in *restorer) stream(d *decoder) {
 }
 
 // setCounters reads the counters. Before there were levels, the group's was not among them.
-func (m *Machine) setCounters(d *decoder) {
+func (m *Machine) setCounters(d *Decoder) {
 	c := d.uints()
 	if len(c) < 5 || len(c) > 6 {
-		d.fail()
+		d.Fail()
 		return
 	}
 	m.lastStream, m.lastOutbox, m.lastObject, m.lastVersion = c[0], c[1], c[2], c[3]
@@ -269,7 +269,7 @@ func (m *Machine) setCounters(d *decoder) {
 	}
 }
 
-func (m *Machine) restore(kind byte, d *decoder) {
+func (m *Machine) restore(kind byte, d *Decoder) {
 	switch kind {
 	case itemCounters:
 		m.setCounters(d)
@@ -277,7 +277,7 @@ func (m *Machine) restore(kind byte, d *decoder) {
 		s := d.slots()
 		m.share, m.lender, m.given = s.share, s.lender, s.given
 	case itemLoan:
-		m.loans = append(m.loans, loan{uint32(d.uvarint()), d.uints()})
+		m.loans = append(m.loans, loan{uint32(d.Uvarint()), d.uints()})
 	case itemHalf:
 		m.half = d.half()
 	case itemAccount:
@@ -285,14 +285,14 @@ func (m *Machine) restore(kind byte, d *decoder) {
 	case itemGarbage:
 		m.garbage = d.uints()
 	case itemRelease:
-		m.outbox.Set(d.uvarint(), d.fork().clone())
+		m.outbox.Set(d.Uvarint(), d.fork().clone())
 	case itemObject:
-		m.objects.Set(d.uvarint(), d.object())
+		m.objects.Set(d.Uvarint(), d.object())
 	case itemMetadata:
-		key, version := string(d.bytes()), d.uvarint()
-		m.metadata.Set(key, metadataEntry{version: version, value: bytes.Clone(d.bytes())})
+		key, version := string(d.Bytes()), d.Uvarint()
+		m.metadata.Set(key, metadataEntry{version: version, value: bytes.Clone(d.Bytes())})
 	default:
-		d.fail()
+		d.Fail()
 	}
 }
 

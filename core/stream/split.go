@@ -209,18 +209,18 @@ func appendShare(dst []byte, s slot.Share) []byte {
 	return dst
 }
 
-func (d *decoder) share() slot.Share {
+func (d *Decoder) share() slot.Share {
 	s := slot.Share{Groups: d.uint32(), Root: d.uint32(), Parts: d.uint32(), Part: d.uint32()}
 	if !s.Sound() {
-		d.fail()
+		d.Fail()
 	}
 	return s
 }
 
-func (d *decoder) uint32() uint32 {
-	v := d.uvarint()
+func (d *Decoder) uint32() uint32 {
+	v := d.Uvarint()
 	if v > 1<<32-1 {
-		d.fail()
+		d.Fail()
 	}
 	return uint32(v)
 }
@@ -234,9 +234,9 @@ func (s *slots) append(dst []byte) []byte {
 	return dst
 }
 
-func (d *decoder) slots() slots {
+func (d *Decoder) slots() slots {
 	s := slots{share: d.share(), lender: d.uint32()}
-	for range d.count(5) {
+	for range d.Count(5) {
 		s.given = append(s.given, Given{d.share(), d.uint32()})
 	}
 	return s
@@ -252,8 +252,8 @@ func (h *Half) append(dst []byte) []byte {
 	return appendStrings(dst, h.Voters)
 }
 
-func (d *decoder) half() *Half {
-	return &Half{Group: d.uint32(), Index: d.uvarint(), Term: d.uvarint(), Voters: d.strings()}
+func (d *Decoder) half() *Half {
+	return &Half{Group: d.uint32(), Index: d.Uvarint(), Term: d.Uvarint(), Voters: d.strings()}
 }
 
 // read reads the state, which has no half itself.
@@ -278,10 +278,10 @@ func appendStrings(dst []byte, vs []string) []byte {
 	return dst
 }
 
-func (d *decoder) strings() []string {
-	vs := make([]string, d.count(1))
+func (d *Decoder) strings() []string {
+	vs := make([]string, d.Count(1))
 	for i := range vs {
-		vs[i] = string(d.bytes())
+		vs[i] = string(d.Bytes())
 	}
 	return vs
 }

@@ -120,20 +120,20 @@ func (s *state) appendHot(dst []byte, from uint64, ends []uint64) []byte {
 	return dst
 }
 
-func (m *Machine) decodeState(d *decoder) *state {
-	s := &state{generation: m.generation, name: Name(string(d.bytes())), id: d.uvarint()}
+func (m *Machine) decodeState(d *Decoder) *state {
+	s := &state{generation: m.generation, name: Name(string(d.Bytes())), id: d.Uvarint()}
 	s.media = m.local.mediaOf(d.string())
-	flags := d.uvarint()
+	flags := d.Uvarint()
 	s.closed = flags&flagClosed != 0
 	s.deleted = flags&flagDeleted != 0
 	s.pending = flags&flagPending != 0
-	s.tail = d.uvarint()
-	s.created, s.touched = d.varint(), d.varint()
+	s.tail = d.Uvarint()
+	s.created, s.touched = d.Varint(), d.Varint()
 	if flags&flagExpired != 0 {
-		s.lapsed = d.varint()
+		s.lapsed = d.Varint()
 	}
 	s.expiry = d.expiry()
-	seq := string(d.bytes())
+	seq := string(d.Bytes())
 	s.past = d.past()
 	if flags&flagFork != 0 {
 		s.fork = d.fork().clone()
@@ -148,26 +148,26 @@ func (m *Machine) decodeState(d *decoder) *state {
 	}
 	s.decodeRetained(d, flags)
 	if flags&flagAttributes != 0 {
-		s.keepAttributes(d.bytes())
+		s.keepAttributes(d.Bytes())
 	}
 	if flags&flagDates != 0 {
 		s.decodeDates(d)
 	}
 	if !s.sound() {
-		d.fail()
+		d.Fail()
 	}
 	s.hot.Reset(s.flushed())
 	return s
 }
 
-func (d *decoder) writers(seq string) *writers {
+func (d *Decoder) writers(seq string) *writers {
 	var t producers
-	for range d.count(5) {
+	for range d.Count(5) {
 		p := d.producer()
 		if t.find(p.ID) != nil {
-			d.fail()
+			d.Fail()
 		}
-		t.accept(nil, p, d.uvarint(), d.varint(), nil)
+		t.accept(nil, p, d.Uvarint(), d.Varint(), nil)
 	}
 	if seq == "" && t.len() == 0 {
 		return nil
@@ -190,26 +190,26 @@ func (s *state) sound() bool {
 		few.start.Position <= few.first.Position && few.first.Position <= s.tail
 }
 
-func (s *state) decodeLists(d *decoder) {
-	for range d.count(1) {
-		s.change().refs = append(s.refs(), string(d.bytes()))
+func (s *state) decodeLists(d *Decoder) {
+	for range d.Count(1) {
+		s.change().refs = append(s.refs(), string(d.Bytes()))
 	}
-	for range d.count(3) {
-		s.cold = append(s.cold, coldRange{to: d.uvarint(), object: d.uvarint(), offset: d.uvarint()})
+	for range d.Count(3) {
+		s.cold = append(s.cold, coldRange{to: d.Uvarint(), object: d.Uvarint(), offset: d.Uvarint()})
 	}
 }
 
-func (s *state) decodeHot(d *decoder) {
+func (s *state) decodeHot(d *Decoder) {
 	for len(d.buf) > 0 {
-		record := d.bytes()
+		record := d.Bytes()
 		if len(record) == 0 {
-			d.fail()
+			d.Fail()
 			return
 		}
 		s.hot.Append(record)
 	}
 	if s.hot.End() > s.tail {
-		d.fail()
+		d.Fail()
 	}
 }
 
@@ -217,8 +217,8 @@ func (o object) append(dst []byte) []byte {
 	return binary.AppendVarint(binary.AppendUvarint(dst, uint64(o.ranges)), o.size)
 }
 
-func (d *decoder) object() object {
-	return object{ranges: int(d.uvarint()), size: d.varint()}
+func (d *Decoder) object() object {
+	return object{ranges: int(d.Uvarint()), size: d.Varint()}
 }
 
 // The encodings of a command's parts, each beside its decoding.
@@ -229,8 +229,8 @@ func appendProducer(dst []byte, p Producer) []byte {
 	return binary.AppendUvarint(dst, p.Seq)
 }
 
-func (d *decoder) producer() Producer {
-	return Producer{ID: d.string(), Epoch: d.uvarint(), Seq: d.uvarint()}
+func (d *Decoder) producer() Producer {
+	return Producer{ID: d.string(), Epoch: d.Uvarint(), Seq: d.Uvarint()}
 }
 
 func appendExpiry(dst []byte, l Expiry) []byte {
@@ -238,16 +238,16 @@ func appendExpiry(dst []byte, l Expiry) []byte {
 	return binary.AppendVarint(dst, l.ExpiresAt)
 }
 
-func (d *decoder) expiry() Expiry {
-	return Expiry{TTL: d.varint(), ExpiresAt: d.varint()}
+func (d *Decoder) expiry() Expiry {
+	return Expiry{TTL: d.Varint(), ExpiresAt: d.Varint()}
 }
 
 func appendOffset(dst []byte, o Offset) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, o.Position), o.Incarnation)
 }
 
-func (d *decoder) offset() Offset {
-	return Offset{Position: d.uvarint(), Incarnation: d.uvarint()}
+func (d *Decoder) offset() Offset {
+	return Offset{Position: d.Uvarint(), Incarnation: d.Uvarint()}
 }
 
 // appendPast writes the parts from the newest to the oldest, after their number.
@@ -263,12 +263,12 @@ func appendPast(dst []byte, p *Past) []byte {
 	return dst
 }
 
-func (d *decoder) past() (newest *Past) {
+func (d *Decoder) past() (newest *Past) {
 	next, limit := &newest, uint64(MaxOffset)+1
-	for range d.count(2) {
+	for range d.Count(2) {
 		o := d.offset()
 		if o.Position >= limit {
-			d.fail()
+			d.Fail()
 			return nil
 		}
 		*next = &Past{To: o.Position, Incarnation: o.Incarnation}
@@ -288,10 +288,10 @@ func appendFork(dst []byte, f *Fork) []byte {
 	return appendBytes(dst, f.Ref)
 }
 
-func (d *decoder) fork() *Fork {
+func (d *Decoder) fork() *Fork {
 	return &Fork{
-		Source: Name(d.string()), SourceID: d.uvarint(), At: d.uvarint(), Depth: d.uvarint(),
-		Requested: d.offset(), Sub: d.uvarint(), Inherits: d.bool(), Ref: d.string(),
+		Source: Name(d.string()), SourceID: d.Uvarint(), At: d.Uvarint(), Depth: d.Uvarint(),
+		Requested: d.offset(), Sub: d.Uvarint(), Inherits: d.bool(), Ref: d.string(),
 	}
 }
 
@@ -309,12 +309,12 @@ func appendFlush(dst []byte, f *Flush) []byte {
 	return dst
 }
 
-func (d *decoder) flush() *Flush {
-	f := &Flush{Object: d.uvarint(), Size: d.varint()}
-	f.Ranges = make([]FlushedRange, d.count(5))
+func (d *Decoder) flush() *Flush {
+	f := &Flush{Object: d.Uvarint(), Size: d.Varint()}
+	f.Ranges = make([]FlushedRange, d.Count(5))
 	for i := range f.Ranges {
 		f.Ranges[i] = FlushedRange{
-			Name: Name(d.string()), ID: d.uvarint(), From: d.uvarint(), To: d.uvarint(), Offset: d.uvarint(),
+			Name: Name(d.string()), ID: d.Uvarint(), From: d.Uvarint(), To: d.Uvarint(), Offset: d.Uvarint(),
 		}
 	}
 	return f
@@ -328,10 +328,10 @@ func appendUints(dst []byte, vs []uint64) []byte {
 	return dst
 }
 
-func (d *decoder) uints() []uint64 {
-	vs := make([]uint64, d.count(1))
+func (d *Decoder) uints() []uint64 {
+	vs := make([]uint64, d.Count(1))
 	for i := range vs {
-		vs[i] = d.uvarint()
+		vs[i] = d.Uvarint()
 	}
 	return vs
 }
@@ -349,16 +349,16 @@ func appendMetadata(dst []byte, b *MetadataBatch) []byte {
 	return dst
 }
 
-func (d *decoder) metadata() *MetadataBatch {
-	b := &MetadataBatch{Checks: make([]MetadataCheck, d.count(2))}
+func (d *Decoder) metadata() *MetadataBatch {
+	b := &MetadataBatch{Checks: make([]MetadataCheck, d.Count(2))}
 	for i := range b.Checks {
-		b.Checks[i] = MetadataCheck{Key: d.string(), Version: d.uvarint()}
+		b.Checks[i] = MetadataCheck{Key: d.string(), Version: d.Uvarint()}
 	}
-	b.Sets = make([]MetadataSet, d.count(3))
+	b.Sets = make([]MetadataSet, d.Count(3))
 	for i := range b.Sets {
 		b.Sets[i].Key = d.string()
 		present := d.bool()
-		if value := d.bytes(); present {
+		if value := d.Bytes(); present {
 			b.Sets[i].Value = value
 		}
 	}

@@ -102,18 +102,18 @@ func appendAppends(dst []byte, appends []Command) []byte {
 }
 
 // decodeAppends decodes the appends of a transaction, whose Data is known. They have no appends themselves.
-func (c *Command) decodeAppends(d *decoder) {
+func (c *Command) decodeAppends(d *Decoder) {
 	if c.Op != OpTransaction {
-		d.fail()
+		d.Fail()
 		return
 	}
-	c.Appends = make([]Command, d.count(3))
+	c.Appends = make([]Command, d.Count(3))
 	rest := c.Data
 	for i := range c.Appends {
-		encoded, size := d.bytes(), d.uvarint()
+		encoded, size := d.Bytes(), d.Uvarint()
 		part, err := DecodeCommand(encoded)
 		if err != nil || part.Op != OpAppend || len(part.Data) > 0 || size > uint64(len(rest)) {
-			d.fail()
+			d.Fail()
 			return
 		}
 		part.Data, rest = rest[:size:size], rest[size:]
@@ -130,12 +130,12 @@ func appendParts(dst []byte, parts []Result) []byte {
 }
 
 // parts decodes the results of a transaction's appends, which have no parts themselves.
-func (d *decoder) parts() []Result {
-	parts := make([]Result, d.count(3))
+func (d *Decoder) parts() []Result {
+	parts := make([]Result, d.Count(3))
 	for i := range parts {
-		part, err := DecodeResult(d.bytes())
+		part, err := DecodeResult(d.Bytes())
 		if err != nil || part.Parts != nil {
-			d.fail()
+			d.Fail()
 			return nil
 		}
 		parts[i] = part

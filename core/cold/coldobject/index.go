@@ -121,10 +121,10 @@ func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 		return nil, fmt.Errorf("%w: %d ranges in %d bytes", ErrFormat, ranges, len(b))
 	}
 	x := &Index{entries: make([]Entry, 0, ranges), memory: len(b) + ranges*entryMemory}
-	d := decoder{rest: b}
+	d := stream.NewDecoder(b)
 	for range ranges {
-		e := d.entry()
-		if d.failed || e.To > stream.MaxOffset || e.Offset+(e.To-e.From) > data {
+		e, valid := decodeEntry(&d, data)
+		if !valid {
 			return nil, fmt.Errorf("%w: range %d", ErrFormat, len(x.entries))
 		}
 		if n := len(x.entries); n > 0 && !x.entries[n-1].before(e) {
@@ -134,8 +134,8 @@ func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 		x.memory += len(e.Name) + cap(e.marks)*markMemory
 		x.entries = append(x.entries, e)
 	}
-	if len(d.rest) > 0 {
-		return nil, fmt.Errorf("%w: %d bytes after the last range", ErrFormat, len(d.rest))
+	if len(d.Rest()) > 0 {
+		return nil, fmt.Errorf("%w: %d bytes after the last range", ErrFormat, len(d.Rest()))
 	}
 	return x, nil
 }
@@ -144,53 +144,18 @@ func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 // and five varints beside its length.
 const minEntry = 7
 
-// decoder takes fields off the front of an index. After a failure it returns
-// zeros.
-type decoder struct {
-	rest   []byte
-	failed bool
-}
-
-func (d *decoder) entry() Entry {
-	var e Entry
-	e.Name = stream.Name(d.bytes(uint64(stream.MaxStoredNameBytes)))
-	e.ID = d.uvarint()
-	e.From = d.bounded(stream.MaxOffset)
-	e.To = e.From + d.bounded(MaxData)
-	e.Offset = d.bounded(MaxData)
-	e.ends = d.bytes(MaxIndex)
-	d.failed = d.failed || e.Name == "" || e.To == e.From || !validEnds(e.From, e.To, e.ends)
-	return e
-}
-
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.rest)
-	if n <= 0 {
-		d.failed, d.rest = true, nil
-		return 0
+// decodeEntry reads an entry, and reports whether it is valid in an object with so many bytes of data.
+func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
+	name := d.Bytes()
+	e.ID, e.From = d.Uvarint(), d.Uvarint()
+	length := d.Uvarint()
+	e.Offset, e.ends = d.Uvarint(), d.Bytes()
+	if d.Err() != nil || len(name) == 0 || len(name) > stream.MaxStoredNameBytes || len(e.ends) > MaxIndex ||
+		e.From > stream.MaxOffset || length == 0 || length > MaxData || e.Offset > MaxData {
+		return e, false
 	}
-	d.rest = d.rest[n:]
-	return v
-}
-
-func (d *decoder) bounded(limit uint64) uint64 {
-	v := d.uvarint()
-	if v > limit {
-		d.failed = true
-		return 0
-	}
-	return v
-}
-
-func (d *decoder) bytes(limit uint64) []byte {
-	n := d.bounded(limit)
-	if n > uint64(len(d.rest)) {
-		d.failed, d.rest = true, nil
-		return nil
-	}
-	p := d.rest[:n:n]
-	d.rest = d.rest[n:]
-	return p
+	e.Name, e.To = stream.Name(name), e.From+length
+	return e, e.To <= stream.MaxOffset && e.Offset+length <= data && validEnds(e.From, e.To, e.ends)
 }
 
 // footerSize is the fixed size of the footer, the object's last bytes.

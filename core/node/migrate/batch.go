@@ -35,8 +35,8 @@ func decodeCommand(encoded []byte) (*stream.Command, error) {
 	if len(encoded) == 0 {
 		return nil, stream.ErrCodec
 	}
-	c, d := &stream.Command{Op: stream.Op(encoded[0])}, &decoder{buf: encoded[1:]}
-	for tag := d.uvarint(); tag != 0; tag = d.uvarint() {
+	c, d := &stream.Command{Op: stream.Op(encoded[0])}, &decoder{stream.NewDecoder(encoded[1:])}
+	for tag := d.Uvarint(); tag != 0; tag = d.Uvarint() {
 		d.field(tag, c)
 	}
 	return c, d.end()
@@ -45,13 +45,13 @@ func decodeCommand(encoded []byte) (*stream.Command, error) {
 func (d *decoder) field(tag uint64, c *stream.Command) {
 	switch tag {
 	case 1:
-		c.Now = d.varint()
+		c.Now = d.Varint()
 	case 2:
 		c.Name = stream.Name(d.string())
 	case 3:
 		c.ContentType = d.string()
 	case 4:
-		c.Data = d.bytes()
+		c.Data = d.Bytes()
 	case 5:
 		c.Close = true
 	case 6:
@@ -59,7 +59,7 @@ func (d *decoder) field(tag uint64, c *stream.Command) {
 	case 7:
 		c.Producer = d.producer()
 	case 8:
-		c.Limits.Producers = int(d.uvarint() & (1<<31 - 1))
+		c.Limits.Producers = int(d.Uvarint() & (1<<31 - 1))
 	case 9:
 		c.Expiry = d.expiry()
 	case 10:
@@ -67,11 +67,11 @@ func (d *decoder) field(tag uint64, c *stream.Command) {
 	case 11:
 		c.Ref = d.string()
 	case 12:
-		c.ID = d.uvarint()
+		c.ID = d.Uvarint()
 	case 13:
-		c.At = d.uvarint()
+		c.At = d.Uvarint()
 	case 14:
-		c.Outbox = d.uvarint()
+		c.Outbox = d.Uvarint()
 	case 15:
 		c.Flush = d.flush()
 	case 16:
@@ -79,15 +79,15 @@ func (d *decoder) field(tag uint64, c *stream.Command) {
 	case 17:
 		c.Metadata = d.metadata()
 	default:
-		d.fail()
+		d.Fail()
 	}
 }
 
 func (d *decoder) flush() *stream.Flush {
-	f := &stream.Flush{Object: d.uvarint(), Size: d.varint()}
-	for range d.count() {
+	f := &stream.Flush{Object: d.Uvarint(), Size: d.Varint()}
+	for range d.Count(1) {
 		f.Ranges = append(f.Ranges, stream.FlushedRange{
-			Name: stream.Name(d.string()), ID: d.uvarint(), From: d.uvarint(), To: d.uvarint(), Offset: d.uvarint(),
+			Name: stream.Name(d.string()), ID: d.Uvarint(), From: d.Uvarint(), To: d.Uvarint(), Offset: d.Uvarint(),
 		})
 	}
 	return f
@@ -95,12 +95,12 @@ func (d *decoder) flush() *stream.Flush {
 
 func (d *decoder) metadata() *stream.MetadataBatch {
 	b := new(stream.MetadataBatch)
-	for range d.count() {
-		b.Checks = append(b.Checks, stream.MetadataCheck{Key: d.string(), Version: d.uvarint()})
+	for range d.Count(1) {
+		b.Checks = append(b.Checks, stream.MetadataCheck{Key: d.string(), Version: d.Uvarint()})
 	}
-	for range d.count() {
-		set, present := stream.MetadataSet{Key: d.string()}, d.uvarint() != 0
-		if value := d.bytes(); present {
+	for range d.Count(1) {
+		set, present := stream.MetadataSet{Key: d.string()}, d.Uvarint() != 0
+		if value := d.Bytes(); present {
 			set.Value = convertMetadata(set.Key, value)
 		}
 		b.Sets = append(b.Sets, set)
@@ -108,78 +108,40 @@ func (d *decoder) metadata() *stream.MetadataBatch {
 	return b
 }
 
-// decoder reads the primitives of docs/formats/command.md. After the first error it returns zeros.
-type decoder struct {
-	buf    []byte
-	failed bool
-}
-
-func (d *decoder) fail() { d.buf, d.failed = nil, true }
+// decoder reads the values of the old formats, whose primitives are those of today.
+type decoder struct{ stream.Decoder }
 
 // end returns an error unless all bytes were read without one.
 func (d *decoder) end() error {
-	if d.failed || len(d.buf) > 0 {
+	if d.Err() != nil || len(d.Rest()) > 0 {
 		return stream.ErrCodec
 	}
 	return nil
 }
 
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.buf)
-	if n <= 0 {
-		d.fail()
-		return 0
-	}
-	d.buf = d.buf[n:]
-	return v
-}
-
-func (d *decoder) varint() int64 {
-	v := d.uvarint()
-	return int64(v>>1) ^ -int64(v&1)
-}
-
-// count reads a length, which cannot exceed the remaining bytes.
-func (d *decoder) count() int {
-	n := d.uvarint()
-	if n > uint64(len(d.buf)) {
-		d.fail()
-		return 0
-	}
-	return int(n)
-}
-
-// bytes returns a part of the buffer.
-func (d *decoder) bytes() []byte {
-	n := d.count()
-	v := d.buf[:n:n]
-	d.buf = d.buf[n:]
-	return v
-}
-
-func (d *decoder) string() string { return string(d.bytes()) }
+func (d *decoder) string() string { return string(d.Bytes()) }
 
 func (d *decoder) uints() (values []uint64) {
-	for range d.count() {
-		values = append(values, d.uvarint())
+	for range d.Count(1) {
+		values = append(values, d.Uvarint())
 	}
 	return values
 }
 
 func (d *decoder) producer() stream.Producer {
-	return stream.Producer{ID: d.string(), Epoch: d.uvarint(), Seq: d.uvarint()}
+	return stream.Producer{ID: d.string(), Epoch: d.Uvarint(), Seq: d.Uvarint()}
 }
 
 func (d *decoder) expiry() stream.Expiry {
-	return stream.Expiry{TTL: d.varint(), ExpiresAt: d.varint()}
+	return stream.Expiry{TTL: d.Varint(), ExpiresAt: d.Varint()}
 }
 
 // fork reads an old fork. Its depth was not recorded, and the sources may be in other groups, so
 // the limit of depth counts from the migrated fork on.
 func (d *decoder) fork() *stream.Fork {
 	f := &stream.Fork{
-		Source: stream.Name(d.string()), SourceID: d.uvarint(), At: d.uvarint(), Depth: 1,
-		Requested: stream.Offset{Position: d.uvarint()}, Sub: d.uvarint(), Inherits: d.uvarint() != 0, Ref: d.string(),
+		Source: stream.Name(d.string()), SourceID: d.Uvarint(), At: d.Uvarint(), Depth: 1,
+		Requested: stream.Offset{Position: d.Uvarint()}, Sub: d.Uvarint(), Inherits: d.Uvarint() != 0, Ref: d.string(),
 	}
 	if f.Requested.Position != stream.CurrentTail {
 		f.Requested.Incarnation = stream.LegacyIncarnation

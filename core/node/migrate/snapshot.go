@@ -55,7 +55,7 @@ func convertSnapshot(w io.Writer, r io.Reader, group uint32, m *oldState) error 
 		if kind, body, err = readItem(r); err != nil {
 			return err
 		}
-		d := &decoder{buf: body}
+		d := &decoder{stream.NewDecoder(body)}
 		body = m.convertItem(kind, d, group)
 		if err := d.end(); err != nil {
 			return fmt.Errorf("item of kind %d: %w", kind, err)
@@ -88,19 +88,19 @@ func (m *oldState) convertItem(kind byte, d *decoder, group uint32) (body []byte
 	case itemStream:
 		return m.convertStream(d)
 	case itemRelease:
-		return appendFork(appendUvarints(nil, d.uvarint()), d.fork())
+		return appendFork(appendUvarints(nil, d.Uvarint()), d.fork())
 	case itemMetadata:
-		key, version := d.string(), d.uvarint()
-		return appendBytes(appendUvarints(appendBytes(nil, key), version), convertMetadata(key, d.bytes()))
+		key, version := d.string(), d.Uvarint()
+		return appendBytes(appendUvarints(appendBytes(nil, key), version), convertMetadata(key, d.Bytes()))
 	}
-	body, d.buf = d.buf, nil
+	body, *d = d.Rest(), decoder{}
 	return body
 }
 
 func (m *oldState) convertCounters(d *decoder, group uint32) []byte {
 	c := d.uints()
 	if len(c) != 4 {
-		d.fail()
+		d.Fail()
 		return nil
 	}
 	m.lastStream, m.lastObject = c[0], c[2]
@@ -113,14 +113,14 @@ func (m *oldState) convertCounters(d *decoder, group uint32) []byte {
 }
 
 func (m *oldState) convertStream(d *decoder) []byte {
-	name, id, contentType, flags := d.string(), d.uvarint(), d.string(), d.uvarint()
+	name, id, contentType, flags := d.string(), d.Uvarint(), d.string(), d.Uvarint()
 	s := &oldStream{
 		id: id, mediaType: stream.MediaType(contentType),
 		closed: flags&flagClosed != 0, deleted: flags&flagDeleted != 0, pending: flags&flagPending != 0,
-		flushed: d.uvarint(), tail: d.uvarint(),
+		flushed: d.Uvarint(), tail: d.Uvarint(),
 	}
-	created := d.varint()
-	s.touched, s.expiry, s.seq = d.varint(), d.expiry(), d.string()
+	created := d.Varint()
+	s.touched, s.expiry, s.seq = d.Varint(), d.expiry(), d.string()
 	m.streams[stream.Name(name)] = s
 
 	body := appendBytes(appendUvarints(appendBytes(nil, name), id), contentType)
@@ -134,21 +134,21 @@ func (m *oldState) convertStream(d *decoder) []byte {
 		s.fork = d.fork()
 		body = appendFork(body, s.fork)
 	}
-	body = append(body, d.buf...) // the lists have the same encoding in both versions
+	body = append(body, d.Rest()...) // the lists have the same encoding in both versions
 	s.readLists(d)
 	return body
 }
 
 func (s *oldStream) readLists(d *decoder) {
-	for range d.count() {
-		last, _, used := d.producer(), d.uvarint(), d.varint()
+	for range d.Count(1) {
+		last, _, used := d.producer(), d.Uvarint(), d.Varint()
 		s.producers = append(s.producers, oldProducer{last, used})
 	}
-	for range d.count() {
+	for range d.Count(1) {
 		s.refs = append(s.refs, d.string())
 	}
-	for range d.count() {
-		s.flushed, _, _ = d.uvarint(), d.uvarint(), d.uvarint()
+	for range d.Count(1) {
+		s.flushed, _, _ = d.Uvarint(), d.Uvarint(), d.Uvarint()
 	}
 }
 
