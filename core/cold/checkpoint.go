@@ -143,7 +143,7 @@ func (l *layout) add(ctx context.Context, s *stream.Changed) (places []stream.Pl
 		if c.From == c.To {
 			return places, nil
 		}
-		object, offset := l.append(Chunk(c))
+		object, offset := l.append(c)
 		places = append(places, stream.Place{To: c.To, Object: object, Offset: offset})
 		if from = c.To; int64(l.size) >= most {
 			if err := l.store(ctx); err != nil {

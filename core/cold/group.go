@@ -106,18 +106,10 @@ type Sweepable interface {
 }
 
 // Chunk is a range of a stream that lies in memory.
-type Chunk struct {
-	Name  stream.Name
-	ID    uint64 // incarnation
-	From  uint64
-	To    uint64
-	Parts [][]byte // the bytes of [From, To), in order; they never change
-	Ends  []uint64 // where appends ended, strictly ascending, within (From, To]
-	JSON  bool     // Parts are messages of a JSON stream
-}
+type Chunk = stream.FlushCandidate
 
 // recordEnds returns where records end: messages of a JSON stream, and appends of others.
-func (c *Chunk) recordEnds() (ends []uint64) {
+func recordEnds(c *Chunk) (ends []uint64) {
 	if !c.JSON {
 		return c.Ends
 	}

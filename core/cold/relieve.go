@@ -187,7 +187,7 @@ func (f *Flusher) commitFailed(r *replica, err error) {
 func rangesOf(chunks []Chunk) []coldobject.Range {
 	ranges := make([]coldobject.Range, len(chunks))
 	for i, c := range chunks {
-		ranges[i] = coldobject.Range{Name: c.Name, ID: c.ID, From: c.From, To: c.To, Parts: c.Parts, Ends: c.recordEnds()}
+		ranges[i] = coldobject.Range{Name: c.Name, ID: c.ID, From: c.From, To: c.To, Parts: c.Parts, Ends: recordEnds(&c)}
 	}
 	return ranges
 }

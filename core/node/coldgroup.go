@@ -118,11 +118,7 @@ func (c *coldGroup) Shrink(most int64) (freed int64) {
 
 // Candidates implements cold.Flushable.
 func (c *coldGroup) Candidates(most int64) (chunks []cold.Chunk) {
-	c.g.View(func(m *stream.Machine) {
-		for _, chunk := range m.FlushCandidates(most) {
-			chunks = append(chunks, cold.Chunk(chunk))
-		}
-	})
+	c.g.View(func(m *stream.Machine) { chunks = m.FlushCandidates(most) })
 	return chunks
 }
 

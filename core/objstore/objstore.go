@@ -58,6 +58,14 @@ type Store interface {
 	List(ctx context.Context, prefix string) iter.Seq2[Object, error]
 }
 
+// Size returns the length of the object that consists of parts.
+func Size(parts [][]byte) (n int) {
+	for _, part := range parts {
+		n += len(part)
+	}
+	return n
+}
+
 // Conditional is a Store that several writers can share.
 type Conditional interface {
 	Store

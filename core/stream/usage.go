@@ -71,10 +71,10 @@ func (m *Machine) Garbage() []uint64 { return slices.Clone(m.garbage) }
 // stay valid and unchanged.
 type FlushCandidate struct {
 	Name  Name
-	ID    uint64
+	ID    uint64 // incarnation
 	From  uint64
 	To    uint64
-	Parts [][]byte
+	Parts [][]byte // the bytes of [From, To), in order
 	Ends  []uint64 // where appends ended, in (From, To]
 	JSON  bool     // Parts are messages, of which each is a record
 }

@@ -59,7 +59,7 @@ func (b *Store) write(ctx context.Context, name string, parts [][]byte) error {
 }
 
 func writeParts(ctx context.Context, f vfs.File, parts [][]byte) error {
-	w := writer{file: f, buf: make([]byte, 0, min(writeSize, total(parts)))}
+	w := writer{file: f, buf: make([]byte, 0, min(writeSize, objstore.Size(parts)))}
 	for _, p := range parts {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -107,14 +107,6 @@ func (w *writer) writeAt(p []byte) error {
 	n, err := w.file.WriteAt(p, w.off)
 	w.off += int64(n)
 	return err
-}
-
-func total(parts [][]byte) int {
-	n := 0
-	for _, p := range parts {
-		n += len(p)
-	}
-	return n
 }
 
 var _ objstore.Conditional = (*Store)(nil)

@@ -42,7 +42,7 @@ func New(b objstore.Store, o Options) *Store { return &Store{of: b, options: o} 
 func (b *Store) Put(ctx context.Context, key string, parts ...[]byte) error {
 	c := b.begin(ctx, Put, key)
 	err := b.of.Put(ctx, key, parts...)
-	c.end(size(parts), err)
+	c.end(objstore.Size(parts), err)
 	return err
 }
 
@@ -84,13 +84,6 @@ func (b *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 	}
 }
 
-func size(parts [][]byte) (n int) {
-	for _, p := range parts {
-		n += len(p)
-	}
-	return n
-}
-
 // Conditional observes a store that several writers share. Create and Replace are counted
 // as Put, Read as Get.
 type Conditional struct {
@@ -109,7 +102,7 @@ func NewConditional(b objstore.Conditional, o Options) *Conditional {
 func (b *Conditional) Create(ctx context.Context, key string, parts ...[]byte) (objstore.Version, error) {
 	c := b.begin(ctx, Put, key)
 	v, err := b.of.Create(ctx, key, parts...)
-	c.end(size(parts), err)
+	c.end(objstore.Size(parts), err)
 	return v, err
 }
 
@@ -117,7 +110,7 @@ func (b *Conditional) Create(ctx context.Context, key string, parts ...[]byte) (
 func (b *Conditional) Replace(ctx context.Context, key string, old objstore.Version, parts ...[]byte) (objstore.Version, error) {
 	c := b.begin(ctx, Put, key)
 	v, err := b.of.Replace(ctx, key, old, parts...)
-	c.end(size(parts), err)
+	c.end(objstore.Size(parts), err)
 	return v, err
 }
 

@@ -25,7 +25,7 @@ func (b *Store) Put(ctx context.Context, key string, parts ...[]byte) error {
 		f.end()
 		return err
 	}
-	if err := b.replicate(ctx, f, size(parts)); err != nil {
+	if err := b.replicate(ctx, f, int64(objstore.Size(parts))); err != nil {
 		return fmt.Errorf("put %s: %w", key, err)
 	}
 	return nil
@@ -71,13 +71,6 @@ func (r *localReader) Read(p []byte) (int, error) {
 		err = io.ErrUnexpectedEOF
 	}
 	return n, err
-}
-
-func size(parts [][]byte) (n int64) {
-	for _, p := range parts {
-		n += int64(len(p))
-	}
-	return n
 }
 
 // round is one request to every peer.
