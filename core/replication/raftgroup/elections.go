@@ -161,13 +161,10 @@ func (s *voteStore) requireTerm() error {
 
 // termLog lets a leader change the log only while Raft's current term is stored.
 type termLog struct {
-	raft.LogStore
+	monotonicLog
 	votes     *voteStore
 	snapshots raft.SnapshotStore
 }
-
-// IsMonotonic implements raft.MonotonicLogStore for the log beneath.
-func (l termLog) IsMonotonic() bool { return monotonic(l.LogStore) }
 
 // StoreLog implements raft.LogStore.
 func (l termLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
@@ -177,7 +174,7 @@ func (l termLog) StoreLogs(entries []*raft.Log) error {
 	if err := l.votes.requireTerm(); err != nil && entries[0].Index != beyond {
 		return err
 	}
-	return l.LogStore.StoreLogs(entries)
+	return l.monotonicLog.StoreLogs(entries)
 }
 
 // DeleteRange implements raft.LogStore. Entries that a snapshot covers may always be deleted: that makes room for the term.
@@ -187,7 +184,7 @@ func (l termLog) DeleteRange(from, to uint64) error {
 			return errors.Join(unstored, err)
 		}
 	}
-	return l.LogStore.DeleteRange(from, to)
+	return l.monotonicLog.DeleteRange(from, to)
 }
 
 // beginVote keeps the term of a vote until Raft names the candidate.

@@ -11,6 +11,12 @@ import (
 	"ursula/core/replication/group"
 )
 
+// monotonicLog is a log without gaps. Wrappers embed it, because Raft looks for IsMonotonic on the outermost one.
+type monotonicLog interface {
+	raft.LogStore
+	raft.MonotonicLogStore
+}
+
 // sender is a transport that can send entries before the leader has stored them.
 type sender interface {
 	SendAhead(entries []*raft.Log, commit uint64)
@@ -25,15 +31,10 @@ type sender interface {
 // steps down, and the entry is like any other of a leader that ended. Its
 // proposer hears that the outcome is unknown.
 type aheadLog struct {
-	raft.LogStore
+	monotonicLog
 	engine *Engine
 	to     sender
 }
-
-var _ raft.MonotonicLogStore = aheadLog{}
-
-// IsMonotonic implements raft.MonotonicLogStore for the log beneath.
-func (l aheadLog) IsMonotonic() bool { return monotonic(l.LogStore) }
 
 // StoreLogs implements raft.LogStore. A follower stores entries of a term in which
 // it does not lead. Only commands go ahead: changes of the members are few.
@@ -41,7 +42,7 @@ func (l aheadLog) StoreLogs(entries []*raft.Log) error {
 	if term := l.engine.leadership.term(); term != 0 && commands(entries, term) {
 		l.to.SendAhead(entries, l.engine.raft.CommitIndex())
 	}
-	return l.LogStore.StoreLogs(entries)
+	return l.monotonicLog.StoreLogs(entries)
 }
 
 // commands reports whether all entries are commands of a term.
@@ -147,11 +148,11 @@ func (e *Engine) begins(index uint64) {
 }
 
 // logs returns the log store that Raft uses. The log begins after base.
-func (e *Engine) logs(base raft.Log) raft.LogStore {
+func (e *Engine) logs(base raft.Log) monotonicLog {
 	e.tail = &tailLog{
 		LogStore: e.options.Logs, snapshots: e.options.Snapshots, correct: e.correct, base: base, correcting: true,
 	}
-	var logs raft.LogStore = newcomerLog{e.tail, e}
+	var logs monotonicLog = newcomerLog{e.tail, e}
 	if to, ok := e.options.Transport.(sender); ok {
 		logs = aheadLog{logs, e, to}
 	}
@@ -164,25 +165,15 @@ func (e *Engine) logs(base raft.Log) raft.LogStore {
 // tracedLog records when traced entries are stored. Raft stores all entries that it has at
 // that moment with one call.
 type tracedLog struct {
-	raft.LogStore
+	monotonicLog
 	batcher *group.Batcher
-}
-
-var _ raft.MonotonicLogStore = tracedLog{}
-
-// IsMonotonic implements raft.MonotonicLogStore for the log beneath.
-func (l tracedLog) IsMonotonic() bool { return monotonic(l.LogStore) }
-
-func monotonic(l raft.LogStore) bool {
-	m, ok := l.(raft.MonotonicLogStore)
-	return ok && m.IsMonotonic()
 }
 
 // StoreLogs implements raft.LogStore.
 func (l tracedLog) StoreLogs(entries []*raft.Log) error {
 	t := l.timings(entries)
 	t.Reached(group.Storing)
-	err := l.LogStore.StoreLogs(entries)
+	err := l.monotonicLog.StoreLogs(entries)
 	t.Reached(group.Stored)
 	return err
 }

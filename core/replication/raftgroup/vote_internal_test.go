@@ -44,7 +44,7 @@ func TestNothingDependsOnATermThatIsNotStored(t *testing.T) {
 	disk := &fullStore{raft.NewInmemStore(), true}
 	s := &voteStore{StableStore: disk, engine: &Engine{}}
 	s.engine.ready.Store(true)
-	log, entry := termLog{LogStore: disk, votes: s}, &raft.Log{Index: 1, Term: 5}
+	log, entry := termLog{monotonicLog: &tailLog{LogStore: disk, snapshots: raft.NewInmemSnapshotStore()}, votes: s}, &raft.Log{Index: 1, Term: 5}
 	if err := s.SetUint64([]byte(termKey), 5); err != nil {
 		t.Fatalf("Raft would panic: %v", err)
 	}
