@@ -50,15 +50,7 @@ func (a Append) Run(ctx context.Context, t Target, opts Options) (Result, error)
 		return Result{}, fmt.Errorf("create %d streams on %s: %w", a.Streams, t.Name, err)
 	}
 	defer deleteStreams(ctx, t, run, a.Streams)
-
-	rec := newRecorder()
-	load, err := startLoop(ctx, t, rec, &loop{send: (*conn).exchange, pause: a.Pause}, a.work(t, run))
-	if err != nil {
-		return Result{}, err
-	}
-	s := measure(load.context(ctx), t, opts, "append "+t.Name, rec)
-	load.stop()
-	return a.result(t, rec, s), ctx.Err()
+	return runLoop(ctx, a, t, opts, &loop{send: (*conn).exchange, pause: a.Pause}, a.work(t, run))
 }
 
 // work builds the appends that each connection makes.
@@ -71,14 +63,4 @@ func (a Append) work(t Target, run string) [][]*call {
 		fields := append(producerFields(), contentType(octets))
 		return newCall(t, "POST", t.streamPath(run, s), payload, fields...).numbered()
 	})
-}
-
-func (a Append) result(t Target, rec *recorder, s spent) Result {
-	hist, errors := rec.totals()
-	r := newResult(a, t)
-	r.Errors = errors
-	r.add("throughput", float64(hist.TotalCount())/s.elapsed.Seconds(), unitRate)
-	r.addLatencies("latency ", hist)
-	r.addUsage(s, hist.TotalCount())
-	return r
 }

@@ -34,14 +34,7 @@ func (w Bootstrap) Run(ctx context.Context, t Target, opts Options) (Result, err
 	if err := w.prepare(ctx, t, run); err != nil {
 		return Result{}, fmt.Errorf("create %d streams with snapshots on %s: %w", w.Streams, t.Name, err)
 	}
-	rec := newRecorder()
-	load, err := startLoop(ctx, t, rec, &loop{send: (*conn).exchange}, w.work(t, run))
-	if err != nil {
-		return Result{}, err
-	}
-	s := measure(load.context(ctx), t, opts, "bootstrap "+t.Name, rec)
-	load.stop()
-	return exchanged(w, t, rec, s), ctx.Err()
+	return runLoop(ctx, w, t, opts, &loop{send: (*conn).exchange}, w.work(t, run))
 }
 
 func (w Bootstrap) prepare(ctx context.Context, t Target, run string) error {

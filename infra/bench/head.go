@@ -37,30 +37,11 @@ func (w Head) Run(ctx context.Context, t Target, opts Options) (Result, error) {
 		}
 	}
 	defer deleteStreams(ctx, t, run, w.Streams)
-
-	rec := newRecorder()
-	load, err := startLoop(ctx, t, rec, &loop{send: (*conn).exchangeHead}, w.work(t, run))
-	if err != nil {
-		return Result{}, err
-	}
-	s := measure(load.context(ctx), t, opts, "head "+t.Name, rec)
-	load.stop()
-	return exchanged(w, t, rec, s), ctx.Err()
+	return runLoop(ctx, w, t, opts, &loop{send: (*conn).exchangeHead}, w.work(t, run))
 }
 
 func (w Head) work(t Target, run string) [][]*call {
 	return share(connections(w.Connections, w.Streams), w.Streams, func(s int) *call {
 		return newCall(t, "HEAD", t.streamPath(run, s), nil)
 	})
-}
-
-// exchanged is the result of a closed loop.
-func exchanged(w Workload, t Target, rec *recorder, s spent) Result {
-	hist, errors := rec.totals()
-	r := newResult(w, t)
-	r.Errors = errors
-	r.add("throughput", float64(hist.TotalCount())/s.elapsed.Seconds(), unitRate)
-	r.addLatencies("latency ", hist)
-	r.addUsage(s, hist.TotalCount())
-	return r
 }

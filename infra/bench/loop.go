@@ -22,22 +22,39 @@ type loop struct {
 	wg     sync.WaitGroup
 }
 
-// startLoop starts one worker for each set of calls. It opens all connections before the
+// runLoop measures a workload that is a closed loop.
+func runLoop(ctx context.Context, w Workload, t Target, opts Options, load *loop, work [][]*call) (Result, error) {
+	rec := newRecorder()
+	if err := load.start(ctx, t, rec, work); err != nil {
+		return Result{}, err
+	}
+	s := measure(load.context(ctx), t, opts, w.Name()+" "+t.Name, rec)
+	load.stop()
+	hist, errors := rec.totals()
+	r := newResult(w, t)
+	r.Errors = errors
+	r.add("throughput", float64(hist.TotalCount())/s.elapsed.Seconds(), unitRate)
+	r.addLatencies("latency ", hist)
+	r.addUsage(s, hist.TotalCount())
+	return r, ctx.Err()
+}
+
+// start starts one worker for each set of calls. It opens all connections before the
 // first request, so that none is counted with a dial.
-func startLoop(ctx context.Context, t Target, rec *recorder, load *loop, work [][]*call) (*loop, error) {
+func (l *loop) start(ctx context.Context, t Target, rec *recorder, work [][]*call) error {
 	for i := range work {
-		l, err := t.link(ctx)
+		link, err := t.link(ctx)
 		if err != nil {
-			load.stop()
-			return nil, fmt.Errorf("connection %d of %d to %s: %w", i+1, len(work), t.Name, err)
+			l.stop()
+			return fmt.Errorf("connection %d of %d to %s: %w", i+1, len(work), t.Name, err)
 		}
-		load.links = append(load.links, l)
+		l.links = append(l.links, link)
 	}
-	for i, l := range load.links {
-		w := &worker{load: load, link: l, id: i, rec: rec, calls: work[i]}
-		load.wg.Go(w.run)
+	for i, link := range l.links {
+		w := &worker{load: l, link: link, id: i, rec: rec, calls: work[i]}
+		l.wg.Go(w.run)
 	}
-	return load, nil
+	return nil
 }
 
 // stop ends the workers. Closing the connections wakes those that wait for a response.

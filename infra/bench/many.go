@@ -1,9 +1,12 @@
 package bench
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"math"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -63,23 +66,11 @@ func (m Many) result(t Target, rec *recorder, s spent) Result {
 // progressWhile calls say every second until stop.
 func progressWhile(ctx context.Context, say func()) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		tick := time.NewTicker(progressEvery)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-				say()
-			}
-		}
-	}()
+	var saying sync.WaitGroup
+	saying.Go(func() { wait(ctx, math.MaxInt64, func(time.Duration) { say() }) })
 	return func() {
 		cancel()
-		<-ended
+		saying.Wait()
 	}
 }
 
@@ -130,17 +121,8 @@ func expect(c *conn, req []byte) error {
 		return err
 	}
 	if h.status/100 != 2 {
-		return fmt.Errorf("%.80q was answered %d", firstLine(req), h.status)
+		line, _, _ := bytes.Cut(req, []byte("\r"))
+		return fmt.Errorf("%.80q was answered %d", line, h.status)
 	}
 	return nil
-}
-
-// firstLine returns the request line, for messages.
-func firstLine(req []byte) []byte {
-	for i, b := range req {
-		if b == '\r' {
-			return req[:i]
-		}
-	}
-	return req
 }
