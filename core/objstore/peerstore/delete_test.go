@@ -19,8 +19,8 @@ func TestDeleteTellsPeers(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if got := m.holders("g/a.x"); !slices.Equal(got, []string{"3"}) || b.Stats().TellFailures != 1 {
-			t.Fatalf("holders %v, %+v", got, b.Stats())
+		if got := m.holders("g/a.x"); !slices.Equal(got, []string{"3"}) || m.deleteFailures.Load() != 1 {
+			t.Fatalf("holders %v, %d deletions failed", got, m.deleteFailures.Load())
 		}
 	})
 }
@@ -78,8 +78,8 @@ func TestDeletionsDoNotWaitLongForADeadPeer(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if took := time.Since(began); took != 20*time.Second || b.Stats().Background != 8 {
-			t.Fatalf("took %v, %d in the background", took, b.Stats().Background)
+		if took := time.Since(began); took != 20*time.Second || b.Background() != 8 {
+			t.Fatalf("took %v, %d in the background", took, b.Background())
 		}
 	})
 }

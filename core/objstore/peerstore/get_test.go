@@ -26,8 +26,8 @@ func TestReadsFallBackToPeers(t *testing.T) {
 	if _, err := m.nodes["1"].local.Stat(t.Context(), "g/a.x"); !errors.Is(err, objstore.ErrNotFound) {
 		t.Fatalf("a ranged read was kept: %v", err)
 	}
-	if got := b.Stats(); got.Elsewhere != 2 || got.ReadBytes != 14 {
-		t.Fatalf("%+v", got)
+	if reads, size := m.reads.Load(), m.readBytes.Load(); reads != 2 || size != 14 {
+		t.Fatalf("peers served %d reads with %d bytes", reads, size)
 	}
 }
 
@@ -51,8 +51,8 @@ func TestACopyThatTheDiskKeepsBackIsReadElsewhere(t *testing.T) {
 	if n, err := b.Get(t.Context(), "g/a.x", dst, 0); string(dst[:n]) != "0123456789" || err != nil {
 		t.Fatalf("%q, %v", dst[:n], err)
 	}
-	if got := b.Stats(); got.ReadBytes != 10 {
-		t.Fatalf("%+v", got)
+	if got := m.readBytes.Load(); got != 10 {
+		t.Fatalf("peers served %d bytes", got)
 	}
 }
 

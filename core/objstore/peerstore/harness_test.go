@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"ursula/core/objstore"
@@ -22,6 +23,9 @@ type mesh struct {
 	t     *testing.T
 	ids   []string // "1", "2", ...
 	nodes map[string]*node
+
+	// Outcomes of the requests to all nodes.
+	pushed, pushFailures, deleteFailures, reads, readBytes atomic.Int64
 }
 
 // node is a member: its disk, its local store, and what it does to requests.
@@ -127,7 +131,14 @@ func (m *mesh) enter(ctx context.Context, peer, op, key string) (*node, error) {
 
 // Put implements peerstore.Remote. A fault may strike before anything arrives
 // ("put"), and when all has arrived and nothing is stored ("store").
-func (m *mesh) Put(ctx context.Context, peer, key string, size int64, r io.Reader) error {
+func (m *mesh) Put(ctx context.Context, peer, key string, size int64, r io.Reader) (err error) {
+	defer func() {
+		if err != nil {
+			m.pushFailures.Add(1)
+		} else {
+			m.pushed.Add(1)
+		}
+	}()
 	n, err := m.enter(ctx, peer, "put", key)
 	if err != nil {
 		return err
@@ -148,7 +159,12 @@ func (m *mesh) Get(ctx context.Context, peer, key string, dst []byte, offset int
 	if err != nil {
 		return 0, err
 	}
-	return n.local.Get(ctx, key, dst, offset)
+	got, err := n.local.Get(ctx, key, dst, offset)
+	if got > 0 {
+		m.reads.Add(1)
+		m.readBytes.Add(int64(got))
+	}
+	return got, err
 }
 
 // Stat implements peerstore.Remote.
@@ -164,6 +180,7 @@ func (m *mesh) Stat(ctx context.Context, peer, key string) (objstore.Object, err
 func (m *mesh) Delete(ctx context.Context, peer, key string) error {
 	n, err := m.enter(ctx, peer, "delete", key)
 	if err != nil {
+		m.deleteFailures.Add(1)
 		return err
 	}
 	return n.local.Delete(ctx, key)

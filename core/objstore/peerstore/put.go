@@ -35,7 +35,6 @@ func (b *Store) Put(ctx context.Context, key string, parts ...[]byte) error {
 func (b *Store) replicate(ctx context.Context, f *flight, size int64) error {
 	push := func(ctx context.Context, peer string) error {
 		err := b.remote.Put(ctx, peer, f.key, size, &localReader{ctx: ctx, store: b.local, key: f.key, left: size})
-		b.count.push(size, err)
 		if err != nil {
 			b.log.Debug("a peer did not take an object", "peer", peer, "key", f.key, "err", err)
 		}
@@ -248,9 +247,7 @@ func (b *Store) Delete(ctx context.Context, key string) error {
 		return err
 	}
 	r := b.ask(context.WithoutCancel(ctx), b.peers(key), func(ctx context.Context, peer string) error {
-		err := b.remote.Delete(ctx, peer, key)
-		b.count.tell(err)
-		return err
+		return b.remote.Delete(ctx, peer, key)
 	})
 	waiting, cancel := context.WithTimeout(ctx, tellTimeout)
 	defer cancel()

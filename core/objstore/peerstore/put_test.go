@@ -77,13 +77,13 @@ func TestStragglersAreBounded(t *testing.T) {
 		for i := range 50 {
 			mustPut(t, b, fmt.Sprintf("g/%d.x", i), "content")
 		}
-		if got := b.Stats(); got.Background != 8 || got.PushFailures != 42 {
-			t.Fatalf("while the peer hangs: %+v", got)
+		if failed := m.pushFailures.Load(); b.Background() != 8 || failed != 42 {
+			t.Fatalf("while the peer hangs: %d in the background, %d failed", b.Background(), failed)
 		}
 		close(release)
 		synctest.Wait()
-		if got := b.Stats(); got.Background != 0 || got.Pushed != 58 {
-			t.Fatalf("after it answered: %+v", got)
+		if pushed := m.pushed.Load(); b.Background() != 0 || pushed != 58 {
+			t.Fatalf("after it answered: %d in the background, %d pushed", b.Background(), pushed)
 		}
 	})
 }
@@ -107,8 +107,8 @@ func TestAFailedPutLeavesNothingUnderWay(t *testing.T) {
 		if err := b.Put(ctx, "g/b.x", []byte("b")); !errors.Is(err, context.Canceled) {
 			t.Fatalf("cancelled Put = %v", err)
 		}
-		if got := b.Stats(); got.Background != 0 || got.PushFailures != 8 {
-			t.Fatalf("%+v", got)
+		if failed := m.pushFailures.Load(); b.Background() != 0 || failed != 8 {
+			t.Fatalf("%d in the background, %d failed", b.Background(), failed)
 		}
 	})
 }
