@@ -26,3 +26,30 @@ func SubjectOf(name stream.Name) string { return subjectOf(name) }
 
 // MaxEdges is how many edges a node accepts.
 const MaxEdges = maxEdges
+
+// Connected reports whether all peers' servers can be reached. A node without
+// peers is connected.
+func (n *Node) Connected() bool {
+	if n.relay != nil {
+		return n.client.Connected() && n.proxy.reachesAll()
+	}
+	return n.client.Connected() && n.server.NumRemotes() >= n.proxy.count()
+}
+
+func (x *proxy) reachesAll() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, p := range x.peers {
+		if len(p.routes) == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// count returns the number of peers.
+func (x *proxy) count() int {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.peers)
+}

@@ -172,15 +172,6 @@ func (n *Node) SetPeers(ids []string) error {
 	return err
 }
 
-// Connected reports whether all peers' servers can be reached. A node without
-// peers is connected.
-func (n *Node) Connected() bool {
-	if n.relay != nil {
-		return n.client.Connected() && n.proxy.reachesAll()
-	}
-	return n.client.Connected() && n.server.NumRemotes() >= n.proxy.count()
-}
-
 // Close ends the node's part and returns when nothing of it runs any more.
 // Publish, Interest and Uninterest may still be called, and do nothing.
 func (n *Node) Close() {

@@ -158,24 +158,6 @@ func (x *proxy) peer(id string) *peer {
 	return x.peers[id]
 }
 
-func (x *proxy) reachesAll() bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, p := range x.peers {
-		if len(p.routes) == 0 {
-			return false
-		}
-	}
-	return true
-}
-
-// count returns the number of peers.
-func (x *proxy) count() int {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return len(x.peers)
-}
-
 // serve accepts the streams of peers until the listener is closed.
 func (x *proxy) serve(l net.Listener) {
 	unidentified := make(chan struct{}, maxUnidentified)

@@ -274,10 +274,3 @@ func (c *Cluster) Configure(id int, peers []int, extra ...string) {
 	node.args = append(append(args, common...), extra...)
 	node.WithArgs(node.args...)
 }
-
-// ConfigureWithoutStore drops the flags that name the Store from a node's next start. Configure adds them again.
-func (c *Cluster) ConfigureWithoutStore(id int) {
-	node, store := c.Node(id), c.Store.Bucket.Serve()
-	at := slices.Index(node.args, store[0])
-	node.WithArgs(slices.Concat(node.args[:at], node.args[at+len(store):])...)
-}

@@ -33,12 +33,6 @@ func (*Duration) Type() string { return "duration" }
 // Size is a number of bytes that implements flag.Value and pflag.Value.
 type Size int64
 
-// SizeFlag sets *p to initial and returns a flag value that writes to p.
-func SizeFlag(p *int64, initial int64) *Size {
-	*p = initial
-	return (*Size)(p)
-}
-
 // Set parses s with ParseSize. An error leaves n unchanged.
 func (n *Size) Set(s string) error {
 	v, err := ParseSize(s)

@@ -57,11 +57,11 @@ func TestParseDuration(t *testing.T) {
 
 func TestFlags(t *testing.T) {
 	var ttl time.Duration
-	var size int64
+	size := Size(1024)
 	flags := flag.NewFlagSet("", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.Var(DurationFlag(&ttl, time.Minute), "ttl", "")
-	flags.Var(SizeFlag(&size, 1024), "size", "")
+	flags.Var(&size, "size", "")
 	if flags.Parse([]string{"-ttl=x"}) == nil || flags.Parse([]string{"-size=x"}) == nil || ttl != time.Minute || size != 1024 {
 		t.Errorf("after invalid values: %v, %d", ttl, size)
 	}

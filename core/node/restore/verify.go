@@ -21,7 +21,6 @@ import (
 
 // Findings are what Verify found in a bucket.
 type Findings struct {
-	Store   manifest.Identity
 	Groups  []Group // as a restore would give them back
 	Lost    []stream.Name
 	Backups []manifest.BackupID
@@ -46,7 +45,6 @@ func Verify(ctx context.Context, b objstore.Conditional) (*Findings, error) {
 		return nil, err
 	}
 	v := &verifier{bucket: b, objects: make(map[string]*coldobject.Index), needed: make(map[string]bool), pinned: make(map[uint32]uint64)}
-	v.Store = s.id
 	if err := s.list(ctx); err != nil {
 		return nil, err
 	}

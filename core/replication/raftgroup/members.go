@@ -66,14 +66,6 @@ func (e *Engine) AddLearner(ctx context.Context, id string) error {
 	})
 }
 
-// AddVoter gives a node a vote. It should have caught up: it counts at once.
-func (e *Engine) AddVoter(ctx context.Context, id string) error {
-	e.alone.Store(false)
-	return e.change(ctx, func() raft.IndexFuture {
-		return e.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, 0)
-	})
-}
-
 // Remove takes a node out of the group.
 func (e *Engine) Remove(ctx context.Context, id string) error {
 	return e.change(ctx, func() raft.IndexFuture {
