@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 )
 
@@ -170,7 +171,10 @@ func copiesFigures() []figure {
 
 // observe makes an instrument of each figure. They share one
 // callback, so that a scrape takes one snapshot and its figures fit together.
-func observe(meter metric.Meter, figures []figure, snapshot func() (Snapshot, bool)) error {
+func observe[T any](meter metric.Meter, figures []labelled[T], snapshot func() (T, bool)) error {
+	if snapshot == nil {
+		return nil
+	}
 	instruments := make([]metric.Int64Observable, len(figures))
 	observables := make([]metric.Observable, len(figures))
 	for i := range figures {
@@ -186,16 +190,28 @@ func observe(meter metric.Meter, figures []figure, snapshot func() (Snapshot, bo
 			return nil
 		}
 		for i := range figures {
-			if value := figures[i].value(&s); value != Absent {
-				o.ObserveInt64(instruments[i], value)
-			}
+			figures[i].each(&s, func(value int64, labels ...attribute.KeyValue) {
+				o.ObserveInt64(instruments[i], value, metric.WithAttributes(validLabels(labels)...))
+			})
 		}
 		return nil
 	}, observables...)
 	return err
 }
 
-func (f *figure) instrument(meter metric.Meter) (metric.Int64Observable, error) {
+// withoutLabels converts figures for observe. An absent value is not reported.
+func withoutLabels(figures []figure) (all []labelled[Snapshot]) {
+	for _, f := range figures {
+		all = append(all, labelled[Snapshot]{f.name, f.unit, f.grows, f.help, func(s *Snapshot, t tell) {
+			if value := f.value(s); value != Absent {
+				t(value)
+			}
+		}})
+	}
+	return all
+}
+
+func (f *labelled[T]) instrument(meter metric.Meter) (metric.Int64Observable, error) {
 	if f.grows {
 		return meter.Int64ObservableCounter(f.name, metric.WithUnit(f.unit), metric.WithDescription(f.help))
 	}

@@ -1,24 +1,24 @@
 package otel
 
 import (
-	"context"
 	"slices"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/metric"
 )
 
 // tell takes a value with its labels.
 type tell func(value int64, labels ...attribute.KeyValue)
 
-// clusterFigure is a figure of a Cluster that has labels, or none.
-type clusterFigure struct {
+// labelled is a figure of a T that has labels, or none.
+type labelled[T any] struct {
 	name  string
 	unit  string
 	grows bool
 	help  string
-	each  func(*Cluster, tell)
+	each  func(*T, tell)
 }
+
+type clusterFigure = labelled[Cluster]
 
 // clusterCatalog lists what is read from the Cluster of a member, or of an edge. Labels are
 // the ids of members, classes of connections, and outcomes: all of them are few.
@@ -161,34 +161,4 @@ func links(value func(*Link) int64) func(*Cluster, tell) {
 			}
 		}
 	}
-}
-
-// observeCluster makes an instrument of each series, with one callback for all.
-func observeCluster(meter metric.Meter, all []clusterFigure, cluster func() (Cluster, bool)) error {
-	if cluster == nil {
-		return nil
-	}
-	instruments := make([]metric.Int64Observable, len(all))
-	observables := make([]metric.Observable, len(all))
-	for i, s := range all {
-		f := figure{name: s.name, unit: s.unit, grows: s.grows, help: s.help}
-		instrument, err := f.instrument(meter)
-		if err != nil {
-			return err
-		}
-		instruments[i], observables[i] = instrument, instrument
-	}
-	_, err := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		c, ok := cluster()
-		if !ok {
-			return nil
-		}
-		for i, s := range all {
-			s.each(&c, func(value int64, labels ...attribute.KeyValue) {
-				o.ObserveInt64(instruments[i], value, metric.WithAttributes(validLabels(labels)...))
-			})
-		}
-		return nil
-	}, observables...)
-	return err
 }

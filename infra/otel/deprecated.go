@@ -78,5 +78,5 @@ func observeDeprecated(meter metric.Meter, o *Options) error {
 	if err != nil {
 		return err
 	}
-	return observeCluster(meter, deprecatedClusterCounters(), o.Cluster)
+	return observe(meter, deprecatedClusterCounters(), o.Cluster)
 }

@@ -105,10 +105,10 @@ func (t *Telemetry) instrument(o *Options) (err error) {
 	if err := observeDeprecated(meter, o); err != nil {
 		return err
 	}
-	if err := observeCluster(meter, clusterCatalog(o.Edge), o.Cluster); err != nil {
+	if err := observe(meter, clusterCatalog(o.Edge), o.Cluster); err != nil {
 		return err
 	}
-	return observe(meter, catalog(o.Edge), o.Snapshot)
+	return observe(meter, withoutLabels(catalog(o.Edge)), o.Snapshot)
 }
 
 // Handler answers scrapes in the Prometheus text format.
