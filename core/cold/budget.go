@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+
+	"ursula/core/base/dirty"
 )
 
 // ErrOverBudget says that the node holds as many stream bytes in memory as it
@@ -56,7 +58,7 @@ func (b *Budget) Hot() int64 { return b.hot.Load() }
 func (b *Budget) Add(delta int64) {
 	b.hot.Add(delta)
 	if delta > 0 && b.grown.Add(delta) >= b.alarm.Load() {
-		notify(b.wake)
+		dirty.Wake(b.wake)
 	}
 }
 
@@ -78,14 +80,6 @@ func (b *Budget) Wake() <-chan struct{} { return b.wake }
 func (b *Budget) alarmAt(at int64) {
 	b.alarm.Store(at)
 	if b.grown.Load() >= at {
-		notify(b.wake)
-	}
-}
-
-// notify leaves a value in a channel of capacity one, if it is empty.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		dirty.Wake(b.wake)
 	}
 }

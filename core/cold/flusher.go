@@ -32,6 +32,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/dirty"
 	"ursula/core/objstore"
 )
 
@@ -154,11 +155,11 @@ func (f *Flusher) Remove(group uint32) {
 // Kick has the flusher look at its groups. Call it when a group begins or
 // ceases to lead, when a replica applied a flush, and when its state has new
 // garbage. It never waits.
-func (f *Flusher) Kick() { notify(f.kick) }
+func (f *Flusher) Kick() { dirty.Wake(f.kick) }
 
 // Retry ends the pauses that failures started. Call it when there is reason to
 // believe that the object store, or a quorum, works again. It never waits.
-func (f *Flusher) Retry() { notify(f.retry) }
+func (f *Flusher) Retry() { dirty.Wake(f.retry) }
 
 // Run works until ctx is done, and returns after the step under way ended.
 func (f *Flusher) Run(ctx context.Context) {

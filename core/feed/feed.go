@@ -129,7 +129,7 @@ func (f *Feed) Report(changes []stream.Event) {
 // Gap makes all consumers read what they follow again.
 func (f *Feed) Gap() {
 	f.followers.gap()
-	signal(f.rereader.gap)
+	dirty.Wake(f.rereader.gap)
 }
 
 // Restored reports that a Raft snapshot has replaced the state of a replica, whose changes were not

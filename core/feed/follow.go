@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"ursula/core/base/dirty"
 	"ursula/core/stream"
 )
 
@@ -234,7 +235,7 @@ func (q *Queue) Changed(e *stream.Event) {
 		q.changes[e.Name] = withoutData(e)
 	}
 	q.gap = len(q.changes) > q.limit
-	signal(q.signal)
+	dirty.Wake(q.signal)
 }
 
 // Gap implements Consumer.
@@ -242,7 +243,7 @@ func (q *Queue) Gap() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.gap = true
-	signal(q.signal)
+	dirty.Wake(q.signal)
 }
 
 // Signal receives after something was added.
@@ -278,12 +279,4 @@ func (q *Queue) Unmute() {
 // withoutData returns the state in which e leaves its stream.
 func withoutData(e *stream.Event) stream.Event {
 	return stream.Event{Name: e.Name, ID: e.ID, From: e.To, To: e.To, Closed: e.Closed, Gone: e.Gone}
-}
-
-// signal puts a token into a channel with room for one.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/dirty"
 	"ursula/core/stream"
 )
 
@@ -91,12 +92,12 @@ func (t *tracker) await(ctx context.Context) {
 	for version := t.version; ctx.Err() == nil; {
 		done := t.planned >= version
 		if !done {
-			signal(t.kick)
+			dirty.Wake(t.kick)
 		}
 		for _, p := range t.peers {
 			if p.synced < version {
 				done = false
-				signal(p.kick)
+				dirty.Wake(p.kick)
 			}
 		}
 		if done {
@@ -135,7 +136,7 @@ func (t *tracker) nudged(node string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if p := t.peers[node]; p != nil {
-		signal(p.nudge)
+		dirty.Wake(p.nudge)
 	}
 }
 

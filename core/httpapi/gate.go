@@ -3,6 +3,8 @@ package httpapi
 import (
 	"context"
 	"sync/atomic"
+
+	"ursula/core/base/dirty"
 )
 
 // gate counts the requests and live readers under way, and refuses new ones during a drain.
@@ -28,10 +30,7 @@ func (g *gate) enter() bool {
 
 func (g *gate) leave() {
 	if g.inside.Add(-1) == 0 && g.shut.Load() {
-		select {
-		case g.empty <- struct{}{}:
-		default:
-		}
+		dirty.Wake(g.empty)
 	}
 }
 

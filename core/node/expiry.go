@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/base/dirty"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
@@ -62,12 +63,7 @@ func (e *expiry) expect(l stream.Expiry, now int64) {
 }
 
 // wake causes a poll. It does not block.
-func (e *expiry) wake() {
-	select {
-	case e.kick <- struct{}{}:
-	default:
-	}
-}
+func (e *expiry) wake() { dirty.Wake(e.kick) }
 
 func (e *expiry) run(ctx context.Context) {
 	for {

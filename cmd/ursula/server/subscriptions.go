@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/control/cluster"
+	"ursula/core/base/dirty"
 	"ursula/core/node"
 	"ursula/core/subscription"
 	"ursula/core/subscription/webhook"
@@ -47,12 +48,7 @@ func (d *subscriptions) open(n *node.Node, links *transport.Transport, webhooks 
 }
 
 // led has the subscriptions reloaded. It may be called before open.
-func (d *subscriptions) led() {
-	select {
-	case d.reload <- struct{}{}:
-	default:
-	}
-}
+func (d *subscriptions) led() { dirty.Wake(d.reload) }
 
 func (d *subscriptions) followLeadership(ctx context.Context, log *slog.Logger) {
 	for {

@@ -11,6 +11,7 @@ import (
 	"ursula/control/membership"
 	"ursula/control/placement"
 	"ursula/core/base/ask"
+	"ursula/core/base/dirty"
 )
 
 // Members are the records of who belongs to the cluster, and of which members are to have which groups.
@@ -163,12 +164,7 @@ func (k *Reconciler) interval(s placement.Status) time.Duration {
 
 // Wake makes the next round begin at once: the member list, a leader or the fitness of
 // this node has changed. It never waits.
-func (k *Reconciler) Wake() {
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
-}
+func (k *Reconciler) Wake() { dirty.Wake(k.wake) }
 
 // Report is what this node tells the others about itself.
 func (k *Reconciler) Report() placement.Report {

@@ -1,4 +1,4 @@
-// Package dirty has the set of what a loop has to look at again.
+// Package dirty has the set of what a loop has to look at again, and the signal that wakes such a loop.
 package dirty
 
 import "sync"
@@ -23,10 +23,7 @@ func (s *Set[K]) Kicked() <-chan struct{} { return s.kick }
 // Mark adds k and wakes the loop.
 func (s *Set[K]) Mark(k K) {
 	s.Add(k)
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
+	Wake(s.kick)
 }
 
 // Add has k taken along with what is marked next.
@@ -43,4 +40,13 @@ func (s *Set[K]) Take() map[K]struct{} {
 	taken := s.set
 	s.set = make(map[K]struct{})
 	return taken
+}
+
+// Wake wakes the loop that receives from c, a channel of capacity one. It never waits: if a
+// wake-up is pending, that one covers this call too.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }

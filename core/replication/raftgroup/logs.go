@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/dirty"
 	"ursula/core/replication/group"
 )
 
@@ -81,10 +82,7 @@ func (l *memoryLog) StoreLogs(entries []*raft.Log) error {
 		held = l.bytes.Add(int64(len(e.Data)))
 	}
 	if held > l.limit.Load() {
-		select {
-		case l.full <- struct{}{}:
-		default:
-		}
+		dirty.Wake(l.full)
 	}
 	return l.InmemStore.StoreLogs(entries)
 }

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"ursula/core/base/dirty"
 	"ursula/core/httpapi/access"
 )
 
@@ -181,10 +182,7 @@ func (k *keySet) run(ctx context.Context, f *fetch) {
 		k.report(before, failure)
 	}
 	close(f.done)
-	select {
-	case k.fetched <- struct{}{}:
-	default:
-	}
+	dirty.Wake(k.fetched)
 }
 
 // replace puts a key set in force.

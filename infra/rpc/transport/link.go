@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/dirty"
 )
 
 // redial is the schedule of attempts to connect.
@@ -133,12 +134,7 @@ func (l *link[C]) rest(ctx context.Context, d time.Duration) {
 }
 
 // redial ends a pause between attempts.
-func (l *link[C]) redial() {
-	select {
-	case l.now <- struct{}{}:
-	default:
-	}
-}
+func (l *link[C]) redial() { dirty.Wake(l.now) }
 
 // close ends the connection. The context of run must have ended before.
 func (l *link[C]) close() {

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"ursula/core/base/buffer"
+	"ursula/core/base/dirty"
 	"ursula/infra/rpc/transport/wire"
 )
 
@@ -118,12 +119,7 @@ func (o *outbox) waits() bool {
 	return len(o.frames) > 0 || len(o.large) > 0
 }
 
-func (o *outbox) signal() {
-	select {
-	case o.ready <- struct{}{}:
-	default:
-	}
-}
+func (o *outbox) signal() { dirty.Wake(o.ready) }
 
 // take returns the bytes to write next: all frames, and a fragment of each of the first large
 // messages. used is the result of the last call, whose memory is reused.
