@@ -224,12 +224,6 @@ type MirrorStats struct {
 	Removed      uint64 // objects that the state had forgotten
 }
 
-// Whole says that this node has every object that its state named when it was looked
-// at last, but for what no peer has: waiting would not bring that. With nothing Due
-// that is all that its state names now. DESIGN.md says who must wait for it when the
-// membership changes.
-func (s MirrorStats) Whole() bool { return s.Unseen == 0 && s.Missing == s.Lost }
-
 // Stats returns the counts. It may be called concurrently with everything.
 func (m *Mirror) Stats() MirrorStats {
 	c := &m.count

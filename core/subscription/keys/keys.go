@@ -3,10 +3,10 @@
 //
 // They are in one record of the cluster, so that all nodes use the same, also after a
 // restart. The first use creates them by compare-and-set. Every use reads the record, so
-// a rotation applies everywhere when its commit returns.
+// a change applies everywhere when its commit returns.
 //
-// After a rotation the old private key is forgotten, and the old public key
-// stays published while a request that it signed may still be verified.
+// The record can list retired public keys, which stay published while a request that they
+// signed may still be verified. The server has no operation that rotates the signing key.
 //
 // The package knows only the ids of subscriptions, inside tokens.
 package keys
@@ -66,18 +66,6 @@ func decode(record []byte) (keySet, error) {
 
 func (s keySet) encode() ([]byte, error) { return json.Marshal(s) }
 
-// rotated returns the set with a new signing key and without outdated retired keys.
-func (s keySet) rotated(now time.Time, seed []byte) keySet {
-	kept := []retired{{s.public(), now.Add(2 * ReplayWindow).Unix()}}
-	for _, old := range s.Retired {
-		if old.Until > now.Unix() {
-			kept = append(kept, old)
-		}
-	}
-	s.Seed, s.Retired = seed, kept
-	return s
-}
-
 func (s keySet) private() ed25519.PrivateKey { return ed25519.NewKeyFromSeed(s.Seed) }
 
 func (s keySet) public() ed25519.PublicKey { return s.private().Public().(ed25519.PublicKey) }
@@ -134,21 +122,6 @@ type Ring struct {
 
 // NewRing returns a ring over metadata entries. It reads nothing yet.
 func NewRing(metadata Metadata) *Ring { return &Ring{metadata} }
-
-// Rotate makes a new signing key. The old ones stay published until signatures
-// made before now are outside the replay window.
-func (r *Ring) Rotate(ctx context.Context, now time.Time) error {
-	for {
-		set, version, err := r.load(ctx)
-		if err != nil {
-			return fmt.Errorf("keys: rotate: %w", err)
-		}
-		err = r.commit(ctx, set.rotated(now, newSeed()), version)
-		if !errors.Is(err, stream.ErrMetadataConflict) {
-			return err
-		}
-	}
-}
 
 // load returns the keys. It creates them if there are none.
 func (r *Ring) load(ctx context.Context) (keySet, uint64, error) {
