@@ -70,18 +70,23 @@ func theFork(name string) string { return "the fork " + strconv.Quote("v1/"+name
 // removeTrimmedFork checks a fork that has lost what it inherited, and deletes it, because the model
 // has no trimmed streams.
 func (a audit) removeTrimmedFork(ctx context.Context, s *stream, allowed []*state) error {
-	refusal, err := a.client.Read(ctx, s.name, "-1")
+	refusal, err := a.client.Read(ctx, s.name, "0000000000000000_0000000000000000")
 	if err != nil || refusal.Status != http.StatusGone {
-		return fmt.Errorf("read from the beginning: %v, %v", refusal, err)
+		return fmt.Errorf("read from position 0: %v, %v", refusal, err)
 	}
 	own, err := a.client.Read(ctx, s.name, refusal.Next())
 	if err != nil || !own.UpToDate() {
 		return fmt.Errorf("read from %s: %v, %v", refusal.Next(), own, err)
 	}
-	if !slices.ContainsFunc(allowed, func(st *state) bool {
-		return st.sourceAtRisk() && bytes.Equal(own.Body, st.last.content()[st.source().last.end:])
+	earliest, err := a.client.Read(ctx, s.name, "-1")
+	if first := earliest.Header.Get("Stream-Retained-Offset"); err != nil || first != refusal.Next() || !bytes.Equal(earliest.Body, own.Body) {
+		return fmt.Errorf("read from -1: %v at %q, %v, want %v at %s", earliest, first, err, own, refusal.Next())
+	}
+	at, err := wire.Position(refusal.Next())
+	if err != nil || !slices.ContainsFunc(allowed, func(st *state) bool {
+		return st.sourceAtRisk() && int(at) == st.source().last.end && bytes.Equal(own.Body, st.last.content()[at:])
 	}) {
-		return fmt.Errorf("got %s, want the own bytes of one of %v", markers().FindAll(own.Body, -1), allowed)
+		return fmt.Errorf("got %s at %s, want the own bytes of one of %v", markers().FindAll(own.Body, -1), refusal.Next(), allowed)
 	}
 	if reply, err := a.client.Delete(ctx, s.name); err != nil || !reply.OK() {
 		return fmt.Errorf("delete: %v, %v", reply, err)

@@ -158,7 +158,7 @@ const (
 	diverged       = "diverged histories"
 )
 
-// trimmedForks is too rare to be required.
+// trimmedForks is too rare to be required of random histories.
 const trimmedForks = "forks that lost what they inherited"
 
 // tally counts events of histories that run in parallel.

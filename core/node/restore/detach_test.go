@@ -1,6 +1,7 @@
 package restore_test
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -64,12 +65,18 @@ func TestAForkKeepsItsOwnBytesWhenItsSourceIsBehind(t *testing.T) {
 			n = open(t, o.Node)
 			add(t, n, fork, " and new")
 			time.Sleep(3 * time.Hour)
-			page, err := n.Read(t.Context(), name(fork), store.ReadRequest{From: at, Max: 1 << 20})
-			if err != nil {
-				t.Fatal(err)
+			if _, err := n.Read(t.Context(), name(fork), store.ReadRequest{Max: 1 << 20}); !errors.Is(err, stream.ErrTrimmed) {
+				t.Errorf("a read of the inherited bytes: %v", err)
 			}
-			if got, err := storetest.ReadPage(t.Context(), page); string(got) != "own and new" || page.Info.First != at.Position {
-				t.Errorf("the fork begins at %d with %q, %v", page.Info.First, got, err)
+			for _, q := range []store.ReadRequest{{From: at, Max: 1 << 20}, {Earliest: true, Max: 1 << 20}} {
+				page, err := n.Read(t.Context(), name(fork), q)
+				if err != nil {
+					t.Fatal(err)
+				}
+				got, err := storetest.ReadPage(t.Context(), page)
+				if string(got) != "own and new" || page.Info.First != at.Position || page.From != at.Position {
+					t.Errorf("%+v: the fork begins at %d, and the page at %d with %q, %v", q, page.Info.First, page.From, got, err)
+				}
 			}
 			closeNode(t, n)
 			verify(t, to)

@@ -1,0 +1,44 @@
+package recovery
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/stream/slot"
+	"ursula/integration/sim"
+)
+
+// TestAForkIsRestoredWithoutItsSource has the audit check a trimmed fork, which random histories rarely do.
+func TestAForkIsRestoredWithoutItsSource(t *testing.T) {
+	t.Parallel()
+	const sourceGroup = 1
+	s, counts := shape{1, true}, new(tally)
+	p := s.plan(*firstSeed)
+	counts.addAll(simulate(t, s, p, func(h *history) {
+		add := func(name string, besideSource bool) *stream {
+			for slot.First(uint32(p.Config.Groups), sourceGroup).HasKey("v1/"+name) != besideSource {
+				name += "x"
+			}
+			added := newStream(name)
+			h.model.streams = append(h.model.streams, added)
+			return added
+		}
+		source, fork := add("source", true), add("fork", false)
+		h.checkpoint()
+		h.faults = append(h.faults, h.cluster.AddStoreFault(func(r sim.StoreRequest) sim.StoreFault {
+			return sim.StoreFault{Refuse: r.Write && strings.Contains(r.Key, coldobject.Prefix(sourceGroup))}
+		}))
+		ctx, w := context.Background(), &worker{workload: h.load()}
+		h.must(w.create(ctx, source, nil))
+		h.must(w.create(ctx, fork, source))
+		h.must(w.append(ctx, fork))
+		time.Sleep(15 * time.Second) // for a checkpoint of the fork's group
+		w.abort()
+		h.takeDisks()
+		h.restore(h.model.outcomes(), "--force", "--partial")
+	}))
+	counts.require(t, trimmedForks)
+}
