@@ -557,8 +557,10 @@ func TestANudgeBringsAChangeBeforeTheNextSync(t *testing.T) {
 	})
 }
 
-// traffic returns the calls and their bytes during the next seconds.
+// traffic returns the calls and their bytes during the next seconds. The interval begins and ends
+// between two syncs, so that each is either in it or not.
 func (w *world) traffic(change func()) (calls, bytes int) {
+	pass(time.Millisecond)
 	w.do(func() { w.calls, w.bytes = 0, 0; change() })
 	pass(3 * time.Second)
 	w.do(func() { calls, bytes = w.calls, w.bytes })

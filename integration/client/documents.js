@@ -9,7 +9,11 @@ import { serverUrl } from "./setup.js";
 // A server of documents for the tests of a file.
 export function documents(options = {}) {
   const server = new YjsServer({ dsServerUrl: serverUrl, ...options });
-  beforeAll(() => server.start());
+  beforeAll(async () => {
+    await server.start();
+    // Pages share this event loop. If it lags, the idle timeout closes connections that they are reusing.
+    server.server.keepAliveTimeout = 0;
+  });
   afterAll(() => server.stop());
   return server;
 }
@@ -35,5 +39,5 @@ const synced = (provider) => new Promise((resolve, reject) => {
 export async function leave(page) {
   await page.provider.disconnect();
   page.provider.destroy();
-  expect(page.errors).toEqual([]);
+  expect(page.errors.map((error) => error.cause ?? error)).toEqual([]);
 }

@@ -12,7 +12,7 @@ const thrifty = documents({ compactionThreshold: 5000 }); // compacts small docu
 // one is an edit.
 test("an edit of each of 1500 page loads stays", async () => {
   const docId = freshPath();
-  const [past, loads] = [1400, 1500];
+  const [past, loads] = [1480, 1500];
   await leave(await open(docId, thrifty));
   await Promise.all(parts(past, 10).map(async (visits) => {
     for (const n of visits) await editAndLeave(docId, n);

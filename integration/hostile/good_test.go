@@ -29,6 +29,7 @@ type pair struct {
 	sent, seen    []byte
 	waits         []time.Duration // from a line to its acknowledgement, with repetitions
 	refused, ends int
+	connect       func() // reports that the follower has its connection, or has given up
 }
 
 func newPair(server *harness.Server, n int) *pair {
@@ -71,6 +72,7 @@ func mayRepeat(status int, header http.Header) bool {
 
 // follow reads the stream to its closure.
 func (p *pair) follow(ctx context.Context) error {
+	defer p.connect()
 	for offset, closed := "-1", false; !closed; {
 		tail, err := p.tail.Follow(ctx, p.stream, offset)
 		if refused := new(wire.StatusError); errors.As(err, &refused) && mayRepeat(refused.Status, refused.Header) {
@@ -81,6 +83,7 @@ func (p *pair) follow(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("follow %s: %w", p.stream, err)
 		}
+		p.connect()
 		if offset, closed, err = p.take(tail, offset); err != nil {
 			return fmt.Errorf("follow %s after %d bytes: %w", p.stream, len(p.seen), err)
 		}

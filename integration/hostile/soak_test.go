@@ -79,13 +79,10 @@ func work(t testing.TB, server *harness.Server, lasting time.Duration, deeds []m
 			t.Fatalf("create %s: %v, %v", pairs[i].stream, reply, err)
 		}
 	}
-	var hostile, good sync.WaitGroup
+	var hostile, good, connected sync.WaitGroup
 	mob, disperse := context.WithCancel(t.Context())
 	defer hostile.Wait()
 	defer disperse()
-	for _, deed := range deeds {
-		deed.run(mob, strings.TrimPrefix(server.URL(), "http://"), &hostile)
-	}
 	writing, cancel := context.WithTimeout(t.Context(), lasting)
 	defer cancel()
 	following, giveUp := context.WithCancel(t.Context())
@@ -100,8 +97,15 @@ func work(t testing.TB, server *harness.Server, lasting time.Duration, deeds []m
 		})
 	}
 	for _, p := range pairs {
+		connected.Add(1)
+		p.connect = sync.OnceFunc(connected.Done)
 		try(p.write, writing)
 		try(p.follow, following)
+	}
+	// Until its first request arrives, a good connection looks like an idle one and may be evicted.
+	connected.Wait()
+	for _, deed := range deeds {
+		deed.run(mob, strings.TrimPrefix(server.URL(), "http://"), &hostile)
 	}
 	good.Wait()
 	for _, p := range pairs {
