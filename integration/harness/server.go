@@ -132,6 +132,15 @@ func (s *Server) args() []string {
 	return append(args, s.config.Args...)
 }
 
+// defaults returns settings that a test's flags and environment override. A node fills a journal
+// segment with zeros at its start, which at the default size costs more than most tests.
+func (s *Server) defaults() []string {
+	if s.config.Nodes != "" || Long() {
+		return nil
+	}
+	return []string{"URSULA_SEGMENT_BYTES=4MiB"}
+}
+
 func (s *Server) String() string { return fmt.Sprintf("ursula %v", s.args()) }
 
 // Relaunch starts the server again without waiting for it. The previous process must have exited.
@@ -152,7 +161,7 @@ func (s *Server) relaunch() error {
 	}
 	s.lastOutput = info.Size()
 	cmd := exec.Command(cmp.Or(s.config.Binary, os.Getenv(BinaryVar)), s.args()...)
-	cmd.Env = environment(s.config.Env)
+	cmd.Env = environment(append(s.defaults(), s.config.Env...))
 	var sockets []*net.TCPListener
 	if cmd.Args[0] == os.Getenv(BinaryVar) && s.config.Sockets != InheritNone {
 		if sockets, err = activate(cmd, s.inherited()); err != nil {

@@ -125,7 +125,7 @@ func clientOf(r running) wire.Patient { return wire.NewPatient(strings.TrimSuffi
 func plain(t *testing.T) config.Config {
 	k := config.Default()
 	k.Listen, k.AdminListen = "127.0.0.1:0", "127.0.0.1:0"
-	k.Data, k.Groups = t.TempDir(), 2
+	k.Data, k.Groups, k.SegmentBytes = t.TempDir(), 2, 4<<20
 	return k
 }
 
