@@ -1,12 +1,14 @@
 package cold
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"ursula/core/cold/coldobject"
@@ -54,15 +56,30 @@ func ReadBackupNote(value []byte, version uint64) (n BackupNote, err error) {
 	return n, err
 }
 
-// BackupsOf returns the notes that a group's state has. One that cannot be read counts as of a
-// backup that is not made, and may need any object.
-func BackupsOf(m *stream.Machine) (notes []BackupNote) {
+// BackupReader reads the notes in a group's state. It decodes only those that have changed, because
+// the flusher asks several times in each round. It is safe for concurrent use.
+type BackupReader struct {
+	mu     sync.Mutex
+	values [][]byte     // of the last call
+	notes  []BackupNote // decoded from values
+}
+
+// Notes returns the notes that a state has. One that cannot be read counts as of a backup that is
+// not made, and may need any object.
+func (r *BackupReader) Notes(m *stream.Machine) (notes []BackupNote) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	m.EachMetadata(BackupNotes, func(_ string, value []byte, version uint64) bool {
-		n, err := ReadBackupNote(value, version)
-		if err != nil {
-			n = BackupNote{Version: version}
+		i := len(notes)
+		if i == len(r.values) || !bytes.Equal(value, r.values[i]) {
+			n, err := ReadBackupNote(value, version)
+			if err != nil {
+				n = BackupNote{}
+			}
+			r.values, r.notes = append(r.values[:i], value), append(r.notes[:i], n)
 		}
-		notes = append(notes, n)
+		r.notes[i].Version = version
+		notes = append(notes, r.notes[i])
 		return true
 	})
 	return notes

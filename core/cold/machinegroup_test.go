@@ -14,6 +14,8 @@ import (
 // machineGroup is a group with a real state machine and a log that keeps no entries. Crashes
 // and successions are up to the test.
 type machineGroup struct {
+	backups cold.BackupReader
+
 	id     uint32
 	budget *cold.Budget
 
@@ -207,7 +209,7 @@ func (g *machineGroup) Cut(full bool) (c *stream.Cut) {
 }
 
 func (g *machineGroup) Backups() (notes []cold.BackupNote) {
-	g.view(func(m *stream.Machine) { notes = cold.BackupsOf(m) })
+	g.view(func(m *stream.Machine) { notes = g.backups.Notes(m) })
 	return notes
 }
 

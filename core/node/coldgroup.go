@@ -27,6 +27,7 @@ type coldGroup struct {
 	store *objectStore
 
 	objects  objectNumbers
+	backups  cold.BackupReader
 	ended    heartbeat.Endings
 	urgent   atomic.Bool   // a checkpoint is needed soon
 	lastTerm atomic.Uint64 // the last term in which this process was elected; 0 if none
@@ -211,7 +212,7 @@ func (c *coldGroup) Refers(object uint64) (refers bool) {
 
 // Backups implements cold.Publishable.
 func (c *coldGroup) Backups() (notes []cold.BackupNote) {
-	c.g.View(func(m *stream.Machine) { notes = cold.BackupsOf(m) })
+	c.g.View(func(m *stream.Machine) { notes = c.backups.Notes(m) })
 	return notes
 }
 
