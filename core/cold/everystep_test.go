@@ -13,6 +13,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/objstore"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 var errEnded = errors.New("the process has ended")
@@ -134,7 +135,7 @@ func TestEndAfterEveryStep(t *testing.T) {
 		t.Fatalf("the history has %d steps", all)
 	}
 	t.Logf("%d steps", all)
-	for n := range all {
+	for n := int64(0); n < all; n += int64(scenario.Stride()) {
 		endAfter(t, n)
 	}
 }

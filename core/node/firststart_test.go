@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/scenario"
 )
 
 // cut is the end of a start after one of its operations on the disk: the process is killed,
@@ -47,7 +48,7 @@ func (c *cut) of(disk *faultfs.FS) {
 // second, and so on, until the test reports that there was none to cut after.
 func atEachStep(t *testing.T, powerCuts uint64, test func(t *testing.T, c *cut) (reached bool)) {
 	steps := 0
-	for reached := true; reached && !t.Failed(); steps++ {
+	for reached := true; reached && !t.Failed(); steps += scenario.Stride() {
 		for seed := range 1 + powerCuts {
 			synctest.Test(t, func(t *testing.T) {
 				c := &cut{step: steps + 1, seed: seed}

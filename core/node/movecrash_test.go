@@ -11,6 +11,7 @@ import (
 
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // powerCut takes the power from a node after some operation on its disk.
@@ -73,7 +74,7 @@ func TestCrashAtEveryStepOfAMove(t *testing.T) {
 	}{{"the node that gets the group", 3}, {"the node that drops it", 0}, {"a node that keeps it", 1}, {"the other one", 2}} {
 		t.Run(row.what, func(t *testing.T) {
 			steps := 0
-			for reached := true; reached && !t.Failed(); steps++ {
+			for reached := true; reached && !t.Failed(); steps += scenario.Stride() {
 				onMoving(t, withOneGroup, func(t *testing.T, m *moving) { reached = m.crashInMove(row.victim, steps+1) })
 			}
 			if steps < 10 {

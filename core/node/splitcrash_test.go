@@ -12,6 +12,7 @@ import (
 
 	"ursula/core/routing"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // A group splits while clients write to both halves, and the power of one node goes after each operation on its disk in turn.
@@ -20,7 +21,7 @@ func TestCrashAtEveryStepOfASplit(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		t.Run(fmt.Sprintf("leader=%v", leads), func(t *testing.T) {
 			steps := 0
-			for reached := true; reached && !t.Failed(); steps++ {
+			for reached := true; reached && !t.Failed(); steps += scenario.Stride() {
 				onMoving(t, withOneGroup, func(t *testing.T, m *moving) { reached = m.crashInSplit(leads, steps+1) })
 			}
 			if steps < 10 {

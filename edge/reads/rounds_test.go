@@ -22,6 +22,7 @@ import (
 	"ursula/core/stream"
 	"ursula/edge/archive"
 	"ursula/edge/reads"
+	"ursula/integration/scenario"
 )
 
 // rounds is one name whose stream is deleted and made again, over and over, and an edge that is cut off
@@ -62,7 +63,7 @@ func TestStreamsAreMadeAgainUnderReaders(t *testing.T) {
 		r.write(rand.New(rand.NewPCG(2, 2)))
 		done()
 		readers.Wait()
-		if r.edge.Direct() < manyRuns {
+		if uint64(r.edge.Direct()) < scenario.Seeds(manyRuns) {
 			t.Errorf("only %d answers came without the node", r.edge.Direct())
 		}
 		close()
@@ -122,7 +123,7 @@ func (r *rounds) disturb(ctx context.Context) {
 }
 
 func (r *rounds) write(rng *rand.Rand) {
-	for round := range manyRuns {
+	for round := range int(scenario.Seeds(manyRuns)) {
 		c := &stream.Command{Name: theName, Data: content(round), Close: true, Expiry: stream.Forever()}
 		if _, err := r.node.Create(r.t.Context(), c); err != nil {
 			r.t.Fatal(err)

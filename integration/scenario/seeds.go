@@ -9,3 +9,12 @@ func Seeds(n uint64) uint64 {
 	}
 	return n
 }
+
+// Stride returns the distance between the steps at which an exhaustive test injects its fault: 1, or
+// 7 with -short. A prime does not fall into step with the repeating operations of a history.
+func Stride() int {
+	if testing.Short() {
+		return 7
+	}
+	return 1
+}

@@ -11,6 +11,7 @@ import (
 	"ursula/core/node/restore"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/scenario"
 )
 
 // disks are those of the store, of another store, and of the node that a restore makes.
@@ -20,9 +21,13 @@ type disks struct{ store, other, node *faultfs.FS }
 // power, and the others only their client.
 func (d disks) afterEachStep(work func()) (all []disks) {
 	var mu sync.Mutex
+	steps := 0
 	take := func(faultfs.Op, string) {
 		mu.Lock()
 		defer mu.Unlock()
+		if steps++; steps%scenario.Stride() != 0 {
+			return
+		}
 		power := rand.New(rand.NewPCG(uint64(len(all)), 0))
 		all = append(all, disks{d.store.KillClone(), d.other.KillClone(), d.node.CrashClone(power)})
 	}

@@ -19,6 +19,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // safeAfter is the age from which on everything that was acknowledged survives the loss of all
@@ -69,7 +70,7 @@ type life struct {
 // when its producer repeats everything, each record is there once.
 func TestAStoreOutlivesItsNodes(t *testing.T) {
 	lost, split, cuts := 0, 0, 0
-	for seed := range uint64(60) {
+	for seed := range scenario.Seeds(60) {
 		synctest.Test(t, func(t *testing.T) {
 			l := &life{
 				t: t, bucket: newShared(t), disk: faultfs.New(), random: rand.New(rand.NewPCG(seed, 3)),
@@ -92,7 +93,7 @@ func TestAStoreOutlivesItsNodes(t *testing.T) {
 			lost, split, cuts = lost+l.lost, split+l.restoredSplit, cuts+l.cuts
 		})
 	}
-	if lost == 0 || split < 10 || cuts < 100 {
+	if !testing.Short() && (lost == 0 || split < 10 || cuts < 100) {
 		t.Errorf("restores lost %d records, %d were of groups that had split, and there were %d snapshots: the histories are too tame", lost, split, cuts)
 	}
 }
