@@ -1,17 +1,20 @@
 // Clients that take the first answer of a catch-up read for the whole stream.
-import { stream } from "@durable-streams/client";
+import { IdempotentProducer, stream } from "@durable-streams/client";
 import { describe, expect, test } from "vitest";
-import { create, direct, freshPath, json, numbers } from "./setup.js";
+import { create, direct, freshPath, json, numbers, tenaciousFetch } from "./setup.js";
 
 const count = 3000;
 const padding = "x".repeat(1000);
 const messages = numbers(count).map((item) => ({ ...item, padding }));
 
-// The client sends what is appended at once in few requests.
+// The producer sends what is appended at once in few requests. Plain appends would be stored twice
+// if the client had to repeat them.
 async function filled(contentType, chunks) {
   const path = freshPath();
   const handle = await create(path, { contentType });
-  await Promise.all(chunks.map((chunk) => handle.append(chunk)));
+  const producer = new IdempotentProducer(handle, "writer", { maxInFlight: 1, fetch: tenaciousFetch });
+  for (const chunk of chunks) producer.append(chunk);
+  await producer.flush();
   return path;
 }
 
