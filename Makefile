@@ -13,8 +13,8 @@ RUST_PEER := $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-stream
 PYTHON_DIR := integration/client/python_modules
 
 # Packages below integration that start real processes, the slowest first.
-E2E := cluster client crash agent hostile conformance chaos manual recovery lifecycle matrix lambda cdn peers earlier front
-UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist terraform sim),$(shell go list ./...))
+E2E := cluster client crash agent hostile conformance chaos manual lifecycle matrix lambda cdn peers earlier front
+UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist recovery terraform sim),$(shell go list ./...))
 
 # using prints the packages of UNITS in which a file matches a pattern.
 using = $(filter $(UNITS),$(shell git grep -lE '$(1)' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|ursula/|'))
@@ -85,8 +85,8 @@ check: ## lint, and run the unit tests with fewer random seeds: before each comm
 .PHONY: test
 test: ## install what is missing, run all tests, and print a summary
 	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' 'terraform-tools node-modules python-modules' -- \
-	    test-terraform 'lint lint-new test-monitoring test-sim fuzz' -- \
-	    'test-unit test-e2e test-dist test-race test-e2e-race'
+	    test-modules test-production 'lint lint-new test-monitoring test-sim test-recovery fuzz test-dist' -- \
+	    'test-unit test-e2e test-e2e-race test-race'
 
 .PHONY: test-long
 test-long: ## the tests on real processes with all repetitions and deployments, and longer fuzzing: before a release
@@ -111,11 +111,15 @@ test-sim: ## simulate an hour of faults with fixed seeds, and the named scenario
 
 .PHONY: test-e2e
 test-e2e: e2e-tools ## run the tests on real processes; test-NAME runs those of integration/NAME
-	$(PROVE) -p 3 -parallel 4 -timeout 60m $(E2E:%=./integration/%)
+	$(PROVE) -p 4 -parallel 4 -timeout 60m $(E2E:%=./integration/%)
 
 .PHONY: $(E2E:%=test-%)
 $(E2E:%=test-%): test-%: e2e-tools
 	$(PROVE) -v -parallel 4 -timeout 60m ./integration/$*
+
+.PHONY: test-recovery
+test-recovery: build s3-server ## simulate restores, recoveries and operators' mistakes
+	$(PROVE) -timeout 20m ./integration/recovery
 
 .PHONY: test-e2e-race
 test-e2e-race: s3-server
@@ -134,10 +138,16 @@ test-dist: system-packages ## build the files of a release twice, compare them, 
 
 TERRAFORM_TOOLS := PATH="$(CURDIR)/bin/terraform/cli/bin:$(CURDIR)/bin/terraform/tools/bin:$$PATH"
 
-# The tests mostly wait for the provider's fixed delays, so they all run at once.
-.PHONY: test-terraform
-test-terraform: build terraform-tools ## apply and change the Terraform modules with the real providers, against moto
-	$(TERRAFORM_TOOLS) $(PROVE) -timeout 30m -parallel 5 ./integration/terraform
+.PHONY: test-terraform test-modules test-production
+test-terraform: test-modules test-production ## apply and change the Terraform modules with the real providers, against moto
+
+# These mostly wait for the provider's fixed delays, so they all run at once. They do not run
+# the program, so go test reuses their result until terraform/ changes.
+test-modules: terraform-tools
+	$(TERRAFORM_TOOLS) URSULA_TEST_BINARY=unused go test -vet=off -timeout 30m -parallel 4 -skip TestProduction ./integration/terraform
+
+test-production: build terraform-tools
+	$(TERRAFORM_TOOLS) $(PROVE) -timeout 30m -run TestProduction ./integration/terraform
 
 .PHONY: terraform-tools
 terraform-tools: system-packages ## install the pinned Terraform providers, moto, tflint and shellcheck

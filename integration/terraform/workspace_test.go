@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -77,6 +78,12 @@ func archive(t *testing.T, program string) string {
 // the state of a real cluster.
 func (w *workspace) copyModules() {
 	w.t.Helper()
+	// go test reuses a result until a directory that the test process itself has read changes.
+	for _, inputs := range []string{"terraform", "integration/terraform"} {
+		if err := filepath.WalkDir(source(w.t, inputs), func(_ string, _ fs.DirEntry, err error) error { return err }); err != nil {
+			w.t.Fatal(err)
+		}
+	}
 	w.shell(`cd "$1" && git ls-files -z --cached --others --exclude-standard terraform | xargs -0 cp --parents -t "$2"`, source(w.t), w.top)
 }
 
