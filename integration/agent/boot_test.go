@@ -77,7 +77,7 @@ func (d *disks) requireBoot(store, then string) {
 // TestTheDataOutlivesReboots boots a machine, writes, and boots it again: with its disk, and with
 // the empty one that a machine has after it was stopped and started.
 func TestTheDataOutlivesReboots(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	d := newDisks(t)
 	first, second := d.insert(), d.insert()
 	d.requireBoot(first, `DISK.SH; echo kept >$DIRECTORY/data; [ "$(stat -c %u:%a $DIRECTORY)" = 1:700 ]`)
@@ -92,7 +92,7 @@ const partitioned = `bash -c 'printf "\x83\0\0\0\x01\0\0\0\0\x08\0\0" | dd of=$0
 // TestDisksOfOthersAreNotFormatted wants a refusal that says what the disk has, and every byte
 // to stay.
 func TestDisksOfOthersAreNotFormatted(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	d := newDisks(t)
 	for _, row := range []struct{ fill, names string }{
 		{"mkfs.xfs -q -L backups", "LABEL=backups"},
@@ -116,7 +116,7 @@ func TestDisksOfOthersAreNotFormatted(t *testing.T) {
 
 // TestAStaleMountDoesNotBlockTheBoot takes away the device of what is mounted.
 func TestAStaleMountDoesNotBlockTheBoot(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	d := newDisks(t)
 	gone, device := d.insert(), d.insert()
 	d.requireBoot(device, `
@@ -136,7 +136,7 @@ func TestAStaleMountDoesNotBlockTheBoot(t *testing.T) {
 // TestAMachineBootsWithItsUnits boots a machine of the Terraform modules under systemd, and boots
 // it again. The node serves from its disk each time, and has what was written before.
 func TestAMachineBootsWithItsUnits(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	d := newDisks(t)
 	if _, err := exec.LookPath("systemd-nspawn"); err != nil {
 		t.Skip("a machine with systemd needs systemd-nspawn")

@@ -13,7 +13,7 @@ import (
 
 // TestEdgesGetTheirCertificateFromTheAgents asks for one while the cluster runs. No node restarts.
 func TestEdgesGetTheirCertificateFromTheAgents(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newSite(t, "a", "b")
 	s.start()
 	before, secret := s.boots(t), t.TempDir()

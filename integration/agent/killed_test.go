@@ -7,12 +7,14 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"ursula/integration/harness"
 )
 
 // TestAgentsMayBeKilledInAnyStep kills agents all the time while a cluster begins, and again while
 // one of its machines is replaced.
 func TestAgentsMayBeKilledInAnyStep(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	machines := map[string]*machine{}
 	for name, at := range s.at {

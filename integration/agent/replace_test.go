@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"ursula/integration/harness"
 )
 
 // start boots a machine for each node and returns them when they are one cluster.
@@ -42,7 +44,7 @@ func (a address) disks(t *testing.T) map[string]string {
 // TestTwoMachinesAreReplacedAtOnce loses two of five machines with their disks. New ones
 // take their places, one after the other, and clients notice nothing.
 func TestTwoMachinesAreReplacedAtOnce(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c", "d", "e")
 	machines := s.start()
 	before, load := s.at["a"].disks(t), s.drive()
@@ -78,7 +80,7 @@ func (s status) disk(name string) string {
 // TestTwoMachinesClaimOneAddress boots a machine with the name and the address of one that
 // serves. It waits, raises an alarm and does no harm; the member stays.
 func TestTwoMachinesClaimOneAddress(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	s.start()
 	before, load := s.at["a"].disks(t), s.drive()
@@ -98,7 +100,7 @@ func TestTwoMachinesClaimOneAddress(t *testing.T) {
 // TestNoSecondClusterAfterTheLossOfAllDisks wants empty machines to wait: only a person can
 // decide that a cluster is lost.
 func TestNoSecondClusterAfterTheLossOfAllDisks(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	for _, m := range s.start() {
 		m.lose()

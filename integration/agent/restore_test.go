@@ -14,7 +14,7 @@ import (
 // node, as a restore makes one, after all disks are lost. Without identity.json that node
 // begins the cluster, and not one of the empty ones.
 func TestTheNodeWithStreamsBeginsTheNextCluster(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	data := filepath.Join(t.TempDir(), "data")
 	alone := harness.Start(t, harness.Config{Dir: data, Args: []string{"--node-id", "b", "--groups", "3", "--segment-bytes", "1MiB"}})

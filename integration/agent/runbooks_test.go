@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"ursula/integration/harness"
 	"ursula/integration/manual"
 	"ursula/integration/wire"
 )
@@ -102,7 +103,7 @@ func (m *instance) kept(want int) {
 // TestRunbooksAfterLosses takes one cluster through the loss of two disks, a take-down and the
 // loss of all disks. The flush interval is five minutes, so recent appends are on the disks only.
 func TestRunbooksAfterLosses(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	d := deploy(t, "a", "b", "c")
 	d.append("1")
 	d.replicate()
@@ -157,7 +158,7 @@ func (d *deployment) awaitNoQuorum(name string) {
 
 // TestRunbooksOnARunningCluster replaces a cluster whose machines all survive.
 func TestRunbooksOnARunningCluster(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	d := deploy(t, "a", "b", "c")
 	a, b, backup := d.instances["a"], d.instances["b"], runbook(t, "Go back to a backup", 2)
 	d.append("1")
@@ -227,7 +228,7 @@ func (s *roleStore) copyWithoutColdObjects(from, to string) {
 
 // TestRunbooksWithManualSteps runs the procedures that take more than one command.
 func TestRunbooksWithManualSteps(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	d := deploy(t, "a", "b", "c")
 	b, c, steps := d.instances["b"], d.instances["c"], runbook(t, "Several disks survive", 3)
 	c.run("sudo systemctl stop ursula-agent ursula")
@@ -261,7 +262,7 @@ func TestRunbooksWithManualSteps(t *testing.T) {
 
 // TestDeletingTheIdentityByHand starts an empty cluster only where that hides no streams.
 func TestDeletingTheIdentityByHand(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	d := deploy(t, "a")
 	startOver := func() {
 		d.crash("a")

@@ -15,7 +15,7 @@ import (
 // TestAMachineWithoutCertificateStaysOut has the members expect node c. A server that has its name
 // and address, and no certificate, does not become a member.
 func TestAMachineWithoutCertificateStaysOut(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	if err := os.Mkdir(filepath.Join(s.dir, "nodes"), 0o700); err != nil {
 		t.Fatal(err)

@@ -52,7 +52,7 @@ func (s *site) boots(t *testing.T) map[string]string {
 // TestAnUpgradeUnderLoad names another program. Every node gets it, one after the other, though
 // the agents are killed meanwhile.
 func TestAnUpgradeUnderLoad(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	machines := s.start()
 	load, before := s.drive(), s.boots(t)
@@ -83,7 +83,7 @@ func TestAnUpgradeUnderLoad(t *testing.T) {
 // TestABrokenProgramStopsAtTheFirstNode wants the others to keep the program that they have,
 // until a better one is there.
 func TestABrokenProgramStopsAtTheFirstNode(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newSite(t, "a", "b", "c")
 	machines := s.start()
 	load, before := s.drive(), s.boots(t)

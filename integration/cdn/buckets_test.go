@@ -65,7 +65,7 @@ func (v visitor) expect(status int, method, url, body string) wire.Reply {
 
 // TestExamples uses buckets and signed URLs through each proxy configuration that the documentation recommends.
 func TestExamples(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	keys := guarded.New(t)
 	server := harness.Start(t, harness.Config{Args: append(keys.Flags(), "--trusted-proxies", "127.0.0.0/8")})
 	for _, example := range []struct {

@@ -25,7 +25,7 @@ type site struct {
 
 // TestCaches runs each proof behind each cache.
 func TestCaches(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	flags, token := credentials(t)
 	servers := map[string]string{
 		"open":    harness.Start(t, harness.Config{}).URL(),

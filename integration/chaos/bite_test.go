@@ -9,6 +9,7 @@ import (
 	"ursula/integration/chaos/clients"
 	"ursula/integration/chaos/nemesis"
 	"ursula/integration/cluster"
+	"ursula/integration/harness"
 	"ursula/integration/linear"
 	"ursula/integration/wire"
 )
@@ -16,7 +17,7 @@ import (
 // TestDigestsBite lets one node remember another byte than the others. Its disk says
 // that nothing is wrong, and who reads elsewhere sees nothing.
 func TestDigestsBite(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	c := cluster.Start(t, cluster.Config{Args: serveFlags()})
 	ctx, cancel := context.WithTimeout(t.Context(), healing)
 	defer cancel()
@@ -41,7 +42,7 @@ func TestDigestsBite(t *testing.T) {
 // TestExpiryBites has a server expire a stream too early, by a clock of which the
 // judge is not told. Told of it, he finds no fault.
 func TestExpiryBite(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	const ahead, ttl = 2 * time.Hour, time.Hour // and not how long a start takes
 	c := cluster.Start(t, cluster.Config{Alone: true, Args: serveFlags()})
 	client, begin := wire.New(c.Node(1).URL()), time.Now()
@@ -70,7 +71,7 @@ func TestExpiryBite(t *testing.T) {
 
 // TestHistoriesBite kills a node that keeps nothing. What clients saw must convict it.
 func TestHistoriesBite(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	c := cluster.Start(t, cluster.Config{Alone: true, Args: append(serveFlags(), "--engine", "memory")})
 	crowd := clients.New(1, c.URLs(), 0)
 	ctx, cancel := context.WithTimeout(t.Context(), healing)

@@ -68,7 +68,7 @@ var flags = options{
 
 // TestHistories runs random histories on a cluster of the size that -nodes gives.
 func TestHistories(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	if *flags.nodes > everywhere {
 		histories(t, manyNodes(t), *flags.seeds)
 		return
@@ -79,7 +79,7 @@ func TestHistories(t *testing.T) {
 // TestOtherDeployments runs fewer histories on a cluster with edges and an object store that fails.
 // A long run adds a standalone node, and a cluster whose groups move and split.
 func TestOtherDeployments(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	deployments := []struct {
 		name   string
 		config func(*testing.T) cluster.Config

@@ -15,7 +15,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"sync"
 	"testing"
 
 	"ursula/integration/credentials"
@@ -70,7 +69,7 @@ func TestEdges(t *testing.T) {
 	t.Parallel()
 	for _, edges := range harness.Scale([]int{2}, []int{1, 2}) {
 		t.Run(fmt.Sprint(edges), func(t *testing.T) {
-			t.Parallel()
+			harness.ParallelBusy(t)
 			var c *credentials.Credentials
 			if edges > 1 {
 				c = credentials.New(t)
@@ -103,46 +102,32 @@ type starter func(testing.TB, ...string) *deployment.Deployment
 func runInNode(t *testing.T, start starter, suites []string) {
 	for _, suite := range suites {
 		t.Run(suite, func(t *testing.T) {
-			t.Parallel()
+			harness.ParallelBusy(t)
 			server := start(t, flags()...)
 			run(t, server, nil, server.URL(), []string{suite})
 		})
 	}
 }
 
-// TestBrowser runs what pages do in Chromium, from another origin than the server.
+// TestBrowser runs what pages do in Chromium, from another origin than the server. Behind the proxies it
+// speaks HTTP/2, as browsers do in production. Behind HAProxy, two edges want credentials: pages get signed URLs.
+//
+// The subtests take turns, because vitest's browser mode has a fixed port and one cache.
 func TestBrowser(t *testing.T) {
-	t.Parallel()
-	server := deployment.Cluster(t, flags()...)
-	inChromium(t, server, nil, server.URL(), harness.Scale([]string{"events", "origins"}, []string{"chat", "events", "live", "origins"})...)
-}
-
-// TestBrowserBehindProxies speaks HTTP/2, as browsers do with servers in production. Behind HAProxy there
-// are two edges that want credentials: pages get signed URLs.
-func TestBrowserBehindProxies(t *testing.T) {
-	t.Parallel()
-	t.Run("nginx", func(t *testing.T) {
-		t.Parallel()
+	harness.ParallelBusy(t)
+	t.Run("direct", func(t *testing.T) {
 		server := deployment.Cluster(t, flags()...)
-		inChromium(t, server, nil, front.Nginx(t, server.URL()), harness.Scale([]string{"events"}, []string{"chat", "events"})...)
+		run(t, server, nil, server.URL(), harness.Scale([]string{"events", "origins"}, []string{"chat", "events", "live", "origins"}), inBrowser)
+	})
+	t.Run("nginx", func(t *testing.T) {
+		server := deployment.Cluster(t, flags()...)
+		run(t, server, nil, front.Nginx(t, server.URL()), harness.Scale([]string{"events"}, []string{"chat", "events"}), inBrowser)
 	})
 	t.Run("haproxy", func(t *testing.T) {
-		t.Parallel()
 		c := credentials.New(t)
 		server := deployment.Edges(t, 2, append(flags(), c.Flags()...)...)
-		inChromium(t, server, c, balance(t, server, c), "chat", "events", "live", "signed")
+		run(t, server, c, balance(t, server, c), []string{"chat", "events", "live", "signed"}, inBrowser)
 	})
-}
-
-// browserMode is held by the one vitest that may run in browser mode. Several would compete for
-// its fixed port and for Vite's cache, and a page may then never connect.
-var browserMode sync.Mutex
-
-// inChromium runs suites against the URL that leads to a server.
-func inChromium(t *testing.T, server *deployment.Deployment, c *credentials.Credentials, url string, suites ...string) {
-	browserMode.Lock()
-	defer browserMode.Unlock()
-	run(t, server, c, url, suites, inBrowser)
 }
 
 // chromium is the path of the browser.
@@ -208,7 +193,7 @@ func controlOf(server *deployment.Deployment, proxy *flaky.Proxy, c *credentials
 
 // TestExamples runs those of docs/examples.
 func TestExamples(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	report := vitest.Run(t, ".", []string{"examples.test.js", "--config=examples.config.js"}, chromiumVar+"="+chromium(t),
 		"URSULA="+os.Getenv(harness.BinaryVar), "URSULA_LISTEN="+harness.Address(t, "127.0.0.1"), "URSULA_ADMIN_LISTEN=127.0.0.1:0", "URSULA_SSE_ROTATE=2s")
 	if err := report.Verdict(testCounts["examples"]); err != nil {

@@ -13,7 +13,7 @@ import (
 const pythonModules = "python_modules"
 
 func TestPythonReadsAWholeStream(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	runPython(t, harness.Start(t, harness.Config{}).URL())
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/integration/harness"
 	"ursula/integration/rebuild"
 	"ursula/integration/s3server"
 )
@@ -25,7 +26,7 @@ const (
 // everything older than inStore, and authors that repeat what they sent last find each line
 // there once. The cluster grows again from its first node.
 func TestEveryDiskIsErased(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{S3: s3server.Start(t), Args: append(smallFlags(), "--cold-interval", coldInterval.String())})
 	all := authors(t, c, 12, 4)
 	end := eraseUnderLoad(t, c, all)

@@ -16,7 +16,7 @@ import (
 // again. Nothing that was acknowledged is lost, stored twice, or counted twice. Then the bucket keeps only the end of each
 // stream, which makes room.
 func TestABucketIsFullWhileLeadersDie(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags()})
 	makeBucket(t, c, "/docs", `{"max_bytes":200000}`)
 	writers := make([]*scribe, 8)

@@ -15,7 +15,7 @@ import (
 // cold objects, or with its own disk, whatever the others use and wherever the objects are at
 // that moment. Clients write and read all the time. In the end everything is on the disks.
 func TestMembersChangeStoresUnderLoad(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02", "--cold", "")
 	c := Start(t, Config{S3: s3server.Start(t), Args: args})
 	load, stores := drive(t, c, 4), []string{"", c.Store.Bucket.URL}

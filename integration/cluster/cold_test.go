@@ -19,7 +19,7 @@ import (
 // while an object cannot be had from the others for some time. The newcomer must not
 // count before it has that: the only other copy could be the next to go.
 func TestANewMemberCountsWhenItHasTheColdObjects(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, writers := startWritten(t, 20_000, 150) // 12 MB, with hot bytes of 4 MiB
 	node, others := c.Node(3), []*Node{c.Node(1), c.Node(2)}
 	harness.Await(t, func(context.Context) error { return sameObjects(t, c.Nodes()...) })

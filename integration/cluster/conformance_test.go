@@ -24,7 +24,7 @@ import (
 // TestConformanceThroughEdges runs the whole official suite through the most complete deployment: by HTTPS
 // and with a token, through a load balancer, to two edges with certificates in front of three nodes.
 func TestConformanceThroughEdges(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	access, balancer := credentials.New(t), harness.Address(t, "127.0.0.1")
 	common := append(access.Flags(), "--public-url", "https://"+balancer, "--trusted-proxies", "127.0.0.1", "--sse-heartbeat", "2s")
 	path, _ := certificate.Write(t, t.TempDir())
@@ -43,7 +43,7 @@ func TestConformanceThroughOneServer(t *testing.T) {
 	const node, edge = 2, 4
 	for name, id := range harness.Scale(map[string]int{"edge": edge}, map[string]int{"edge": edge, "node": node}) {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			harness.ParallelBusy(t)
 			c := Start(t, Config{Args: conformance.ServeFlags(), Edges: 1, EdgeArgs: conformance.EdgeFlags()})
 			conformance.RunQuick(t, c.Node(id).URL())
 		})
@@ -54,7 +54,7 @@ func TestConformanceThroughOneServer(t *testing.T) {
 // chance, as a load balancer does. The nodes know the balancer's URL, for that is where
 // webhooks call back.
 func TestConformanceThroughARandomNode(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	balancer := httptest.NewUnstartedServer(nil)
 	t.Cleanup(balancer.Close)
 	url := "http://" + balancer.Listener.Addr().String()
@@ -67,7 +67,7 @@ func TestConformanceThroughARandomNode(t *testing.T) {
 // TestConformanceWhileGroupsMoveAndSplit runs the suite through one of seven nodes that gets no groups, because its disk counts
 // as full. The others leave and join, one after the other, and their groups split.
 func TestConformanceWhileGroupsMoveAndSplit(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	const without = 7 // the member list is on five of the others, also while one is away
 	c := Start(t, Config{
 		Nodes: without, Founders: without - 1, S3: s3server.Start(t), Args: append(conformance.ServeFlags(), "--groups", "11"),

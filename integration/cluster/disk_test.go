@@ -16,7 +16,7 @@ import (
 // if another disk had been mounted. A voter that forgot what it voted for must not vote again.
 // An empty disk may take its place when an operator says so.
 func TestAForgetfulDiskIsRefused(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, c := range []struct {
 		lost  string // below the node's directory
 		words []string
@@ -38,7 +38,7 @@ func TestAForgetfulDiskIsRefused(t *testing.T) {
 
 // TestTheDiskOfAnotherNodeIsRefused gives a node the directory of its neighbour.
 func TestTheDiskOfAnotherNodeIsRefused(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags()})
 	measure(t, scribes(t, c, 2, 1000), 5)
 	thief, owner := c.Node(2), c.Node(3)

@@ -56,7 +56,7 @@ func TestMakeEarlier(t *testing.T) {
 // TestAClusterOfAnEarlierBuildGrows starts three nodes on what another build has left, with S3 for their cold
 // objects, and lets more join under load until each group is on some of the nodes only.
 func TestAClusterOfAnEarlierBuildGrows(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Launch(t, Config{Nodes: 7, Founders: 3, S3: s3server.Start(t), Args: smallFlags()})
 	inherit(t, c)
 	var writers []*scribe

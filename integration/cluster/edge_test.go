@@ -16,7 +16,7 @@ const edgeUnit = "ursula-edge"
 // which all clients write and read. They miss nothing and see nothing twice, and nodes and edge have
 // what was acknowledged. The edge has a certificate of its own role.
 func TestNodesAndAnEdgeDieUnderLoad(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ca := newAuthority(t, "cluster")
 	s := startSecured(t, ca)
 	f := newFiles(t)
@@ -40,7 +40,7 @@ func TestNodesAndAnEdgeDieUnderLoad(t *testing.T) {
 // TestRolesNeedTheirCertificates starts an edge with the certificate of a node, and a node with that
 // of an edge. Nobody lets them in, and they are told why.
 func TestRolesNeedTheirCertificates(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ca := newAuthority(t, "cluster")
 	s := startSecured(t, ca)
 	f, node := newFiles(t), s.Node(3)

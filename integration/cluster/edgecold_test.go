@@ -14,7 +14,7 @@ import (
 // TestAnEdgeReadsColdObjects reads a stream that has left the nodes' memory: through an edge that
 // knows the store, and through one that has to ask the nodes.
 func TestAnEdgeReadsColdObjects(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	flags := []string{"--groups", "4", "--flush-at", "0.00000001", "--evict-at", "0.00000002"}
 	c := Start(t, Config{S3: s3server.Start(t), Args: flags})
 	node := wire.NewPatient(c.Node(1).URL())

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/integration/harness"
 	"ursula/integration/rebuild"
 	"ursula/integration/s3server"
 	"ursula/integration/wire"
@@ -34,7 +35,7 @@ type question struct {
 // TestAnEdgeWithoutNodesTellsNothingUntrue cuts an edge off from all nodes, but not from S3, and then changes
 // streams. The edge may tell of a stream as it was, and of nothing that contradicts the client's own offset.
 func TestAnEdgeWithoutNodesTellsNothingUntrue(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	flags := []string{"--groups", "1", "--cold-interval", "500ms", "--flush-at", "0.00000001", "--evict-at", "0.00000002"}
 	c := Start(t, Config{S3: s3server.Start(t), Args: flags, Edges: 1})
 	node, edge := wire.NewPatient(c.Node(1).URL()), wire.NewPatient(c.Edges()[0].URL())

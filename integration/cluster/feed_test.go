@@ -16,7 +16,7 @@ import (
 // TestChangesCrossBetweenTwoBuilds has each group on three of five nodes, and nodes and edges of both builds.
 // Subscriptions wake wherever they are driven, and readers at both edges see appends and deletions.
 func TestChangesCrossBetweenTwoBuilds(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const count = 6
 	c := Start(t, Config{
 		Nodes: 5, Edges: 2, S3: s3server.Start(t), Binary: harness.Earlier(t),

@@ -14,7 +14,7 @@ import (
 // TestKillDuringTheFirstStart kills the nodes of new clusters while they find each other
 // and make their groups, each at a moment of its own. Started again they are one cluster.
 func TestKillDuringTheFirstStart(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const latestKill = 1500 * time.Millisecond
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

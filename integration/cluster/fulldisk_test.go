@@ -3,6 +3,8 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"ursula/integration/harness"
 )
 
 const (
@@ -15,7 +17,7 @@ const (
 // The others have room, so writers must be served; and the node is whole again when
 // it has room again, without a restart.
 func TestAFullDiskStopsOneNodeOnly(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags(), DiskBytes: smallDisk})
 	writers := scribes(t, c, 4, 20_000)
 	measure(t, writers, 10)

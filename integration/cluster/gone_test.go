@@ -16,7 +16,7 @@ var errPlaced = errors.New("the groups are not where they are to be")
 // TestOthersGetTheGroupsOfANodeThatIsGone kills one of five nodes, each of which has some of the groups. When
 // it is back, it gives up what others have now, and gets another share.
 func TestOthersGetTheGroupsOfANodeThatIsGone(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Nodes: 5, S3: s3server.Start(t), Args: append(smallFlags(), "--replace-after", "3s")})
 	writers := scribes(t, c, 4, 1000)
 	measure(t, writers, 20)

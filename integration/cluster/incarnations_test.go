@@ -35,7 +35,7 @@ var errMixed = errors.New("bytes of two streams")
 // edges, which have cold bytes from S3. All that one read gets, over all its pages and events, must be of one
 // stream.
 func TestRecreatedStreamsAtEdges(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	flags := []string{"--groups", "4", "--flush-at", "0.00000001", "--evict-at", "0.00000002", "--cold-grace", "1ms"}
 	c := Start(t, Config{S3: s3server.Start(t), Args: flags, Edges: 2, EdgeArgs: []string{"--long-poll-timeout", "1s"}})
 	var writers, readers sync.WaitGroup

@@ -2,13 +2,15 @@ package cluster
 
 import (
 	"testing"
+
+	"ursula/integration/harness"
 )
 
 // TestANodeComesBackAfterTheLogIsGone keeps a node down until the others have thrown
 // away the log that it would need, and brings it back while they are written to. That
 // it has everything then, and votes, is proved by taking another node away.
 func TestANodeComesBackAfterTheLogIsGone(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, writers := startWritten(t, 20_000, 5)
 	late, other := c.Node(3), c.Node(1)
 	late.Kill()

@@ -4,13 +4,15 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"ursula/integration/harness"
 )
 
 // TestTheLeaderDiesUnderLoad kills the node that leads most groups while every stream
 // is written to, and prints how long writers had to wait. Nothing that was
 // acknowledged is lost.
 func TestTheLeaderDiesUnderLoad(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags()})
 	writers := scribes(t, c, 8, 100)
 	measure(t, writers, 30)

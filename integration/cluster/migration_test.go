@@ -15,7 +15,7 @@ import (
 // TestAClusterOfTheFirstReleaseIsMigrated kills a cluster of cdaa77f whose members have snapshots at different
 // indexes, and of which one lags. Each migrates by itself. Then the cluster gets an edge.
 func TestAClusterOfTheFirstReleaseIsMigrated(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--shed-at", "0.02")
 	c := Start(t, Config{Args: args, Binary: harness.Release(t, harness.FirstRelease)})
 	writers := scribes(t, c, 4, 20_000)

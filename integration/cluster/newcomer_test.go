@@ -17,7 +17,7 @@ import (
 // in the place of the one that is refused then. The log that the new one would need is
 // long gone, it is killed over and over while it gets snapshots, and writes go on.
 func TestANewDiskIsFilledUnderWrites(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, writers := startWritten(t, 20_000, 300)
 	requireSnapshots(t, c.Node(1))
 	node := c.Node(2)
@@ -45,7 +45,7 @@ func TestANewDiskIsFilledUnderWrites(t *testing.T) {
 // the first loses its disk it must not begin another cluster beside theirs: it was
 // started with nobody to ask.
 func TestOneNodeGrowsToThreeUnderWrites(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Nodes: 3, Founders: 1, Args: smallFlags()})
 	first := c.Node(1)
 	writers := scribes(t, c, 4, 20_000)

@@ -16,7 +16,7 @@ import (
 // which is refused, and of one that somebody starts again with the old one. Were that
 // let in, groups would count on what it has promised, and on an empty disk after it.
 func TestTheOldDiskDoesNotComeInPlaceOfTheNewOne(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, writers := startWritten(t, 1000, 20)
 	node, other := c.Node(2), c.Node(1)
 	replacement := fmt.Sprintf("2=%s", c.Network.Address(2))

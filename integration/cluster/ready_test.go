@@ -15,7 +15,7 @@ import (
 // TestAStartSaysWhatItWaitsFor starts one node of three again, which gets nowhere alone.
 // Both who probes it and who reads its log are told.
 func TestAStartSaysWhatItWaitsFor(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags()})
 	for _, node := range c.Nodes() {
 		node.Kill()

@@ -18,7 +18,7 @@ var errNotYet = errors.New("it is not time yet")
 // while clients write and read through all of them. A supervisor starts what has ended. The
 // first binary is that of the last release.
 func TestARollingUpgradeUnderLoad(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02", "--cold", "")
 	c := Start(t, Config{S3: s3server.Start(t), Args: args, Binary: harness.Earlier(t)})
 	upgrade, before := copyBinary(t), pids(c)
@@ -76,7 +76,7 @@ func movedToS3(t *testing.T, c *Cluster) error {
 // when the next process of a node runs by itself that it has stopped, and while its own
 // command starts a node.
 func TestARolloutIsKilledAndResumedUnderLoad(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags()})
 	before := pids(c)
 	s, command := commanded(t, c, 1, 3)

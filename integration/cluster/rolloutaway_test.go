@@ -14,7 +14,7 @@ import (
 // has drained a node, while another node is dead. The command gives up both times and
 // says why, and no process is ended.
 func TestARolloutTouchesNobodyWhileANodeIsAway(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags()})
 	o, before, dead := newOperator(t, c), c.Node(1).Pid(), c.Node(3)
 	o.plan(3)

@@ -132,7 +132,7 @@ func scrubFlags(more ...string) []string {
 }
 
 func TestAScrubCleansANodeWithoutAStore(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := scrubbed{Cluster: Start(t, Config{Alone: true, Args: scrubFlags()}), t: t}
 	s.write()
 	s.erase()
@@ -143,7 +143,7 @@ func TestAScrubCleansANodeWithoutAStore(t *testing.T) {
 }
 
 func TestAScrubNamesForksAndBackups(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	store := t.TempDir()
 	s := scrubbed{Start(t, Config{Alone: true, Args: scrubFlags("--cold", "dir:"+store)}), t, []string{store}}
 	s.write()
@@ -166,7 +166,7 @@ func TestAScrubNamesForksAndBackups(t *testing.T) {
 
 // A member that was offline during the deletion has the bytes in its journal and in its copies of objects.
 func TestAScrubCleansTheDisksOfThreeMembers(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := scrubbed{Cluster: Start(t, Config{Args: scrubFlags()}), t: t}
 	s.write()
 	s.Node(3).Terminate()
@@ -177,7 +177,7 @@ func TestAScrubCleansTheDisksOfThreeMembers(t *testing.T) {
 }
 
 func TestAScrubCleansS3AndTheBlockCaches(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{S3: s3server.Start(t), Args: scrubFlags(), Edges: 1})
 	s := scrubbed{c, t, []string{c.Store.Bucket.Dir}}
 	s.write()

@@ -20,7 +20,7 @@ import (
 // lacks, so it must not vote with it: not under the nodes that counted on it, and not after
 // these were restarted.
 func TestADiskThatWasSetBackIsRefused(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, writers := startWritten(t, 1000, 20)
 	node := c.Node(3)
 	node.Kill()
@@ -53,7 +53,7 @@ func TestADiskThatWasSetBackIsRefused(t *testing.T) {
 
 // TestAllDisksAreSetBackTogether restores one backup of all nodes.
 func TestAllDisksAreSetBackTogether(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Args: smallFlags()})
 	measure(t, scribes(t, c, 4, 1000), 20)
 	var copies []string

@@ -12,7 +12,7 @@ import (
 // TestNodesDieWhileTheirGroupsSplit kills nodes as soon as they say that a step of a split is done. Nothing that was
 // acknowledged is lost, and groups go on splitting.
 func TestNodesDieWhileTheirGroupsSplit(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Nodes: 4, S3: s3server.Start(t), Args: append(smallFlags(), "--groups", "1")})
 	writers := scribes(t, c, 8, 1000)
 	for range harness.Scale(1, 2) {

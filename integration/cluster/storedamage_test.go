@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"ursula/integration/harness"
 	"ursula/integration/s3server"
 	"ursula/integration/wire"
 )
@@ -22,7 +23,7 @@ func overwrite(t *testing.T, file string, content []byte) {
 // TestAStandaloneNodeReportsDamage shows a missing object, a damaged one and a damaged root until
 // each is repaired, also after a restart.
 func TestAStandaloneNodeReportsDamage(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	store := t.TempDir()
 	c := Start(t, Config{Alone: true, Args: []string{"--cold", "dir:" + store, "--groups", "1", "--cold-interval", "1s"}})
 	node := c.Node(1)
@@ -77,7 +78,7 @@ func TestAStandaloneNodeReportsDamage(t *testing.T) {
 // TestTheLagOfAStandaloneNode is zero after a clean stop, even if the next process cannot ask the
 // store. A change keeps its age when it has moved from the log into a Raft snapshot.
 func TestTheLagOfAStandaloneNode(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := Start(t, Config{Alone: true, S3: s3server.Start(t), Args: []string{"--groups", "1", "--segment-bytes", "1MiB"}})
 	node := c.Node(1)
 	create := func(name string, size int) {

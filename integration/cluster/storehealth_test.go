@@ -118,7 +118,7 @@ func TestANodeWithoutItsStoreHandsOff(t *testing.T) {
 	t.Parallel()
 	for name, others := range map[string]string{"this build": "", "earlier build": harness.Earlier(t)} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t)
 			s3 := s3server.Start(t)
 			c := Start(t, Config{S3: s3, Args: quickCheckpoints(), Binary: others})
 			denied := c.Node(3)
@@ -171,7 +171,7 @@ func awaitStoreLag(t *testing.T, c *Cluster, ok func(float64) bool) {
 // TestAnOutageOfTheStoreForAll moves no leadership, keeps the age of the oldest change over a
 // restart of all nodes, and lets an operator roll out working settings.
 func TestAnOutageOfTheStoreForAll(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	c := Start(t, Config{S3: s3, Args: quickCheckpoints()})
 	awaitEvenLeaders(t, c)
@@ -228,7 +228,7 @@ func TestAnOutageOfTheStoreForAll(t *testing.T) {
 // TestAnEdgeWithoutItsStoreAsksTheNodes reads open streams, which nodes plan, and closed ones, which
 // the edge reads from the manifest.
 func TestAnEdgeWithoutItsStoreAsksTheNodes(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	c := Start(t, Config{S3: s3, Args: quickCheckpoints()})
 	refused, slow := fillStreams(t, c.Node(1), "refused"), fillStreams(t, c.Node(1), "slow")

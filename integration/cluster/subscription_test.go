@@ -22,7 +22,7 @@ var errPending = errors.New("not all was acknowledged")
 // has one generation and no two have the same, no two are worked on at once, and in
 // the end all that was written is acknowledged.
 func TestSubscriptionsSurviveTheirLeader(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const count = 8 // over 4 groups
 	c := Start(t, Config{Args: append(smallFlags(), "--allow-loopback-webhooks")})
 	writers, endpoint := scribes(t, c, 4, 100), newHook(t)
@@ -64,7 +64,7 @@ func TestSubscriptionsSurviveTheirLeader(t *testing.T) {
 // TestSubscriptionsFollowGroupsElsewhere is the same where each group is on three of five nodes, and these end one
 // after the other: the node that drives a subscription hears of streams that it does not have.
 func TestSubscriptionsFollowGroupsElsewhere(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	const count = 6
 	c := Start(t, Config{Nodes: 5, S3: s3server.Start(t), Args: append(smallFlags(), "--allow-loopback-webhooks")})
 	writers, endpoint := scribes(t, c, 6, 100), newHook(t)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ursula/integration/harness"
 )
 
 // TestCertificatesAreReplacedUnderLoad moves three nodes from one authority to another,
@@ -12,7 +14,7 @@ import (
 // Each stream is written through two nodes and followed on two, one of which does not
 // lead it.
 func TestCertificatesAreReplacedUnderLoad(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	old, next := newAuthority(t, "old"), newAuthority(t, "next")
 	s := startSecured(t, old)
 	load := drive(t, s.Cluster, 3)
@@ -52,7 +54,7 @@ func (s *secured) requireShown(ca *authority) {
 // that do not fit, as somebody does who makes a mistake. It says so, and belongs to the
 // cluster by those before.
 func TestBrokenCertificatesDoNotReplaceGoodOnes(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ca := newAuthority(t, "cluster")
 	s := startSecured(t, ca)
 	node, f, writer := s.Node(3), s.files[3], newScribe(t, s.Cluster, "broken", 100)
@@ -88,7 +90,7 @@ func TestBrokenCertificatesDoNotReplaceGoodOnes(t *testing.T) {
 // the other two serve. It tells what is wrong, and so do they; it is part of the cluster
 // when its files are, without a start.
 func TestANodeWithABadCertificateIsToldSo(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ca, stranger := newAuthority(t, "cluster"), newAuthority(t, "stranger")
 	s := startSecured(t, ca)
 	node, f, writer := s.Node(3), s.files[3], newScribe(t, s.Cluster, "bad", 100)

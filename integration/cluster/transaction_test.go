@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
 
@@ -60,7 +61,7 @@ func (b *bookkeeper) write(ctx context.Context, lines int, done chan<- struct{})
 // TestTransactionsOutliveTheirLeader kills the node that leads most groups, again and again, while transactions are under way.
 // Each one is in both of its streams once, or in none, on every node.
 func TestTransactionsOutliveTheirLeader(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const keys, lines = 6, 24
 	c := Start(t, Config{Args: smallFlags()})
 	makeBucket(t, c, "/work", "")

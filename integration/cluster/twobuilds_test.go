@@ -13,7 +13,7 @@ import (
 // both builds get snapshots that the other one has written, and read each other's objects in one bucket; their replicas
 // are equal to the byte.
 func TestMembersOfTwoBuilds(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	const count = 4
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02", "--allow-loopback-webhooks")
 	c := Start(t, Config{S3: s3server.Start(t), Args: args, Binary: harness.Earlier(t)})
@@ -42,7 +42,7 @@ func TestMembersOfTwoBuilds(t *testing.T) {
 // TestNodesOfTwoBuildsAnswerForEachOther is the same where each group is on three of five nodes, so that most requests
 // go from one build to the other.
 func TestNodesOfTwoBuildsAnswerForEachOther(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02")
 	c := Start(t, Config{Nodes: 5, S3: s3server.Start(t), Args: args, Binary: harness.Earlier(t)})
 	harness.Await(t, c.AwaitSpread)
@@ -62,7 +62,7 @@ func TestNodesOfTwoBuildsAnswerForEachOther(t *testing.T) {
 // TestNodesOfAnEarlierBuildDivideTheGroups upgrades five nodes under load, one after the other. Each has every group until all
 // are upgraded, and some of them afterwards.
 func TestNodesOfAnEarlierBuildDivideTheGroups(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02")
 	c := Start(t, Config{Nodes: 5, S3: s3server.Start(t), Args: args, Binary: harness.Earlier(t)})
 	writers := scribes(t, c, 6, 5000)

@@ -31,7 +31,7 @@ func TestSuite(t *testing.T) {
 	}
 	for engine, front := range fronts {
 		t.Run(engine, func(t *testing.T) {
-			t.Parallel()
+			harness.ParallelBusy(t)
 			flags := append(ServeFlags(), "--http-front", front)
 			RunQuick(t, harness.Start(t, harness.Config{Engine: engine, Args: flags}).URL())
 		})
@@ -42,7 +42,7 @@ func TestSuite(t *testing.T) {
 // HTTPS, through a load balancer with short timeouts, with a token and a policy. The load
 // balancer speaks HTTP/2 with the server, which has a certificate, too.
 func TestSuiteBehindALoadBalancer(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	c, balancer := credentials.New(t), harness.Address(t, "127.0.0.1")
 	path, _ := certificate.Write(t, t.TempDir())
 	flags := slices.Concat(ServeFlags(), c.Flags(), []string{"--tls-cert", path, "--tls-key", path,
@@ -54,7 +54,7 @@ func TestSuiteBehindALoadBalancer(t *testing.T) {
 
 // TestSuiteBehindACache runs the suite through Varnish, as docs/cdn.md configures it.
 func TestSuiteBehindACache(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	cache := harness.Address(t, "127.0.0.1")
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: append(ServeFlags(), "--public-url", "http://"+cache)})
 	RunQuick(t, front.Varnish(t, cache, strings.TrimPrefix(server.URL(), "http://")))
@@ -63,7 +63,7 @@ func TestSuiteBehindACache(t *testing.T) {
 // TestSuiteInABucket runs the suite on the streams of a bucket that a client has made. Subscriptions are for streams of the
 // built-in one.
 func TestSuiteInABucket(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: ServeFlags()})
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPut, server.URL()+strings.TrimSuffix(inBucket, "/"), nil)
 	if err != nil {
@@ -84,7 +84,7 @@ var fromS3 = []string{"--hot-bytes", "256MiB", "--flush-at", "0.00000001", "--ev
 // TestSuiteFromS3 runs the whole suite against a server whose reads cross all tiers. A read that follows its append at once finds the
 // bytes in memory, so how many reads come from S3 depends on the machine: 300 to 550 have been seen.
 func TestSuiteFromS3(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	s3 := s3server.Start(t)
 	store := s3.NewStore(t, s3.URL)
 	server := harness.Start(t, harness.Config{Args: store.Serve(append(ServeFlags(), fromS3...)...), Env: store.Env})

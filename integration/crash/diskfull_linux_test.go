@@ -30,7 +30,7 @@ const (
 // reads and deletes go on; when space returns, so do appends, without a restart;
 // and a kill after all that loses nothing.
 func TestDiskFull(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	onVolume(t, diskSize, diskFull)
 }
 

@@ -26,7 +26,7 @@ func firstStart(t *testing.T) time.Duration {
 // TestKillDuringTheFirstStart kills servers that begin with no directory, some of them
 // again while they start for the second time. The last start gets ready and serves.
 func TestKillDuringTheFirstStart(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	random := rand.New(rand.NewPCG(seed(t), 1))
 	latest, early := 2*firstStart(t), 0 // while it makes its directory, its journal and its groups
 	starts, try := harness.Scale(24, 120), 0

@@ -25,7 +25,7 @@ const (
 // TestKillUnderLoad kills the server at random moments, some of them
 // during its recovery, and reads everything back after each.
 func TestKillUnderLoad(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: smallFlags()})
 	killUnderLoad(t, server, harness.Scale(15, 50))
 	requireCold(t, filepath.Join(server.Dir(), "cold"))

@@ -20,7 +20,7 @@ import (
 // of its disks or in S3, so that kills hit moves in all directions and moves from several
 // stores at a time. In the end everything comes together on the disk.
 func TestKillWhileObjectsMove(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	first, second := s3.NewStore(t, s3.URL), s3.NewStore(t, s3.URL)
 	args := append(append(smallFlags(), "--cold-interval", "200ms"), first.Flags...)

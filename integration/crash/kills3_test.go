@@ -25,7 +25,7 @@ func s3Kills() int { return harness.Scale(8, 20) }
 // TestKillUnderLoadWithS3 has kills hit uploads, roots and deletions in a bucket, too, while
 // answers get lost. In the end the server loses its disk. The bucket is whole, and gives everything back.
 func TestKillUnderLoadWithS3(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	proxy := s3proxy.Start(t, s3)
 	proxy.Set(s3proxy.Rule{Op: s3proxy.Put, Key: "/g0", Fault: s3proxy.Every(4, s3proxy.LoseAnswer())})

@@ -19,7 +19,7 @@ const unsyncedKills = 20
 // reader's bytes must be there afterwards: a server that shows bytes before they
 // are on disk would lose some.
 func TestReadersNeverSeeUnsyncedBytes(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: smallFlags()})
 	client := wire.New(server.URL())
 	for round := range unsyncedKills {

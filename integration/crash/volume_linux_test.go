@@ -17,7 +17,7 @@ import (
 // times, and deletes everything that it has written each time. Appends go on by themselves,
 // and as many as before, also after a restart.
 func TestAVolumeThatWasFull(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, mebibytes := range harness.Scale([]int64{32, 100}, []int64{32, 60, 100, 200, 300}) {
 		t.Run(fmt.Sprint(mebibytes), func(t *testing.T) {
 			t.Parallel() // mostly the server waits for room
@@ -66,7 +66,7 @@ func (w *fullDisk) appendUntilFull(least int64) (bytes int64) {
 
 // TestATooSmallVolumeIsRefused starts a server where no journal can work.
 func TestATooSmallVolumeIsRefused(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	onVolume(t, 20<<20, func(t *testing.T, dir string) {
 		server := harness.Launch(t, harness.Config{Engine: "raft-wal", Dir: filepath.Join(dir, "data")})
 		if code := server.Wait(t.Context()); code != 1 || !strings.Contains(server.Output(), "has 20 MiB and needs at least 32") {

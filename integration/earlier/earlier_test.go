@@ -44,7 +44,7 @@ func each(t *testing.T, test func(t *testing.T, dir string)) {
 	}
 	for _, path := range found {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".tar.gz"), func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t)
 			dir := t.TempDir()
 			if err := archive.Unpack(path, dir); err != nil {
 				t.Fatal(err)

@@ -43,7 +43,7 @@ func (w writer) endsAt(reply wire.Reply, position int) {
 }
 
 func TestTheFirstReleaseIsMigrated(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	config, want := unpackFirst(t)
 	goOn(t, config, want)
 	if old, _ := filepath.Glob(filepath.Join(config.Dir, "cold", "*", "*.seg")); len(old) > 0 {
@@ -52,7 +52,7 @@ func TestTheFirstReleaseIsMigrated(t *testing.T) {
 }
 
 func TestKeptOffsetsNameTheSameBytes(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	config, _ := unpackFirst(t)
 	server := harness.Start(t, config)
 	for _, folder := range []string{inBucket, onDisk} {
@@ -161,7 +161,7 @@ func (w writer) recreate() {
 
 // TestAMigratedStreamIsRestored loses an append, whose offset must not name the bytes that replace it.
 func TestAMigratedStreamIsRestored(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	config, _ := unpackFirst(t)
 	store, text := "dir:"+t.TempDir(), wire.Type("text/plain")
 	config.Args = append(config.Args, "--cold", store)

@@ -111,6 +111,7 @@ func Earlier(t testing.TB) string {
 func Release(t testing.TB, commit string) string {
 	t.Helper()
 	path := Path(t, "bin", "releases", "ursula-"+commit[:7])
+	defer unlock(lock(t, commit[:7], 0))
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}

@@ -27,7 +27,7 @@ func posting(stream string, length int) string {
 // TestStalledBodiesLeaveRoom stops many appends half way. Those of others, small and
 // large, go on as if nothing was.
 func TestStalledBodiesLeaveRoom(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	half := strings.Repeat("x", 16*mib)
 	for name, stall := range map[string]func(*testing.T, *harness.Server){
 		"eight of 32 MiB": func(t *testing.T, s *harness.Server) {
@@ -74,7 +74,7 @@ func TestStalledBodiesLeaveRoom(t *testing.T) {
 
 // TestStalledBodiesOverHTTP2 is the same on streams of one connection.
 func TestStalledBodiesOverHTTP2(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	server := harness.Start(t, harness.Config{})
@@ -119,7 +119,7 @@ func (s *stalling) Read(p []byte) (int, error) {
 // TestEveryRequestEnds announces bodies that never come, to all handlers. Each request
 // has an end.
 func TestEveryRequestEnds(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{})
 	client := wire.New(server.URL())
 	create(t.Context(), t, client, "s")

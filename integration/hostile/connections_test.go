@@ -15,7 +15,7 @@ import (
 // TestIdleConnectionsLeaveRoom opens more connections than the process may have
 // files. The server keeps enough for its own files and serves the clients that work.
 func TestIdleConnectionsLeaveRoom(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	server := harness.Start(t, harness.Config{Binary: within(t, 400), Args: []string{"--segment-bytes", "4MiB"}})
@@ -39,7 +39,7 @@ func TestIdleConnectionsLeaveRoom(t *testing.T) {
 // TestTheConnectionAboveTheLimit is refused with an answer when all others are in
 // use, and gets the place of one that is not.
 func TestTheConnectionAboveTheLimit(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	const limit = 20
@@ -89,7 +89,7 @@ func TestTheConnectionAboveTheLimit(t *testing.T) {
 // TestSlowBodiesLeaveConnections has more clients that do not send what they announce
 // than there may be connections.
 func TestSlowBodiesLeaveConnections(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	server := harness.Start(t, harness.Config{Args: []string{"--max-connections", "100"}})

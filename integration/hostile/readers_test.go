@@ -16,7 +16,7 @@ import (
 // disk, and takes none of it. The server holds a part of each answer, not all of it, and
 // others read as if nothing was.
 func TestReadersThatDoNotRead(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	const readers, allowed = 100, 400 * mib
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()

@@ -14,7 +14,7 @@ import (
 // TestRefusalsArrive sends requests to their end before it looks for an answer, as many
 // clients and proxies do. An early refusal reaches them all the same, and no reset.
 func TestRefusalsArrive(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Args: []string{"--max-body", "4MiB"}})
 	create(t.Context(), t, wire.New(server.URL()), "s")
 	body := strings.Repeat("x", 16*mib)

@@ -25,7 +25,7 @@ const goodPairs = 8
 // TestGoodClientsBesideHostileOnes lets everything happen at once, to a server with few
 // file descriptors and little memory.
 func TestGoodClientsBesideHostileOnes(t *testing.T) {
-	t.Parallel()
+	harness.ParallelBusy(t)
 	server := launch(t)
 	deeds := misdeeds()
 	pairs := work(t, server, *soakFor, deeds)

@@ -14,7 +14,7 @@ import (
 // TestAnInheritedPortQueuesClients sends a request to a server that cannot have opened a port yet,
 // and then checks that the port does not outlive the process.
 func TestAnInheritedPortQueuesClients(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Launch(t, harness.Config{Sockets: harness.InheritAll})
 	address := strings.TrimPrefix(server.URL(), "http://")
 	for _, status := range []int{http.StatusCreated, http.StatusOK} {
@@ -41,7 +41,7 @@ func TestAnInheritedPortQueuesClients(t *testing.T) {
 
 // TestAnInheritedPortNeedsItsSetting passes a socket at an address that no setting names.
 func TestAnInheritedPortNeedsItsSetting(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	args := []string{"--listen", harness.Address(t, "127.0.0.1")}
 	server := harness.Launch(t, harness.Config{Sockets: harness.InheritAll, Args: args})
 	awaitRefusal(t, server, "inherited socket", strings.TrimPrefix(server.URL(), "http://"))

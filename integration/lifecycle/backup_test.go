@@ -14,7 +14,7 @@ import (
 // and makes another one from the backup, and one from a copy of it. The store is whole all along, and clients find the
 // digests that streams had.
 func TestABackupComesBackWithoutItsServer(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	store, copies := s3.NewStore(t, s3.URL), s3.NewStore(t, s3.URL)
 	server := harness.Start(t, harness.Config{Args: store.Serve(), Env: store.Env})

@@ -14,7 +14,7 @@ import (
 // told what they would be told then, and lose nothing by it: the next start, with the right
 // clock, has the streams back, and a client goes on where it was.
 func TestAStartWithTheClockAhead(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{})
 	client := wire.New(server.URL())
 	const streams = 50

@@ -15,7 +15,7 @@ import (
 // client resumes. The second never gets one within an event: it would take a part of
 // it for the whole.
 func TestDeathEndsEvents(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	server, client := startWith(ctx, t, map[string]int{"short": 10, "long": 30 << 20})

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // append finishes and is kept, requests that come later get 503, the readers get
 // a clean end, and the exit code is 0.
 func TestDrain(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "5m"}})
@@ -61,7 +61,7 @@ func TestDrain(t *testing.T) {
 // and whole. An append under way keeps the drain from ending, so that a long-poll
 // which came too late to wait finds a server that answers, too.
 func TestDrainWakesLongPolls(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "5m"}})

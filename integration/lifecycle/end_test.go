@@ -18,7 +18,7 @@ import (
 // nobody listens at its admin port any more. A supervisor takes that for
 // the end of the process, and starts the next one, which must find the directory free.
 func TestTheAdminPortIsTheLastToGo(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	server := harness.Start(t, harness.Config{Sockets: harness.InheritNone}) // an inherited port stays open until the exit

@@ -22,7 +22,7 @@ func stopCleanly(t *testing.T, server *harness.Server) {
 
 // TestAnOldDiskStaysRefused also shows that a stop writes a checkpoint: nothing else tells the store of the appends.
 func TestAnOldDiskStaysRefused(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	args := []string{"--cold", "dir:" + t.TempDir(), "--groups", "2", "--segment-bytes", "1MiB"}
 	server := harness.Start(t, harness.Config{Args: args})
 	appendSome(t, wire.New(server.URL()), "old")
@@ -42,7 +42,7 @@ func TestAnOldDiskStaysRefused(t *testing.T) {
 }
 
 func TestAnEdgeFollowsARestoredCluster(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	store, address := s3.NewStore(t, s3.URL), harness.Address(t, "127.0.0.1")
 	member := func(dir string) *harness.Server { // a cluster of one begins as a standalone node

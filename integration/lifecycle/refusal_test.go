@@ -25,7 +25,7 @@ const (
 // TestDamagedJournalStopsTheStart flips one bit before the tail of a segment.
 // Records behind it were acknowledged, so the server must not cut them off.
 func TestDamagedJournalStopsTheStart(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: []string{"--groups", "1"}})
 	client := wire.New(server.URL())
 	appendSome(t, client, "damaged")
@@ -47,7 +47,7 @@ func TestDamagedJournalStopsTheStart(t *testing.T) {
 // TestSecondProcessIsRefused starts a server on a directory in use. The first
 // one must go on undisturbed.
 func TestSecondProcessIsRefused(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	first := harness.Start(t, harness.Config{Engine: "raft-wal"})
 	client := wire.New(first.URL())
 	appendSome(t, client, "shared")
@@ -59,7 +59,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 // TestGroupCountIsFixed restarts with another number of groups, which would look
 // for every stream in the wrong one.
 func TestGroupCountIsFixed(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: []string{"--groups", "4"}})
 	server.Kill()
 	requireRefusal(t, server.WithArgs("--groups", "8"), "4", "8", "groups")
@@ -70,7 +70,7 @@ func TestGroupCountIsFixed(t *testing.T) {
 // in the environment: an orchestrator puts variables of its own there, and those
 // of a service called ursula begin like ours.
 func TestUnknownConfigurationIsRefused(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	file := filepath.Join(t.TempDir(), "ursula.toml")
 	if err := os.WriteFile(file, []byte("hot-byte = \"4MiB\"\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ var flushing = []string{"--hot-bytes", "4MiB", "--flush-at", "0.01", "--evict-at
 // TestAStartWithoutItsStore restarts a server while its S3 store refuses everything. What is in
 // memory is served, and grows; older bytes are refused, and come back with the store.
 func TestAStartWithoutItsStore(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	proxy := s3proxy.Start(t, s3)
 	store := s3.NewStore(t, proxy.URL)
@@ -48,7 +48,7 @@ func TestAStartWithoutItsStore(t *testing.T) {
 
 // TestAStoreOfOthersIsRefused gives a server the store of another one, which goes on.
 func TestAStoreOfOthersIsRefused(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	store := s3.NewStore(t, s3.URL)
 	config := harness.Config{Args: store.Serve("--cold-interval", "50ms"), Env: store.Env}

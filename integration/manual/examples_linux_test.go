@@ -68,7 +68,7 @@ func scenario(t *testing.T, file string) (steps []command) {
 }
 
 func TestEveryExampleIsRunOrMarked(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	run := map[string]bool{}
 	for _, file := range scenarios(t) {
 		for _, step := range scenario(t, file) {
@@ -92,7 +92,7 @@ func TestExamples(t *testing.T) {
 	}
 	for _, file := range scenarios(t) {
 		t.Run(strings.TrimSuffix(path.Base(file), ".scenario"), func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t)
 			s := newSite(t, strings.TrimSpace(string(gateway)))
 			for _, step := range scenario(t, file) {
 				s.run(step)

@@ -39,7 +39,7 @@ func files(t *testing.T, extensions ...string) (paths []string) {
 
 // TestLinks checks relative links in Markdown, and the pages that code and alert rules name.
 func TestLinks(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	pages := map[string]Page{}
 	for _, name := range files(t, ".md") {
 		pages[name] = Read(t, name)
@@ -78,7 +78,7 @@ func TestLinks(t *testing.T) {
 // TestCommandsAndFlagsExist checks the ursula commands in all code blocks and code spans of the
 // manual against the program's help. This covers the examples that no scenario can run.
 func TestCommandsAndFlagsExist(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	helps := map[string]string{}
 	help := func(command []string) string {
 		key := strings.Join(command, " ")
@@ -131,7 +131,7 @@ func unknownWord(words []string, help func(command []string) string) string {
 }
 
 func TestUnknownWordsAreFound(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	help := func(command []string) string {
 		return harness.Command(t, nil, append(slices.Clone(command), "--help")...)
 	}

@@ -24,7 +24,7 @@ const (
 // TestDeleteDuringReads deletes streams under readers of every kind. Each gets a
 // whole answer and a clean end, and the server neither panics nor dies.
 func TestDeleteDuringReads(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "500ms"}})
 	client := wire.New(server.URL())
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)

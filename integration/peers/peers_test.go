@@ -30,7 +30,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // creation is answered. Whatever was acknowledged can be read, and whatever was
 // answered with 404 was not stored.
 func TestAppendsDuringCreation(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{})
 	client := wire.New(server.URL())
 	var group errgroup.Group

@@ -25,7 +25,7 @@ const (
 // read and is about to wait: each append waits for the answer to the one before
 // to have reached the reader. A lost wake-up leaves both waiting for good.
 func TestNoWakeUpIsLost(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "5m"}})
 	for _, mode := range []struct {
 		name string

@@ -18,7 +18,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // TestCommandsOnRealProcesses kills a cluster under load and recovers it from one directory. Then it
 // restores the recovered node from S3.
 func TestCommandsOnRealProcesses(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	flags := []string{"--segment-bytes", "1MiB", "--hot-bytes", "16MiB", "--flush-at", "0.01", "--evict-at", "0.02"}
 	c := cluster.Start(t, cluster.Config{S3: s3server.Start(t), Args: append([]string{"--groups", "3", "--cold-interval", "1h"}, flags...)})
 	store, urls, counts := c.Store.Bucket, c.URLs(), new(tally)
