@@ -19,12 +19,16 @@ import (
 // fault is a kind of fault. inject causes it, undoes it, and reports whether it had an effect.
 type fault struct {
 	name   string
-	needs  func(Plan) bool // nil: it applies to every plan
+	needs  func(*Cluster) bool // nil: it applies to every cluster
 	inject func(*incident) bool
 }
 
 func faults() []fault {
-	peers := func(p Plan) bool { return p.Nodes > 1 }
+	peers := func(c *Cluster) bool { return c.Plan.Nodes > 1 }
+	spareNode := func(c *Cluster) bool { return len(c.Nodes()) > 3 && c.Plan.Config.Cluster.ReplaceAfter < time.Minute }
+	store := func(c *Cluster) bool {
+		return slices.ContainsFunc(c.Nodes(), func(s *Server) bool { return s.Config.Cold.Store.Shared() })
+	}
 	return []fault{
 		{"kill", nil, restart((*Server).Kill)},
 		{"stop", nil, restart((*Server).Stop)},
@@ -35,7 +39,8 @@ func faults() []fault {
 		{"power loss at a small file", nil, trapped(inFile(".json"), 4)},
 		{"power loss at a snapshot", nil, onVictim((*incident).crashAtSnapshot)},
 		{"power loss during recovery", nil, onVictim((*incident).crashInRecovery)},
-		{"clock skew", func(p Plan) bool { return p.Skew > 0 }, onVictim((*incident).skewClock)},
+		{"long absence", spareNode, onVictim((*incident).stayAway)},
+		{"clock skew", func(c *Cluster) bool { return c.Plan.Skew > 0 }, onVictim((*incident).skewClock)},
 
 		{"slow disk", nil, onVictim((*incident).slowDisk)},
 		{"full disk", nil, onVictim((*incident).fillDisk)},
@@ -52,9 +57,9 @@ func faults() []fault {
 		{"stalled connections", peers, onLinks(rule{hold: true, some: 0.3}, around(true, true))},
 		{"connection resets", nil, (*incident).resetConnections},
 
-		{"slow store", Plan.Store, onStore(StoreFault{Delay: 8 * time.Second})},
-		{"store outage", Plan.Store, onStore(StoreFault{Refuse: true})},
-		{"lost store responses", Plan.Store, onStore(StoreFault{LoseResponse: true})},
+		{"slow store", store, onStore(StoreFault{Delay: 8 * time.Second})},
+		{"store outage", store, onStore(StoreFault{Refuse: true})},
+		{"lost store responses", store, onStore(StoreFault{LoseResponse: true})},
 	}
 }
 
@@ -68,21 +73,23 @@ func (c *Cluster) InjectFaults(ctx context.Context, notify func(healthy bool)) {
 	c.injecting.Store(true)
 	defer c.injecting.Store(false)
 	r := c.Plan.Rand("faults")
-	var deck []fault // every kind comes once before any comes again
+	var deck []fault // every kind that applies comes once before any comes again
 	for sleep(ctx, between(r, 500*time.Millisecond, 15*time.Second)) && !c.Failed() {
 		resume := c.Quiet()
 		var episode sync.WaitGroup
 		var incidents []*incident
 		for range pick(r, 1, 2, 2, 3) {
-			if len(deck) == 0 {
-				deck = slices.DeleteFunc(faults(), func(f fault) bool { return f.needs != nil && !f.needs(c.Plan) })
+			applies := func(f fault) bool { return f.needs == nil || f.needs(c) }
+			if !slices.ContainsFunc(deck, applies) {
+				deck = faults()
 				r.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
 			}
+			next := slices.IndexFunc(deck, applies)
 			in := &incident{
-				fault: deck[0], cluster: c, random: rand.New(rand.NewPCG(r.Uint64(), 0)), notify: notify,
+				fault: deck[next], cluster: c, random: rand.New(rand.NewPCG(r.Uint64(), 0)), notify: notify,
 				length: between(r, 300*time.Millisecond, 25*time.Second),
 			}
-			deck, incidents = deck[1:], append(incidents, in)
+			deck, incidents = slices.Delete(deck, next, next+1), append(incidents, in)
 			episode.Go(in.run)
 		}
 		episode.Wait()
@@ -204,6 +211,13 @@ func (in *incident) blackout() bool {
 	}
 	time.Sleep(in.length)
 	return len(in.victims) == len(nodes)
+}
+
+// stayAway ends a node for so long that the others take its groups.
+func (in *incident) stayAway(s *Server) bool {
+	pick(in.random, s.Kill, s.PowerOff)()
+	time.Sleep(in.cluster.Plan.Config.Cluster.ReplaceAfter + 3*time.Second + in.length/4)
+	return true
 }
 
 func (in *incident) skewClock(s *Server) bool {

@@ -308,7 +308,7 @@ func (o *operator) succeed(ctx context.Context) (*Server, error) {
 	o.random.Shuffle(len(disks), func(i, j int) { disks[i], disks[j] = disks[j], disks[i] })
 	s, how := o.AddNode(), "recover"
 	create := func() (*Disk, string, error) { return o.Recover(s, disks[:max(len(disks)-1, 1)]) }
-	if o.store != "" && o.random.IntN(2) == 0 {
+	if o.store != "" && o.Plan.Seed%3 != 0 { // not drawn, so that the fixed seeds always have both
 		how, create = "restore", func() (*Disk, string, error) { return o.Restore(s, o.store) }
 	}
 	disk, _, err := create()

@@ -53,15 +53,12 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	c.Cold.Interval = pick(r, 3*time.Second, 10*time.Second, time.Minute)
 	c.Cold.Grace = pick(r, time.Minute, 5*time.Minute)
 	c.Cold.CacheBytes = pick[int64](r, 0, 4<<20)
-	c.Cluster.ReplaceAfter = pick(r, 15*time.Second, 10*time.Minute)
+	c.Cluster.ReplaceAfter = pick(r, 15*time.Second, 15*time.Second, 10*time.Minute)
 	c.HTTPFront = pick(r, config.HTTPFast, config.HTTPStandard)
 	p.PerNode = pick(r, 1, 1, 1, 1, 1, 1, 2, 4) // CPU time grows with the number of groups
 	c.Access.Insecure, c.AllowLoopbackWebhooks = true, true
 	return p
 }
-
-// Store reports whether the nodes start with a shared object store.
-func (p Plan) Store() bool { return p.Config.Cold.Store.Shared() }
 
 // Rand returns the random numbers of the seed for one purpose. Drawing more for one purpose
 // does not change those of another.
