@@ -9,7 +9,6 @@ import (
 
 	"ursula/core/storage/journal"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/integration/scenario"
 )
 
 // history is what a test knows of one journal: per group, all payloads that
@@ -143,7 +142,7 @@ func workload(t *testing.T, fsys *faultfs.FS, h *history, rng *rand.Rand, rounds
 }
 
 func TestCrashAfterEveryOperation(t *testing.T) {
-	for seed := range scenario.Seeds(4) {
+	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
 			crashes := crashEverywhere(t, faultfs.New(), newHistory(), rng, 60, 1)
