@@ -84,10 +84,12 @@ func (r Registry) tryDelete(ctx context.Context, name string, follows *uint64) (
 	if err != nil {
 		return false, err
 	}
-	b.Deleting = true
-	r.next(&b, *follows)
-	if err := r.put(ctx, b); err != nil {
-		return false, unlessChanged(err)
+	if !b.Deleting || b.Epoch <= *follows { // else it shares the mark of another deletion, which a new epoch would undo
+		b.Deleting = true
+		r.next(&b, *follows)
+		if err := r.put(ctx, b); err != nil {
+			return false, unlessChanged(err)
+		}
 	}
 	shut := stream.Command{Op: stream.OpBucket, Bucket: name, At: b.Epoch, Gate: stream.GateShut}
 	if *follows, err = r.Cluster.Tell(ctx, shut); err != nil {

@@ -179,6 +179,39 @@ func TestBucketsAreLinearizable(t *testing.T) {
 	})
 }
 
+// Two deletions that take their steps in turn must not undo each other's mark until they give up.
+func TestConcurrentDeletionsDoNotHinderEachOther(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t)
+		var results []error
+		run := func(requests ...request) {
+			for _, r := range requests {
+				w.begin(func(t *task) {
+					err := r.do(t)
+					results = append(results, err)
+				})
+			}
+			for steps := rapid.IntRange(1, 5).Draw(t, "head start"); len(w.tasks) > 0; steps = 1 {
+				next, goesOn := w.tasks[0], true
+				for ; steps > 0 && goesOn; steps-- {
+					next.turn <- fates
+					goesOn = <-next.waits
+				}
+				if w.tasks = w.tasks[1:]; goesOn {
+					w.tasks = append(w.tasks, next)
+				}
+			}
+		}
+		run(request{})
+		run(request{delete: true}, request{delete: true})
+		for _, err := range results {
+			if err != nil && !errors.Is(err, stream.ErrNoBucket) {
+				t.Fatalf("the answers to a creation and two deletions are %v", results)
+			}
+		}
+	})
+}
+
 func (w *world) checkPast() {
 	past := slices.DeleteFunc(slices.Clone(w.past), func(o porcupine.Operation) bool { return o.Input == nil })
 	result, info := porcupine.CheckOperationsVerbose(model(), past, time.Minute)
