@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -188,5 +189,35 @@ func goOnAndCrashAgain(t *testing.T, fsys *faultfs.FS, found map[uint32][]string
 	}
 	for _, c := range crashEverywhere(t, fsys, h, rng, 4, 3) {
 		c.check(t)
+	}
+}
+
+// A killed process may leave a frame or a seal that is readable but not synced. If a change that
+// recovery bases on it survived a power loss alone, the next recovery would report damage.
+func TestPowerLossDuringRecoveryFromAKill(t *testing.T) {
+	fsys, rng, before := faultfs.New(), rand.New(rand.NewPCG(1, 1)), newHistory()
+	var mu sync.Mutex
+	var kills []*faultfs.FS
+	fsys.Observe(func(op faultfs.Op, file string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if op == faultfs.OpWrite && strings.HasSuffix(file, ".seg") {
+			kills = append(kills, fsys.KillClone())
+		}
+	})
+	workload(t, fsys, before, rng, 30)
+	for _, killed := range kills {
+		h := newHistory()
+		killed.Observe(func(op faultfs.Op, _ string) {
+			for range 4 {
+				h.crashHere(killed, rng, fmt.Sprint(op))
+			}
+		})
+		j, _ := openAndCollect(t, killed, 2)
+		must(t, j.Close())
+		for _, c := range h.crashes {
+			j, _ := openAndCollect(t, c.fsys, 2)
+			must(t, j.Close())
+		}
 	}
 }

@@ -45,12 +45,28 @@ func (j *Journal) recover(replay Replay) error {
 		}
 		j.lastNumber = number
 	}
+	// A killed process may have left its last frame or seal unsynced. What follows from it, a seal
+	// or a trim, must not survive a power loss without it.
+	for _, o := range r.last {
+		if err := j.syncSegment(o.name); err != nil {
+			return fmt.Errorf("journal: recover %s: %w", o.name, err)
+		}
+	}
 	for _, o := range r.open {
 		if err := j.closeOff(o); err != nil {
 			return fmt.Errorf("journal: recover %s: %w", o.name, err)
 		}
 	}
 	return j.fs.SyncDir(j.options.Dir)
+}
+
+func (j *Journal) syncSegment(name string) error {
+	f, err := j.fs.OpenReadWrite(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return f.Sync()
 }
 
 // listSegments also removes spares that a crash left unfinished.
