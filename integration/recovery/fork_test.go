@@ -2,12 +2,9 @@ package recovery
 
 import (
 	"context"
-	"strings"
 	"testing"
 	"time"
 
-	"ursula/core/cold/coldobject"
-	"ursula/core/stream/slot"
 	"ursula/integration/sim"
 )
 
@@ -19,7 +16,7 @@ func TestAForkIsRestoredWithoutItsSource(t *testing.T) {
 	p := s.plan(*firstSeed)
 	counts.addAll(simulate(t, s, p, func(h *history) {
 		add := func(name string, besideSource bool) *stream {
-			for slot.First(uint32(p.Config.Groups), sourceGroup).HasKey("v1/"+name) != besideSource {
+			for p.StartsIn(sourceGroup, name) != besideSource {
 				name += "x"
 			}
 			added := newStream(name)
@@ -29,7 +26,7 @@ func TestAForkIsRestoredWithoutItsSource(t *testing.T) {
 		source, fork := add("source", true), add("fork", false)
 		h.checkpoint()
 		h.faults = append(h.faults, h.cluster.AddStoreFault(func(r sim.StoreRequest) sim.StoreFault {
-			return sim.StoreFault{Refuse: r.Write && strings.Contains(r.Key, coldobject.Prefix(sourceGroup))}
+			return sim.StoreFault{Refuse: r.Write && r.Concerns(sourceGroup)}
 		}))
 		ctx, w := context.Background(), &worker{workload: h.load()}
 		h.must(w.create(ctx, source, nil))

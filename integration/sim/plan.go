@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
+	"ursula/core/stream/slot"
 )
 
 // Plan is the cluster that a seed stands for. A test may change it before it calls Run.
@@ -58,6 +59,11 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	p.PerNode = pick(r, 1, 1, 1, 1, 1, 1, 2, 4) // CPU time grows with the number of groups
 	c.Access.Insecure, c.AllowLoopbackWebhooks = true, true
 	return p
+}
+
+// StartsIn reports whether a stream of the default bucket is in a group until that group splits.
+func (p Plan) StartsIn(group uint32, name string) bool {
+	return slot.First(uint32(p.Config.Groups), group).HasKey("v1/" + name)
 }
 
 // Rand returns the random numbers of the seed for one purpose. Drawing more for one purpose

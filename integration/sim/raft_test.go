@@ -6,8 +6,6 @@ import (
 	"hash/crc32"
 	"sync"
 
-	"github.com/hashicorp/raft"
-
 	"ursula/core/storage/datadir"
 	"ursula/core/storage/raftlog"
 	"ursula/core/storage/vfs/faultfs"
@@ -148,7 +146,10 @@ func (w *raftWatch) ended(s *Server, files *faultfs.FS) {
 	}
 	defer logs.Close()
 	for group, v := range w.voters[s] {
-		stable := logs.Log(group).(raft.StableStore)
+		stable := logs.Log(group).(interface {
+			Get(key []byte) ([]byte, error)
+			GetUint64(key []byte) (uint64, error)
+		})
 		term, _ := stable.GetUint64([]byte(voteTerm))     // 0 without a vote
 		candidate, _ := stable.Get([]byte(voteCandidate)) // nil without a vote
 		found := vote{term, string(candidate)}

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
+	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/storage/vfs/faultfs"
@@ -19,6 +21,11 @@ type StoreRequest struct {
 	Server   *Server
 	URL, Key string // of the store, and of the object or the prefix
 	Write    bool
+}
+
+// Concerns reports whether the request is for an object of a group.
+func (r StoreRequest) Concerns(group uint32) bool {
+	return strings.Contains(r.Key, coldobject.Prefix(group))
 }
 
 // StoreFault is what happens to a request. The zero value lets it pass.
