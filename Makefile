@@ -86,7 +86,7 @@ check: ## lint, and run the unit tests with fewer random seeds: before each comm
 test: ## install what is missing, run all tests, and print a summary
 	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' 'terraform-tools node-modules python-modules' -- \
 	    test-modules test-production 'lint lint-new test-monitoring test-sim test-recovery fuzz test-dist' -- \
-	    'test-unit test-e2e test-e2e-race test-race'
+	    'test-unit test-race' -- test-e2e test-e2e-race
 
 .PHONY: test-long
 test-long: ## the tests on real processes with all repetitions and deployments, and longer fuzzing: before a release
