@@ -115,3 +115,24 @@ func checkFailed(t *testing.T, disk *faultfs.FS, s *raftsnap.Store) {
 	mustWrite(t, s, 4, "", content(4, size(1)))
 	wantSnapshot(t, s, list(t, s)[0], "", content(4, size(1)))
 }
+
+// A kill can leave a snapshot whose name is not durable yet. Raft truncates its log by what the
+// next start finds, so that snapshot must survive a later power loss.
+func TestPowerLossAfterARestartFromAKill(t *testing.T) {
+	disk := faultfs.New()
+	s := open(t, disk)
+	mustWrite(t, s, 1, "", content(1, size(1)))
+	var killed *faultfs.FS
+	disk.Observe(func(op faultfs.Op, _ string) {
+		if op == faultfs.OpRename {
+			killed = disk.KillClone()
+		}
+	})
+	mustWrite(t, s, 2, "", content(2, size(2)))
+	if found := orderOf(t, list(t, open(t, killed))[0]); found != 2 {
+		t.Fatalf("the start found snapshot %d", found)
+	}
+	for seed := range uint64(20) {
+		checkCrashed(t, killed.CrashClone(rand.New(rand.NewPCG(seed, 0))), 2)
+	}
+}

@@ -54,6 +54,13 @@ func Open(fs vfs.FS, dir string) (*Store, error) {
 			}
 		}
 	}
+	// A killed process may have renamed a snapshot without making the name durable. The older
+	// snapshot and the log before it are about to be deleted.
+	if len(names) > 0 {
+		if err := fs.SyncDir(dir); err != nil {
+			return nil, fmt.Errorf("snapshot directory: %w", err)
+		}
+	}
 	return s, s.prune()
 }
 
