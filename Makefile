@@ -90,7 +90,7 @@ test: ## install what is missing, run all tests, and print a summary
 
 .PHONY: test-long
 test-long: ## the tests on real processes with all repetitions and deployments, and longer fuzzing: before a release
-	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/stages.sh 'test-e2e test-e2e-race fuzz'
+	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/stages.sh 'test-e2e test-recovery test-e2e-race fuzz'
 
 .PHONY: test-unit
 test-unit: s3-server ## test every package that needs no ursula process
