@@ -174,16 +174,24 @@ func (b *Store) isMade(dir string) bool {
 	return b.made[dir]
 }
 
-// clean removes the files that are not objects, or all files.
+// clean removes the files that are not objects, or all files. It makes the names of the others durable: a killed
+// process may have renamed one without that, and whoever finds an object relies on it.
 func (b *Store) clean(all bool) error {
+	dirs := make(map[string]bool)
 	for file, err := range b.walk("", "") {
 		if err != nil {
 			return err
 		}
 		if !all && !isTemporary(file) {
+			dirs[path.Dir(b.path(file))] = true
 			continue
 		}
 		if err := ignoreMissing(b.fs.Remove(b.path(file))); err != nil {
+			return err
+		}
+	}
+	for dir := range dirs {
+		if err := b.fs.SyncDir(dir); err != nil {
 			return err
 		}
 	}

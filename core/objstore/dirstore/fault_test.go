@@ -175,3 +175,24 @@ func content(t *testing.T, b objstore.Store, key string) string {
 	}
 	return string(dst)
 }
+
+// TestPowerLossAfterARestartFromAKill checks that an object which a start has found does not vanish.
+func TestPowerLossAfterARestartFromAKill(t *testing.T) {
+	disk := faultfs.New()
+	var killed *faultfs.FS
+	disk.Observe(func(op faultfs.Op, _ string) {
+		if op == faultfs.OpRename {
+			killed = disk.KillClone()
+		}
+	})
+	mustPut(t, open(t, dirstore.Options{FS: disk, Dir: "cold"}), "g/a.cold", "kept")
+	if got := content(t, open(t, dirstore.Options{FS: killed, Dir: "cold"}), "g/a.cold"); got != "kept" {
+		t.Fatalf("the start found %q", got)
+	}
+	for seed := range uint64(20) {
+		crashed := killed.CrashClone(rand.New(rand.NewPCG(seed, 0)))
+		if got := content(t, open(t, dirstore.Options{FS: crashed, Dir: "cold"}), "g/a.cold"); got != "kept" {
+			t.Fatalf("seed %d: after the power loss the object is %q", seed, got)
+		}
+	}
+}
