@@ -21,6 +21,8 @@ type reading struct {
 
 func (r *reading) Ahead(context.Context, string, int64, int64) { r.told = true }
 
+func (r *reading) Peek(context.Context, string, int, func([]byte)) { r.told = true }
+
 // TestOnlyTheOwnerReadsAhead also wants nobody to wait for that.
 func TestOnlyTheOwnerReadsAhead(t *testing.T) {
 	var of reading
@@ -28,7 +30,14 @@ func TestOnlyTheOwnerReadsAhead(t *testing.T) {
 	if b.Ahead(t.Context(), "a.x", 0, 1); of.told {
 		t.Error("a store that may be others' is read ahead")
 	}
+	if b.Peek(t.Context(), "a.x", 1, nil); of.told {
+		t.Error("a store that may be others' is peeked at")
+	}
 	b.answer(true)
+	if b.Peek(t.Context(), "a.x", 1, nil); !of.told {
+		t.Error("nothing is peeked at")
+	}
+	of.told = false
 	if b.Ahead(t.Context(), "a.x", 0, 1); !of.told {
 		t.Error("nothing is read ahead")
 	}

@@ -158,6 +158,11 @@ func (t top) Ahead(ctx context.Context, key string, offset, length int64) {
 	objstore.Ahead(ctx, t.cached, key, offset, length)
 }
 
+// Peek implements objstore.Copies.
+func (t top) Peek(ctx context.Context, key string, length int, use func(head []byte)) {
+	objstore.Peek(ctx, t.cached, key, length, use)
+}
+
 // withManifest is the top of a stack whose store has a manifest. It is an objstore.Conditional.
 type withManifest struct {
 	top

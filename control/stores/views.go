@@ -181,6 +181,13 @@ func (c *claimedStore) Ahead(ctx context.Context, key string, offset, length int
 	}
 }
 
+// Peek implements objstore.Copies, likewise.
+func (c *claimedStore) Peek(ctx context.Context, key string, length int, use func(head []byte)) {
+	if c.own.Load() {
+		objstore.Peek(ctx, c.of, key, length, use)
+	}
+}
+
 const (
 	// storeTimeout is how long a read waits for the store before it asks other servers.
 	storeTimeout = 2 * time.Second

@@ -1,7 +1,6 @@
 package cold_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +11,7 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/coldobject/coldobjecttest"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -30,7 +30,7 @@ func (w *world) holding(t tester, text string) (keys []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if bytes.Contains(content, []byte(text)) {
+		if coldobjecttest.Contains(content, text) {
 			keys = append(keys, object.Key)
 		}
 	}

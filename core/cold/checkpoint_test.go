@@ -75,6 +75,8 @@ func (s slow) Put(ctx context.Context, key string, parts ...[]byte) error {
 	return s.Store.Put(ctx, key, parts...)
 }
 
+func always(uint32) bool { return true }
+
 func newWorld(t tester) *world {
 	w := &world{disk: faultfs.New(), written: map[stream.Name]*written{}}
 	var err error
@@ -95,7 +97,7 @@ func (w *world) restart(t tester) {
 		w.stop()
 	}
 	w.flusher = cold.NewFlusher(cold.Options{
-		Store: slow{w.store, &w.pause}, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000,
+		Store: slow{w.store, &w.pause}, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000, Compress: always,
 		Manifest: &cold.Manifest{Interval: testInterval, Grace: testGrace, Outdated: func(err error) { w.outdated = err }},
 	})
 	w.flusher.Claimed(w.store, testStore)

@@ -139,7 +139,7 @@ func (f *Flusher) beginCompaction(ctx context.Context) {
 func (f *Flusher) copyRanges(ctx context.Context, r *replica, l look) {
 	term, marks := r.Term(), r.examined.marks
 	if f.manifest == nil { // with one, a large table may be the live part of an object
-		marks.Size = l.state.ObjectSize
+		marks.Size = r.plainSizes.lookup(ctx, source{f.store, r.ID()}, l.state.ObjectSize)
 	}
 	var ranges []coldobject.Range
 	var sources []uint64
@@ -179,7 +179,7 @@ func sizesIn(state *stream.Snapshot, plan []compaction.Copy) map[uint64]int64 {
 // putRanges puts the new object. From its number to its commit, no other object of the group may
 // be numbered: the state takes objects in the order of their numbers only.
 func (f *Flusher) putRanges(ctx context.Context, r *replica, ranges []coldobject.Range, sources []uint64) {
-	object, command, err := pack(coldobject.ID{Group: r.ID(), Object: r.NextObject()}, ranges)
+	object, command, err := f.pack(coldobject.ID{Group: r.ID(), Object: r.NextObject()}, ranges)
 	if err != nil {
 		f.pauseCompaction(ctx, r, err)
 		return

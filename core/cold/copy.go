@@ -74,12 +74,14 @@ func lost(err error) bool {
 // bytes, and that of one request.
 type copier struct {
 	source
-	sizes map[uint64]int64 // of objects
-	buf   []byte           // of a request
+	sizes  map[uint64]int64 // of objects
+	buf    []byte           // of a request
+	blocks *coldobject.Reader
 }
 
 // read returns the ranges that a plan names.
 func (c *copier) read(ctx context.Context, plan []compaction.Copy) ([]coldobject.Range, error) {
+	c.blocks = coldobject.NewReader()
 	ranges, pieces := layOut(plan)
 	slices.SortFunc(pieces, func(a, b piece) int {
 		return cmp.Or(cmp.Compare(a.object, b.object), cmp.Compare(a.offset, b.offset))
@@ -147,7 +149,7 @@ func (c *copier) readPieces(ctx context.Context, object uint64, pieces []piece) 
 		length := min(end-at, coldobject.MaxRead)
 		space := coldobject.Space(at, length)
 		c.buf = slices.Grow(c.buf[:0], space)[:space]
-		parts, err := coldobject.Read(ctx, c.of(object), c.id(object), at, length, c.buf)
+		parts, err := c.blocks.Read(ctx, c.of(object), c.id(object), at, length, c.buf)
 		if err != nil {
 			return err
 		}

@@ -67,6 +67,7 @@ func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	own := NewFlusher(Options{
 		Store: f.store, Reader: f.reader, Budget: f.budget, Logger: f.log, Manifest: f.manifest, ObjectBytes: f.objectBytes,
+		Compress: f.compress,
 	})
 	own.claim.Store(f.claim.Load())
 	group := &stoppedGroup{Group: r.Group, term: term}

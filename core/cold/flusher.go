@@ -54,6 +54,9 @@ type Options struct {
 	ObjectBytes int64         // payload to aim at in an object; 0 means DefaultObjectBytes
 	ScanEvery   time.Duration // between looks for orphans; 0 means DefaultScanEvery
 
+	// Compress reports whether all readers of a group's objects understand compressed ones. Nil
+	// compresses none. It must not block, and may be called concurrently.
+	Compress func(group uint32) bool
 	// Trace begins the trace of a flush of a group, and returns what ends it. Nil traces none.
 	Trace func(ctx context.Context, group uint32) (context.Context, func())
 }
@@ -69,6 +72,7 @@ type Flusher struct {
 	scanEvery   time.Duration
 	manifest    *Manifest
 	compaction  Compaction // zero: none
+	compress    func(group uint32) bool
 	scrubs      scrubs
 	trace       func(ctx context.Context, group uint32) (context.Context, func())
 	claim       atomic.Pointer[claim] // nil until the object store is the cluster's own
@@ -108,6 +112,8 @@ type replica struct {
 	numbered  bool // a compaction's object has a number, and is not committed yet
 	renew     bool // the manifest needs new tables: the present ones lie beside bytes that must go
 
+	plainSizes plainSizes
+
 	moved    map[uint64]time.Time // without a manifest: until when objects stay whose ranges were copied elsewhere
 	fenced   uint64               // number of the last fence
 	scrub    *scrub               // nil if none is under way
@@ -128,6 +134,7 @@ func NewFlusher(o Options) *Flusher {
 		scanEvery:   cmp.Or(o.ScanEvery, DefaultScanEvery),
 		manifest:    o.Manifest.orDefault(),
 		compaction:  compactionOf(&o),
+		compress:    o.Compress,
 		trace:       o.Trace,
 		kick:        make(chan struct{}, 1),
 		retry:       make(chan struct{}, 1),

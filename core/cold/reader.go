@@ -1,7 +1,6 @@
 package cold
 
 import (
-	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"ursula/core/base/buffer"
+	"ursula/core/base/lru"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -25,7 +25,8 @@ var ErrNoRange = errors.New("range is not in the object")
 // Reader reads objects from an object store. All methods may be called concurrently.
 type Reader struct {
 	store   objstore.Store
-	indexes *indexes
+	blocks  *coldobject.Reader
+	indexes *lru.Cache[coldobject.ID, *coldobject.Index]
 	buffers buffer.Pool
 	pins    *pins
 	damage  damageLog
@@ -39,7 +40,7 @@ func NewReader(b objstore.Store, indexMemory int) *Reader {
 		indexMemory = DefaultIndexMemory
 	}
 	return &Reader{
-		store: b, indexes: newIndexes(indexMemory), pins: newPins(),
+		store: b, blocks: coldobject.NewReader(), indexes: lru.New[coldobject.ID, *coldobject.Index](indexMemory), pins: newPins(),
 		buffers: buffer.Pool{Smallest: coldobject.Space(0, coldobject.BlockSize)},
 	}
 }
@@ -73,7 +74,7 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 	}
 	space := coldobject.Space(at.Offset, size)
 	buf := r.buffers.Get(space)[:space]
-	parts, err := coldobject.Read(ctx, r.source(p.id(at.Object)), p.id(at.Object), at.Offset, size, buf)
+	parts, err := r.blocks.Read(ctx, r.source(p.id(at.Object)), p.id(at.Object), at.Offset, size, buf)
 	r.damage.note(p.id(at.Object), Damage{Offset: at.Offset, Length: size}, err)
 	r.count.read(length, err)
 	if err != nil {
@@ -85,8 +86,20 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 
 // Ahead says that length bytes from a place on will be read soon. It does not wait.
 func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
-	from, size := coldobject.Place(at.Offset, length)
-	objstore.Source{Store: p.reader.store, Key: p.id(at.Object).Key()}.Ahead(ctx, from, size)
+	r, id := p.reader, p.id(at.Object)
+	tell := func() bool {
+		from, size, known := r.blocks.Place(id, at.Offset, length)
+		if known {
+			objstore.Ahead(ctx, r.store, id.Key(), from, size)
+		}
+		return known
+	}
+	if !tell() {
+		objstore.Peek(ctx, r.store, id.Key(), coldobject.HeadSize, func(head []byte) {
+			r.blocks.Learn(id, head)
+			tell()
+		})
+	}
 }
 
 // RecordEnds returns the offsets within (from, to] at which records of a stream
@@ -110,7 +123,7 @@ func (p *Pin) id(object uint64) coldobject.ID { return coldobject.Of(p.group, ob
 // index returns a cold object's index. Readers that miss it at the same time each
 // load it: rare, and cheaper than making one wait under another's context.
 func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index, error) {
-	if index, ok := r.indexes.get(id); ok {
+	if index, ok := r.indexes.Get(id); ok {
 		return index, nil
 	}
 	object, err := r.store.Stat(ctx, id.Key())
@@ -123,8 +136,14 @@ func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index
 	if err != nil {
 		return nil, err
 	}
-	r.indexes.add(id, index)
+	r.indexes.Add(id, index)
 	return index, nil
+}
+
+// forget drops what the Reader knows of an object that was deleted.
+func (r *Reader) forget(id coldobject.ID) {
+	r.indexes.Remove(id)
+	r.blocks.Forget(id)
 }
 
 func (r *Reader) source(id coldobject.ID) coldobject.Source {
@@ -146,67 +165,6 @@ func (b *Bytes) Release() {
 		b.pool.Put(b.buf)
 		b.buf, b.Parts = nil, nil
 	}
-}
-
-// indexes keeps the most recently used object indexes, bounded by the memory
-// that they take.
-type indexes struct {
-	max int
-
-	mu     sync.Mutex
-	memory int
-	byID   map[coldobject.ID]*list.Element // of cached
-	order  *list.List                      // most recent first
-}
-
-type cached struct {
-	id    coldobject.ID
-	index *coldobject.Index
-}
-
-func newIndexes(max int) *indexes {
-	return &indexes{max: max, byID: make(map[coldobject.ID]*list.Element), order: list.New()}
-}
-
-func (x *indexes) get(id coldobject.ID) (*coldobject.Index, bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	e, ok := x.byID[id]
-	if !ok {
-		return nil, false
-	}
-	x.order.MoveToFront(e)
-	return e.Value.(cached).index, true
-}
-
-// add keeps an index, at the cost of others. One that alone is beyond the
-// bound is not kept.
-func (x *indexes) add(id coldobject.ID, index *coldobject.Index) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if _, ok := x.byID[id]; ok || index.Memory() > x.max {
-		return
-	}
-	x.byID[id] = x.order.PushFront(cached{id, index})
-	x.memory += index.Memory()
-	for x.memory > x.max {
-		x.remove(x.order.Back())
-	}
-}
-
-// forget drops the index of an object that is deleted.
-func (x *indexes) forget(id coldobject.ID) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if e, ok := x.byID[id]; ok {
-		x.remove(e)
-	}
-}
-
-func (x *indexes) remove(e *list.Element) {
-	old := x.order.Remove(e).(cached)
-	delete(x.byID, old.id)
-	x.memory -= old.index.Memory()
 }
 
 // pins lets the sweeper learn, per group, when all reads that began before a

@@ -116,7 +116,7 @@ func (f *Flusher) flush(ctx context.Context, r *replica) {
 // storeObject puts ranges into a cold object and commits their places. After an error, of which it
 // takes care, the places may still be committed later.
 func (f *Flusher) storeObject(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
-	s, command, err := pack(coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
+	s, command, err := f.pack(coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
 	if err != nil {
 		f.commitFailed(r, err)
 		return err
@@ -193,18 +193,21 @@ func rangesOf(chunks []Chunk) []coldobject.Range {
 }
 
 // pack makes a cold object of ranges, and the command that records it.
-func pack(id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, stream.Flush, error) {
+func (f *Flusher) pack(id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, stream.Flush, error) {
 	s, err := coldobject.Build(id, ranges)
 	if err != nil {
 		return nil, stream.Flush{}, err
 	}
-	f := stream.Flush{Object: id.Object, Size: s.Size, Ranges: make([]stream.FlushedRange, 0, len(ranges))}
+	if f.compress != nil && f.compress(id.Group) {
+		s.Compress()
+	}
+	command := stream.Flush{Object: id.Object, Size: s.Size, Ranges: make([]stream.FlushedRange, 0, len(ranges))}
 	for i, r := range ranges {
 		if r.Name != tableName {
-			f.Ranges = append(f.Ranges, stream.FlushedRange{Name: r.Name, ID: r.ID, From: r.From, To: r.To, Offset: s.Offsets[i]})
+			command.Ranges = append(command.Ranges, stream.FlushedRange{Name: r.Name, ID: r.ID, From: r.From, To: r.To, Offset: s.Offsets[i]})
 		}
 	}
-	return s, f, nil
+	return s, command, nil
 }
 
 func payload(f stream.Flush) int64 {

@@ -38,7 +38,7 @@ func (w *world) scrub(t *testing.T) (reports []cold.ScrubReport) {
 func (w *world) withoutManifest(t *testing.T, objectBytes int64) {
 	w.stop()
 	w.flusher = cold.NewFlusher(cold.Options{
-		Store: w.store, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: objectBytes,
+		Store: w.store, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: objectBytes, Compress: always,
 		Compact: &cold.Compaction{Interval: testInterval, Shared: true},
 	})
 	w.flusher.Add(w.group)

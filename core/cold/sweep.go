@@ -190,7 +190,7 @@ func (f *Flusher) remove(ctx context.Context, key string) bool {
 	f.works(&f.deletes)
 	f.puts.Open() // there is more room now
 	if id, ok := coldobject.ParseKey(key); ok {
-		f.reader.indexes.forget(id)
+		f.reader.forget(id)
 	}
 	return true
 }

@@ -11,6 +11,10 @@ type Copies interface {
 	// Ahead says that a range of an object will be read soon, so that copies may be made of
 	// it. It does not wait.
 	Ahead(ctx context.Context, key string, offset, length int64)
+	// Peek loads the first length bytes of an object, or all of a shorter one, for a reader
+	// that needs them to know what to tell Ahead. It does not wait, and calls use on another
+	// goroutine, or never.
+	Peek(ctx context.Context, key string, length int, use func(head []byte))
 }
 
 // Forget drops a store's copies of an object, and reports whether the store keeps any. If it does,
@@ -30,6 +34,13 @@ func Ahead(ctx context.Context, s Store, key string, offset, length int64) {
 	}
 }
 
+// Peek calls Copies.Peek if the store keeps copies.
+func Peek(ctx context.Context, s Store, key string, length int, use func(head []byte)) {
+	if copies, ok := s.(Copies); ok {
+		copies.Peek(ctx, key, length, use)
+	}
+}
+
 // Source reads one object of a store.
 type Source struct {
 	Store Store
@@ -39,11 +50,6 @@ type Source struct {
 // ReadAt calls the store's Get.
 func (s Source) ReadAt(ctx context.Context, dst []byte, offset int64) (int, error) {
 	return s.Store.Get(ctx, s.Key, dst, offset)
-}
-
-// Ahead says that a range will be read soon.
-func (s Source) Ahead(ctx context.Context, offset, length int64) {
-	Ahead(ctx, s.Store, s.Key, offset, length)
 }
 
 // Forget calls Forget for the object.

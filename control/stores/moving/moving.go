@@ -160,6 +160,11 @@ func (b *Store) Ahead(ctx context.Context, key string, offset, length int64) {
 	objstore.Ahead(ctx, b.options.Present, key, offset, length)
 }
 
+// Peek implements objstore.Copies.
+func (b *Store) Peek(ctx context.Context, key string, length int, use func(head []byte)) {
+	objstore.Peek(ctx, b.options.Present, key, length, use)
+}
+
 // Delete implements objstore.Store. The former store goes first: Run looks there after it
 // has put an object into the present one, and takes that back if the object is gone.
 func (b *Store) Delete(ctx context.Context, key string) error {
@@ -337,3 +342,6 @@ func (p *preserved) Forget(key string) { objstore.Forget(p.of, key) }
 
 // Ahead implements objstore.Copies. A former store is not read ahead.
 func (p *preserved) Ahead(context.Context, string, int64, int64) {}
+
+// Peek implements objstore.Copies, likewise.
+func (p *preserved) Peek(context.Context, string, int, func([]byte)) {}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"iter"
+	"slices"
 	"sort"
 )
 
@@ -19,8 +20,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // sealBlock fills in the header of a block whose payload has length bytes and the
 // checksum sum.
-func sealBlock(header []byte, id ID, block uint64, length int, sum uint32) {
-	binary.LittleEndian.PutUint16(header[4:], Version)
+func sealBlock(header []byte, id ID, block uint64, version uint16, length int, sum uint32) {
+	binary.LittleEndian.PutUint16(header[4:], version)
 	binary.LittleEndian.PutUint16(header[6:], uint16(length-1))
 	binary.LittleEndian.PutUint32(header, blockSum(sum, id, block, header))
 }
@@ -36,31 +37,34 @@ func blockSum(payload uint32, id ID, block uint64, header []byte) uint32 {
 	return crc32.Update(payload, castagnoli, place[:])
 }
 
-// blockStart is where a block lies in the object.
+// versionOf returns the version in a block's header.
+func versionOf(header []byte) uint16 { return binary.LittleEndian.Uint16(header[4:]) }
+
+// blocksOf is how many blocks so many logical bytes take.
+func blocksOf(data uint64) uint64 { return (data + BlockSize - 1) / BlockSize }
+
+// blockStart is where a block lies in an object of version 2.
 func blockStart(block uint64) int64 { return int64(block) * stride }
 
-// physicalSize is how many bytes the blocks of so much payload take.
-func physicalSize(data uint64) int64 {
-	blocks := (data + BlockSize - 1) / BlockSize
-	return int64(data) + int64(blocks)*headerSize
-}
+// physicalSize is how many bytes the blocks of so much payload take in version 2.
+func physicalSize(data uint64) int64 { return int64(data + blocksOf(data)*headerSize) }
 
 // openBlock verifies the block at the beginning of buf, which may hold more,
-// and returns its payload.
-func openBlock(buf []byte, id ID, block uint64) ([]byte, error) {
+// and returns its payload. The error is the kind of damage.
+func openBlock(buf []byte, id ID, block uint64, version uint16) ([]byte, error) {
 	if len(buf) < headerSize {
-		return nil, corrupt(id, blockStart(block), ErrTruncated)
+		return nil, ErrTruncated
 	}
-	if version := binary.LittleEndian.Uint16(buf[4:]); version != Version {
-		return nil, corrupt(id, blockStart(block), versionError(version))
+	if versionOf(buf) != version {
+		return nil, versionError(versionOf(buf))
 	}
 	length := int(binary.LittleEndian.Uint16(buf[6:])) + 1
 	if length > len(buf)-headerSize {
-		return nil, corrupt(id, blockStart(block), ErrTruncated)
+		return nil, ErrTruncated
 	}
 	payload := buf[headerSize:][:length:length]
 	if blockSum(crc32.Checksum(payload, castagnoli), id, block, buf) != binary.LittleEndian.Uint32(buf) {
-		return nil, corrupt(id, blockStart(block), ErrChecksum)
+		return nil, ErrChecksum
 	}
 	return payload, nil
 }
@@ -69,7 +73,7 @@ func openBlock(buf []byte, id ID, block uint64) ([]byte, error) {
 type packer struct {
 	id     ID
 	parts  [][]byte
-	blocks uint64
+	starts []int  // of the blocks, in parts
 	header []byte // of the block that is open, nil when none is
 	filled int    // bytes in it
 	sum    uint32 // of those bytes
@@ -93,7 +97,7 @@ func (p *packer) add(data []byte) {
 
 func (p *packer) open() {
 	p.header = make([]byte, headerSize)
-	p.parts = append(p.parts, p.header)
+	p.starts, p.parts = append(p.starts, len(p.parts)), append(p.parts, p.header)
 }
 
 // close fills in the header of the block that is open, if one is.
@@ -101,9 +105,17 @@ func (p *packer) close() {
 	if p.header == nil {
 		return
 	}
-	sealBlock(p.header, p.id, p.blocks, p.filled, p.sum)
-	p.blocks++
+	sealBlock(p.header, p.id, uint64(len(p.starts)-1), versionPlain, p.filled, p.sum)
 	p.header, p.filled, p.sum = nil, 0, 0
+}
+
+// blocks returns the parts of each block, of which the first is its header.
+func (p *packer) blocks() [][][]byte {
+	blocks, end := make([][][]byte, len(p.starts)), len(p.parts)
+	for i, start := range slices.Backward(p.starts) {
+		blocks[i], end = p.parts[start:end], start
+	}
+	return blocks
 }
 
 // encodeEnds writes offsets as differences: the first from the beginning of

@@ -27,10 +27,15 @@ type Object struct {
 	Parts   [][]byte // the object's content; shares memory with the ranges
 	Size    int64    // of the object, in bytes
 	Offsets []uint64 // for each range, its logical offset in the object
+
+	// What Compress needs.
+	blocks [][][]byte
+	index  []byte
+	footer footer
 }
 
-// Build lays ranges out in the order given. The bytes are not copied, so the
-// ranges' parts must not change while the object is in use. It returns an
+// Build lays ranges out in the order given, as version 2. The bytes are not copied, so
+// the ranges' parts must not change while the object is in use. It returns an
 // error that wraps ErrRange when a range contradicts itself or overlaps
 // another, and one that wraps ErrLimit when there is too much of something.
 func Build(id ID, ranges []Range) (*Object, error) {
@@ -52,6 +57,7 @@ func Build(id ID, ranges []Range) (*Object, error) {
 		offset += r.To - r.From
 	}
 	pack.close()
+	s.blocks = pack.blocks()
 	if err := s.seal(pack.parts, entries, offset); err != nil {
 		return nil, fmt.Errorf("build %s: %w", id.Key(), err)
 	}
@@ -70,9 +76,11 @@ func (s *Object) seal(blocks [][]byte, entries []Entry, data uint64) error {
 	if data > MaxData || len(index) > MaxIndex {
 		return fmt.Errorf("%w: %d bytes of data, %d of index", ErrLimit, data, len(index))
 	}
-	f := footer{id: s.ID, ranges: len(entries), data: data, index: len(index), indexSum: checksum(index)}
-	s.Parts = append(blocks, index, f.encode())
-	s.Size = physicalSize(data) + int64(len(index)) + footerSize
+	f := footer{
+		version: versionPlain, id: s.ID, ranges: len(entries), data: data,
+		index: len(index), plainIndex: len(index), indexSum: checksum(index),
+	}
+	s.Parts, s.Size, s.index, s.footer = append(blocks, index, f.encode()), f.plainSize(), index, f
 	return nil
 }
 

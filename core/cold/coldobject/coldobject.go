@@ -2,10 +2,11 @@
 // group, packed one after the other, with an index at the end.
 //
 // The bytes of all ranges form one logical sequence, cut into blocks of BlockSize.
-// A small header with a version and a checksum stands before each block. The place of
-// a logical offset follows from arithmetic, and a ranged read verifies what it got
-// without the index. The index says which range of which stream lies where, and where
-// its records end; a footer of fixed size verifies the index.
+// A small header with a version and a checksum stands before each block, so a ranged
+// read verifies what it got without the index. In version 2 the place of a logical
+// offset follows from arithmetic. In version 3 blocks are compressed one by one, and a
+// table at the beginning has their places. The index says which range of which stream
+// lies where, and where its records end; a footer of fixed size verifies the index.
 // docs/formats/cold-object.md has the byte tables.
 //
 // Invariants: an object never changes once it is written; every checksum covers the
@@ -39,11 +40,12 @@ const (
 
 	// MaxRead bounds the bytes of one Read.
 	MaxRead = 8 << 20
+)
 
-	// Version is the format that Build writes, and the only one that is read. Each
-	// block carries it, and so does the footer. Every version keeps BlockSize and the
-	// size of a block's header: a reader finds a block before it knows its version.
-	Version = 2
+// The versions of the format, which the footer and each block carry. Both are written and read.
+const (
+	versionPlain = 2 // what Build makes
+	versionZstd  = 3 // what Compress makes of it; releases up to 070537e cannot read it
 )
 
 // ID identifies an object in a cluster.
@@ -147,5 +149,5 @@ func corrupt(id ID, offset int64, err error) error {
 }
 
 func versionError(version uint16) error {
-	return fmt.Errorf("%w: version %d, want %d", ErrFormat, version, Version)
+	return fmt.Errorf("%w: version %d", ErrFormat, version)
 }

@@ -36,10 +36,10 @@ func BenchmarkRead(b *testing.B) {
 	_, object := build(b, id, benchRanges())
 	for _, length := range []uint64{256, 64 << 10, 1 << 20} {
 		b.Run(fmt.Sprint(length), func(b *testing.B) {
-			buf := make([]byte, coldobject.Space(1000, length))
+			r, buf := coldobject.NewReader(), make([]byte, coldobject.Space(1000, length))
 			b.SetBytes(int64(length))
 			for b.Loop() {
-				if _, err := coldobject.Read(b.Context(), object, id, 1000, length, buf); err != nil {
+				if _, err := r.Read(b.Context(), object, id, 1000, length, buf); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -17,6 +17,12 @@ func TestReadGivesBackWhatWasBuilt(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ranges := drawRanges(t)
 		s, object := build(t, id, ranges)
+		if rapid.Bool().Draw(t, "compressed") {
+			s, object = compress(t, id, ranges)
+		}
+		if err := coldobject.Verify(t.Context(), id, object); err != nil {
+			t.Fatal(err)
+		}
 		if int64(len(object)) != s.Size {
 			t.Fatalf("object has %d bytes, Size says %d", len(object), s.Size)
 		}
@@ -62,7 +68,11 @@ func drawRanges(t *rapid.T) []coldobject.Range {
 		r.To = r.From
 		sizes := rapid.SliceOfN(rapid.SampledFrom([]int{1, 7, 300, 65535, 65536, 65537, 150000}), 1, 4)
 		for _, n := range sizes.Draw(t, "sizes") {
-			r.Parts = append(r.Parts, bytes.Repeat([]byte{byte(i), byte(n), byte(n >> 8)}, n/3+1)[:n])
+			part := bytes.Repeat([]byte{byte(i), byte(n), byte(n >> 8)}, n/3+1)[:n]
+			if rapid.Bool().Draw(t, "random") {
+				part = []byte(noise(i, n))
+			}
+			r.Parts = append(r.Parts, part)
 			r.To += uint64(n)
 			r.Ends = append(r.Ends, r.To)
 		}

@@ -37,7 +37,8 @@ func FuzzDecodeIndex(f *testing.F) {
 
 // FuzzDecodeFooter decodes arbitrary footers with a right checksum.
 func FuzzDecodeFooter(f *testing.F) {
-	f.Add(footer{id: ID{1, 2}, ranges: 3, data: 4, index: 21}.encode(), int64(89))
+	f.Add(footer{version: versionPlain, id: ID{1, 2}, ranges: 3, data: 4, index: 21}.encode(), int64(89))
+	f.Add(footer{version: versionZstd, id: ID{1, 2}, ranges: 3, data: 400, index: 21, plainIndex: 30}.encode(), int64(120))
 	f.Fuzz(func(t *testing.T, b []byte, size int64) {
 		if len(b) != footerSize {
 			return

@@ -61,16 +61,16 @@ func TestDecodeIndexRefusesDisorder(t *testing.T) {
 func TestOtherVersionsAreRefused(t *testing.T) {
 	id, payload := ID{Group: 1, Object: 2}, []byte("data")
 	block := append(make([]byte, headerSize), payload...)
-	sealBlock(block, id, 0, len(payload), checksum(payload))
-	if _, err := openBlock(block, id, 0); err != nil {
+	sealBlock(block, id, 0, versionPlain, len(payload), checksum(payload))
+	if _, err := openBlock(block, id, 0, versionPlain); err != nil {
 		t.Fatal(err)
 	}
 	block[4]++
 	binary.LittleEndian.PutUint32(block, blockSum(checksum(payload), id, 0, block))
-	if _, err := openBlock(block, id, 0); !errors.Is(err, ErrFormat) {
+	if _, err := openBlock(block, id, 0, versionPlain); !errors.Is(err, ErrFormat) {
 		t.Errorf("a block: %v", err)
 	}
-	foot := footer{id: id}.encode()
+	foot := footer{version: versionZstd, id: id}.encode()
 	foot[4]++
 	binary.LittleEndian.PutUint32(foot, checksum(foot[4:]))
 	if _, err := decodeFooter(foot, id, footerSize); !errors.Is(err, ErrFormat) {

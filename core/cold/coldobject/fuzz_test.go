@@ -2,6 +2,7 @@ package coldobject_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"ursula/core/cold/coldobject"
@@ -13,6 +14,8 @@ func FuzzReadIndex(f *testing.F) {
 	_, object := build(f, id, []coldobject.Range{text("v1/a", 1, 0, "some bytes"), text("v1/b", 1, 5, "others")})
 	f.Add([]byte(object))
 	f.Add([]byte(object[len(object)-56:]))
+	_, object = compress(f, id, []coldobject.Range{text("v1/a", 1, 0, strings.Repeat("some bytes", 100))})
+	f.Add([]byte(object))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		index, err := coldobject.ReadIndex(t.Context(), memory(b), id, int64(len(b)))
 		if err != nil {
@@ -32,6 +35,8 @@ func FuzzRead(f *testing.F) {
 	_, object := build(f, id, []coldobject.Range{text("v1/a", 1, 0, "some bytes")})
 	f.Add([]byte(object), uint64(0), uint64(10))
 	f.Add([]byte(object), uint64(3), uint64(4))
+	_, object = compress(f, id, []coldobject.Range{text("v1/a", 1, 0, strings.Repeat("some bytes", 10_000))})
+	f.Add([]byte(object), uint64(coldobject.BlockSize-2), uint64(4))
 	f.Add([]byte{}, uint64(coldobject.BlockSize), uint64(coldobject.BlockSize))
 	f.Fuzz(func(t *testing.T, b []byte, offset, length uint64) {
 		offset, length = offset%(4*coldobject.BlockSize), length%(3*coldobject.BlockSize)

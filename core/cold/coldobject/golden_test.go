@@ -2,12 +2,15 @@ package coldobject_test
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/coldobject/coldobjecttest"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
@@ -46,5 +49,34 @@ func TestGolden(t *testing.T) {
 	index, err := coldobject.ReadIndex(t.Context(), memory(want), id, int64(len(want)))
 	if err != nil || len(index.Entries()) != 4 {
 		t.Fatalf("ReadIndex: %v", err)
+	}
+}
+
+// TestGoldenCompressed pins that a file of version 3 is read: a compressed block, one that is
+// stored as it is, and a compressed index. It does not pin what is written, because another
+// release of the zstd library may choose other matches.
+func TestGoldenCompressed(t *testing.T) {
+	const golden = "testdata/v3.cold"
+	ranges := append(goldenRanges(), text("v1/random", 2, 0, noise(1, 500)))
+	s, built := compress(t, id, ranges)
+	if *rewrite {
+		if err := os.WriteFile(golden, built, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	object, err := os.ReadFile(golden)
+	if err != nil || !coldobjecttest.Compressed(object) {
+		t.Fatalf("no object of version 3: %v", err)
+	}
+	index, err := coldobject.ReadIndex(t.Context(), memory(object), id, int64(len(object)))
+	if err := errors.Join(err, coldobject.Verify(t.Context(), id, object)); err != nil {
+		t.Fatal(err)
+	}
+	for i, r := range ranges {
+		e, _ := index.Find(r.Name, s.Offsets[i])
+		got, err := read(t, object, e.Offset, e.To-e.From)
+		if err != nil || !bytes.Equal(got, r.Parts[0]) || !slices.Equal(slices.Collect(e.Ends(r.From, r.To)), r.Ends) {
+			t.Errorf("%s from %d: %d bytes, %v", r.Name, r.From, len(got), err)
+		}
 	}
 }

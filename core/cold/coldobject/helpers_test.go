@@ -3,6 +3,7 @@ package coldobject_test
 import (
 	"bytes"
 	"context"
+	"math/rand/v2"
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/stream"
@@ -31,6 +32,21 @@ func build(t tester, id coldobject.ID, ranges []coldobject.Range) (*coldobject.O
 		t.Fatal(err)
 	}
 	return s, bytes.Join(s.Parts, nil)
+}
+
+// compress is build with compression.
+func compress(t tester, id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, memory) {
+	t.Helper()
+	s, _ := build(t, id, ranges)
+	s.Compress()
+	return s, bytes.Join(s.Parts, nil)
+}
+
+// noise returns bytes that do not compress.
+func noise(seed, n int) string {
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8)}).Read(b)
+	return string(b)
 }
 
 func read(t tester, object memory, offset, length uint64) ([]byte, error) {

@@ -1,11 +1,14 @@
 package coldobject
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"sync"
+
+	"ursula/core/base/lru"
 )
 
 // Source is an object that can be read at an offset. ReadAt fills dst or says
@@ -23,12 +26,14 @@ type Copy interface {
 	Forget() bool
 }
 
+func damaged(err error) bool {
+	_, ok := errors.AsType[*CorruptionError](err)
+	return ok
+}
+
 func damagedCopy(src Source, err error) bool {
-	if damage := (*CorruptionError)(nil); !errors.As(err, &damage) {
-		return false
-	}
 	c, ok := src.(Copy)
-	return ok && c.Forget()
+	return ok && damaged(err) && c.Forget()
 }
 
 // Space is how many bytes of buffer a Read of [offset, offset+length) needs.
@@ -40,46 +45,163 @@ func Space(offset, length uint64) int {
 	return int(last-first+1) * stride
 }
 
-// Place returns where in an object the blocks of a Read of [offset, offset+length) lie, in bytes.
-// The last one may end earlier.
-func Place(offset, length uint64) (from, size int64) {
-	return blockStart(offset / BlockSize), int64(Space(offset, length))
+// layoutsMemory bounds the layouts that a Reader keeps: those of about 6000 compressed objects of
+// 8 MiB, or 20,000 that are small or not compressed.
+const layoutsMemory = 4 << 20
+
+// Reader reads ranges of objects. It remembers where their blocks lie, so that only the first
+// read of an object may take two requests. All methods may be called concurrently.
+type Reader struct {
+	layouts *lru.Cache[ID, layout]
+	// A decoder has a channel, which must not outlive its testing/synctest bubble. So the pool is not global.
+	decoders sync.Pool
+}
+
+// NewReader returns a Reader that knows no object.
+func NewReader() *Reader {
+	return &Reader{layouts: lru.New[ID, layout](layoutsMemory), decoders: sync.Pool{New: func() any { return newDecoder() }}}
+}
+
+// Read is Reader.Read for a single read of an object.
+func Read(ctx context.Context, src Source, id ID, offset, length uint64, buf []byte) ([][]byte, error) {
+	return NewReader().Read(ctx, src, id, offset, length, buf)
+}
+
+// Forget drops what the Reader knows of an object.
+func (r *Reader) Forget(id ID) { r.layouts.Remove(id) }
+
+// Learn notes the layout of an object from its first HeadSize bytes, or all of a shorter one.
+// It ignores damage, which the next Read reports.
+func (r *Reader) Learn(id ID, head []byte) {
+	if l, err := decodeLayout(head, id); err == nil {
+		r.layouts.Add(id, l)
+	}
+}
+
+// Place returns the bytes of an object that the next Read of [offset, offset+length) asks for. They
+// may reach beyond its end. ok is false if that depends on a head that the Reader has not seen.
+func (r *Reader) Place(id ID, offset, length uint64) (from, size int64, ok bool) {
+	l, known := r.layouts.Get(id)
+	from, size = l.place(offset, length)
+	return from, size, known || offset < BlockSize
 }
 
 // Read returns the logical bytes [offset, offset+length) of an object, as
 // parts that lie inside buf, which must have Space bytes. It reads and
 // verifies the whole blocks around them. Errors are *CorruptionError, those of
 // the source, and ErrLimit for a length beyond MaxRead or MaxData.
-func Read(ctx context.Context, src Source, id ID, offset, length uint64, buf []byte) ([][]byte, error) {
+func (r *Reader) Read(ctx context.Context, src Source, id ID, offset, length uint64, buf []byte) ([][]byte, error) {
 	if length > MaxRead || offset > MaxData || len(buf) < Space(offset, length) {
 		return nil, fmt.Errorf("read %s: %w: [%d, +%d) into %d bytes", id.Key(), ErrLimit, offset, length, len(buf))
 	}
 	if length == 0 {
 		return nil, nil
 	}
-	parts, err := readBlocks(ctx, src, id, offset, length, buf[:Space(offset, length)])
+	q := request{src: src, id: id, offset: offset, length: length, buf: buf[:Space(offset, length)]}
+	parts, err := r.read(ctx, q)
 	if damagedCopy(src, err) {
-		return readBlocks(ctx, src, id, offset, length, buf[:Space(offset, length)])
+		return r.read(ctx, q)
 	}
 	return parts, err
 }
 
-func readBlocks(ctx context.Context, src Source, id ID, offset, length uint64, buf []byte) ([][]byte, error) {
-	n, err := src.ReadAt(ctx, buf, blockStart(offset/BlockSize))
-	if n < len(buf) && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("read %s: %w", id.Key(), err)
+func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error) {
+	l, known := r.layouts.Get(q.id)
+	var tableErr error
+	if !known {
+		if err := q.readHead(ctx); err != nil {
+			return nil, err
+		}
+		// What looks like a damaged table may be a damaged first block of version 2, whose other blocks are intact.
+		l, tableErr = decodeLayout(q.head, q.id)
 	}
-	return cut(buf[:n], id, offset, length)
+	if l.compressed() {
+		parts, err = r.readCompressed(ctx, &q, l)
+	} else {
+		parts, err = q.readPlain(ctx)
+	}
+	switch {
+	case err == nil && !known && tableErr == nil:
+		r.layouts.Add(q.id, l)
+	case err != nil && damaged(err):
+		r.Forget(q.id) // the layout may come from a damaged copy
+		err = cmp.Or(tableErr, err)
+	}
+	return parts, err
 }
 
-// cut verifies consecutive blocks and returns the payload that was asked for.
+func (r *Reader) readCompressed(ctx context.Context, q *request, l layout) ([][]byte, error) {
+	from, size := l.place(q.offset, q.length)
+	if q.offset+q.length > l.data {
+		return nil, corrupt(q.id, from, ErrTruncated)
+	}
+	stored, err := q.fetch(ctx, from, size)
+	if err != nil {
+		return nil, err
+	}
+	if int64(len(stored)) < size {
+		return nil, corrupt(q.id, from+int64(len(stored)), ErrTruncated)
+	}
+	d := r.decoders.Get().(*decoder) // only now: readers that wait for the source hold none
+	defer r.decoders.Put(d)
+	return d.expand(q.buf, l, q.id, q.offset, q.length)
+}
+
+// request is one attempt of a Read.
+type request struct {
+	src            Source
+	id             ID
+	offset, length uint64
+	buf            []byte
+
+	head  []byte // the beginning of the object, in buf, if it was read
+	whole bool   // the object ends with head
+}
+
+// readHead reads the beginning of the object. For a range that begins in the first block it reads
+// as much as version 2 needs, which nearly always covers version 3 too.
+func (q *request) readHead(ctx context.Context) error {
+	size := int64(HeadSize)
+	if q.offset < BlockSize {
+		size = int64(len(q.buf))
+	}
+	head, err := q.fetch(ctx, 0, size)
+	q.head, q.whole = head, int64(len(head)) < size
+	return err
+}
+
+// fetch puts size bytes of the object at the beginning of buf, or fewer if it ends before.
+func (q *request) fetch(ctx context.Context, from, size int64) ([]byte, error) {
+	dst, have := q.buf[:size], int64(len(q.head))
+	switch {
+	case from == 0 && (q.whole || size <= have):
+		return dst[:min(size, have)], nil
+	case q.whole || from+size <= have:
+		return dst[:copy(dst, q.head[min(from, have):])], nil
+	}
+	n, err := q.src.ReadAt(ctx, dst, from)
+	if n < len(dst) && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("read %s: %w", q.id.Key(), err)
+	}
+	return dst[:n], nil
+}
+
+func (q *request) readPlain(ctx context.Context) ([][]byte, error) {
+	stored, err := q.fetch(ctx, blockStart(q.offset/BlockSize), int64(len(q.buf)))
+	if err != nil {
+		return nil, err
+	}
+	return cut(stored, q.id, q.offset, q.length)
+}
+
+// cut verifies consecutive blocks of version 2 and returns the payload that was asked for.
 func cut(buf []byte, id ID, offset, length uint64) ([][]byte, error) {
 	parts := make([][]byte, 0, length/BlockSize+2)
 	skip := offset % BlockSize
 	for block := offset / BlockSize; length > 0; block++ {
-		payload, err := openBlock(buf, id, block)
+		payload, err := openBlock(buf, id, block, versionPlain)
 		if err != nil {
-			return nil, err
+			return nil, corrupt(id, blockStart(block), err)
 		}
 		// A short block is the last one; it must reach as far as was asked for.
 		if want := min(length, BlockSize-skip); skip+want > uint64(len(payload)) {
@@ -91,33 +213,4 @@ func cut(buf []byte, id ID, offset, length uint64) ([][]byte, error) {
 		skip, buf = 0, buf[headerSize+len(payload):]
 	}
 	return parts, nil
-}
-
-// Verify returns an error unless content is the whole object with this id: the
-// index and every block must match their checksums.
-func Verify(ctx context.Context, id ID, content []byte) error {
-	src := memory(content)
-	index, err := ReadIndex(ctx, src, id, int64(len(content)))
-	if err != nil {
-		return err
-	}
-	var end uint64
-	for _, e := range index.Entries() {
-		end = max(end, e.Offset+e.To-e.From)
-	}
-	buf := make([]byte, Space(0, min(end, MaxRead)))
-	for at := uint64(0); at < end; at += MaxRead {
-		if _, err := Read(ctx, src, id, at, min(end-at, MaxRead), buf); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// memory is an object that is held in memory.
-type memory []byte
-
-// ReadAt implements Source.
-func (m memory) ReadAt(_ context.Context, dst []byte, offset int64) (int, error) {
-	return bytes.NewReader(m).ReadAt(dst, offset)
 }

@@ -47,7 +47,7 @@ type Marks struct {
 	Stale  map[uint64]bool // they have to go, whatever their size
 	Spared map[uint64]bool // they cannot be read
 
-	// Size returns the size of an object. If it is set, objects that are mostly dead are emptied without waiting to be found stale.
+	// Size returns the size of an object without compression. If it is set, objects that are mostly dead are emptied without waiting to be found stale.
 	Size func(object uint64) int64
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 )
 
@@ -14,6 +15,7 @@ import (
 type Reader struct {
 	roots   objstore.Conditional
 	objects objstore.Store
+	blocks  *coldobject.Reader
 	store   Identity
 
 	mu    sync.Mutex
@@ -28,7 +30,7 @@ type known struct {
 
 // NewReader returns a reader of a store's roots and, perhaps through a cache, of its cold objects.
 func NewReader(roots objstore.Conditional, objects objstore.Store, store Identity) *Reader {
-	return &Reader{roots: roots, objects: objects, store: store, known: make(map[uint32]*known)}
+	return &Reader{roots: roots, objects: objects, blocks: coldobject.NewReader(), store: store, known: make(map[uint32]*known)}
 }
 
 // Root returns the newest root of a group that the reader knows, unless that is stale: then
@@ -117,7 +119,7 @@ type answer struct {
 }
 
 func (r *Reader) ask(ctx context.Context, group uint32, at Block, name string) answer {
-	data, err := readBlock(ctx, r.objects, group, at)
+	data, err := readBlock(ctx, r.objects, r.blocks, group, at)
 	if err != nil {
 		return answer{err: err}
 	}
@@ -144,9 +146,9 @@ const readAhead = 1 << 20
 // itself holds about a MiB of each table. It stops at the first error, of the object store or of
 // fn.
 func Each(ctx context.Context, objects objstore.Store, root *Root, fn func(name string, entry []byte) error) error {
-	cursors := make([]*cursor, 0, len(root.Tables))
+	cursors, reader := make([]*cursor, 0, len(root.Tables)), coldobject.NewReader()
 	for _, t := range root.Tables {
-		c := &cursor{objects: objects, group: root.Group, blocks: t.Blocks}
+		c := &cursor{objects: objects, reader: reader, group: root.Group, blocks: t.Blocks}
 		if err := c.next(ctx); err != nil {
 			return err
 		}
@@ -195,6 +197,7 @@ func pass(ctx context.Context, cursors []*cursor, name string) error {
 type cursor struct {
 	entries
 	objects objstore.Store
+	reader  *coldobject.Reader
 	group   uint32
 	blocks  []Block // not read yet
 	done    bool
@@ -206,7 +209,7 @@ func (c *cursor) next(ctx context.Context) (err error) {
 			c.done = true
 			return c.err
 		}
-		if c.rest, err = readBlock(ctx, c.objects, c.group, c.take()); err != nil {
+		if c.rest, err = readBlock(ctx, c.objects, c.reader, c.group, c.take()); err != nil {
 			return err
 		}
 	}

@@ -173,12 +173,12 @@ func appendEntry(b []byte, name string, entry []byte) []byte {
 }
 
 // readBlock returns the bytes of a block. They may be more than one read can get.
-func readBlock(ctx context.Context, b objstore.Store, group uint32, at Block) (data []byte, err error) {
+func readBlock(ctx context.Context, b objstore.Store, r *coldobject.Reader, group uint32, at Block) (data []byte, err error) {
 	id := coldobject.ID{Group: group, Object: at.Object}
 	src := objstore.Source{Store: b, Key: id.Key()}
 	for left := uint64(at.Length); left > 0; left = uint64(at.Length) - uint64(len(data)) {
 		offset, n := at.Offset+uint64(len(data)), min(left, coldobject.MaxRead)
-		parts, err := coldobject.Read(ctx, src, id, offset, n, make([]byte, coldobject.Space(offset, n)))
+		parts, err := r.Read(ctx, src, id, offset, n, make([]byte, coldobject.Space(offset, n)))
 		if err != nil {
 			return nil, fmt.Errorf("read a table: %w", err)
 		}

@@ -36,7 +36,7 @@ import (
 )
 
 const (
-	// chunkBytes is the unit of the cache: four blocks of a cold object with their headers,
+	// chunkBytes is the unit of the cache: four uncompressed blocks of a cold object with their headers,
 	// so that most reads of whole blocks find theirs in one chunk.
 	chunkBytes = 4 * 65_544
 

@@ -1,0 +1,63 @@
+package cold_test
+
+import (
+	"bytes"
+	"encoding/hex"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+
+	"ursula/core/cold"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/stream"
+)
+
+// A range of an object that the reader has never seen is in the block cache before it is read.
+func TestRangesAreReadAheadInBothVersions(t *testing.T) {
+	random := make([]byte, 2<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
+	var data []byte
+	for line := range len(random) / 32 {
+		data = append(hex.AppendEncode(data, random[line*32:][:16]), `","type":"delta","index":0,"id":"`...)
+	}
+	for _, compress := range []bool{false, true} {
+		for offset, requests := range map[uint64]int64{0: 1, 3 << 20: 2} {
+			synctest.Test(t, func(t *testing.T) {
+				const length = 1 << 20
+				store, id := newNode(t, faultfs.New()).store, coldobject.ID{Group: 1, Object: 1}
+				o, err := coldobject.Build(id, []coldobject.Range{{Name: "v1/s", To: uint64(len(data)), Parts: [][]byte{data}}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if compress {
+					if o.Compress(); o.Size > int64(len(data))*3/4 {
+						t.Fatalf("the object has %d bytes", o.Size)
+					}
+				}
+				cache, err := blockcache.Open(store, blockcache.Options{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer cache.Close()
+				if err := store.Put(t.Context(), id.Key(), o.Parts...); err != nil {
+					t.Fatal(err)
+				}
+				pin, at := cold.NewReader(cache, 0).Pin(1), stream.Cold{Object: 1, Offset: offset}
+				defer pin.Release()
+				pin.Ahead(t.Context(), at, length)
+				synctest.Wait()
+				before := cache.Stats()
+				got, err := pin.ReadSpan(t.Context(), at, length)
+				if err != nil || !bytes.Equal(bytes.Join(got.Parts, nil), data[offset:][:length]) {
+					t.Fatalf("compressed %v, at %d: %v, or other bytes", compress, offset, err)
+				}
+				if after := cache.Stats(); before.Requests != requests || after.Requests != requests {
+					t.Errorf("compressed %v, at %d: %d requests before the read and %d after it, want %d",
+						compress, offset, before.Requests, after.Requests, requests)
+				}
+			})
+		}
+	}
+}

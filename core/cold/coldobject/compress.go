@@ -1,0 +1,119 @@
+package coldobject
+
+import (
+	"bytes"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+// Compress turns a built object into version 3, unless that saves less than an eighth of its
+// size. Logical offsets do not change. Blocks that do not compress still share the ranges' memory.
+func (o *Object) Compress() {
+	if o.footer.version != versionPlain {
+		return
+	}
+	c := compressor{id: o.ID}
+	parts, lengths := [][]byte{nil}, make([]int, len(o.blocks)) // the table comes first
+	for i, block := range o.blocks {
+		if packed := c.block(uint64(i), block[1:]); packed != nil {
+			block = [][]byte{packed}
+		}
+		parts, lengths[i] = append(parts, block...), sizeOf(block)-headerSize
+	}
+	if c.encoder == nil { // no block was worth a try
+		return
+	}
+	parts[0] = encodeTable(o.ID, o.footer.data, lengths)
+	f, index := o.footer, c.encoder.EncodeAll(o.index, nil)
+	f.version, f.index, f.indexSum = versionZstd, len(index), checksum(index)
+	parts = append(parts, index, f.encode())
+	if size := sizeOf(parts); saves(size, int(o.Size)) && len(index) <= MaxIndex {
+		*o = Object{ID: o.ID, Parts: parts, Size: int64(size), Offsets: o.Offsets, footer: f}
+	}
+}
+
+// saves reports whether a compressed size is worth the decompression in every read.
+func saves(compressed, plain int) bool { return compressed <= plain-plain/8 }
+
+func sizeOf(parts [][]byte) (n int) {
+	for _, part := range parts {
+		n += len(part)
+	}
+	return n
+}
+
+// compressor compresses the blocks of one object. It is not kept for the next one: an idle node
+// should not hold its memory, and setting it up costs less than one block.
+type compressor struct {
+	id      ID
+	encoder *zstd.Encoder // nil until a block looks compressible
+	in, out []byte
+}
+
+// block returns a compressed block with its header, or nil if the payload is to stay as it is.
+func (c *compressor) block(number uint64, payload [][]byte) []byte {
+	if !looksCompressible(payload) {
+		return nil
+	}
+	if c.encoder == nil {
+		c.encoder, c.out = newEncoder(), make([]byte, headerSize)
+	}
+	in := payload[0]
+	if len(payload) > 1 {
+		c.in = c.in[:0]
+		for _, part := range payload {
+			c.in = append(c.in, part...)
+		}
+		in = c.in
+	}
+	c.out = c.encoder.EncodeAll(in, c.out[:headerSize])
+	frame := c.out[headerSize:]
+	if !saves(len(frame), len(in)) {
+		return nil
+	}
+	sealBlock(c.out, c.id, number, versionZstd, len(frame), checksum(frame))
+	return bytes.Clone(c.out)
+}
+
+// newEncoder returns an encoder that starts no goroutines. Frames have no checksum of their own,
+// because blocks and the index have one.
+func newEncoder() *zstd.Encoder {
+	encoder, err := zstd.NewWriter(nil,
+		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(BlockSize), zstd.WithSingleSegment(false),
+		zstd.WithEncoderCRC(false), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true))
+	if err != nil {
+		panic("coldobject: the encoder's options are constants: " + err.Error())
+	}
+	return encoder
+}
+
+// A block is judged by so many runs of so many bytes, spread evenly. Shorter blocks are not compressed.
+const (
+	sampleRuns = 8
+	sampleRun  = 32
+	sampleSize = sampleRuns * sampleRun
+)
+
+// looksCompressible reports whether a sample of a payload has far more pairs of equal bytes than
+// random data. It costs a fraction of the block's checksum, and rules out encrypted and
+// compressed content without copying it.
+func looksCompressible(payload [][]byte) bool {
+	size := sizeOf(payload)
+	if size < sampleSize {
+		return false
+	}
+	var seen [256]uint16
+	pairs, passed := 0, 0 // passed: bytes before payload[0]
+	for run := range sampleRuns {
+		for at, end := run*size/sampleRuns, run*size/sampleRuns+sampleRun; at < end; at++ {
+			for at-passed >= len(payload[0]) {
+				passed, payload = passed+len(payload[0]), payload[1:]
+			}
+			b := payload[0][at-passed]
+			pairs += int(seen[b])
+			seen[b]++
+		}
+	}
+	const ofRandom = sampleSize * (sampleSize - 1) / 2 / 256 // 127, with a standard deviation of 11
+	return pairs > ofRandom*3/2
+}

@@ -1,0 +1,84 @@
+package coldobject
+
+import (
+	"fmt"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+// decoder decompresses blocks and indexes, for one goroutine at a time. It starts none itself, so
+// it needs no Close.
+type decoder struct {
+	zstd  *zstd.Decoder
+	block []byte // the last one
+}
+
+// decodeSlack is room behind the output, with which zstd copies whole words.
+const decodeSlack = 32
+
+func newDecoder() *decoder {
+	d, err := zstd.NewReader(nil,
+		zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(BlockSize),
+		zstd.WithDecoderMaxMemory(MaxIndex), zstd.WithDecodeAllCapLimit(true))
+	if err != nil {
+		panic("coldobject: the decoder's options are constants: " + err.Error())
+	}
+	return &decoder{zstd: d}
+}
+
+// decode returns the content of a frame, which must have exactly size bytes, in buf if that has
+// room. Decoding stops as soon as the content outgrows the buffer.
+func (d *decoder) decode(frame []byte, size int, buf []byte) ([]byte, error) {
+	if cap(buf) < size+decodeSlack {
+		buf = make([]byte, 0, size+decodeSlack)
+	}
+	content, err := d.zstd.DecodeAll(frame, buf[:0])
+	if err != nil {
+		return nil, fmt.Errorf("%w: zstd: %v", ErrFormat, err) // not wrapped: it may be an io error
+	}
+	if len(content) != size {
+		return nil, fmt.Errorf("%w: a frame has %d bytes instead of %d", ErrFormat, len(content), size)
+	}
+	return content, nil
+}
+
+// open verifies a block of an object of version 3, which fills stored, and returns its size logical
+// bytes. They are valid until the next call.
+func (d *decoder) open(stored []byte, id ID, block uint64, size int) ([]byte, error) {
+	version := uint16(versionZstd)
+	if versionOf(stored) == versionPlain {
+		version = versionPlain
+	}
+	payload, err := openBlock(stored, id, block, version)
+	switch {
+	case err != nil:
+		return nil, err
+	case headerSize+len(payload) != len(stored), version == versionPlain && len(payload) != size:
+		return nil, fmt.Errorf("%w: a block of %d bytes contradicts the block table", ErrFormat, len(payload))
+	case version == versionPlain:
+		return payload, nil
+	}
+	d.block, err = d.decode(payload, size, d.block)
+	return d.block, err
+}
+
+// expand verifies and decompresses the blocks around the logical bytes [offset, offset+length),
+// and returns those bytes. buf has Space bytes, and begins with the stored blocks. The last block
+// is expanded first, so that none overwrites one that is still needed.
+func (d *decoder) expand(buf []byte, l layout, id ID, offset, length uint64) ([][]byte, error) {
+	first := offset / BlockSize
+	parts := make([][]byte, blocksOf(offset+length)-first)
+	for i := len(parts) - 1; i >= 0; i-- {
+		block := first + uint64(i)
+		begin := block * BlockSize
+		stored := buf[l.starts[block]-l.starts[first] : l.starts[block+1]-l.starts[first]]
+		content, err := d.open(stored, id, block, int(min(l.data-begin, BlockSize)))
+		if err != nil {
+			return nil, corrupt(id, int64(l.starts[block]), err)
+		}
+		wanted := content[max(offset, begin)-begin : min(offset+length-begin, BlockSize)]
+		parts[i] = buf[i*stride:][:len(wanted):len(wanted)]
+		copy(parts[i], wanted)
+	}
+	return parts, nil
+}

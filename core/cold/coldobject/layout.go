@@ -1,0 +1,87 @@
+package coldobject
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+)
+
+// An object of version 3 begins with its block table, which has the header of a block. Its payload
+// is the length of the logical sequence, and for each block the length of its payload less one.
+const (
+	tableBlock = math.MaxUint32 // the block number in the table's checksum
+	tableFixed = 4              // bytes of the payload before the lengths
+
+	// HeadSize is how many bytes at the beginning of an object tell its layout, whatever its size.
+	HeadSize = headerSize + tableFixed + 2*MaxData/BlockSize
+)
+
+// layout says where the blocks of an object lie. It is immutable. The zero value is that of version 2.
+type layout struct {
+	data   uint64   // length of the logical sequence
+	starts []uint32 // of each block, and the end of the last
+}
+
+func (l layout) compressed() bool { return l.starts != nil }
+
+// layoutMemory is about what a cached layout takes beside its table.
+const layoutMemory = 192
+
+// Memory implements lru.Sized.
+func (l layout) Memory() int { return layoutMemory + 4*len(l.starts) }
+
+// place returns where the blocks around the logical bytes [offset, offset+length) lie. In version
+// 2 the last one may end earlier.
+func (l layout) place(offset, length uint64) (from, size int64) {
+	if !l.compressed() {
+		return blockStart(offset / BlockSize), int64(Space(offset, length))
+	}
+	blocks := uint64(len(l.starts) - 1)
+	first, end := min(offset/BlockSize, blocks), min(blocksOf(offset+length), blocks)
+	return int64(l.starts[first]), int64(l.starts[end] - l.starts[first])
+}
+
+// encodeTable returns the block table for payloads of these lengths.
+func encodeTable(id ID, data uint64, lengths []int) []byte {
+	b := make([]byte, headerSize, headerSize+tableFixed+2*len(lengths))
+	b = binary.LittleEndian.AppendUint32(b, uint32(data))
+	for _, length := range lengths {
+		b = binary.LittleEndian.AppendUint16(b, uint16(length-1))
+	}
+	sealBlock(b, id, tableBlock, versionZstd, len(b)-headerSize, checksum(b[headerSize:]))
+	return b
+}
+
+// decodeLayout returns the layout of the object that begins with head. Whatever does not claim to
+// be a block table counts as version 2, whose blocks are verified one by one.
+func decodeLayout(head []byte, id ID) (layout, error) {
+	if len(head) < headerSize || versionOf(head) != versionZstd {
+		return layout{}, nil
+	}
+	table, err := openBlock(head, id, tableBlock, versionZstd)
+	if err != nil {
+		return layout{}, corrupt(id, 0, err)
+	}
+	l, err := decodeTable(table)
+	if err != nil {
+		return layout{}, corrupt(id, 0, err)
+	}
+	return l, nil
+}
+
+func decodeTable(table []byte) (layout, error) {
+	if len(table) < tableFixed {
+		return layout{}, fmt.Errorf("%w: block table of %d bytes", ErrFormat, len(table))
+	}
+	data, lengths := uint64(binary.LittleEndian.Uint32(table)), table[tableFixed:]
+	if data > MaxData || uint64(len(lengths)) != 2*blocksOf(data) {
+		return layout{}, fmt.Errorf("%w: block table of %d bytes for %d of data", ErrFormat, len(table), data)
+	}
+	at := uint32(headerSize + len(table))
+	starts := append(make([]uint32, 0, len(lengths)/2+1), at)
+	for ; len(lengths) > 0; lengths = lengths[2:] {
+		at += headerSize + uint32(binary.LittleEndian.Uint16(lengths)) + 1
+		starts = append(starts, at)
+	}
+	return layout{data, starts}, nil
+}
