@@ -215,6 +215,7 @@ func (m *Member) Connect() *node.Cluster {
 		Replicas:     m.Members.Replicas,
 		Founders:     m.Members.firstVoters(),
 		Level:        func() uint64 { return m.Members.versions().CommonLevel() },
+		Compress:     func() bool { return m.Members.List().Compress },
 		Configurable: func() bool { return m.Members.versions().Configurable() },
 		Check:        m.failover.checkLogs,
 		Silent:       m.failover.prepareElections().Silent,

@@ -9,7 +9,7 @@ import (
 // First returns the member list that a cluster begins with: its founders, all active.
 func First(cluster string, groups int, founders []Founder, now time.Time) (List, error) {
 	l := founded(founders)
-	l.Cluster, l.Groups = cluster, groups
+	l.Cluster, l.Groups, l.Compress = cluster, groups, true
 	for i := range l.Members {
 		l.Members[i].Since = now.UTC()
 	}

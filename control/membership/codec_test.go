@@ -17,6 +17,10 @@ func TestGoldenFilesAreStillRead(t *testing.T) {
 	r := list(t, func(r membership.List) (membership.List, error) {
 		return r.Replace("2", membership.Peer{ID: "2", Address: "[::1]:5437"}, time.Unix(1, 0))
 	})
+	if !r.Compress {
+		t.Error("a new cluster does not compress")
+	}
+	r.Compress = false // as in a cluster that release 070537e has created
 	text, err := r.Encode()
 	golden(t, "member_list.v1.json", text, err)
 	read, err := membership.DecodeList(text)

@@ -76,6 +76,9 @@ type List struct {
 	Groups  int      `json:"groups"`
 	Version uint64   `json:"version"` // grows by one with each change; 0 is no list
 	Members []Member `json:"members"` // by id
+	// Compress says that the cluster was created by a release that reads compressed cold objects. So it has never had
+	// edges or Lambda functions that cannot.
+	Compress bool `json:"compress,omitempty"`
 }
 
 // Addresses returns those of all members, by id.

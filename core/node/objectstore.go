@@ -66,7 +66,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 		Led: s.leaders, Term: func() uint64 { return s.groups.Term(replica.MetadataGroup) }, Every: o.HeartbeatEvery, Log: o.Logger,
 	}
 	flushing := cold.Options{
-		Store: objects, Reader: s.reader, Budget: s.budget, Logger: o.Logger,
+		Store: objects, Reader: s.reader, Budget: s.budget, Logger: o.Logger, Compress: s.compression(o),
 		Compact: &cold.Compaction{Interval: o.CheckpointEvery, Shared: o.Cluster != nil}, Trace: s.traceFlush,
 	}
 	if roots, ok := objects.(objstore.Conditional); ok && o.CheckpointEvery != 0 {

@@ -93,6 +93,8 @@ type Options struct {
 	// CheckpointGrace is how long an object stays that a checkpoint does not need any more, for
 	// readers that know the one before. 0: cold.DefaultGrace.
 	CheckpointGrace time.Duration
+	// Compression says whether new cold objects are compressed.
+	Compression Compression
 	// HeartbeatEvery is the time between heartbeats of such a store. 0: manifest.HeartbeatEvery.
 	HeartbeatEvery time.Duration
 	// Claimed is told whether the store is known to be this node's, where there are
@@ -169,6 +171,8 @@ type Cluster struct {
 	Founders func(group uint32) []string
 	// Level returns the highest stream.Level that all members know. Nil means that of this build. It must not block.
 	Level func() uint64
+	// Compress reports whether the cluster was created by a release that reads compressed objects. Nil means yes. It must not block.
+	Compress func() bool
 	// Configurable reports whether all members know settings of buckets, and stream.OpDate. Nil means yes. It must not block.
 	Configurable func() bool
 	// Check judges where the logs of a directory that has served before end, by group,

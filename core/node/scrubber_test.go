@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io/fs"
@@ -12,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/cold/coldobject/coldobjecttest"
 	"ursula/core/storage/vfs"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
@@ -34,7 +34,7 @@ func filesWith(t *testing.T, files vfs.FS, dir, text string) (found []string) {
 			return filesWith(t, files, dir, text) // the running node renamed or removed it
 		} else if err != nil {
 			t.Fatal(err)
-		} else if bytes.Contains(content, []byte(text)) {
+		} else if coldobjecttest.Contains(content, text) {
 			found = append(found, name)
 		}
 	}

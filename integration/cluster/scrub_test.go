@@ -37,7 +37,7 @@ func (s scrubbed) holding() (found []string) {
 			if err == nil && entry.Type().IsRegular() {
 				content, err = os.ReadFile(name)
 			}
-			if bytes.Contains(content, []byte(erasedMarker)) {
+			if bytes.Contains(decompressed(s.t, content), []byte(erasedMarker)) {
 				found = append(found, name)
 			}
 			if errors.Is(err, fs.ErrNotExist) { // the nodes run

@@ -25,7 +25,7 @@ func overwrite(t *testing.T, file string, content []byte) {
 func TestAStandaloneNodeReportsDamage(t *testing.T) {
 	harness.Parallel(t)
 	store := t.TempDir()
-	c := Start(t, Config{Alone: true, Args: []string{"--cold", "dir:" + store, "--groups", "1", "--cold-interval", "1s"}})
+	c := Start(t, Config{Alone: true, Args: []string{"--cold", "dir:" + store, "--groups", "1", "--cold-interval", "1s", "--cold-compress", "off"}})
 	node := c.Node(1)
 	if reply, err := wire.NewPatient(node.URL()).Create(t.Context(), "victim", []byte("VICTIM")); err != nil || !reply.OK() {
 		t.Fatal(reply, err)

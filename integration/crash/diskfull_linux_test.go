@@ -71,7 +71,7 @@ func againInNamespace(t *testing.T) {
 }
 
 func diskFull(t *testing.T, dir string) {
-	args := append(smallFlags(), "--groups", "1")
+	args := append(smallFlags(), "--groups", "1", "--cold-compress", "off") // the appends must fill the disk
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Dir: filepath.Join(dir, "data"), Args: args})
 	w := &fullDisk{t: t, client: wire.New(server.URL()), size: largeAppend, ballast: filepath.Join(dir, "ballast")}
 	w.kept = w.create("full/kept")

@@ -27,7 +27,8 @@ func TestAVolumeThatWasFull(t *testing.T) {
 }
 
 func fillAgain(t *testing.T, dir string, size int64) {
-	server := harness.Start(t, harness.Config{Engine: "raft-wal", Dir: filepath.Join(dir, "data")})
+	args := []string{"--cold-compress", "off"} // the appends must fill the volume
+	server := harness.Start(t, harness.Config{Engine: "raft-wal", Dir: filepath.Join(dir, "data"), Args: args})
 	for round := range harness.Scale(3, 4) {
 		w := &fullDisk{t: t, client: wire.New(server.URL()), size: int(size / 1000)}
 		w.kept = w.create(fmt.Sprintf("full/kept-%d", round))

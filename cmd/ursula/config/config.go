@@ -74,6 +74,16 @@ const (
 	CompressOff Compress = "off"
 )
 
+// ColdCompress says whether new cold objects are compressed.
+type ColdCompress string
+
+// The choices for cold objects; see node.Compression.
+const (
+	ColdCompressAuto ColdCompress = "auto"
+	ColdCompressOn   ColdCompress = "on"
+	ColdCompressOff  ColdCompress = "off"
+)
+
 // HTTPFront names what parses small HTTP/1.1 requests.
 type HTTPFront string
 
@@ -192,6 +202,7 @@ type Cold struct {
 	Local    bool                  // --cold local: the directory in Data is chosen on purpose, also in place of another store
 	Interval time.Duration         // after which the store has what is new
 	Grace    time.Duration         // for which objects stay that nothing needs any more
+	Compress ColdCompress
 
 	CacheBytes int64 // of the disk, for copies of objects in S3; 0: none there
 }
@@ -250,7 +261,7 @@ func Default() Config {
 		ExpiryGrace:     24 * time.Hour,
 		DrainTimeout:    10 * time.Second,
 		Hot:             Hot{Bytes: 256 * mib, FlushAt: 0.5, EvictAt: 0.75, RejectAt: 1},
-		Cold:            Cold{Interval: 5 * time.Minute, Grace: time.Hour, CacheBytes: gib},
+		Cold:            Cold{Interval: 5 * time.Minute, Grace: time.Hour, Compress: ColdCompressAuto, CacheBytes: gib},
 		Limits: Limits{
 			Body: httpapi.DefaultMaxBody, InflightBytes: httpapi.DefaultInFlight, HeaderBytes: 64 * kib,
 			PageBytes: httpapi.DefaultPageBytes, AnswerBytes: httpapi.DefaultAnswers,

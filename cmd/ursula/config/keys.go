@@ -112,6 +112,10 @@ func keys() []key {
 			func(c *Config) value { return durationOf(&c.Cold.Interval) }},
 		{"cold-grace", "delay before unreferenced cold objects are deleted, which protects reads and restores in progress",
 			func(c *Config) value { return durationOf(&c.Cold.Grace) }},
+		{"cold-compress", "compress new cold objects with zstd: on, off, or auto (on, unless edges or Lambda functions of release 070537e may read them)",
+			func(c *Config) value {
+				return oneOf(&c.Cold.Compress, ColdCompressAuto, ColdCompressOn, ColdCompressOff)
+			}},
 		{"cold-cache", "disk space for caching cold objects from S3; 0: cache in memory only",
 			func(c *Config) value { return sizeOf(&c.Cold.CacheBytes) }},
 		{"s3-endpoint", "URL of an S3-compatible service; empty: AWS",

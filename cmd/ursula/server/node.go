@@ -66,14 +66,25 @@ func (s *Server) nodeOptions() node.Options {
 			Flush: hotMark(c, c.Hot.FlushAt), Evict: hotMark(c, c.Hot.Evict()), Reject: hotMark(c, c.Hot.RejectAt),
 		},
 		Objects: s.stores.Open, CheckpointEvery: c.Cold.Interval, CheckpointGrace: c.Cold.Grace, HeartbeatEvery: s.heartbeat, Claimed: s.stores.Claimed,
-		Room:    c.Room,
-		Publish: s.feed.Publish, Led: s.subscriptions.led, Restored: s.feed.Restored, Succeeded: s.succeeded,
+		Compression: compression(c.Cold.Compress),
+		Room:        c.Room,
+		Publish:     s.feed.Publish, Led: s.subscriptions.led, Restored: s.feed.Restored, Succeeded: s.succeeded,
 		Now:     s.now,
 		OnFatal: s.fail, Starting: s.state.At,
 		OnSync: s.telemetry.Synced,
 		Logger: s.log,
 		Tracer: s.telemetry.Tracer(),
 	}
+}
+
+func compression(c config.ColdCompress) node.Compression {
+	switch c {
+	case config.ColdCompressOn:
+		return node.CompressOn
+	case config.ColdCompressOff:
+		return node.CompressOff
+	}
+	return node.CompressAuto
 }
 
 // hotMark is a share of the memory for hot bytes.

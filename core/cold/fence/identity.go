@@ -33,7 +33,7 @@ type Identity struct {
 
 // Ensure returns the identity. The first node to ask creates it.
 func (i *Identity) Ensure(ctx context.Context) (id manifest.Identity, err error) {
-	first := manifest.Identity{Store: rand.Text(), Epoch: 1, Groups: i.Groups, Slots: int(slot.Count(uint32(i.Groups)))}
+	first := manifest.Identity{Store: rand.Text(), Epoch: 1, Groups: i.Groups, Slots: int(slot.Count(uint32(i.Groups))), Compress: true}
 	err = i.Record.Update(ctx, func(value []byte) ([]byte, error) {
 		if value != nil {
 			return nil, json.Unmarshal(value, &id)

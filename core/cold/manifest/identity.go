@@ -28,6 +28,8 @@ type Identity struct {
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	// Parent is the store that this one was restored or recovered from, if any.
 	Parent string `json:"parent,omitempty"`
+	// Compress says that the identity was created by a release that reads compressed cold objects.
+	Compress bool `json:"compress,omitempty"`
 }
 
 // Claim records the cluster's identity in the object store, or checks that it is there. The error

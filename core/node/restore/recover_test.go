@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/coldobject/coldobjecttest"
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
 	"ursula/core/node/restore"
@@ -365,7 +366,7 @@ func objectWith(t *testing.T, s shared, text string) (key string, whole []byte) 
 	t.Helper()
 	for object, err := range s.List(t.Context(), "g") {
 		if _, ok := coldobject.ParseKey(object.Key); err == nil && ok {
-			if read, _, _ := s.Read(t.Context(), object.Key, 1<<20); strings.Contains(string(read), text) {
+			if read, _, _ := s.Read(t.Context(), object.Key, 1<<20); coldobjecttest.Contains(read, text) {
 				key, whole = object.Key, read
 			}
 		}

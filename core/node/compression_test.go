@@ -1,0 +1,120 @@
+package node
+
+import (
+	"bytes"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/coldobject/coldobjecttest"
+	"ursula/core/cold/fence"
+	"ursula/core/objstore"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/stream"
+)
+
+// compresses writes a stream that is flushed, and reports whether the store has compressed objects then.
+func compresses(t *testing.T, n *Node, store objstore.Store, name stream.Name) (compressed bool) {
+	t.Helper()
+	mustCreate(t, n, creation(name, octets))
+	record := bytes.Repeat([]byte("some text "), 1000)
+	for range 100 {
+		mustAppend(t, n, addition(name, octets, record))
+		time.Sleep(200 * time.Millisecond)
+	}
+	wantContent(t, n, name, string(bytes.Repeat(record, 100)))
+	objects := 0
+	for object, err := range store.List(t.Context(), "g") {
+		if _, ok := coldobject.ParseKey(object.Key); err == nil && ok {
+			head := make([]byte, 8)
+			if _, err := store.Get(t.Context(), object.Key, head, 0); err == nil {
+				objects, compressed = objects+1, compressed || coldobjecttest.Compressed(head)
+			}
+		}
+	}
+	if objects == 0 {
+		t.Fatal("nothing was flushed")
+	}
+	return compressed
+}
+
+func TestWhenAStandaloneNodeCompresses(t *testing.T) {
+	for name, row := range map[string]struct {
+		mode            Compression
+		shared, earlier bool // the store has a manifest, and an earlier release created it
+		want            bool
+	}{
+		"its own disk":         {CompressAuto, false, false, true},
+		"a new store":          {CompressAuto, true, false, true},
+		"an earlier store":     {CompressAuto, true, true, false},
+		"an earlier store, on": {CompressOn, true, true, true},
+		"off":                  {CompressOff, false, false, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			o := small(t, faultfs.New(), RaftWAL)
+			o.Compression = row.mode
+			if row.earlier {
+				earlierIdentity(t, o)
+			}
+			if row.shared {
+				o = newShared(t, faultfs.New()).in(o)
+			}
+			n := open(t, o)
+			defer closeNode(t, n)
+			if got := compresses(t, n, n.store.objects, "v1/s"); got != row.want {
+				t.Errorf("%s: compressed %v", name, got)
+			}
+		})
+	}
+}
+
+// earlierIdentity gives a data directory the identity that release 070537e creates.
+func earlierIdentity(t *testing.T, o Options) {
+	t.Helper()
+	n := open(t, o)
+	defer closeNode(t, n)
+	id, err := n.Cold().Identity.Ensure(t.Context())
+	if id.Compress = false; err == nil {
+		err = n.Cold().Identity.Record.Update(t.Context(), func([]byte) ([]byte, error) { return fence.IdentityEntry(id).Value, nil })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAClusterCompressesOnlyWhatAllCanRead(t *testing.T) {
+	for name, row := range map[string]struct {
+		mode    Compression
+		level   uint64
+		created bool // by this release
+	}{
+		"an earlier member":  {CompressOn, 1, true},
+		"an earlier cluster": {CompressAuto, 2, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var level atomic.Uint64
+			var created atomic.Bool
+			level.Store(row.level)
+			created.Store(row.created)
+			var s shared
+			onTrio(t, func(c *trio) {
+				s = newShared(t, faultfs.New())
+				c.tune = func(o *Options) {
+					o.Objects = func() (Objects, error) { return s, nil }
+					o.Compression, o.Cluster.Level, o.Cluster.Compress = row.mode, level.Load, created.Load
+				}
+			}, func(t *testing.T, c *trio) {
+				if compresses(t, c.peers[0].Node, s, "v1/before") {
+					t.Error("an object is compressed")
+				}
+				level.Store(2)
+				created.Store(true)
+				if !compresses(t, c.peers[0].Node, s, "v1/after") {
+					t.Error("no object is compressed after the upgrade")
+				}
+			})
+		})
+	}
+}
