@@ -59,10 +59,18 @@ func TestAnEarlierEdgeReadsAnUpgradedCluster(t *testing.T) {
 	overwrite(t, settings, nil)
 	c := Start(t, Config{Edges: 1, S3: s3server.Start(t), Args: append(flags, "--config", settings), Binary: harness.Earlier(t)})
 	edge := c.Edges()[0]
+	edge.Kill()
+	edge.WithBinary(harness.Earlier(t))
+	edge.Restart()
 	// compresses writes a stream, waits until it is in the store, and reads it through the edge.
 	compresses := func(name string) (compressed bool) {
 		content := bytes.Repeat([]byte(name+" "), 20_000)
-		if reply, err := wire.NewPatient(c.Node(1).URL()).Create(t.Context(), name, content); err != nil || !reply.OK() {
+		node := wire.NewPatient(c.Node(1).URL())
+		reply, err := node.Create(t.Context(), name, nil)
+		if err == nil && reply.OK() { // a condition waits for feature version 2
+			reply, err = node.Append(t.Context(), name, content, wire.Field{Name: "If-Match", Value: "*"})
+		}
+		if err != nil || !reply.OK() {
 			t.Fatal(reply, err)
 		}
 		harness.Await(t, func(context.Context) error {
@@ -75,13 +83,13 @@ func TestAnEarlierEdgeReadsAnUpgradedCluster(t *testing.T) {
 			}
 			return fmt.Errorf("%s is in no object: %w", name, errNotYet)
 		})
-		before := edge.Metric("ursula_cold_reads_total")
+		before := edge.Metric("ursula_cold_cache_misses_total")
 		harness.Await(t, func(ctx context.Context) error {
 			reply, err := wire.NewPatient(edge.URL()).ReadAll(ctx, name)
 			if err != nil || !bytes.Equal(reply.Body, content) {
 				t.Fatalf("%s has %d bytes of %d: %v, %v", name, len(reply.Body), len(content), reply.Status, err)
 			}
-			if edge.Metric("ursula_cold_reads_total") == before {
+			if edge.Metric("ursula_cold_cache_misses_total") == before {
 				return fmt.Errorf("the edge has read no cold object: %w", errNotYet)
 			}
 			return nil
