@@ -103,6 +103,10 @@ func (c *Compactor) Run(ctx context.Context, files Files) {
 		if err := c.compact(ctx, files); err != nil && ctx.Err() == nil {
 			c.log.Warn("cannot shorten the journal", "error", err)
 			retry = time.After(retryAfter)
+			select { // the failure itself may have kicked the compactor
+			case <-ctx.Done():
+			case <-time.After(shortestRest):
+			}
 		} else if files.Short() {
 			retry = time.After(retryAfter)
 		}

@@ -151,3 +151,30 @@ func TestAFullDiskMakesEveryGroupShrink(t *testing.T) {
 		}
 	})
 }
+
+// kicking is a group on a full disk: each attempt fails to begin a segment, which kicks the compactor.
+type kicking struct {
+	groupModel
+	compactor *Compactor
+	attempts  int
+}
+
+func (g *kicking) Compact(context.Context) error {
+	if g.attempts++; g.attempts < 1000 {
+		g.compactor.Kick()
+	}
+	return errors.New("no space")
+}
+
+func TestAFailingCompactorDoesNotSpin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &kicking{groupModel: groupModel{live: map[uint64]int64{1: 2}}}
+		g.compactor = newCompactor(g)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		g.compactor.Run(ctx, newJournal(5))
+		if g.attempts < 2 || g.attempts > 12 {
+			t.Errorf("%d attempts in a second", g.attempts)
+		}
+	})
+}
