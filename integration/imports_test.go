@@ -125,6 +125,7 @@ func owners() map[string][]string {
 		"github.com/hashicorp/raft":     {"ursula/core/replication/raftgroup/...", "ursula/core/storage/raftlog/...", "ursula/core/node/migrate", "ursula/infra/rpc/rafttransport/..."},
 		"github.com/hashicorp/go-hclog": {"ursula/core/replication/raftgroup"},
 		"github.com/hashicorp/yamux":    {"ursula/infra/rpc/transport"},
+		"github.com/cockroachdb/...":    {"ursula/core/storage/index"},
 		"github.com/aws/...":            {"ursula/infra/aws/s3/...", "ursula/infra/aws/secrets/...", "ursula/edge/lambda", "ursula/cmd/ursula-lambda"},
 		"github.com/MicahParks/...":     {"ursula/infra/credentials/jwt"},
 		"github.com/pelletier/...":      {"ursula/core/httpapi/access/..."},

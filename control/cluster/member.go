@@ -211,6 +211,7 @@ func (m *Member) Connect() *node.Cluster {
 	return &node.Cluster{
 		Transport:    func(group uint32) raftgroup.Transport { return m.Raft.Group(group) },
 		Calls:        m.Links,
+		Streams:      m.Links,
 		Peers:        m.Links.PeerIDs,
 		Replicas:     m.Members.Replicas,
 		Founders:     m.Members.firstVoters(),

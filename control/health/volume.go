@@ -15,6 +15,14 @@ const (
 	minSegment   = 1 << 20
 )
 
+const (
+	// volumePerStream is the space for each stream of the default limit. An entry takes about 100 bytes in the index, and twice that while
+	// its table is merged. The rest is for producers, attributes, the journal and cold objects.
+	volumePerStream = 2 << 10
+	// minStreams is the default limit on small volumes, and for engines that keep all streams in memory.
+	minStreams = 1_000_000
+)
+
 // Disk is a file system of a known size.
 type Disk interface {
 	MkdirAll(dir string) error
@@ -28,6 +36,10 @@ func Volume(d Disk, dir string) (v placement.Volume) {
 	v.Size, _ = d.Volume(dir)
 	return v
 }
+
+// DefaultMaxStreams returns how many streams a node takes by default, given the size of its volume. That is 0 for an engine
+// without an index.
+func DefaultMaxStreams(volume int64) int { return int(max(minStreams, volume/volumePerStream)) }
 
 // Sizes are the settings that depend on the size of the data directory's volume.
 type Sizes struct {

@@ -24,3 +24,11 @@ func TestFitVolume(t *testing.T) {
 		t.Error("a volume of 31 MiB is accepted")
 	}
 }
+
+func TestTheDefaultLimitOfStreamsFollowsTheVolume(t *testing.T) {
+	for volume, want := range map[int64]int{0: 1_000_000, 1 << 30: 1_000_000, 100 << 30: 52_428_800} {
+		if got := DefaultMaxStreams(volume); got != want {
+			t.Errorf("%d bytes: %d streams, want %d", volume, got, want)
+		}
+	}
+}

@@ -88,7 +88,7 @@ func (m *Manager) Open() (node.Objects, error) {
 		objects = shared
 	}
 	if m.claim != nil {
-		return withManifest{m.top(objects, local), m.records}, nil
+		return withManifest{m.top(objects, local), m.records, m.claim.of}, nil
 	}
 	return m.top(objects, local), nil
 }

@@ -167,4 +167,8 @@ func (t top) Peek(ctx context.Context, key string, length int, use func(head []b
 type withManifest struct {
 	top
 	objstore.Versioned
+	unverified objstore.Store
 }
+
+// Unverified implements node.Unverified.
+func (w withManifest) Unverified() objstore.Store { return w.unverified }

@@ -62,6 +62,7 @@ func TestRotatingBackupsReleaseDeletedStreams(t *testing.T) {
 			w := newWorld(t)
 			defer func() { w.stop() }()
 			defer w.beat(t)()
+			w.rewrite = 30 * time.Minute // the digest in an entry has the stream's last bytes
 			for i := range 8 {
 				w.create(stream.Name(fmt.Sprint("v1/gone", i)), marker)
 			}
@@ -77,7 +78,7 @@ func TestRotatingBackupsReleaseDeletedStreams(t *testing.T) {
 			}
 			for i := 1; i <= 3; i++ {
 				w.create(stream.Name(fmt.Sprint("v1/kept", i)), "kept")
-				w.succeed() // new leaders write new tables
+				w.succeed()
 				w.restart(t)
 				pass(time.Hour)
 				if kept := len(w.holding(t, marker)) > 0; kept != (i == 1) {

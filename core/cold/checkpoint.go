@@ -3,6 +3,7 @@ package cold
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -12,17 +13,12 @@ import (
 	"ursula/core/stream"
 )
 
-// maxDeltas is how many tables of changes a root has beside the full one. A reader looks into
-// each of them.
-const maxDeltas = 8
-
-// tableName is the name of a manifest's table among the ranges of a cold object. Streams have
-// a slash in theirs.
-const tableName = "table"
-
-// publish writes checkpoints of the groups that are due.
+// publish writes checkpoints of the groups that are due. A failed put pauses all of them, so the next round begins with that group, or
+// after it if it was the first. Otherwise a store that fails often would starve the later groups.
 func (f *Flusher) publish(ctx context.Context) {
-	for _, r := range f.replicas {
+	first := f.publishNext
+	for i := range f.replicas {
+		r := f.replicas[(first+i)%len(f.replicas)]
 		now, term := time.Now(), r.Term()
 		if term == 0 {
 			r.published = nil
@@ -34,7 +30,9 @@ func (f *Flusher) publish(ctx context.Context) {
 		if !f.lead(ctx, r, term) || !f.backUp(ctx, r) || now.Before(r.published.due) && !r.Urgent() {
 			continue
 		}
-		f.checkpoint(ctx, r)
+		if !f.checkpoint(ctx, r) && f.puts.Closed(time.Now()) {
+			f.publishNext = (first + max(i, 1)) % len(f.replicas)
+		}
 		f.relieve(ctx) // what piled up meanwhile
 	}
 }
@@ -51,34 +49,42 @@ func (f *Flusher) checkpoint(ctx context.Context, r *replica) bool {
 	p := r.published
 	p.due = time.Now().Add(f.manifest.Interval)
 	applied := r.Applied()
-	cut := r.Cut(p.full || r.renew || len(p.root.Tables) > maxDeltas)
+	if age := time.Since(time.UnixMilli(p.root.Full)); len(p.root.Tables) > 1 && age.Abs() > f.manifest.Rewrite {
+		r.renew = true
+	}
+	base, kept := p.base, keptTables(p.root.Tables)
+	if r.renew || kept == 0 && len(p.root.Tables) > 0 || !base.Committed && !f.hasTables(ctx, &p.root) {
+		base = stream.Base{}
+	}
+	cut := r.Cut(base)
 	if !f.mayPublish(ctx, r, cut) {
-		p.full, p.due = true, time.Now().Add(heirPause)
+		p.due = time.Now().Add(heirPause)
 		return false
 	}
-	unchanged := p.root.Applied != 0 && p.root.Applied == r.Applied() || cut.Empty() && cut.MetadataVersion() == p.metadata
+	unchanged := p.root.Applied != 0 && p.root.Applied == cut.Next().Index || cut.Empty() && cut.MetadataVersion() == p.metadata
 	if unchanged && !r.renew && !r.isFinal() {
-		p.full, p.current = false, true
+		p.base, p.current = cut.Next(), true
 		p.releaseGarbage(cut, time.Now().Add(f.manifest.Grace)) // of streams that are in other groups now
 		r.Published(p.term, p.root.Applied)
 		return true
 	}
 	ctx, end := f.trace(ctx, r.ID())
 	defer end()
-	p.full = true // unless all goes well, the changes of this cut are lost
-	table, err := f.storeCut(ctx, r, cut)
+	tables, merged, full := p.root.Tables[:kept:kept], p.root.Tables[kept:], p.root.Full
+	if cut.Full {
+		tables, merged, full = nil, nil, time.Now().UnixMilli()
+	}
+	table, err := f.storeCut(ctx, r, cut, merged)
 	if err != nil {
+		r.renew = r.renew || lost(err) || errors.Is(err, manifest.ErrDamaged) // an earlier table cannot be read
 		return false
 	}
 	next := manifest.Root{
 		Group: r.ID(), Applied: applied, Cut: cut.Time(), State: cut.State(), Streams: cut.Streams(),
-		Metadata: p.root.Metadata, Tables: p.root.Tables, Share: cut.Claim(),
-	}
-	if cut.Full {
-		next.Tables = nil
+		Metadata: p.root.Metadata, Tables: tables, Full: full, Share: cut.Claim(),
 	}
 	if len(table.Blocks) > 0 {
-		next.Tables = append(next.Tables[:len(next.Tables):len(next.Tables)], table)
+		next.Tables = append(next.Tables, table)
 	}
 	if cut.MetadataVersion() != p.metadata {
 		if next.Metadata, err = f.storeMetadata(ctx, r, cut); err != nil {
@@ -95,35 +101,6 @@ func (f *Flusher) checkpoint(ctx context.Context, r *replica) bool {
 	r.renew = false
 	f.count.checkpoints.Add(1)
 	return true
-}
-
-// storeCut writes the bytes of a cut that are only in memory, and the table of its entries
-// behind them.
-func (f *Flusher) storeCut(ctx context.Context, r *replica, cut *stream.Cut) (manifest.Table, error) {
-	l := layout{flusher: f, replica: r}
-	var w manifest.TableWriter
-	var entry []byte
-	var err error
-	cut.Each(func(s stream.Changed) bool {
-		if s.Gone {
-			w.Add(string(s.Name), nil)
-			return true
-		}
-		var places []stream.Place
-		if places, err = l.add(ctx, &s); err == nil {
-			entry = s.Entry(entry[:0], places)
-			w.Add(string(s.Name), entry)
-		}
-		return err == nil
-	})
-	if err != nil {
-		return manifest.Table{}, err
-	}
-	blocks, size, table := w.Finish()
-	if size > 0 {
-		table.Place(l.append(Chunk{Name: tableName, To: size, Parts: blocks}))
-	}
-	return table, l.store(ctx)
 }
 
 // layout puts ranges into cold objects, one after the other.

@@ -39,8 +39,9 @@ type world struct {
 	group    *machineGroup
 	stop     func()
 	outdated error
-	pause    atomic.Int64 // before each Get and Put of the flusher
-	requests int          // for backups
+	rewrite  time.Duration // from the next restart on
+	pause    atomic.Int64  // before each Get and Put of the flusher
+	requests int           // for backups
 
 	splitting sync.Mutex      // protects splitOff from the heartbeat
 	splitOff  []*machineGroup // that came of splits
@@ -98,7 +99,7 @@ func (w *world) restart(t tester) {
 	}
 	w.flusher = cold.NewFlusher(cold.Options{
 		Store: slow{w.store, &w.pause}, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000, Compress: always,
-		Manifest: &cold.Manifest{Interval: testInterval, Grace: testGrace, Outdated: func(err error) { w.outdated = err }},
+		Manifest: &cold.Manifest{Interval: testInterval, Grace: testGrace, Rewrite: w.rewrite, Outdated: func(err error) { w.outdated = err }},
 	})
 	w.flusher.Claimed(w.store, testStore)
 	for _, g := range w.groups() {
@@ -156,7 +157,7 @@ func (w *world) rebuild(t tester, root *manifest.Root) *stream.Machine {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := stream.NewRebuild(root.State, metadata)
+	r, err := stream.NewRebuild(nil, root.State, metadata)
 	if err != nil {
 		t.Fatal(err)
 	}

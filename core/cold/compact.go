@@ -146,6 +146,9 @@ func (f *Flusher) copyRanges(ctx context.Context, r *replica, l look) {
 	f.beside(func() (err error) {
 		defer l.pin.Release()
 		plan := compaction.Plan(l.state, l.at.UnixMilli(), marks)
+		if err := l.state.Err(); err != nil {
+			return err
+		}
 		from := copier{source: source{f.store, r.ID()}, sizes: sizesIn(l.state, plan)}
 		sources = slices.Collect(maps.Keys(from.sizes))
 		l.state, marks.Size = nil, nil // reading takes long

@@ -16,7 +16,9 @@ import (
 // are.
 func (w *world) places(name stream.Name) (ranges, objects int) {
 	state := w.group.Freeze()
-	state.EachFlushed(func(s *stream.Flushed) bool {
+	all := map[uint64]bool{}
+	state.EachObject(func(object uint64, _ stream.Live) { all[object] = true })
+	state.EachFlushedTo(all, func(s *stream.Flushed) bool {
 		if s.Name == name {
 			ranges = len(s.Places)
 		}

@@ -253,7 +253,7 @@ func (f *Flusher) examine(ctx context.Context, r *replica, l look) {
 				stale = append(stale, object)
 			}
 		}
-		return nil
+		return l.state.Err()
 	}, func(err error) {
 		if err != nil {
 			f.pauseCompaction(ctx, r, err)
@@ -262,6 +262,7 @@ func (f *Flusher) examine(ctx context.Context, r *replica, l look) {
 		r.examined.left = r.examined.left[len(objects):]
 		for _, object := range unreadable {
 			r.examined.marks.Spared[object] = true
+			r.renew = r.renew || slices.Contains(tables, object)
 		}
 		for _, object := range stale {
 			r.examined.marks.Stale[object] = true

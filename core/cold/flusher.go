@@ -86,12 +86,13 @@ type Flusher struct {
 
 	// The rest belongs to Run's goroutine. Putting and deleting pause on their
 	// own: on a full disk deleting is what helps.
-	puts      backoff.Gate
-	deletes   backoff.Gate
-	helpless  backoff.Gate // pressed, and nothing to be done about it
-	replicas  []*replica   // by ID
-	evictNext int          // where the next round of evicting begins
-	scanAt    time.Time    // when to look for orphans again
+	puts        backoff.Gate
+	deletes     backoff.Gate
+	helpless    backoff.Gate // pressed, and nothing to be done about it
+	replicas    []*replica   // by ID
+	evictNext   int          // where the next round of evicting begins
+	publishNext int          // where the next round of checkpoints begins
+	scanAt      time.Time    // when to look for orphans again
 
 	task  *task // of a compaction; nil if there is none under way
 	parts backupParts

@@ -41,8 +41,8 @@ type Publishable interface {
 	Claimed(ctx context.Context, term uint64, replaced string)
 	// Confirm returns nil if this replica leads still.
 	Confirm(ctx context.Context) error
-	// Cut returns the state and what changed since the last cut.
-	Cut(full bool) *stream.Cut
+	// Cut returns the state and what changed since a checkpoint.
+	Cut(base stream.Base) *stream.Cut
 	// Published is told that the object store has the state of the last cut, and the term and the log index
 	// that the group's root has there.
 	Published(term, applied uint64)
@@ -61,7 +61,7 @@ type Publishable interface {
 
 // Flushable is the side of a Group that moves bytes out.
 type Flushable interface {
-	// Unflushed is how many stream bytes lie in no object yet.
+	// Unflushed is how many stream bytes lie in no object yet. It may be more, for the memory that their streams take.
 	Unflushed() int64
 
 	// Candidates returns ranges to flush next, together about max bytes and

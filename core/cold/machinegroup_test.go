@@ -94,7 +94,6 @@ func (g *machineGroup) succeed(leads bool) {
 	defer g.mu.Unlock()
 	g.newest++
 	g.serial, g.term, g.listed = 0, 0, manifest.GroupStatus{}
-	g.machine.ForgetCuts()
 	if leads {
 		g.term = g.newest
 	}
@@ -203,8 +202,8 @@ func (g *machineGroup) Freeze() (s *stream.Snapshot) {
 	return s
 }
 
-func (g *machineGroup) Cut(full bool) (c *stream.Cut) {
-	g.view(func(m *stream.Machine) { c = m.Cut(full) })
+func (g *machineGroup) Cut(base stream.Base) (c *stream.Cut) {
+	g.view(func(m *stream.Machine) { c = m.Cut(base) })
 	return c
 }
 

@@ -17,6 +17,7 @@ import (
 const (
 	DefaultInterval = 5 * time.Minute
 	DefaultGrace    = time.Hour
+	DefaultRewrite  = 24 * time.Hour
 )
 
 // Manifest says how a Flusher describes its groups in the object store, so that they can be read
@@ -24,6 +25,9 @@ const (
 type Manifest struct {
 	Interval time.Duration // between checkpoints of a group that changes; 0: DefaultInterval
 	Grace    time.Duration // for readers that know the manifest before the present one; 0: DefaultGrace
+	// Rewrite is the age at which a full table that has changes after it is replaced; 0: DefaultRewrite. The entry of a deleted
+	// stream stays until then, and its digest has up to 63 of the stream's bytes.
+	Rewrite time.Duration
 
 	// Outdated is told that the object store has a history that this node lacks although it leads:
 	// its disk was rolled back, or the store was restored. The node must stop.
@@ -38,6 +42,7 @@ func (m *Manifest) orDefault() *Manifest {
 	settled := *m
 	settled.Interval = cmp.Or(m.Interval, DefaultInterval)
 	settled.Grace = cmp.Or(m.Grace, DefaultGrace)
+	settled.Rewrite = cmp.Or(m.Rewrite, DefaultRewrite)
 	return &settled
 }
 
@@ -59,9 +64,9 @@ type published struct {
 	writer   *manifest.Writer
 	term     uint64
 	root     manifest.Root
-	metadata uint64 // version of the metadata entries that the root has
-	full     bool   // the next table has all streams
-	current  bool   // the root is of this leadership's state, so it needs no orphans
+	metadata uint64      // version of the metadata entries that the root has
+	base     stream.Base // of the next cut
+	current  bool        // the root is of this leadership's state, so it needs no orphans
 	due      time.Time
 
 	unproposed []string             // objects for this root or the next that the state never heard of
@@ -83,7 +88,7 @@ func (f *Flusher) claimRoot(ctx context.Context, r *replica, term uint64) error 
 	}
 	c := f.claim.Load()
 	p := &published{
-		writer: manifest.NewWriter(c.roots, c.store, r.ID()).WithLineage(r.Lineage), term: term, full: true,
+		writer: manifest.NewWriter(c.roots, c.store, r.ID()).WithLineage(r.Lineage), term: term,
 		unneeded: make(map[string]time.Time), backups: make(map[manifest.BackupID]*backupPin),
 	}
 	var err error
@@ -91,6 +96,7 @@ func (f *Flusher) claimRoot(ctx context.Context, r *replica, term uint64) error 
 		f.publishFailed(ctx, r, term, err)
 		return err
 	}
+	p.base.Index = p.root.Applied // 0 without a checkpoint of this history
 	r.published, r.scanned, r.scans = p, false, 0
 	r.Claimed(ctx, term, p.writer.Replaced())
 	return nil
@@ -136,7 +142,7 @@ func (f *Flusher) publishFailed(ctx context.Context, r *replica, term uint64, er
 // nor the state at the cut needs.
 func (p *published) succeed(root manifest.Root, cut *stream.Cut, from time.Time) {
 	old := p.root.Keys()
-	p.root, p.metadata, p.full, p.current = root, cut.MetadataVersion(), false, true
+	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
 	named := root.Keys()
 	for _, object := range cut.Garbage() {
 		old = append(old, coldobject.Of(root.Group, object).Key())

@@ -293,7 +293,7 @@ func withDeletedBytes(ctx context.Context, from source, keys []string, state *st
 			found = append(found, key)
 		}
 	}
-	return found, nil
+	return found, state.Err()
 }
 
 // scrubLease is how long after the last call of Scrub or Scrubbed a node that becomes a group's leader still starts a scrub.

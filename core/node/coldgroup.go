@@ -31,6 +31,7 @@ type coldGroup struct {
 	ended    heartbeat.Endings
 	urgent   atomic.Bool   // a checkpoint is needed soon
 	lastTerm atomic.Uint64 // the last term in which this process was elected; 0 if none
+	saved    atomic.Uint64 // the log index of the indexer's last snapshot
 	named    atomic.Uint64 // the greatest object number that the cluster was told of
 
 	mu       sync.Mutex
@@ -99,9 +100,17 @@ func (c *coldGroup) Term() uint64 {
 // last, even if that has just ended.
 func (c *coldGroup) NextObject() uint64 { return c.objects.next() }
 
+// fewPinned is the number of streams with unflushed bytes up to which their entries do not count.
+const fewPinned = 128
+
 // Unflushed implements cold.Flushable.
 func (c *coldGroup) Unflushed() (bytes int64) {
-	c.g.View(func(m *stream.Machine) { bytes = m.Unflushed() })
+	c.g.View(func(m *stream.Machine) {
+		_, pinned := m.Cached()
+		if bytes = m.Unflushed(); bytes > 0 && pinned > fewPinned && c.g.Log != nil {
+			bytes = max(bytes, int64(pinned)*entryBytes)
+		}
+	})
 	return bytes
 }
 
@@ -158,7 +167,7 @@ func (c *coldGroup) Sweep(ctx context.Context, objects []uint64) error {
 func (c *coldGroup) Abandoned(object uint64) bool {
 	term := c.g.Engine.Term()
 	known := true
-	c.g.View(func(m *stream.Machine) { known = m.KnowsObject(object) })
+	c.g.View(func(m *stream.Machine) { known = m.KnowsObject(object) || m.Err() != nil })
 	return !known && object>>stream.ObjectTermShift < term
 }
 
@@ -184,10 +193,10 @@ func (c *coldGroup) Confirm(ctx context.Context) error {
 }
 
 // Cut implements cold.Publishable.
-func (c *coldGroup) Cut(full bool) *stream.Cut {
+func (c *coldGroup) Cut(base stream.Base) *stream.Cut {
 	c.urgent.Store(false)
 	c.ended.BeginCut()
-	cut := c.g.Engine.Replica().Cut(full)
+	cut := c.g.Engine.Replica().Cut(base)
 	c.ended.EndCut(cut)
 	return cut
 }
@@ -196,6 +205,7 @@ func (c *coldGroup) Cut(full bool) *stream.Cut {
 func (c *coldGroup) Published(term, applied uint64) {
 	c.ended.Published(term, applied)
 	c.g.Engine.Replica().Backlog().Checkpointed(applied)
+	c.store.checkpointed()
 }
 
 // Urgent implements cold.Publishable.
@@ -363,7 +373,7 @@ func (c Catalog) Forgotten(key string) (forgotten bool) {
 		return false
 	}
 	g.View(func(m *stream.Machine) {
-		forgotten = !m.KnowsObject(id.Object) && id.Object <= m.LastObject()
+		forgotten = !m.KnowsObject(id.Object) && id.Object <= m.LastObject() && m.Err() == nil
 	})
 	return forgotten
 }

@@ -120,10 +120,7 @@ func (e *expiry) poll(ctx context.Context) int64 {
 }
 
 func (e *expiry) expire(ctx context.Context, g *replica.Group, now int64) (found int, next int64) {
-	var due []stream.Name
-	g.Maintain(func(m *stream.Machine) {
-		due, next = m.Due(now, e.proposer.grace.Load(), expireAtOnce)
-	})
+	due, next := g.Engine.Replica().Due(now, e.proposer.grace.Load(), expireAtOnce)
 	var all errgroup.Group
 	for _, name := range due {
 		all.Go(func() error { return e.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpExpire, Name: name}) })

@@ -34,12 +34,14 @@ type Host struct {
 	journal   *journals
 	store     *objectStore
 	proposer  *proposer
+	indexer   *indexer
 	splitter  *routing.Splitter
 	notifier  *notifier
 	readIndex *forward.ReadIndex // nil on a standalone node
 	workers   *sync.WaitGroup
 
-	changing keyed.Mutex[uint32] // held while a group's replica opens or is dropped
+	changing  keyed.Mutex[uint32] // held while a group's replica opens or is dropped
+	undeleted sync.Map            // dropped replicas whose snapshot may remain, so that its tables do, too
 }
 
 // opening is a replica that is not in the set yet.
@@ -72,6 +74,11 @@ func (h *Host) start(ctx context.Context) error {
 	}
 	if err := h.checkLogs(ctx, all); err != nil {
 		return err
+	}
+	if h.o.Engine.Durable() && !slices.ContainsFunc(all, func(r *opening) bool { return raftgroup.NamesTables(r.raft.Snapshots) }) {
+		if err := h.indexer.tables.Clean(); err != nil { // of earlier starts, which read the same portable snapshots
+			return fmt.Errorf("stream index: %w", err)
+		}
 	}
 	var done atomic.Int32
 	for _, r := range all {
@@ -197,6 +204,7 @@ func (h *Host) prepare(id uint32) (_ *opening, err error) {
 	r.raft = raftgroup.Options{
 		Logs: g.Log, Stable: g.Log, Pace: g.Log.AwaitSync, Reserve: func(int) error { return h.journal.reserve(g) },
 		Snapshots: raftgroup.NewSnapshots(g.Snapshots), FirstCommand: r.cold.recordSpan,
+		Cache: h.indexer.cache, Repair: h.repairSources(id),
 	}
 	return r, nil
 }
@@ -340,6 +348,7 @@ func (h *Host) Drop(ctx context.Context, id uint32) error {
 	}
 	h.journal.compact()
 	if err != nil {
+		h.undeleted.Store(g, nil)
 		h.o.Logger.Warn("not all files of a dropped replica are deleted; the next start opens what is left, and drops it again", "group", id, "error", err)
 	}
 	return nil

@@ -46,6 +46,7 @@ type Node struct {
 	plans     *forward.Plans // nil on a standalone node
 	journal   *journals
 	store     *objectStore
+	indexer   *indexer
 	memory    *memory
 	proposer  *proposer
 	reader    *reader
@@ -169,6 +170,14 @@ func (n *Node) wire(id datadir.Identity) error {
 	}); err != nil {
 		return err
 	}
+	n.indexer = &indexer{groups: n.groups, proposer: n.proposer, store: n.store, log: o.Logger}
+	n.store.checkpointed = func() {}
+	if n.Durable() {
+		n.indexer.open(o)
+		if o.Cluster == nil {
+			n.store.checkpointed = n.indexer.cache.Wake // see behindStore
+		}
+	}
 	n.wireStreams()
 	n.wireBuckets(id.NodeID)
 	n.wireHost(id, slots)
@@ -178,7 +187,9 @@ func (n *Node) wire(id datadir.Identity) error {
 // wireStreams builds the parts that read, write, fork and expire streams.
 func (n *Node) wireStreams() {
 	o := &n.options
-	n.memory = &memory{budget: n.store.budget}
+	n.memory = &memory{
+		budget: n.store.budget, cache: n.indexer.cache, maxEntries: max(minEntryLimit, o.Watermarks.Reject/entryBytes+2*int64(o.CacheStreams)),
+	}
 	n.reader = &reader{groups: n.groups, proposer: n.proposer, objects: n.store.reader, pieceBytes: o.PieceBytes}
 	n.forks = fork.NewDriver(fork.Options{
 		Groups: n.groups, Proposer: n.proposer, Streams: n.reader, Memory: n.memory, Logger: o.Logger,
@@ -224,7 +235,7 @@ func (n *Node) wireHost(id datadir.Identity, slots *routing.Table) {
 	events := &notifier{o: o, groups: n.groups, flusher: n.store.flusher, forks: n.forks, expiry: n.expiry, rerouted: dirty.NewSet[uint32]()}
 	n.host = &Host{
 		o: o, directory: n.directory, id: id, groups: n.groups, slots: slots, journal: n.journal, store: n.store,
-		proposer: n.proposer, notifier: events, workers: &n.workers,
+		proposer: n.proposer, indexer: n.indexer, notifier: events, workers: &n.workers,
 	}
 	n.splitter = routing.NewSplitter(routing.SplitterOptions{
 		Table: slots, Record: n.ClusterMetadata(routing.RecordKey), Host: splitHost{n.host},
@@ -244,8 +255,13 @@ func (n *Node) startWorkers() {
 	if guard := n.store.guard; guard != nil {
 		workers = append(workers, func(ctx context.Context) { guard.Run(ctx, n.store.Heartbeat.Run) })
 	}
-	if n.options.Cluster != nil {
-		workers = append(workers, n.splitter.Follow)
+	if c := n.options.Cluster; c != nil {
+		if workers = append(workers, n.splitter.Follow); c.Streams != nil {
+			workers = append(workers, n.host.serveStates)
+		}
+	}
+	if n.Durable() {
+		workers = append(workers, n.indexer.run)
 	}
 	for _, c := range n.journal.compactors {
 		workers = append(workers, func(ctx context.Context) { c.Run(ctx, n.journal.logs) })
@@ -291,7 +307,11 @@ func (n *Node) Shutdown(ctx context.Context) (err error) {
 		if n.store.checkpoints() {
 			splitHost{n.host}.electChildren(ctx)
 		}
-		err = n.close(func() { n.store.finish(ctx) })
+		err = n.close(func() {
+			if n.store.finish(ctx); n.Durable() && n.options.Cluster == nil {
+				_ = n.indexer.save(ctx) // the log has everything
+			}
+		})
 	})
 	return err
 }
@@ -299,12 +319,15 @@ func (n *Node) Shutdown(ctx context.Context) (err error) {
 func (n *Node) stopWorkers() {
 	if n.stop != nil {
 		n.stop()
+		for _, engine := range n.host.Replicas() {
+			engine.StopRepairs()
+		}
 		n.workers.Wait()
 	}
 }
 
 // close closes whatever was opened, and calls checkpoint when the states no longer change. On a member they change until
-// its groups are closed. A standalone node calls it before that, while it still knows which streams have changed.
+// its groups are closed. A standalone node calls it before that, while it can still take snapshots.
 func (n *Node) close(checkpoint func()) (err error) {
 	n.stopWorkers()
 	if n.options.Cluster == nil {
@@ -318,6 +341,9 @@ func (n *Node) close(checkpoint func()) (err error) {
 	}
 	if n.journal != nil && n.journal.logs != nil {
 		err = errors.Join(err, n.journal.logs.Close())
+	}
+	if n.indexer != nil && n.indexer.tables != nil {
+		n.indexer.tables.Close()
 	}
 	if n.store != nil && n.store.objects != nil {
 		n.store.objects.Close()

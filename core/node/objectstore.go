@@ -47,6 +47,8 @@ type objectStore struct {
 	reader  *cold.Reader
 	flusher *cold.Flusher
 
+	checkpointed func() // is told of each checkpoint; it does not block
+
 	replicas [stream.MaxGroups]atomic.Pointer[coldGroup] // by group
 }
 

@@ -98,6 +98,7 @@ func (o *observer) committed() {
 // Restored implements group.Observer.
 func (o *observer) Restored(memory int64) {
 	o.cold.charge(memory)
+	o.cold.ended.Reset() // a leader that has repaired its index may have missed deletions
 	o.flusher.Kick()
 	o.flushed()
 	o.rerouted.Mark(o.g.ID)

@@ -115,6 +115,7 @@ type Options struct {
 
 	MaxProducers int // that one stream remembers; 0: stream.DefaultMaxProducers
 	MaxStreams   int // in all replicas here together; 0: any number
+	CacheStreams int // idle streams in memory, with RaftWAL; 0: setup.DefaultCacheStreams
 
 	// ExpiryGrace is for how long the bytes of a stream are kept at most after it has
 	// expired. They come back when the clock is corrected.
@@ -161,6 +162,8 @@ type Cluster struct {
 	Transport func(group uint32) raftgroup.Transport
 	// Calls carries what is forwarded.
 	Calls rpc.Caller
+	// Streams carries the states that repair a damaged index. Optional.
+	Streams Streams
 	// Peers names the other members of the moment.
 	Peers func() []string
 	// Replicas names the members that are to have a replica of a group, as far as this node
@@ -220,6 +223,7 @@ func (o Options) withDefaults() Options {
 	o.JournalBytes = cmp.Or(o.JournalBytes, 16*o.SegmentBytes*int64(o.Shards))
 	o.Room = o.Room.OrDefault(o.SegmentBytes, o.Watermarks.Flush)
 	o.HeartbeatEvery = cmp.Or(o.HeartbeatEvery, manifest.HeartbeatEvery)
+	o.CacheStreams = cmp.Or(o.CacheStreams, setup.DefaultCacheStreams)
 	o.PieceBytes = cmp.Or(o.PieceBytes, store.PieceBytes)
 	if o.Publish == nil {
 		o.Publish = func([]stream.Event) {}

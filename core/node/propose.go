@@ -10,6 +10,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/node/buckets"
 	"ursula/core/node/replica"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 
@@ -17,6 +18,9 @@ import (
 type memory struct {
 	budget   *cold.Budget
 	arriving atomic.Int64
+
+	cache      *group.Cache // nil without an index
+	maxEntries int64        // in the cache, which grows while streams cannot be flushed or spilled
 }
 
 // Reserve counts data as arriving until Release. It refuses data that would exceed the reject watermark.
@@ -26,6 +30,11 @@ func (m *memory) Reserve(bytes int64) error {
 		return nil
 	}
 	err := m.budget.Admit(arriving)
+	if m.cache != nil && err == nil {
+		if entries, _ := m.cache.Entries(); entries > m.maxEntries {
+			err = fmt.Errorf("%w: the entries of %d streams are in memory", cold.ErrOverBudget, entries)
+		}
+	}
 	if err != nil {
 		m.Release(bytes)
 	}
@@ -98,6 +107,9 @@ func (p *proposer) proposeTo(ctx context.Context, g *replica.Group, e engine, c 
 	}
 	asked := c.Expiry
 	if g.Engine != nil { // otherwise the leader does this
+		if g.Leads() {
+			_ = g.Fetch(c.Name) // so that the group does not wait for the disk. After an error it repairs its index first
+		}
 		if refused, err := p.policy.Admit(ctx, g, c); refused != nil || err != nil {
 			return stream.Result{Err: refused}, err
 		}
@@ -118,7 +130,8 @@ func (p *proposer) proposeTo(ctx context.Context, g *replica.Group, e engine, c 
 // mustWait reports whether a command needs proposeTo, because a step before the proposal may block. Otherwise it has applied
 // the bucket's settings.
 func (p *proposer) mustWait(g *replica.Group, c *stream.Command) bool {
-	return !p.store.Gate.IsOpen() || p.upgrades(g, c) || p.policy.Lacks(c) || p.policy.Apply(g, c) != nil
+	return !p.store.Gate.IsOpen() || p.upgrades(g, c) || !g.Engine.Replica().Cached(c.Name) ||
+		p.policy.Lacks(c) || p.policy.Apply(g, c) != nil
 }
 
 // conclude follows the outcome of a proposal.

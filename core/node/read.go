@@ -39,11 +39,14 @@ func (r *reader) head(ctx context.Context, g *replica.Group, name stream.Name) (
 		return info, replica.Unavailable(err)
 	}
 	err = r.lasting(ctx, g, name, func() error {
+		if err := g.Fetch(name); err != nil {
+			return err
+		}
 		now := g.Now()
 		g.View(func(m *stream.Machine) { info, err = m.Stat(name, now) })
 		return err
 	})
-	return info, err
+	return info, replica.Unavailable(err)
 }
 
 // lasting repeats look until the stream's expiry is settled. An expiry goes through the log before a client learns of it,
@@ -189,6 +192,9 @@ func (r *reader) beginElsewhere(ctx context.Context, g *replica.Group, name stre
 
 // plan finds the first bytes of a page, and reports whether the stream's TTL is due for renewal.
 func (r *reader) plan(g *replica.Group, name stream.Name, q store.ReadRequest) (plan stream.Plan, touch bool, err error) {
+	if err := g.Fetch(name); err != nil {
+		return plan, false, err
+	}
 	now := g.Now()
 	g.View(func(m *stream.Machine) {
 		var info stream.Info

@@ -27,12 +27,13 @@ const (
 	scrubTimeout = 15 * time.Second // for a group to commit an entry
 )
 
-// Scrubber removes deleted bytes from the node's journal and Raft snapshots: once a day, and on request. Its methods may be
+// Scrubber removes deleted bytes from the node's journal, Raft snapshots and stream index: once a day, and on request. Its methods may be
 // called concurrently.
 type Scrubber struct {
 	groups    *replica.Set
 	proposer  *proposer
 	flusher   *cold.Flusher
+	indexer   *indexer
 	logs      *raftlog.Set // nil without a journal
 	directory *datadir.Directory
 	now       func() time.Time
@@ -47,7 +48,7 @@ type Scrubber struct {
 // NewScrubber returns the scrubber of an open node, which must not be an edge. A node has at most one.
 func NewScrubber(n *Node) *Scrubber {
 	return &Scrubber{
-		groups: n.groups, proposer: n.proposer, flusher: n.store.flusher, logs: n.journal.logs, directory: n.directory,
+		groups: n.groups, proposer: n.proposer, flusher: n.store.flusher, indexer: n.indexer, logs: n.journal.logs, directory: n.directory,
 		now: n.options.Now, log: n.options.Logger, turn: make(chan struct{}, 1),
 	}
 }
@@ -59,7 +60,7 @@ func (s *Scrubber) Objects() func() []cold.ScrubReport {
 	return func() []cold.ScrubReport { return s.flusher.Scrubbed(ticket) }
 }
 
-// Journal returns nil once neither the journal nor a Raft snapshot has bytes that were deleted before the call. It needs a quorum
+// Journal returns nil once neither the journal nor a Raft snapshot nor the index has bytes that were deleted before the call. It needs a quorum
 // in each group that has a replica here. It must return before the node is closed.
 func (s *Scrubber) Journal(ctx context.Context) error {
 	select {
@@ -70,6 +71,10 @@ func (s *Scrubber) Journal(ctx context.Context) error {
 	}
 	began := s.now()
 	var errs []error
+	var tables []uint64
+	if s.logs != nil {
+		tables = s.indexer.tables.IDs()
+	}
 	for _, g := range s.groups.All() {
 		if err := s.discardLog(ctx, g); err != nil && s.groups.Get(g.ID) == g {
 			errs = append(errs, fmt.Errorf("group %d: %w", g.ID, err))
@@ -84,12 +89,15 @@ func (s *Scrubber) Journal(ctx context.Context) error {
 	if err := errors.Join(append(errs, s.logs.Rewrite())...); err != nil {
 		return err
 	}
+	if err := s.indexer.purge(ctx, tables); err != nil {
+		return err
+	}
 	return s.record(began)
 }
 
 var errSplitting = errors.New("a split is not finished, and the snapshot has the new group's first state")
 
-// discardLog replaces a replica's snapshot and log. It first commits an entry that does nothing: after it the replica has all
+// discardLog replaces a replica's tables, snapshot and log. It first commits an entry that does nothing: after it the replica has all
 // earlier deletions, and the one entry that a log must keep has no deleted bytes.
 func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group) error {
 	if g.Log == nil {
@@ -104,7 +112,8 @@ func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group) error {
 		return err
 	}
 	index, splitting := g.Raft.Applied(), g.Engine.Replica().Half() != nil
-	if err := g.Raft.DiscardLog(ctx, index); err != nil || !splitting {
+	rewritten := s.indexer.spill(g, true)
+	if err := errors.Join(rewritten, g.Raft.DiscardLog(ctx, index)); err != nil || !splitting {
 		return err
 	}
 	return errSplitting

@@ -22,7 +22,7 @@ func (s shared) wantCheckpointed(t *testing.T, tail uint64, stopped bool) {
 		if err != nil || root.Stopped != stopped {
 			t.Fatalf("group %d: %+v, %v", group, root, err)
 		}
-		rebuild, err := stream.NewRebuild(root.State, nil)
+		rebuild, err := stream.NewRebuild(nil, root.State, nil)
 		if err == nil {
 			err = manifest.Each(t.Context(), s, root, func(_ string, entry []byte) error { return rebuild.Add(entry) })
 		}

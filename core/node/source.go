@@ -73,7 +73,7 @@ func (s *source) deleted(ctx context.Context) (gone bool) {
 	}
 	g.View(func(m *stream.Machine) {
 		info, err := m.Stat(s.info.Name, g.Now())
-		gone = err != nil || info.ID != s.info.ID
+		gone = (err != nil || info.ID != s.info.ID) && m.Err() == nil
 	})
 	return gone
 }

@@ -20,7 +20,7 @@ func (h splitHost) SplitState(id uint32) (p routing.Parent, ok bool) {
 	g := h.groups.Get(id)
 	if g != nil {
 		g.View(func(m *stream.Machine) {
-			p = routing.Parent{Child: m.Half(), Children: replica.Children(m), Leads: g.Leads()}
+			p = routing.Parent{Child: m.Half(), Children: replica.Children(m), Leads: g.Leads() && m.Err() == nil}
 		})
 	}
 	return p, g != nil

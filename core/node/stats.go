@@ -4,6 +4,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/index"
 	"ursula/core/storage/journal"
 	"ursula/core/stream"
 )
@@ -18,6 +19,10 @@ type Stats struct {
 	Pending int64 // bytes that only rings hold
 	Objects int   // in the cold store
 	Cold    int64 // their bytes
+
+	Cached  int64 // entries of streams in memory
+	Index   index.Stats
+	Repairs int64 // of the index
 
 	ClockJumps uint64 // against the clock's own past and other nodes'
 
@@ -51,6 +56,8 @@ func (n *Node) Stats() Stats {
 	if n.journal.logs != nil {
 		s.JournalDisk, s.JournalLive = n.journal.logs.Held()
 		s.Journal = n.journal.logs.Stats()
+		s.Cached, _ = n.indexer.cache.Entries()
+		s.Index, s.Repairs = n.indexer.tables.Stats(), n.indexer.repairs.Load()
 	}
 	return s
 }

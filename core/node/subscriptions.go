@@ -118,7 +118,7 @@ func (s subscriptionStreams) Tails(ctx context.Context, names []stream.Name) ([]
 }
 
 // tails fills in the infos at the given indexes from a local replica. It returns the indexes that need a Head: those of
-// streams that are in another group or on another node, or must be expired first.
+// streams that are in another group or on another node, cannot be read, or must be expired first.
 func tails(ctx context.Context, g *replica.Group, at []int, names []stream.Name, infos []stream.Info) (ask []int, err error) {
 	if g.Remote != nil {
 		return at, nil
@@ -127,11 +127,17 @@ func tails(ctx context.Context, g *replica.Group, at []int, names []stream.Name,
 		return nil, replica.Unavailable(err)
 	}
 	for some := range slices.Chunk(at, replica.MaxListed) {
+		for _, i := range some {
+			if err := g.Fetch(names[i]); err != nil {
+				return nil, err
+			}
+		}
 		now := g.Now()
 		g.View(func(m *stream.Machine) {
 			for _, i := range some {
 				var err error
-				if infos[i], err = m.Stat(names[i], now); m.NeedsExpire(names[i], now) || errors.Is(err, stream.ErrMoved) {
+				infos[i], err = m.Stat(names[i], now)
+				if m.NeedsExpire(names[i], now) || errors.Is(err, stream.ErrMoved) || errors.Is(err, stream.ErrIndex) {
 					ask = append(ask, i)
 				}
 			}

@@ -108,23 +108,6 @@ func (s *state) isVisible() bool { return !s.deleted && s.lapsed == 0 }
 // stored is how many bytes the stream takes.
 func (s *state) stored() int64 { return int64(s.tail - max(s.base(), s.few().start.Position)) }
 
-// recount derives what follows from the streams.
-func (m *Machine) recount() {
-	m.now = m.time
-	m.accounts.Scan(func(_ string, a *account) bool {
-		a.streams, a.bytes = 0, 0
-		return true
-	})
-	m.streams.Scan(func(_ Name, s *state) bool {
-		a := m.unsettled(s.name)
-		a.bytes += s.stored()
-		if s.isVisible() && !s.name.isInternal() {
-			a.streams++
-		}
-		return true
-	})
-}
-
 // closeAccount forgets what a deleted bucket had, but not what forks still read.
 func (m *Machine) closeAccount(bucket string) {
 	a, ok := m.accounts.Get(bucket)

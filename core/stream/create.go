@@ -64,7 +64,7 @@ func (m *Machine) newState(c *Command) *state {
 		generation: m.generation,
 		name:       Name(strings.Clone(string(c.Name))),
 		id:         m.nextIncarnation(c),
-		media:      m.local.mediaOf(cmp.Or(c.ContentType, DefaultContentType)),
+		media:      m.local.media.of(cmp.Or(c.ContentType, DefaultContentType)),
 		closed:     c.Close,
 		created:    c.Now,
 		touched:    c.Now,

@@ -9,63 +9,50 @@ import (
 // Cut is a group's state at one moment, for the manifest in the object store
 // (docs/formats/manifest.md). It never changes and may be read while the machine goes on.
 type Cut struct {
-	// Full says that Each visits all streams, and not only those that changed since the
-	// last cut.
+	// Full says that Each visits all streams, and not only those that differ from the base.
 	Full bool
 
 	// Pending says that there are forks in it that clients cannot see yet.
 	Pending bool
 
-	snapshot *Snapshot
-	changed  []Name // sorted
+	snapshot  *Snapshot
+	base      Base
+	unflushed bool
 }
 
-// tracking lists the streams that changed since the last cut. Only a leader that takes cuts
-// needs it.
-type tracking struct {
-	cut     uint32 // number of the last cut
-	on      bool
-	changed []Name
+// Base is the checkpoint that a cut continues. With the zero value the cut is full.
+type Base struct {
+	// Index is a log index up to which the checkpoint has all changes.
+	Index uint64
+	// Committed says that the group has recorded the places of all bytes that the checkpoint stored. That is not known of
+	// another leader's checkpoint, so the cut then also has the streams that were flushed since.
+	Committed bool
 }
 
-// Cut takes a cut. Like Freeze it costs the same however large the state is. It is full if
-// full is set, and if the changes since the last cut are not known.
-func (m *Machine) Cut(full bool) *Cut {
-	t := &m.local.tracking
-	c := &Cut{Full: full || !t.on, Pending: m.pending.Len() > 0, snapshot: m.Freeze()}
-	if !c.Full {
-		slices.Sort(t.changed)
-		c.changed = slices.Compact(t.changed)
-	}
-	*t = tracking{cut: t.cut + 1, on: true}
-	return c
-}
-
-// ForgetCuts ends the tracking of changes; the next cut is a full one.
-func (m *Machine) ForgetCuts() { m.local.tracking = tracking{cut: m.local.tracking.cut} }
-
-// mark notes that a stream changes. A stream of this cut's number is noted already.
-func (t *tracking) mark(m *Machine, s *state) {
-	if t.on && s.cut != t.cut {
-		s.cut = t.cut
-		t.note(m, s.name)
+// Cut takes a cut. Like Freeze it costs the same however large the state is. It is full if the changes since the
+// base are not known.
+func (m *Machine) Cut(base Base) *Cut {
+	return &Cut{
+		Full: base.Index == 0 || base.Index < m.streams.forgotten || base.Index > m.clock, Pending: m.pending.Len() > 0,
+		snapshot: m.Freeze(), base: base, unflushed: m.local.unflushed > 0,
 	}
 }
 
-// note adds a name. If there are more names than streams, a full cut is the cheaper one.
-func (t *tracking) note(m *Machine, name Name) {
-	if !t.on {
-		return
-	}
-	if len(t.changed) > m.streams.Len()+minTracked {
-		m.ForgetCuts()
-		return
-	}
-	t.changed = append(t.changed, name)
+// Next returns the base for the cut after this one, once this one is stored and its places are committed.
+func (c *Cut) Next() Base { return Base{c.snapshot.clock, true} }
+
+// differs reports whether an entry with these stamps may differ from that of the base.
+func (b Base) differs(changed, placed uint64, unflushed bool) bool {
+	return changed > b.Index || unflushed || !b.Committed && placed > b.Index
 }
 
-// minTracked is how many changes are tracked however few streams there are.
-const minTracked = 1024
+// At tells a machine that was read from a portable snapshot the log index of its last command. Earlier changes have no
+// stamps. It has no effect on others.
+func (m *Machine) At(index uint64) {
+	if m.clock == 0 {
+		m.clock, m.streams.forgotten = index, index
+	}
+}
 
 // Changed is a stream of a cut.
 type Changed struct {
@@ -82,18 +69,18 @@ type Place struct {
 	Offset uint64 // of the first byte in the object
 }
 
-// Each calls visit with the streams of the cut, in the order of names, until it returns false.
-func (c *Cut) Each(visit func(Changed) bool) {
+// Each calls visit with the streams of the cut, in the order of names, until it returns false. After an error, which
+// wraps ErrIndex, some were left out.
+func (c *Cut) Each(visit func(Changed) bool) error {
+	t := c.snapshot.streams
 	if c.Full {
-		c.snapshot.streams.Scan(func(name Name, s *state) bool { return visit(Changed{Name: name, state: s}) })
-		return
+		t.Scan(func(name Name, s *state) bool { return visit(Changed{Name: name, state: s}) })
+		return t.err()
 	}
-	for _, name := range c.changed {
-		s, ok := c.snapshot.streams.Get(name)
-		if !visit(Changed{Name: name, Gone: !ok, state: s}) {
-			return
-		}
-	}
+	t.ascend("", c.base.Index+1, func(s *state) bool {
+		return !c.base.differs(s.changed, s.placed, s.unflushed() > 0) || visit(Changed{Name: s.name, Gone: s.absent, state: s})
+	})
+	return t.err()
 }
 
 // Unflushed returns the range of the stream that only memory holds, of at most limit bytes
@@ -113,8 +100,11 @@ func (s *Changed) Entry(dst []byte, places []Place) []byte {
 	return flushed.append(dst)
 }
 
-// Empty reports whether nothing changed since the last cut.
-func (c *Cut) Empty() bool { return !c.Full && len(c.changed) == 0 }
+// Empty reports whether nothing changed since the base.
+func (c *Cut) Empty() bool {
+	t := c.snapshot.streams
+	return !c.Full && !c.base.differs(t.changed, t.placed, c.unflushed)
+}
 
 // Streams is how many streams the group has.
 func (c *Cut) Streams() int { return c.snapshot.streams.Len() }

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -10,13 +11,23 @@ import (
 // cut takes a cut, moves what is in memory to the cold store, and checks that the entries so
 // far give the group's state back.
 func (x *experiment) cut(t *rapid.T) {
-	c := x.machine.Cut(rapid.IntRange(0, 5).Draw(t, "full") == 0)
+	switch rapid.IntRange(0, 5).Draw(t, "base") {
+	case 0:
+		x.base = Base{}
+	case 1:
+		x.base.Committed = false
+	}
+	c := x.machine.Cut(x.base)
+	x.base = c.Next()
 	if c.Full {
 		x.entries = map[Name][]byte{}
 	}
 	f := &Flush{Object: x.number()}
 	var data []byte
-	c.Each(func(s Changed) bool {
+	err := c.Each(func(s Changed) bool {
+		if c.Empty() {
+			t.Fatalf("%s is in an empty cut", s.Name)
+		}
 		if s.Gone {
 			delete(x.entries, s.Name)
 			return true
@@ -31,6 +42,7 @@ func (x *experiment) cut(t *rapid.T) {
 		x.entries[s.Name] = s.Entry(nil, places)
 		return true
 	})
+	agree(t, err, nil)
 	if f.Size = int64(len(data)); f.Size > 0 {
 		x.cold[x.machine.key(f.Object)] = data
 		x.apply(t, &Command{Op: OpFlush, Flush: f})
@@ -39,7 +51,7 @@ func (x *experiment) cut(t *rapid.T) {
 }
 
 func (x *experiment) checkRebuilt(t *rapid.T, c *Cut) {
-	r, err := NewRebuild(c.State(), c.Metadata())
+	r, err := NewRebuild(newIndex(1), c.State(), c.Metadata())
 	agree(t, err, nil)
 	for _, entry := range x.entries {
 		agree(t, r.Add(entry), nil)
@@ -108,21 +120,24 @@ func TestReplacementsThatDoNotFit(t *testing.T) {
 	}
 }
 
-// A leader that takes no cuts for long, or none at all, keeps no long list of names.
-func TestTrackingIsBounded(t *testing.T) {
+// Without an index, tombstones stay in memory. A cut that needs those that were dropped is full.
+func TestTombstonesAreBounded(t *testing.T) {
 	m := NewMachine(0)
-	m.Cut(false)
-	for range minTracked + 10 {
-		m.Apply(&Command{Op: OpCreate, Name: "v1/s", Expiry: Forever()}, nil)
-		m.Apply(&Command{Op: OpDelete, Name: "v1/s"}, nil)
+	m.Apply(&Command{Op: OpCreate, Name: "v1/kept", Expiry: Forever()}, nil)
+	base := m.Cut(Base{}).Next()
+	for i := range maxTombstones + 10 {
+		name := Name(fmt.Sprint("v1/", i))
+		m.Apply(&Command{Op: OpCreate, Name: name, Expiry: Forever()}, nil)
+		m.Apply(&Command{Op: OpDelete, Name: name}, nil)
 	}
-	if n := len(m.local.tracking.changed); n > minTracked {
-		t.Errorf("%d names are tracked", n)
+	if n, _ := m.Cached(); n > maxTombstones {
+		t.Errorf("%d entries are in memory", n)
 	}
-	if !m.Cut(false).Full {
+	c := m.Cut(base)
+	if !c.Full {
 		t.Error("the next cut is not a full one")
 	}
-	if c := m.Cut(false); c.Full || !c.Empty() {
+	if c := m.Cut(c.Next()); c.Full || !c.Empty() {
 		t.Errorf("the cut after it is %+v", c)
 	}
 }

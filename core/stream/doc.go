@@ -18,7 +18,9 @@
 //   - the number of a JSON message never changes, and numbers have no gaps;
 //   - the digest of a stream is that of its bytes up to the tail.
 //
-// The package does not know time, randomness, goroutines, Raft, disks, HTTP or
+// The entries of idle streams may be in an Index on disk. No result depends on that.
+//
+// The package does not know time, randomness, goroutines, Raft, files, HTTP or
 // object stores. A Machine is not safe for concurrent use: its owner serialises
 // Apply against everything else, and may run the reading methods concurrently
 // with each other.

@@ -7,7 +7,7 @@ type Entry struct{ state *state }
 // DecodeEntry reads what Changed.Entry wrote. The error wraps ErrCodec.
 func DecodeEntry(entry []byte) (Entry, error) {
 	d := Decoder{buf: entry}
-	s := NewMachine(0).decodeState(&d)
+	s := d.state(nil)
 	if d.err != nil || len(d.buf) > 0 {
 		return Entry{}, ErrCodec
 	}
@@ -53,15 +53,15 @@ const (
 	ForGrace                      // the stream has expired, and is in its grace period
 )
 
-// EachRetained calls visit for each stream that keeps deleted, trimmed or expired bytes, in the order of names.
+// EachRetained calls visit for each stream that keeps deleted, trimmed or expired bytes.
 func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
-	s.streams.Scan(func(name Name, st *state) bool {
+	s.streams.eachRetained(func(st *state) bool {
 		switch few := st.few(); {
-		case name.isForkCopy():
+		case st.name.isForkCopy():
 		case st.deleted, len(few.refs) > 0 && few.start != few.first:
-			visit(name, ForForks)
+			visit(st.name, ForForks)
 		case st.lapsed != 0:
-			visit(name, ForGrace)
+			visit(st.name, ForGrace)
 		}
 		return true
 	})

@@ -108,18 +108,17 @@ func IncarnationFloor(used, random uint64) (uint64, error) {
 // before these. They count as new bytes, because the lost history may have others there.
 func (m *Machine) Renew(floor uint64, unsure map[Name]uint64) {
 	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
-	m.streams.Scan(func(name Name, s *state) bool {
-		position, ok := unsure[name]
+	m.update(func(*state) bool { return true }, func(s *state) {
+		position, ok := unsure[s.name]
 		if !ok || position > s.tail {
 			position = s.tail
 		}
 		m.lastStream += MaxGroups
 		s.renew(position, m.lastStream)
-		return true
 	})
 }
 
-// deadlines is a heap of the times at which streams may expire or reach the end of their
+// deadlines is a heap of the times at which streams in the cache may expire or reach the end of their
 // grace period. An entry can be too early but never too late, because renewals only postpone
 // a stream's deadline. After a change that breaks this rule, renew builds all entries anew.
 type deadlines struct {
@@ -148,14 +147,13 @@ func (d *deadlines) renew(m *Machine, now, grace int64) {
 		return
 	}
 	*d = deadlines{grace: grace}
-	m.streams.Scan(func(_ Name, s *state) bool {
+	m.streams.eachCached(func(s *state) {
 		if _, ok := s.deadline(); ok && !s.deleted {
 			d.push(deadline{s.attention(now, grace), s.name, s.id})
 		}
 		if !s.unjudged(now) {
 			d.newest = max(d.newest, s.lapsed)
 		}
-		return true
 	})
 	heap.Init(d)
 }
@@ -173,7 +171,7 @@ func (d *deadlines) unwatch(m *Machine, s *state) {
 
 // expires returns the stream of a deadline, or nil if clients can no longer see it.
 func (m *Machine) expires(e deadline) *state {
-	if s, ok := m.incarnation(e.name, e.id); ok && !s.deleted {
+	if s, ok := m.streams.cached(e.name); ok && s.id == e.id && !s.deleted {
 		return s
 	}
 	return nil
@@ -223,7 +221,12 @@ func (q *lazyQueue[T]) died(n int, alive func(T) bool) (swept bool) {
 	if q.dead < sweepFrom || 2*q.dead < len(q.entries) {
 		return false
 	}
+	q.sweep(alive)
+	return true
+}
+
+// sweep removes the dead entries.
+func (q *lazyQueue[T]) sweep(alive func(T) bool) {
 	q.entries = slices.DeleteFunc(q.entries, func(e T) bool { return !alive(e) })
 	q.dead = 0
-	return true
 }

@@ -18,22 +18,17 @@ func (m *Machine) flush(c *Command) Result {
 	if m.KnowsObject(f.Object) {
 		return Result{}
 	}
-	o := object{size: f.Size}
+	o := object{size: f.Size, since: m.clock}
 	if f.Object > m.lastObject && (c.Term == 0 || f.Object>>ObjectTermShift == c.Term) {
 		m.lastObject = f.Object
-		o.ranges = m.flushRanges(f)
+		for i := range f.Ranges {
+			if r := &f.Ranges[i]; m.flushRange(f.Object, r) {
+				o.count(r.Name, r.To-r.From, 1)
+			}
+		}
 	}
 	m.keepObject(f.Object, o)
 	return Result{}
-}
-
-func (m *Machine) flushRanges(f *Flush) (live int) {
-	for i := range f.Ranges {
-		if m.flushRange(f.Object, &f.Ranges[i]) {
-			live++
-		}
-	}
-	return live
 }
 
 // flushRange notes where bytes of a stream lie. The range continues what was flushed before, or
@@ -47,6 +42,7 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 		return m.replaceRanges(s, object, r)
 	}
 	s = m.unshared(s) // the entry of the last cut has these places already, or the append after it counts
+	s.placed, m.streams.placed = m.clock, m.clock
 	s.cold = append(s.cold, coldRange{to: r.To, object: object, offset: r.Offset, records: s.recordsTo(r.To)})
 	if m.local.forgetful {
 		m.local.memory -= int64(s.hot.Drop(s.flushed()))
@@ -64,9 +60,7 @@ func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 		return false
 	}
 	s = m.own(s)
-	for _, old := range s.cold[first : last+1] {
-		m.unlink(old.object)
-	}
+	m.unlink(s, first, last+1)
 	cached := s.cachedRanges()
 	s.cold = slices.Concat(s.cold[:first], []coldRange{{r.To, object, r.Offset, s.cold[last].records}}, s.cold[last+1:])
 	m.local.cached.died(cached-s.cachedRanges(), m.isCached)
@@ -105,26 +99,57 @@ func (s *Snapshot) ObjectSize(id uint64) int64 {
 func (s *Snapshot) Objects() []uint64 { return s.objects.Keys() }
 
 // Needs reports whether an incarnation of a stream is there, be it only for its forks, and keeps all
-// of its bytes from an offset on.
+// of its bytes from an offset on. Check Err after a no.
 func (s *Snapshot) Needs(name Name, id, from uint64) bool {
 	st, ok := s.streams.Get(name)
 	return ok && st.id == id && st.few().start.Position <= from
 }
 
-// EachFlushed calls visit with the streams that have bytes in the cold store, in the order of
-// names, until it returns false. What visit gets is valid until it returns.
-func (s *Snapshot) EachFlushed(visit func(*Flushed) bool) {
-	var f Flushed
-	s.streams.Scan(func(name Name, st *state) bool {
-		if len(st.cold) == 0 {
-			return true
+// Live is what streams have in an object.
+type Live struct {
+	Ranges int
+	Bytes  int64 // in the ranges
+	Names  int64 // bytes of the name of each range's stream, together
+}
+
+// EachObject visits the objects in which streams have ranges.
+func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
+	s.objects.Scan(func(id uint64, o object) bool {
+		if o.ranges > 0 {
+			visit(id, Live{o.ranges, o.bytes, o.names})
 		}
-		f = Flushed{name, st.id, st.begin().Position, f.Places[:0], st.created, st.touched}
-		for _, r := range st.cold {
-			f.Places = append(f.Places, Place{To: r.to, Object: r.object, Offset: r.offset})
-		}
-		return visit(&f)
+		return true
 	})
+}
+
+// EachFlushedTo calls visit with the streams that have ranges in some objects, and perhaps with others, in the
+// order of names, until it returns false. What visit gets is valid until it returns. It leaves out the tables that
+// are older than the objects.
+func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) bool) {
+	since := s.clock
+	for id := range objects {
+		o, _ := s.objects.Get(id)
+		since = min(since, o.since)
+	}
+	var f Flushed
+	s.streams.ascend("", since, func(st *state) bool { return len(st.cold) == 0 || visit(f.describe(st)) })
+}
+
+// FewRanges is the number of flushed ranges up to which a stream is not fragmented.
+const FewRanges = 4
+
+// EachFragmented is like EachFlushedTo for the streams with more than FewRanges ranges, in any order.
+func (s *Snapshot) EachFragmented(visit func(*Flushed) bool) {
+	var f Flushed
+	s.streams.eachKeyed(keyFragmented, (*state).isFragmented, func(st *state) bool { return visit(f.describe(st)) })
+}
+
+func (f *Flushed) describe(s *state) *Flushed {
+	*f = Flushed{s.name, s.id, s.begin().Position, f.Places[:0], s.created, s.touched}
+	for _, r := range s.cold {
+		f.Places = append(f.Places, Place{To: r.to, Object: r.object, Offset: r.offset})
+	}
+	return f
 }
 
 // Objects of the cold store are numbered by the group that makes them: above a count is the term of

@@ -111,7 +111,7 @@ func DetachForks(groups []*Machine, place func(Name) int) []Name {
 	}
 	for _, m := range groups {
 		for _, s := range m.forks() {
-			d.keep(s)
+			d.keep(s.name)
 		}
 	}
 	return d.detached
@@ -124,17 +124,22 @@ type detachment struct {
 
 // keep detaches a fork if it must, and reports whether Reconcile will keep the stream. Sources come
 // first, because a detached one has less to inherit.
-func (d *detachment) keep(s *state) bool {
+func (d *detachment) keep(name Name) bool {
+	m := d.groups[d.place(name)]
+	s, ok := m.streams.Get(name)
+	if !ok {
+		return false
+	}
 	if s.pending || s.fork == nil {
 		return !s.pending
 	}
-	if source := d.source(s); source != nil && d.keep(source) && d.source(s) != nil {
+	if source := d.source(s); source != nil && d.keep(source.name) && d.source(s) != nil {
 		return true
 	}
 	if s.tail == s.base() {
 		return false
 	}
-	d.groups[d.place(s.name)].detach(s)
+	m.detach(m.own(s))
 	if !s.deleted {
 		d.detached = append(d.detached, s.name)
 	}

@@ -151,7 +151,7 @@ func (m *Machine) adoptCopies() {
 	for _, s := range m.forks() {
 		dst, ok := m.streams.Get(s.name.forkCopy())
 		if ok && s.fork.Foreign(s.name) && dst.tail == s.fork.At && slices.Contains(dst.refs(), s.fork.detachedRef()) {
-			m.adoptCopy(s, dst)
+			m.adoptCopy(m.own(s), dst)
 		}
 	}
 }
@@ -250,10 +250,10 @@ func (m *Machine) Leftovers(bucket string, now int64, limit int) (found []Info) 
 }
 
 // ForeignForks returns at most limit forks in other buckets that read a stream of this one, whether
-// or not clients can see them. It scans all streams.
+// or not clients can see them. It scans all forks.
 func (m *Machine) ForeignForks(bucket string, limit int) (found []Info) {
-	m.streams.Scan(func(name Name, s *state) bool {
-		if s.fork != nil && s.fork.Source.Bucket() == bucket && s.fork.Foreign(name) {
+	m.streams.eachRetained(func(s *state) bool {
+		if s.fork != nil && s.fork.Source.Bucket() == bucket && s.fork.Foreign(s.name) {
 			found = append(found, s.info())
 		}
 		return len(found) < limit

@@ -33,6 +33,28 @@ func TestSnapshotFormatIsPinned(t *testing.T) {
 	golden(t, "testdata/dates.v3.hex", snapshotOf(t, machineOf(t, datedCommands())))
 }
 
+// The local form, and the rows of the table that it names.
+func TestIndexFormatIsPinned(t *testing.T) {
+	m := machineOf(t, publishCommands())
+	m.UseIndex(newIndex(1))
+	m.Apply(&Command{Op: OpUpgrade, At: 2}, nil)
+	for _, name := range []Name{"v1/idle", "v1/gone"} {
+		m.Apply(&Command{Op: OpCreate, Name: name, Expiry: Expiry{TTL: 60}, Now: 1000}, nil)
+	}
+	spillNow(t, m, SpillOptions{})
+	m.Apply(&Command{Op: OpDelete, Name: "v1/gone", Now: 2000}, nil)
+	var local bytes.Buffer
+	if err := m.Freeze().WriteLocal(&local); err != nil {
+		t.Fatal(err)
+	}
+	golden(t, "testdata/snapshot.v8.hex", local.Bytes())
+	var rows []byte
+	for _, r := range oldestTable(m).rows {
+		rows = appendBytes(appendBytes(rows, r.key), r.value)
+	}
+	golden(t, "testdata/index.v8.hex", rows)
+}
+
 func golden(t *testing.T, file string, got []byte) {
 	t.Helper()
 	dump := []byte(hex.Dump(got))

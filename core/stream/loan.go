@@ -16,16 +16,18 @@ type loan struct {
 	objects []uint64 // sorted
 }
 
-// lend gives objects to a new group, with the number of its ranges in each.
-func (m *Machine) lend(to *Machine, ranges map[uint64]int) {
+// lend gives objects to a new group, with what its streams have in each.
+func (m *Machine) lend(to *Machine, ranges map[uint64]object) {
 	if len(ranges) == 0 {
 		return
 	}
 	l := loan{to.Group(), slices.Sorted(maps.Keys(ranges))}
 	for _, id := range l.objects {
 		o, _ := m.objects.Get(id)
-		to.objects.Set(translate(m.Group(), to.Group(), id), object{ranges: ranges[id], size: o.size})
-		o.ranges, o.lent = o.ranges-ranges[id], o.lent+1
+		moved := ranges[id]
+		moved.size, moved.since = o.size, o.since
+		to.objects.Set(translate(m.Group(), to.Group(), id), moved)
+		o.ranges, o.bytes, o.names, o.lent = o.ranges-moved.ranges, o.bytes-moved.bytes, o.names-moved.names, o.lent+1
 		m.objects.Set(id, o)
 	}
 	m.loans = append(slices.Clip(m.loans), l)

@@ -15,9 +15,10 @@ type local struct {
 	internal   int // streams with the bytes of snapshots, and copies of forks
 	overheads  overheads
 	held       map[uint64]*held
-	media      map[string]*media
+	media      mediaTypes
 	lastTicket uint64
-	tracking   tracking
+	scanned    scanned
+	unspilled  int  // entries that the last spillBatch left in the cache
 	forgetful  bool // flushed bytes leave memory at once
 	hasher     *hasher
 }
@@ -46,16 +47,23 @@ type media struct {
 // maxMedia bounds the number of shared content types.
 const maxMedia = 256
 
-func (l *local) mediaOf(contentType string) *media {
-	if kept := l.media[contentType]; kept != nil {
+// mediaTypes lets streams share their content types.
+type mediaTypes struct{ known map[string]*media }
+
+// of returns a content type. If t is nil, it is not shared.
+func (t *mediaTypes) of(contentType string) *media {
+	if t == nil {
+		return &media{strings.Clone(contentType), IsJSON(contentType)}
+	}
+	if kept := t.known[contentType]; kept != nil {
 		return kept
 	}
-	kept := &media{strings.Clone(contentType), IsJSON(contentType)}
-	if l.media == nil {
-		l.media = make(map[string]*media)
+	kept := (*mediaTypes)(nil).of(contentType)
+	if t.known == nil {
+		t.known = make(map[string]*media)
 	}
-	if len(l.media) < maxMedia {
-		l.media[kept.contentType] = kept
+	if len(t.known) < maxMedia {
+		t.known[kept.contentType] = kept
 	}
 	return kept
 }
@@ -116,13 +124,13 @@ func (l *local) unlapse(s *state) {
 }
 
 func (m *Machine) isDirty(d dirtyStream) bool {
-	s, ok := m.streams.Get(d.name)
+	s, ok := m.streams.cached(d.name)
 	return ok && s.ticket == d.ticket
 }
 
 func (m *Machine) isCached(c cachedRange) bool {
-	s, ok := m.incarnation(c.name, c.id)
-	if !ok || s.hot.Start() >= c.to {
+	s, ok := m.streams.cached(c.name)
+	if !ok || s.id != c.id || s.hot.Start() >= c.to {
 		return false
 	}
 	i, _ := s.coldFrom(c.to - 1)
@@ -139,22 +147,64 @@ func (s *state) cachedRanges() (n int) {
 
 // rebuild derives everything anew from the replicated state.
 func (l *local) rebuild(m *Machine) {
-	*l = local{media: l.media, overheads: m.countOverheads()}
+	*l = local{media: l.media}
 	m.recount()
-	m.streams.Scan(func(name Name, s *state) bool {
-		if name.isInternal() {
-			l.internal++
-		}
+	l.queue(m)
+}
+
+// queue derives what follows from the streams in the cache.
+func (l *local) queue(m *Machine) {
+	m.streams.eachCached(func(s *state) {
 		l.memory += int64(s.hot.Size())
 		if n := s.unflushed(); n > 0 {
 			l.grew(s, int(n), 0)
 		}
-		if s.lapsed != 0 {
-			l.lapse(s.lapsed)
-		}
 		if !s.deleted {
 			l.deadlines.watch(s)
+			l.deadlines.newest = max(l.deadlines.newest, s.lapsed)
 		}
+	})
+}
+
+// recount derives the totals over all streams and metadata entries. Those in m.local must be zero.
+func (m *Machine) recount() {
+	m.now = m.time
+	for _, bucket := range m.accounts.Keys() {
+		a := m.unsettled(Name(bucket))
+		a.streams, a.bytes = 0, 0
+	}
+	live := make(map[uint64]object, m.objects.Len())
+	t, l := &m.streams, &m.local
+	t.count, t.sum = 0, 0
+	t.Scan(func(name Name, s *state) bool {
+		if t.count++; s.generation == 0 {
+			t.sum += s.checksum()
+		}
+		a := m.unsettled(name)
+		a.bytes += s.stored()
+		if name.isInternal() {
+			l.internal++
+		} else if s.isVisible() {
+			a.streams++
+		}
+		if s.lapsed != 0 {
+			l.expired++
+		}
+		l.overheads.countStream(s, 1)
+		for i, r := range s.cold {
+			o := live[r.object]
+			o.count(name, s.rangeBytes(i), 1)
+			live[r.object] = o
+		}
+		return true
+	})
+	for _, id := range m.objects.Keys() {
+		o, _ := m.objects.Get(id)
+		o.bytes, o.names = live[id].bytes, live[id].names
+		m.objects.Set(id, o)
+	}
+	m.metadata.Scan(func(key string, e metadataEntry) bool {
+		l.overheads.countEntry(key, e.value, 1)
 		return true
 	})
 }

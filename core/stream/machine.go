@@ -18,7 +18,7 @@ type Machine struct {
 	given []Given    // what it had before; a prefix is shared with snapshots
 	half  *Half      // what the newest split gave away, until the new group has it on disk
 
-	streams    btree.Map[Name, *state]
+	streams    streamSet
 	pending    btree.Map[Name, struct{}] // forks that wait for their source
 	lastStream uint64                    // the newest incarnation
 
@@ -38,6 +38,7 @@ type Machine struct {
 
 	time  int64  // of the last command that was carried out, Unix milliseconds
 	now   int64  // of the current command; not in snapshots
+	clock uint64 // the stamp of changes: the log index of the last command; not replicated
 	level uint64 // of the rules that the group follows
 
 	local local // derived, never replicated
@@ -48,6 +49,18 @@ type object struct {
 	ranges int // live ranges in it
 	lent   int // groups that need it, too
 	size   int64
+
+	// Derived, for compaction.
+	bytes int64  // in the live ranges
+	names int64  // bytes of their streams' names
+	since uint64 // no stream with a range in it has smaller stamps
+}
+
+// count adds a range of a stream, or subtracts it if sign is -1.
+func (o *object) count(name Name, bytes uint64, sign int64) {
+	o.ranges += int(sign)
+	o.bytes += sign * int64(bytes)
+	o.names += sign * int64(len(name))
 }
 
 type metadataEntry struct {
@@ -74,7 +87,38 @@ func (m *Machine) SkipIncarnations(time int64) {
 
 // Apply applies one command. It returns the result, and events extended by those that
 // readers at the tail must see. Replicated state changes in no other way.
+//
+// A result whose error wraps ErrIndex is no result: the machine must be replaced.
 func (m *Machine) Apply(c *Command, events []Event) (Result, []Event) {
+	if m.clock++; c.Index != 0 {
+		m.clock = c.Index
+	}
+	if m.streams.disk != nil {
+		return m.applyIndexed(c, events)
+	}
+	return m.decide(c, events)
+}
+
+// applyIndexed is Apply for a machine that may have to read its index.
+func (m *Machine) applyIndexed(c *Command, events []Event) (r Result, extended []Event) {
+	if err := m.streams.broken; err != nil {
+		return Result{Err: err}, events
+	}
+	defer func() {
+		m.streams.applying = nil
+		switch p := recover().(type) {
+		case nil:
+		case indexFailure:
+			m.streams.broken, r, extended = p.err, Result{Err: p.err}, events
+		default:
+			panic(p)
+		}
+	}()
+	m.streams.applying = &m.local
+	return m.decide(c, events)
+}
+
+func (m *Machine) decide(c *Command, events []Event) (Result, []Event) {
 	if !c.complete() {
 		return Result{Err: errIncomplete}, events
 	}
@@ -167,7 +211,7 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 // own returns s for a change, or a copy if a snapshot shares it.
 func (m *Machine) own(s *state) *state {
 	s = m.unshared(s)
-	m.local.tracking.mark(m, s)
+	s.changed, m.streams.changed = m.clock, m.clock
 	return s
 }
 
@@ -177,7 +221,7 @@ func (m *Machine) unshared(s *state) *state {
 		return s
 	}
 	c := s.clone(m.generation)
-	m.streams.Set(c.name, c)
+	m.streams.replace(s, c)
 	return c
 }
 
@@ -204,10 +248,10 @@ func (m *Machine) incarnation(name Name, id uint64) (*state, bool) {
 
 // add adds a new stream to the state.
 func (m *Machine) add(s *state) {
-	m.streams.Set(s.name, s)
+	m.streams.insert(s)
+	s.changed, m.streams.changed = m.clock, m.clock
 	m.countStream(s, 1)
 	m.local.overheads.countStream(s, 1)
-	m.local.tracking.mark(m, s)
 	m.local.deadlines.watch(s)
 	if s.name.isInternal() {
 		m.local.internal++
@@ -217,17 +261,14 @@ func (m *Machine) add(s *state) {
 // remove removes a stream, and all state that only this stream needed.
 func (m *Machine) remove(s *state) {
 	m.dropSnapshot(s)
-	m.streams.Delete(s.name)
-	m.local.tracking.note(m, s.name)
+	m.streams.remove(s, m.generation, m.clock)
 	m.pending.Delete(s.name)
 	m.countStored(s, -s.stored())
 	m.local.overheads.countStream(s, -1)
 	if s.isVisible() {
 		m.countStream(s, -1)
 	}
-	for _, r := range s.cold {
-		m.unlink(r.object)
-	}
+	m.unlink(s, 0, len(s.cold))
 	m.local.forget(m, s)
 	m.local.keep(s)
 	if s.fork != nil {
@@ -235,11 +276,14 @@ func (m *Machine) remove(s *state) {
 	}
 }
 
-// unlink gives up one range of an object.
-func (m *Machine) unlink(id uint64) {
-	if o, ok := m.objects.Get(id); ok {
-		o.ranges--
-		m.keepObject(id, o)
+// unlink gives up the ranges s.cold[first:last].
+func (m *Machine) unlink(s *state, first, last int) {
+	for i := first; i < last; i++ {
+		id := s.cold[i].object
+		if o, ok := m.objects.Get(id); ok {
+			o.count(s.name, s.rangeBytes(i), -1)
+			m.keepObject(id, o)
+		}
 	}
 }
 

@@ -234,6 +234,7 @@ func checkAccounts(t *rapid.T, m *Machine) {
 	if got := m.BucketUsage(DefaultBucket, 0).Bytes; got != stored {
 		t.Fatalf("the built-in bucket has %d bytes, and its account says %d", stored, got)
 	}
+	checkTotals(t, m)
 	if want := m.countOverheads(); !maps.Equal(m.local.overheads, want) {
 		t.Fatalf("overheads are %+v, want %+v", m.local.overheads, want)
 	}
@@ -247,13 +248,13 @@ func checkQueues(t *rapid.T, m *Machine) {
 	live(t, &l.cached, m.isCached, func(c cachedRange) { cached[c.name]++ })
 	live(t, &l.deadlines.lazyQueue, func(d deadline) bool { return m.expires(d) != nil },
 		func(d deadline) { watched[d.name]++ })
-	m.streams.Scan(func(name Name, s *state) bool {
+	m.streams.eachCached(func(s *state) {
+		name := s.name
 		_, expires := s.deadline()
 		if dirty[name] != one(s.unflushed() > 0) || cached[name] != s.cachedRanges() ||
 			watched[name] != one(expires && !s.deleted) {
 			t.Fatalf("%s: dirty %d, cached %d, watched %d: %+v", name, dirty[name], cached[name], watched[name], s)
 		}
-		return true
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 // TestMachineBehavesLikeItsModel runs random commands against a machine, a twin
 // that gets the same log, and a model, and compares what can be seen of them.
 // The twin is replaced by a restored snapshot now and then; the machine evicts
-// memory and the twin does not: neither may make a difference.
+// memory and has an index, and the twin does not: none of that may make a difference.
 func TestMachineBehavesLikeItsModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		x := newExperiment(rapid.SampledFrom([]string{"text/plain", "application/json"}).Draw(t, "type"))
@@ -28,6 +28,7 @@ func TestMachineBehavesLikeItsModel(t *testing.T) {
 
 func newExperiment(contentType string) *experiment {
 	first := &replicas{machine: NewMachine(0), twin: NewMachine(0)}
+	first.machine.UseIndex(newIndex(1))
 	for _, m := range []*Machine{first.machine, first.twin} {
 		m.Apply(&Command{Op: OpBucket, Bucket: "work", At: 1, Gate: GateOpen}, nil)
 	}
@@ -59,6 +60,9 @@ func (x *experiment) steps() map[string]func(*rapid.T) {
 		"record":   x.record,
 		"evict":    func(t *rapid.T) { x.machine.Evict(rapid.Int64Range(1, 500).Draw(t, "target")) },
 		"shrink":   func(t *rapid.T) { x.machine.Shrink(rapid.Int64Range(1, 500).Draw(t, "target")) },
+		"spill":    x.spill,
+		"spill2":   x.spill,
+		"restart":  x.restart,
 		"jump":     x.jump,
 		"correct":  x.correct,
 		"clock":    func(t *rapid.T) { x.now += rapid.Int64Range(1, 4000).Draw(t, "by") },
@@ -84,11 +88,13 @@ type experiment struct {
 
 // replicas are the two machines of a group, and what happened to it.
 type replicas struct {
-	machine *Machine
-	twin    *Machine
-	flushes []*Command      // so far
-	objects uint64          // numbered so far
-	entries map[Name][]byte // of streams, in the manifest
+	machine  *Machine
+	twin     *Machine
+	flushes  []*Command      // so far
+	objects  uint64          // numbered so far
+	entries  map[Name][]byte // of streams, in the manifest
+	base     Base            // what the manifest is
+	spilling *Spill          // written, and not yet taken over
 
 	frozen  *Snapshot // taken some time ago
 	written []byte    // what it looked like then
@@ -389,6 +395,9 @@ func (x *experiment) correct(*rapid.T) { x.last, x.now, x.ahead = max(x.last, x.
 func (x *experiment) expire(t *rapid.T) {
 	x.now += dueAgain
 	grace := rapid.SampledFrom([]int64{0, 3000, 1 << 20}).Draw(t, "grace")
+	fetch := x.machine.FetchDue(x.now, grace, 100)
+	agree(t, fetch.Read(), nil)
+	x.machine.Admit(fetch)
 	due, _ := x.machine.Due(x.now, grace, 100)
 	for _, name := range x.model.names() {
 		if x.model.streams[name].due(x.now, grace) && x.at(t, name) == x.machine && !slices.Contains(due, name) {

@@ -11,7 +11,7 @@ const dueAgain = 1000
 
 // Due returns up to limit streams that have expired at now, or whose grace period of at most
 // grace has ended, and the time of the next deadline (0 if there is none). A leader proposes
-// OpExpire for each of them.
+// OpExpire for each of them. With an index, Admit what FetchDue has read first.
 func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 	d := &m.local.deadlines
 	d.renew(m, now, grace)
@@ -28,7 +28,7 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 		}
 		heap.Push(d, top)
 	}
-	if d.Len() > 0 {
+	if next = m.local.scanned.next; d.Len() > 0 && (next == 0 || d.entries[0].at < next) {
 		next = d.entries[0].at
 	}
 	return due, next

@@ -15,8 +15,8 @@ import (
 // each name once, and only the streams that move.
 type slotMove struct {
 	from, to *Machine
-	ranges   map[uint64]int // that moved, by object
-	tickets  ticketSet      // of dirty streams that moved
+	ranges   map[uint64]object // that moved, by object
+	tickets  ticketSet         // of dirty streams that moved
 
 	dirty, cached, watched int // live entries of the queues that moved
 }
@@ -51,14 +51,14 @@ func (t *ticketSet) has(ticket uint64) bool {
 
 // moveSlots moves what belongs to the slots of another machine there.
 func (m *Machine) moveSlots(to *Machine) {
-	m.ForgetCuts()
 	from, l := &m.local, &to.local
-	l.media, l.forgetful = maps.Clone(from.media), from.forgetful
-	l.lastTicket, l.tracking = from.lastTicket, from.tracking
+	l.media, l.forgetful = mediaTypes{maps.Clone(from.media.known)}, from.forgetful
+	l.lastTicket, from.scanned = from.lastTicket, scanned{}
 	l.deadlines.late, l.deadlines.newest, l.deadlines.grace = from.deadlines.late, from.deadlines.newest, from.deadlines.grace
-	p := &slotMove{from: m, to: to, ranges: make(map[uint64]int), tickets: newTicketSet(from)}
+	p := &slotMove{from: m, to: to, ranges: make(map[uint64]object), tickets: newTicketSet(from)}
 	var queues sync.WaitGroup
 	queues.Go(p.queues)
+	defer queues.Wait() // also if the index fails
 	p.streams()
 	from.dirty.divide(&l.dirty, p.movesDirty)
 	p.pending()
@@ -68,18 +68,35 @@ func (m *Machine) moveSlots(to *Machine) {
 	m.lend(to, p.ranges)
 }
 
-// streams builds both trees anew: to delete half of one takes longer.
+// streams divides the cache. Both groups keep all tables, and see only their own rows in them. Those that move are read once,
+// for the totals.
 func (p *slotMove) streams() {
-	var kept btree.Map[Name, *state]
-	p.from.streams.Scan(func(name Name, s *state) bool {
-		if p.moves(name) {
-			p.to.streams.Load(name, p.move(s))
-		} else {
-			kept.Load(name, s)
+	from, to := &p.from.streams, &p.to.streams
+	from.Scan(func(name Name, s *state) bool {
+		if !p.moves(name) {
+			return true
+		}
+		moved := p.move(s)
+		if _, cached := from.cache.Get(name); cached {
+			p.queued(s)
+			to.cache.Load(name, moved)
+		}
+		if from.count, to.count = from.count-1, to.count+1; s.generation == 0 {
+			from.sum, to.sum = from.sum-s.checksum(), to.sum+moved.checksum()
 		}
 		return true
 	})
-	p.from.streams = kept
+	from.keepCached(func(s *state) bool {
+		if !p.moves(s.name) {
+			return true
+		}
+		if s.absent {
+			to.cache.Set(s.name, s)
+		}
+		return false
+	})
+	from.disk, to.disk = from.disk.narrow(p.from.Group(), p.from.share), from.disk.narrow(p.to.Group(), p.to.share)
+	from.forgotten, to.forgotten = p.from.clock, p.from.clock // no checkpoint from before has these slots
 }
 
 func (p *slotMove) moves(name Name) bool { return p.to.share.HasKey(name.Affinity()) }
@@ -94,14 +111,7 @@ func (p *slotMove) movesDirty(d dirtyStream) bool {
 // move accounts for a stream that changes its machine, and returns its state there.
 func (p *slotMove) move(s *state) *state {
 	from, to := &p.from.local, &p.to.local
-	memory, unflushed := int64(s.hot.Size()), s.unflushed()
 	p.usage(s)
-	from.memory, to.memory = from.memory-memory, to.memory+memory
-	from.unflushed, to.unflushed = from.unflushed-unflushed, to.unflushed+unflushed
-	if s.ticket != 0 {
-		p.dirty++
-		p.tickets.add(s.ticket)
-	}
 	if s.name.isInternal() {
 		from.internal--
 		to.internal++
@@ -110,14 +120,26 @@ func (p *slotMove) move(s *state) *state {
 		from.unlapse(s)
 		to.lapse(s.lapsed)
 	}
-	if _, expires := s.deadline(); expires && !s.deleted {
-		p.watched++
-	}
-	p.cached += s.cachedRanges()
 	if from.held[s.id] != nil {
 		p.to.Hold(s.id)
 	}
 	return p.moveCold(s)
+}
+
+// queued accounts for a stream that changes its cache.
+func (p *slotMove) queued(s *state) {
+	from, to := &p.from.local, &p.to.local
+	memory, unflushed := int64(s.hot.Size()), s.unflushed()
+	from.memory, to.memory = from.memory-memory, to.memory+memory
+	from.unflushed, to.unflushed = from.unflushed-unflushed, to.unflushed+unflushed
+	if s.ticket != 0 {
+		p.dirty++
+		p.tickets.add(s.ticket)
+	}
+	if _, expires := s.deadline(); expires && !s.deleted {
+		p.watched++
+	}
+	p.cached += s.cachedRanges()
 }
 
 // usage moves what the account of a bucket has of a stream.
@@ -137,13 +159,19 @@ func (p *slotMove) moveCold(s *state) *state {
 	if len(s.cold) == 0 {
 		return s
 	}
-	if s.generation != p.to.generation {
+	switch s.generation {
+	case p.to.generation:
+	case 0: // it still equals the entry in the index, as the new group reads that
+		s = s.clone(0)
+	default:
 		s = s.clone(p.to.generation)
 	}
 	s.cold = slices.Clone(s.cold) // snapshots share it, whatever the generation
 	for i := range s.cold {
 		r := &s.cold[i]
-		p.ranges[r.object]++
+		o := p.ranges[r.object]
+		o.count(s.name, s.rangeBytes(i), 1)
+		p.ranges[r.object] = o
 		r.object = translate(p.from.Group(), p.to.Group(), r.object)
 	}
 	return s

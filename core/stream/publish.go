@@ -91,7 +91,7 @@ func (m *Machine) keepSnapshot(s *state, c *Command) {
 		generation: m.generation,
 		name:       s.name.Snapshot(),
 		id:         m.lastStream,
-		media:      m.local.mediaOf(DefaultContentType),
+		media:      m.local.media.of(DefaultContentType),
 		closed:     true,
 		created:    c.Now,
 		touched:    c.Now,

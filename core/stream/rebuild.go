@@ -10,16 +10,17 @@ import (
 // entry of each stream.
 type Rebuild struct{ in restorer }
 
-// NewRebuild returns a state without streams. The error wraps ErrCodec.
-func NewRebuild(state, metadata []byte) (*Rebuild, error) {
+// NewRebuild returns a state without streams. index may be nil. The error wraps ErrCodec.
+func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
 	r := &Rebuild{restorer{m: NewMachine(0)}} // the counters say of which group
+	r.in.m.UseIndex(index)
 	for _, items := range [][]byte{state, metadata} {
 		for in := bytes.NewReader(items); in.Len() > 0; {
 			kind, body, err := readItem(in)
 			if err != nil {
 				return nil, ErrCodec
 			}
-			if err := r.item(kind, body); err != nil {
+			if err := r.in.read(kind, body); err != nil {
 				return nil, err
 			}
 		}
@@ -27,16 +28,8 @@ func NewRebuild(state, metadata []byte) (*Rebuild, error) {
 	return r, nil
 }
 
-// Add adds a stream. The error wraps ErrCodec.
-func (r *Rebuild) Add(entry []byte) error { return r.item(itemStream, entry) }
-
-func (r *Rebuild) item(kind byte, body []byte) error {
-	d := Decoder{buf: body}
-	if r.in.item(kind, &d); d.err != nil || len(d.buf) > 0 {
-		return ErrCodec
-	}
-	return nil
-}
+// Add adds a stream. The error wraps ErrCodec, or is one of the index.
+func (r *Rebuild) Add(entry []byte) error { return r.in.read(itemStream, entry) }
 
 // Machine returns the state, once all streams were added. size says how many bytes an object has. The state knows nothing of
 // objects that only other groups need: see Reconcile.
@@ -84,10 +77,10 @@ func (m *Machine) Settle(share slot.Share, given []Given) {
 			m.metadata.Delete(key)
 		}
 	}
-	for _, s := range m.selected(func(s *state) bool { return !share.HasKey(s.name.Affinity()) }) {
-		m.streams.Delete(s.name)
+	m.update(func(s *state) bool { return !share.HasKey(s.name.Affinity()) }, func(s *state) {
+		m.streams.remove(s, m.generation, m.clock)
 		m.pending.Delete(s.name)
-	}
+	})
 	m.half, m.loans, m.garbage = nil, nil, nil
 	known := m.objects.Copy()
 	m.countObjects(func(id uint64) int64 {
@@ -99,7 +92,7 @@ func (m *Machine) Settle(share slot.Share, given []Given) {
 // Salvage marks bytes as unflushed again if their cold object is lost and memory still has them. Call
 // Settle afterwards.
 func (m *Machine) Salvage(lost func(object uint64) bool) {
-	m.streams.Scan(func(_ Name, s *state) bool {
+	m.streams.eachCached(func(s *state) {
 		from := s.begin().Position
 		for i, r := range s.cold {
 			if from >= s.hot.Start() && lost(r.object) {
@@ -108,6 +101,5 @@ func (m *Machine) Salvage(lost func(object uint64) bool) {
 			}
 			from = r.to
 		}
-		return true
 	})
 }

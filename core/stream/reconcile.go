@@ -1,6 +1,9 @@
 package stream
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Lost is what Reconcile had to remove.
 type Lost struct {
@@ -11,7 +14,8 @@ type Lost struct {
 // different moments: forks and their sources agree again, and what was under way is dropped.
 // place says which of groups a stream is in; groups are by number. They lend each other the objects that several need.
 //
-// Every stream gets a whole TTL. Call Renew before the groups take appends.
+// Every stream gets a whole TTL. Call Renew before the groups take appends, and check their Err. Forks and their sources
+// are all in memory meanwhile.
 func Reconcile(groups []*Machine, place func(Name) int, now int64) (lost Lost) {
 	r := &reconciliation{groups: groups, place: place}
 	for _, m := range groups {
@@ -47,11 +51,11 @@ func (r *reconciliation) source(fork *state) *state {
 // dropForks removes the forks whose source is not there, and reports whether there were any.
 // It gives each source the references of the others.
 func (r *reconciliation) dropForks(lost *Lost) (dropped bool) {
-	refs := make(map[*state][]string)
+	refs := make(map[Name][]string)
 	for _, m := range r.groups {
 		for _, s := range m.forks() {
 			if source := r.source(s); source != nil {
-				refs[source] = append(refs[source], s.fork.Ref)
+				refs[source.name] = append(refs[source.name], s.fork.Ref)
 				continue
 			}
 			lost.Forks = append(lost.Forks, s.name)
@@ -60,13 +64,16 @@ func (r *reconciliation) dropForks(lost *Lost) (dropped bool) {
 		}
 	}
 	for _, m := range r.groups {
-		m.streams.Scan(func(_ Name, s *state) bool {
-			slices.Sort(refs[s])
-			if len(refs[s]) > 0 || s.rare != nil {
-				s.change().refs = refs[s]
-			}
-			return true
-		})
+		for _, s := range m.selected(func(s *state) bool { return len(s.refs()) > 0 && refs[s.name] == nil }) {
+			m.own(s).change().refs = nil
+		}
+	}
+	for name, tokens := range refs {
+		m := r.groups[r.place(name)]
+		if s, ok := m.streams.Get(name); ok {
+			slices.Sort(tokens)
+			m.own(s).change().refs = tokens
+		}
 	}
 	return dropped
 }
@@ -88,13 +95,15 @@ func (m *Machine) forks() []*state {
 	return m.selected(func(s *state) bool { return s.fork != nil })
 }
 
+// selected returns some of the streams that are forks, have forks, or are hidden from clients, in the order of names.
 func (m *Machine) selected(which func(*state) bool) (found []*state) {
-	m.streams.Scan(func(_ Name, s *state) bool {
+	m.streams.eachRetained(func(s *state) bool {
 		if which(s) {
 			found = append(found, s)
 		}
 		return true
 	})
+	slices.SortFunc(found, func(a, b *state) int { return cmp.Compare(a.name, b.name) })
 	return found
 }
 
@@ -106,10 +115,7 @@ func (m *Machine) dropPending() {
 }
 
 func (m *Machine) touchAll(now int64) {
-	m.streams.Scan(func(_ Name, s *state) bool {
-		s.touched = max(s.touched, now)
-		return true
-	})
+	m.update(func(s *state) bool { return s.touched < now }, func(s *state) { s.touched = now })
 }
 
 // Tombstone deletes a stream of a rebuilt state, unless it is newer than the given incarnation, and
@@ -119,6 +125,7 @@ func (m *Machine) Tombstone(name Name, incarnation uint64) bool {
 	if !ok || s.deleted || s.present() > incarnation {
 		return false
 	}
+	s = m.own(s)
 	m.dropSnapshot(s)
 	s.change().snapshot = nil
 	s.deleted, s.lapsed = true, 0

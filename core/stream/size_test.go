@@ -5,9 +5,9 @@ import (
 	"unsafe"
 )
 
-// A server may have millions of streams at rest. Go allocates 224 bytes, and then 240.
+// A server may have a million streams in memory. Go allocates 240 bytes, and then 256.
 func TestAStreamAtRestIsSmall(t *testing.T) {
-	if size := unsafe.Sizeof(state{}); size > 224 {
+	if size := unsafe.Sizeof(state{}); size > 240 {
 		t.Errorf("a state has %d bytes: keep what few streams need behind a pointer", size)
 	}
 }

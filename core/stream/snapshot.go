@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 
 	"github.com/tidwall/btree"
@@ -19,7 +20,9 @@ type Snapshot struct {
 	counters [5]uint64
 	level    uint64
 	slots    *slots // nil for a group that was not split and did not come of a split
-	streams  *btree.Map[Name, *state]
+	clock    uint64
+	streams  *streamSet
+	totals   totals
 	outbox   *btree.Map[uint64, *Fork]
 	objects  *btree.Map[uint64, object]
 	garbage  []uint64
@@ -44,7 +47,9 @@ func (m *Machine) Freeze() *Snapshot {
 	s := &Snapshot{
 		counters: [5]uint64{m.lastStream, m.lastOutbox, m.lastObject, m.lastVersion, uint64(m.time)},
 		level:    m.level,
-		streams:  m.streams.Copy(),
+		clock:    m.clock,
+		streams:  m.streams.frozen(),
+		totals:   totals{m.local.expired, m.local.internal, maps.Clone(m.local.overheads)},
 		outbox:   m.outbox.Copy(),
 		objects:  m.objects.Copy(),
 		garbage:  m.garbage,
@@ -67,6 +72,7 @@ const (
 	leveledVersion   = 5
 	migratedVersion  = 6 // may have legacy offsets, which release 070537e would print wrongly
 	level2Version    = 7 // release 070537e would go on by the rules of level 1
+	localVersion     = 8 // never leaves its node: see WriteLocal
 	// maxSnapshotItem bounds one item's encoding. Stream data comes in pieces of
 	// about hotItemBytes, but never cut inside an append.
 	maxSnapshotItem = 256 << 20
@@ -86,13 +92,26 @@ const (
 	itemLoan
 	itemHalf // in the place of the end: the snapshot of what a split gave away follows
 	itemAccount
+	itemIndex // this one and the following in version 8 only
+	itemUsage
+	itemOverhead
+	itemLive
+	itemCached
 )
 
-// WriteTo writes the snapshot (docs/formats/snapshot.md). Integrity of the
+// Err returns an error that wraps ErrIndex if the index is damaged. Streams may then seem to be missing.
+func (s *Snapshot) Err() error { return s.streams.err() }
+
+// WriteTo writes the snapshot in its portable form (docs/formats/snapshot.md). Integrity of the
 // whole is up to the code that stores it.
-func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
-	e := &itemWriter{w: w}
-	e.raw(append([]byte(snapshotMagic), s.version()))
+func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, false) }
+
+func (s *Snapshot) write(w io.Writer, local bool) (int64, error) {
+	e, version := &itemWriter{w: w, err: s.Err()}, s.version()
+	if local {
+		version = localVersion
+	}
+	e.raw(append([]byte(snapshotMagic), version))
 	s.writeCounters(e)
 	for _, l := range s.loans {
 		e.item(itemLoan, l.append)
@@ -103,13 +122,21 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 		return e.item(itemObject, func(b []byte) []byte { return o.append(binary.AppendUvarint(b, id)) })
 	})
 	s.writeMetadata(e)
-	s.streams.Scan(func(_ Name, st *state) bool {
-		e.item(itemStream, st.append)
-		st.eachHot(func(encode func([]byte) []byte) bool { return e.item(itemHot, encode) })
-		return e.err == nil
-	})
+	if local {
+		s.writeTotals(e)
+		s.writeCached(e)
+	} else {
+		s.streams.Scan(func(_ Name, st *state) bool {
+			e.item(itemStream, st.append)
+			st.eachHot(func(encode func([]byte) []byte) bool { return e.item(itemHot, encode) })
+			return e.err == nil
+		})
+	}
+	if e.err == nil {
+		e.err = s.Err()
+	}
 	if s.half != nil {
-		return s.writeHalf(e)
+		return s.writeHalf(e, local)
 	}
 	e.item(itemEnd, func(b []byte) []byte { return b })
 	return e.written, e.err
@@ -145,11 +172,11 @@ func (s *Snapshot) writeCounters(e *itemWriter) {
 }
 
 // writeHalf ends the snapshot with that of what a split gave away.
-func (s *Snapshot) writeHalf(e *itemWriter) (int64, error) {
+func (s *Snapshot) writeHalf(e *itemWriter, local bool) (int64, error) {
 	if !e.item(itemHalf, s.half.append) {
 		return e.written, e.err
 	}
-	n, err := s.half.state.WriteTo(e.w)
+	n, err := s.half.state.write(e.w, local && s.half.state.isLocal())
 	return e.written + n, err
 }
 
@@ -167,57 +194,85 @@ func (s *Snapshot) writeMetadata(e *itemWriter) {
 	})
 }
 
-// ReadSnapshot returns the machine whose snapshot r holds. Machine.Own tells it of its slots, if the group was never split.
-func ReadSnapshot(r io.Reader) (*Machine, error) {
-	m, err := readSnapshot(r)
+// ReadSnapshot returns the machine whose snapshot r holds, with all its streams in memory. Machine.Own tells it of its slots,
+// if the group was never split.
+func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnapshot(r) }
+
+// ReadSnapshot returns a machine that uses the index, which may be nil. The idle streams of a large portable snapshot are
+// written to it. A local snapshot must be one of this index; if its tables are damaged, the machine's Err says so.
+func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
+	m, err := x.readSnapshot(r)
 	if err != nil || m.half == nil {
 		return m, err
 	}
-	return m, m.half.read(r)
+	return m, m.half.read(x, r)
 }
 
 // readSnapshot reads up to the end, or up to what a split gave away.
-func readSnapshot(r io.Reader) (*Machine, error) {
-	if err := readHeader(r); err != nil {
+func (x *Index) readSnapshot(r io.Reader) (*Machine, error) {
+	version, err := readHeader(r)
+	if err != nil {
 		return nil, err
 	}
 	m := NewMachine(0) // the snapshot says of which group
-	in := restorer{m: m}
+	m.UseIndex(x)
+	in := restorer{m: m, local: version == localVersion}
 	for kind := byte(itemCounters); kind != itemEnd && kind != itemHalf; {
 		var body []byte
-		var err error
 		if kind, body, err = readItem(r); err != nil {
 			return nil, fmt.Errorf("snapshot item: %w", err)
 		}
-		d := Decoder{buf: body}
-		in.item(kind, &d)
-		if d.err != nil || len(d.buf) > 0 {
-			return nil, fmt.Errorf("snapshot item of kind %d: %w", kind, ErrCodec)
+		if err := in.read(kind, body); err != nil {
+			return nil, fmt.Errorf("snapshot item of kind %d: %w", kind, err)
 		}
 	}
 	m.countLent()
+	if in.local {
+		m.now = m.time
+		m.local.queue(m)
+		return m, nil
+	}
 	m.local.rebuild(m)
-	return m, nil
+	return m, m.Err()
 }
 
-func readHeader(r io.Reader) error {
-	header := make([]byte, len(snapshotMagic)+1)
+func readHeader(r io.Reader) (version byte, err error) {
+	header := make([]byte, HeaderBytes)
 	if _, err := io.ReadFull(r, header); err != nil {
-		return fmt.Errorf("snapshot header: %w", err)
+		return 0, fmt.Errorf("snapshot header: %w", err)
 	}
 	if !bytes.HasPrefix(header, []byte(snapshotMagic)) {
-		return fmt.Errorf("snapshot header: %w", ErrCodec)
+		return 0, fmt.Errorf("snapshot header: %w", ErrCodec)
 	}
-	if v := header[len(snapshotMagic)]; v < undividedVersion || v > level2Version {
-		return fmt.Errorf("snapshot has version %d, and this program reads versions %d to %d: %w", v, undividedVersion, level2Version, ErrCodec)
+	if version = header[len(snapshotMagic)]; version < undividedVersion || version > localVersion {
+		return 0, fmt.Errorf("snapshot has version %d, and this program reads versions %d to %d: %w", version, undividedVersion, localVersion, ErrCodec)
 	}
-	return nil
+	return version, nil
 }
 
 // restorer fills a machine from a snapshot's items.
 type restorer struct {
-	m    *Machine
-	last *state // the stream that hot items belong to
+	m     *Machine
+	local bool   // the snapshot is
+	last  *state // the stream that hot items belong to
+}
+
+// read reads one item. Before a stream it may spill the earlier ones.
+func (in *restorer) read(kind byte, body []byte) error {
+	if t := &in.m.streams; kind == itemStream {
+		before := t.disk
+		if err := in.m.spillBatch(); err != nil {
+			return err
+		}
+		if t.disk != before && t.index.Progress != nil {
+			t.index.Progress(in.m.Group(), t.count)
+		}
+	}
+	d := Decoder{buf: body}
+	if in.item(kind, &d); d.err != nil || len(d.buf) > 0 {
+		return ErrCodec
+	}
+	return nil
 }
 
 func (in *restorer) item(kind byte, d *Decoder) {
@@ -239,17 +294,33 @@ func (in *restorer) item(kind byte, d *Decoder) {
 	case itemStream:
 		in.stream(d)
 	default:
-		in.m.restore(kind, d)
+		if in.local && kind >= itemIndex {
+			in.localItem(kind, d)
+		} else {
+			in.m.restore(kind, d)
+		}
 	}
 }
 
 func (in *restorer) stream(d *Decoder) {
-	s := in.m.decodeState(d)
+	s := d.state(&in.m.local.media)
+	if in.local {
+		d.Fail()
+	}
 	if d.err != nil {
 		return
 	}
+	s.generation = in.m.generation
+	in.m.streams.insert(s)
+	in.began(s)
+}
+
+// began records a stream whose bytes may follow.
+func (in *restorer) began(s *state) {
+	if s.absent {
+		return
+	}
 	in.last = s
-	in.m.streams.Set(s.name, s)
 	if s.pending {
 		in.m.pending.Set(s.name, struct{}{})
 	}

@@ -47,10 +47,19 @@ func (h *Half) Machine() (*Machine, error) {
 		return live, nil
 	}
 	var b bytes.Buffer
-	if _, err := h.state.WriteTo(&b); err != nil {
+	if err := h.state.WriteLocal(&b); err != nil {
 		return nil, err
 	}
-	return ReadSnapshot(&b)
+	m, err := h.state.streams.index.ReadSnapshot(&b)
+	if err == nil {
+		m.At(h.Index)
+	}
+	return m, err
+}
+
+// WithoutState returns what describes the split. Unlike h, it keeps no stream in memory and no table on disk.
+func (h *Half) WithoutState() *Half {
+	return &Half{Group: h.Group, Index: h.Index, Term: h.Term, Voters: h.Voters}
 }
 
 // Snapshot returns the new group's state.
@@ -99,6 +108,8 @@ func (m *Machine) newGroup(group uint32) *Machine {
 		time:        m.time,
 		level:       m.level,
 		now:         m.now,
+		clock:       m.clock,
+		streams:     streamSet{index: m.streams.index},
 	}
 }
 
@@ -189,9 +200,13 @@ func (m *Machine) checkKey(key string) error {
 }
 
 // find returns a stream, visible to clients or not. It returns ErrNotFound, or an error that
-// wraps ErrMoved.
+// wraps ErrMoved or ErrIndex.
 func (m *Machine) find(name Name) (*state, error) {
-	if s, ok := m.streams.Get(name); ok {
+	s, ok := m.streams.Get(name)
+	if err := m.Err(); err != nil { // also for a stream in the cache: the machine applies nothing until it is repaired
+		return nil, err
+	}
+	if ok {
 		return s, nil
 	}
 	if err := m.checkKey(name.Affinity()); err != nil {
@@ -257,14 +272,15 @@ func (d *Decoder) half() *Half {
 }
 
 // read reads the state, which has no half itself.
-func (h *Half) read(r io.Reader) error {
-	m, err := readSnapshot(r)
+func (h *Half) read(x *Index, r io.Reader) error {
+	m, err := x.readSnapshot(r)
 	if err != nil {
 		return err
 	}
 	if m.half != nil {
 		return fmt.Errorf("snapshot of a half: %w", ErrCodec)
 	}
+	m.At(h.Index)
 	h.state = m.Freeze()
 	h.live.Store(m)
 	return nil

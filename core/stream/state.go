@@ -10,7 +10,8 @@ import (
 //
 // A state belongs to the generation in which it was made or copied. Apply may
 // change one of the machine's current generation in place; an older one is
-// shared with a snapshot and is copied first (Machine.own).
+// shared with a snapshot and is copied first (Machine.own). So is one of generation 0, which
+// comes from the index.
 type state struct {
 	generation uint32 // beside the flags, where it takes no memory
 
@@ -18,6 +19,7 @@ type state struct {
 	deleted bool // soft-deleted: only forks read it
 	pending bool // a fork that waits for its source
 	counted bool // records is the number of the stream's JSON messages, those of a fork's sources included
+	absent  bool // a tombstone: there is no stream of this name. Only streamSet has these
 
 	name  Name
 	id    uint64
@@ -39,8 +41,10 @@ type state struct {
 	fork *Fork
 	rare *rare // nil for most streams
 
-	cut    uint32 // the last cut after which the stream was noted as changed; never replicated
-	ticket uint64 // place in the local queue of dirty streams; 0 = none, never replicated
+	// The rest is never replicated.
+	changed uint64 // stamp of the last change, other than by a flush of new bytes
+	placed  uint64 // stamp of the last flush
+	ticket  uint64 // place in the local queue of dirty streams; 0 = none
 }
 
 // writers is what a stream remembers of those who write to it. It is apart from the state because
@@ -101,6 +105,14 @@ func (s *state) flushed() uint64 {
 		return s.begin().Position
 	}
 	return s.cold[len(s.cold)-1].to
+}
+
+// rangeBytes returns the length of a flushed range.
+func (s *state) rangeBytes(i int) uint64 {
+	if i == 0 {
+		return s.cold[0].to - s.begin().Position
+	}
+	return s.cold[i].to - s.cold[i-1].to
 }
 
 // unflushed is how many bytes only the ring holds.

@@ -120,9 +120,10 @@ func (s *state) appendHot(dst []byte, from uint64, ends []uint64) []byte {
 	return dst
 }
 
-func (m *Machine) decodeState(d *Decoder) *state {
-	s := &state{generation: m.generation, name: Name(string(d.Bytes())), id: d.Uvarint()}
-	s.media = m.local.mediaOf(d.string())
+// state reads what state.append wrote. types may be nil.
+func (d *Decoder) state(types *mediaTypes) *state {
+	s := &state{name: Name(string(d.Bytes())), id: d.Uvarint()}
+	s.media = types.of(d.string())
 	flags := d.Uvarint()
 	s.closed = flags&flagClosed != 0
 	s.deleted = flags&flagDeleted != 0

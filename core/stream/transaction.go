@@ -65,7 +65,7 @@ func (m *Machine) trial(c *Command) *Machine {
 	for i := range c.Appends {
 		name := c.Appends[i].Name
 		if s, ok := m.streams.Get(name); ok {
-			t.streams.Set(s.name, s.trial(t.generation))
+			t.streams.insert(s.trial(t.generation))
 		}
 	}
 	return t

@@ -54,11 +54,13 @@ func (m *Machine) discardTrimmed(s *state) {
 	before := s.stored()
 	to, unflushed, cached := max(s.base(), s.rare.first.Position), s.unflushed(), s.cachedRanges()
 	i, from := s.coldFrom(to)
-	for _, r := range s.cold[:i] {
-		m.unlink(r.object)
-	}
+	m.unlink(s, 0, i)
 	if s.cold = slices.Clone(s.cold[i:]); len(s.cold) > 0 && from < to {
 		s.cold[0].offset += to - from
+		if o, ok := m.objects.Get(s.cold[0].object); ok {
+			o.bytes -= int64(to - from)
+			m.objects.Set(s.cold[0].object, o)
+		}
 	}
 	s.rare.start = s.rare.first
 	m.countStored(s, s.stored()-before)

@@ -79,12 +79,15 @@ type FlushCandidate struct {
 	JSON  bool     // Parts are messages, of which each is a record
 }
 
+// maxCandidates bounds the ranges of one flush, and so the size of its command.
+const maxCandidates = 1 << 15
+
 // FlushCandidates picks unflushed ranges of about limit bytes together, from
 // the streams that have waited longest.
 func (m *Machine) FlushCandidates(limit int64) []FlushCandidate {
 	var picked []FlushCandidate
 	for _, d := range m.local.dirty.entries {
-		if limit <= 0 {
+		if limit <= 0 || len(picked) == maxCandidates {
 			break
 		}
 		if !m.isDirty(d) {
@@ -162,17 +165,4 @@ func (all *overheads) countEntry(key string, value []byte, sign int64) {
 		return
 	}
 	all.count(DefaultBucket, o, sign)
-}
-
-// countOverheads derives the overheads of all buckets from the replicated state.
-func (m *Machine) countOverheads() (all overheads) {
-	m.streams.Scan(func(_ Name, s *state) bool {
-		all.countStream(s, 1)
-		return true
-	})
-	m.metadata.Scan(func(key string, e metadataEntry) bool {
-		all.countEntry(key, e.value, 1)
-		return true
-	})
-	return all
 }

@@ -6,7 +6,8 @@ import (
 )
 
 // The methods in this file only read. They may run concurrently with each other
-// but not with Apply. Their results stay valid afterwards.
+// but not with Apply. Their results stay valid afterwards. They read the index for streams that are not in
+// the cache. Those without an error result leave out what they cannot read: check Err.
 
 // Stat describes a stream as clients see it at now (Unix milliseconds), with its attributes. It
 // returns ErrNotFound or ErrGone, or an error that wraps ErrMoved.
@@ -163,12 +164,12 @@ func (m *Machine) Each(first Name, now int64, fn func(Info) bool) {
 // List returns the streams that clients can see at now and whose names begin with prefix, in order from first on. It looks
 // at most streams only, and there may be many that clients cannot see. It returns where to go on, "" at the end.
 func (m *Machine) List(prefix string, first Name, now int64, most int) (found []Info, next Name) {
-	m.streams.Ascend(first, func(name Name, s *state) bool {
+	m.streams.ascend(first, 0, func(s *state) bool {
 		switch {
-		case !strings.HasPrefix(string(name), prefix):
+		case !strings.HasPrefix(string(s.name), prefix):
 			return false
 		case most == 0:
-			next = name
+			next = s.name
 			return false
 		}
 		most--
@@ -182,7 +183,7 @@ func (m *Machine) List(prefix string, first Name, now int64, most int) (found []
 
 // listed describes a stream, and reports whether clients can see it.
 func (s *state) listed(now int64) (info Info, visible bool) {
-	if s.name.IsSnapshot() || s.readable(now) != nil {
+	if s.absent || s.name.IsSnapshot() || s.readable(now) != nil {
 		return info, false
 	}
 	info = s.info()

@@ -20,6 +20,8 @@ func TestFiguresComeFromTheirFields(t *testing.T) {
 	want := map[string]int64{
 		"ursula_groups": s.Groups, "ursula_groups_leading": s.Leading, "ursula_streams": s.Streams,
 		"ursula_streams_expired": s.Expired, "ursula_clock_jumps_total": s.ClockJumps,
+		"ursula_streams_cached": s.Index.Cached, "ursula_index_bytes": s.Index.Bytes,
+		"ursula_index_reads_total": s.Index.Reads, "ursula_index_repairs_total": s.Index.Repairs,
 		"ursula_streams_limit": s.StreamLimit, "ursula_ready": s.Ready,
 		"ursula_hot_bytes": m.Hot, "ursula_hot_limit_bytes": m.Limit, "ursula_unflushed_bytes": m.Unflushed,
 		"ursula_evicted_bytes_total": c.Evicted,

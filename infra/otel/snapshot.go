@@ -12,6 +12,7 @@ type Snapshot struct {
 	Ready       int64 // 1 if this server takes requests, else 0
 
 	Memory  Memory
+	Index   Index
 	Cold    Cold
 	Store   Store
 	Health  Health
@@ -22,6 +23,14 @@ type Snapshot struct {
 	Connections Connections
 	Refused     int64 // requests that clients may not make; only grows
 	KeysMissing int64 // 1 while no key of the identity provider is known
+}
+
+// Index describes the stream index and its cache.
+type Index struct {
+	Cached  int64 // entries in memory
+	Bytes   int64 // on disk
+	Reads   int64
+	Repairs int64
 }
 
 // Memory is what streams take of it.

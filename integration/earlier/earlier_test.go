@@ -21,6 +21,17 @@ func TestDirectories(t *testing.T) {
 	})
 }
 
+// TestDirectoriesMoveToTheIndex does the same with a cache that is too small for their streams.
+func TestDirectoriesMoveToTheIndex(t *testing.T) {
+	each(t, func(t *testing.T, dir string) {
+		data := filepath.Join(dir, "data")
+		goOn(t, harness.Config{Dir: data, Args: []string{"--cache-streams", "1"}}, load(t, filepath.Join(dir, "answers.json")))
+		if tables, err := filepath.Glob(filepath.Join(data, "index", "*.sst")); len(tables) == 0 {
+			t.Errorf("the index has no table: %v", err)
+		}
+	})
+}
+
 // TestBuckets does the same with a server that today's build restores from the buckets of earlier ones.
 func TestBuckets(t *testing.T) {
 	each(t, func(t *testing.T, dir string) {

@@ -36,6 +36,7 @@ func (s shape) plan(seed uint64) sim.Plan {
 	p.Nodes, p.Edges, p.Skew, p.PerNode = s.nodes, 0, 0, 0
 	c := &p.Config
 	c.Groups, c.SegmentBytes, c.Cluster.ReplaceAfter = 3, 1<<20, 10*time.Minute
+	c.Limits.CacheStreams = 2
 	c.Hot.Bytes, c.Hot.FlushAt, c.Hot.EvictAt = 16<<20, 0.01, 0.02
 	c.Cold.Store.URL, c.Cold.Interval, c.Cold.Grace = "", time.Second, 2*time.Second
 	if s.s3 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 )
 
@@ -45,6 +47,7 @@ func faults() []fault {
 		{"slow disk", nil, onVictim((*incident).slowDisk)},
 		{"full disk", nil, onVictim((*incident).fillDisk)},
 		{"I/O error", nil, onVictim((*incident).breakDisk)},
+		{"damaged index", func(c *Cluster) bool { return len(c.Nodes()) >= 3 }, onVictim((*incident).damageIndex)},
 
 		{"isolation", peers, onLinks(rule{hold: true}, around(true, true))},
 		{"outbound loss", peers, onLinks(rule{hold: true}, around(true, false))},
@@ -290,6 +293,22 @@ func (in *incident) crashAtVote() bool {
 func (in *incident) crashAtSnapshot(s *Server) bool {
 	defer in.limitSpace(s, in.cluster.Plan.Config.SegmentBytes, trapWait)()
 	return in.withTraps([]*Server{s}, inFile("/groups/"), 8, func() {})
+}
+
+// damageIndex kills a node, and damages the footer of each table of its index.
+func (in *incident) damageIndex(s *Server) (damaged bool) {
+	s.Kill()
+	files, dir := s.FS(), datadir.IndexPath(s.Config.Data)
+	names, _ := files.List(dir)
+	for _, name := range names {
+		if size, _ := files.Stat(path.Join(dir, name)); size > 0 {
+			damaged = files.FlipBit(path.Join(dir, name), size-1, 0) == nil || damaged
+		}
+	}
+	time.Sleep(in.length / 5)
+	s.Start()
+	time.Sleep(in.length)
+	return damaged
 }
 
 // limitSpace leaves a server so many free bytes until lift is called, after about length.

@@ -50,6 +50,7 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 
 	c.Groups = pick(r, 1, 2, 2, 3)
 	c.SegmentBytes = pick[int64](r, 32<<10, 64<<10, 128<<10)
+	c.Limits.CacheStreams = 1 + int(seed%4) // nearly every operation on an idle stream meets a miss
 	c.Hot.Bytes = pick[int64](r, 256<<10, 512<<10, 4<<20)
 	c.Cold.Interval = pick(r, 3*time.Second, 10*time.Second, time.Minute)
 	c.Cold.Grace = pick(r, time.Minute, 5*time.Minute)

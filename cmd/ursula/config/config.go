@@ -216,7 +216,8 @@ type Limits struct {
 	PageBytes     int64 // bytes of one catch-up read
 	AnswerBytes   int64 // bytes of all answers that are in memory
 	Waiters       int   // live readers of the node
-	Streams       int   // of the node, or of its cluster
+	Streams       int   // of the node; 0: as many as its volume holds
+	CacheStreams  int   // idle ones in memory
 	Producers     int   // that one stream remembers
 }
 
@@ -265,7 +266,7 @@ func Default() Config {
 		Limits: Limits{
 			Body: httpapi.DefaultMaxBody, InflightBytes: httpapi.DefaultInFlight, HeaderBytes: 64 * kib,
 			PageBytes: httpapi.DefaultPageBytes, AnswerBytes: httpapi.DefaultAnswers,
-			Waiters: feed.DefaultWatches, Streams: 1_000_000, Producers: stream.DefaultMaxProducers,
+			Waiters: feed.DefaultWatches, CacheStreams: setup.DefaultCacheStreams, Producers: stream.DefaultMaxProducers,
 		},
 		Access:  Access{Auth: AuthNone, Subject: "sub", Groups: "groups", AudienceClaim: "aud", KeysRefresh: jwt.DefaultRefresh, Leeway: defaultLeeway},
 		Cluster: Cluster{NodeID: setup.DefaultNodeID, Replicas: 3, ReplaceAfter: 10 * time.Minute},

@@ -194,7 +194,10 @@ func (l Limits) validate() error {
 		positive("page-bytes", l.PageBytes),
 		positive("max-answer-bytes", l.AnswerBytes),
 		positive("max-waiters", l.Waiters),
-		positive("max-streams", l.Streams),
+		positive("cache-streams", l.CacheStreams),
+	}
+	if l.Streams < 0 {
+		problems = append(problems, fmt.Errorf("max-streams: must not be less than zero, but is %d", l.Streams))
 	}
 	if l.Producers < 1 || l.Producers > maxProducers {
 		problems = append(problems, fmt.Errorf("max-producers: %d is not between 1 and %d", l.Producers, maxProducers))

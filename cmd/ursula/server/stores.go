@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
@@ -19,10 +20,11 @@ import (
 	"ursula/core/objstore/observed"
 )
 
-// fitVolume reduces the configured sizes if the data directory's volume is small. It returns the
-// number of journal shards, or 0 to leave that to the node.
+// fitVolume reduces the configured sizes if the data directory's volume is small, and settles the default
+// of --max-streams. It returns the number of journal shards, or 0 to leave that to the node.
 func fitVolume(c *config.Config, env Environment, log *slog.Logger) (shards int, err error) {
 	if c.Engine != node.RaftWAL {
+		c.Limits.Streams = cmp.Or(c.Limits.Streams, health.DefaultMaxStreams(0))
 		return 0, nil
 	}
 	fitted, err := health.FitVolume(env.FS, c.Data, health.Sizes{SegmentBytes: c.SegmentBytes, HotBytes: c.Hot.Bytes, Shards: env.Shards})
@@ -34,6 +36,7 @@ func fitVolume(c *config.Config, env Environment, log *slog.Logger) (shards int,
 			"volume_mib", health.Volume(env.FS, c.Data).Size>>20, "segment_bytes", fitted.SegmentBytes, "hot_bytes", fitted.HotBytes)
 	}
 	c.SegmentBytes, c.Hot.Bytes = fitted.SegmentBytes, fitted.HotBytes
+	c.Limits.Streams = cmp.Or(c.Limits.Streams, health.DefaultMaxStreams(health.Volume(env.FS, c.Data).Size))
 	return fitted.Shards, nil
 }
 

@@ -66,6 +66,7 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 func tell(n node.Stats) otel.Snapshot {
 	return otel.Snapshot{
 		Groups: int64(n.Groups), Leading: int64(n.Leading), Streams: int64(n.Streams), Expired: int64(n.Expired),
+		Index:      otel.Index{Cached: n.Cached, Bytes: n.Index.Bytes, Reads: n.Index.Reads, Repairs: n.Repairs},
 		ClockJumps: int64(n.ClockJumps),
 		Memory:     otel.Memory{Hot: n.Hot, Unflushed: n.Pending},
 		Cold:       tellCold(&n),

@@ -171,6 +171,7 @@ func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, sou
 	if err != nil {
 		return err
 	}
+	defer plan.Close()
 	if err := printPlan(out, &plan.Report, source); err != nil {
 		return err
 	}

@@ -60,6 +60,7 @@ type Service string
 // The services.
 const (
 	ServiceSnapshot Service = "raft/snapshot" // a Raft snapshot
+	ServiceState    Service = "raft/state"    // a group's state, to repair an index
 	ServiceObjects  Service = "objects"       // cold objects, over HTTP
 	ServiceReads    Service = "reads"         // the same, read-only
 	ServiceTails    Service = "tails"         // a NATS route
@@ -131,6 +132,7 @@ func methods() map[Method]Entry {
 func services() map[Service]Entry {
 	return map[Service]Entry{
 		ServiceSnapshot: {Callers: Nodes, Since: second},
+		ServiceState:    {Callers: Nodes, Since: unreleased},
 		ServiceObjects:  {Callers: Nodes, Since: first},
 		ServiceReads:    {Callers: Edges, Since: second},
 		ServiceTails:    {Callers: Nodes, Since: first},

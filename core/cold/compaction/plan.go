@@ -26,9 +26,13 @@ const (
 
 // View is a group's state at one moment.
 type View interface {
-	// EachFlushed calls visit with the streams in the order of their names, until it returns false.
-	// A stream is valid until visit returns.
-	EachFlushed(visit func(*stream.Flushed) bool)
+	// EachObject visits the objects in which streams have ranges.
+	EachObject(visit func(object uint64, live stream.Live))
+	// EachFlushedTo calls visit with at least the streams that have ranges in some objects, in the order of their names, until it
+	// returns false. A stream is valid until visit returns.
+	EachFlushedTo(objects map[uint64]bool, visit func(*stream.Flushed) bool)
+	// EachFragmented is the same for the streams with more than stream.FewRanges ranges, in any order.
+	EachFragmented(visit func(*stream.Flushed) bool)
 }
 
 // Copy is adjacent ranges of a stream that become one.
@@ -88,7 +92,9 @@ func (p *plan) add(s *stream.Flushed, first, last int) bool {
 }
 
 // placeSize is about how many bytes a command has for a range of a stream.
-func placeSize(s *stream.Flushed) int { return len(s.Name) + 32 }
+func placeSize(s *stream.Flushed) int { return len(s.Name) + placeOverhead }
+
+const placeOverhead = 32
 
 // start is where a place of a stream begins.
 func start(s *stream.Flushed, place int) uint64 {
@@ -114,16 +120,11 @@ func (w weight) full() bool { return w.bytes >= maxBytes/8 || w.places >= maxPla
 // weigh weighs the objects that streams need.
 func weigh(v View, spared map[uint64]bool) map[uint64]weight {
 	all := make(map[uint64]weight)
-	v.EachFlushed(func(s *stream.Flushed) bool {
-		from := s.From
-		for _, p := range s.Places {
-			w := all[p.Object]
-			all[p.Object] = weight{p.Object, w.bytes + int(p.To-from), w.places + placeSize(s)}
-			from = p.To
+	v.EachObject(func(object uint64, live stream.Live) {
+		if !spared[object] {
+			all[object] = weight{object, int(live.Bytes), int(live.Names) + live.Ranges*placeOverhead}
 		}
-		return true
 	})
-	maps.DeleteFunc(all, func(object uint64, _ weight) bool { return spared[object] })
 	return all
 }
 
@@ -182,7 +183,7 @@ func small(objects map[uint64]weight) map[uint64]bool {
 // emptying copies all that streams have in some objects.
 func emptying(v View, objects map[uint64]bool) []Copy {
 	var p plan
-	v.EachFlushed(func(s *stream.Flushed) bool {
+	v.EachFlushedTo(objects, func(s *stream.Flushed) bool {
 		for first := 0; first < len(s.Places); first++ {
 			last := first
 			for last < len(s.Places) && objects[s.Places[last].Object] {
@@ -199,17 +200,14 @@ func emptying(v View, objects map[uint64]bool) []Copy {
 }
 
 const (
-	oneRead  = 8 << 20 // bytes that a reader gets with one request
-	fewReads = 4       // a stream that nobody writes to any more needs no more requests, beside those for its size
+	oneRead  = 8 << 20          // bytes that a reader gets with one request
+	fewReads = stream.FewRanges // a stream that nobody writes to any more needs no more requests, beside those for its size
 )
 
 // joining copies ranges of streams that have many.
 func joining(v View, now int64, spared map[uint64]bool) []Copy {
 	var p plan
-	v.EachFlushed(func(s *stream.Flushed) bool {
-		if len(s.Places) <= fewReads {
-			return true
-		}
+	v.EachFragmented(func(s *stream.Flushed) bool {
 		for _, r := range runs(s, settled(s, now), spared) {
 			if !p.add(s, r.first, r.last) {
 				return false
@@ -217,6 +215,7 @@ func joining(v View, now int64, spared map[uint64]bool) []Copy {
 		}
 		return true
 	})
+	slices.SortStableFunc(p.copies, func(a, b Copy) int { return cmp.Compare(a.Name, b.Name) })
 	return p.copies
 }
 

@@ -31,9 +31,31 @@ func newGroup(streams int) *group {
 	return g
 }
 
-func (g *group) EachFlushed(visit func(*stream.Flushed) bool) {
+func (g *group) EachObject(visit func(uint64, stream.Live)) {
+	all := map[uint64]stream.Live{}
 	for _, s := range g.streams {
-		if len(s.Places) > 0 && !visit(s) {
+		from := s.From
+		for _, p := range s.Places {
+			l := all[p.Object]
+			all[p.Object], from = stream.Live{Ranges: l.Ranges + 1, Bytes: l.Bytes + int64(p.To-from), Names: l.Names + int64(len(s.Name))}, p.To
+		}
+	}
+	for object, live := range all {
+		visit(object, live)
+	}
+}
+
+func (g *group) EachFlushedTo(_ map[uint64]bool, visit func(*stream.Flushed) bool) {
+	g.eachWithMore(0, visit)
+}
+
+func (g *group) EachFragmented(visit func(*stream.Flushed) bool) {
+	g.eachWithMore(stream.FewRanges, visit)
+}
+
+func (g *group) eachWithMore(places int, visit func(*stream.Flushed) bool) {
+	for _, s := range g.streams {
+		if len(s.Places) > places && !visit(s) {
 			return
 		}
 	}

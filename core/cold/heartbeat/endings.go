@@ -102,11 +102,12 @@ func (e *Endings) Published(term, applied uint64) {
 	}
 }
 
-// Reset stops collecting, when the node no longer leads.
+// Reset stops collecting, when the node no longer leads or its state was replaced.
 func (e *Endings) Reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.root.term, e.newest, e.list, e.before, e.bytes = 0, 0, nil, 0, 0
+	e.after = true // a checkpoint in progress does not make the list complete
 }
 
 // overflowed reports whether the list is incomplete until the next checkpoint.
@@ -145,6 +146,9 @@ func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.
 		if info, err := m.Stat(name, now); err == nil && info.ID == id {
 			s.Ended = append(s.Ended, manifest.Ended{Name: string(name), ID: info.Present(), Again: true})
 		}
+	}
+	if m.Err() != nil { // a stream that cannot be read has not ended
+		return manifest.GroupStatus{}
 	}
 	return s
 }

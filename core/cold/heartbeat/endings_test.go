@@ -21,7 +21,7 @@ func TestAForkThatACutMissed(t *testing.T) {
 	}
 	publish := func() {
 		e.BeginCut()
-		e.EndCut(m.Cut(false))
+		e.EndCut(m.Cut(stream.Base{}))
 		e.Published(1, 5)
 	}
 	publish()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"sync"
 	"sync/atomic"
 
@@ -146,28 +147,40 @@ const readAhead = 1 << 20
 // itself holds about a MiB of each table. It stops at the first error, of the object store or of
 // fn.
 func Each(ctx context.Context, objects objstore.Store, root *Root, fn func(name string, entry []byte) error) error {
-	cursors, reader := make([]*cursor, 0, len(root.Tables)), coldobject.NewReader()
-	for _, t := range root.Tables {
-		c := &cursor{objects: objects, reader: reader, group: root.Group, blocks: t.Blocks}
-		if err := c.next(ctx); err != nil {
+	for row, err := range Rows(ctx, objects, root.Group, root.Tables) {
+		if err == nil && row.Entry != nil {
+			err = fn(row.Name, row.Entry)
+		}
+		if err != nil {
 			return err
 		}
-		cursors = append(cursors, c)
 	}
-	for {
-		newest := first(cursors)
-		if newest == nil {
-			return nil
+	return nil
+}
+
+// Row is a stream's entry in a table, or nil for a tombstone.
+type Row struct {
+	Name  string
+	Entry []byte
+}
+
+// Rows merges tables of a group, oldest first, and returns the newest row of each name in order. An error ends the sequence.
+func Rows(ctx context.Context, objects objstore.Store, group uint32, tables []Table) iter.Seq2[Row, error] {
+	return func(yield func(Row, error) bool) {
+		var err error
+		cursors, reader := make([]*cursor, len(tables)), coldobject.NewReader()
+		for i := 0; i < len(tables) && err == nil; i++ {
+			cursors[i] = &cursor{objects: objects, reader: reader, group: group, blocks: tables[i].Blocks}
+			err = cursors[i].next(ctx)
 		}
-		name, entry := newest.name, newest.entry
-		if entry != nil {
-			if err := fn(name, entry); err != nil {
-				return err
+		for err == nil {
+			newest := first(cursors)
+			if newest == nil || !yield(Row{newest.name, newest.entry}, nil) {
+				return
 			}
+			err = pass(ctx, cursors, newest.name)
 		}
-		if err := pass(ctx, cursors, name); err != nil {
-			return err
-		}
+		yield(Row{}, err)
 	}
 }
 

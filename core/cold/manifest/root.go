@@ -22,14 +22,15 @@ type Root struct {
 	Store    string  `json:"store"`
 	Epoch    uint64  `json:"epoch"`
 	Group    uint32  `json:"group"`
-	Term     uint64  `json:"term"`     // of the leader that wrote the root
-	Nonce    string  `json:"nonce"`    // random: tells a writer its own root after a lost answer
-	Applied  uint64  `json:"applied"`  // log index of the cut; 0 for a group without a checkpoint in this epoch
-	Cut      int64   `json:"cut"`      // when that was, in Unix milliseconds
-	State    []byte  `json:"state"`    // what the group has beside its streams
-	Metadata uint64  `json:"metadata"` // number of the object with metadata entries, 0 for none
-	Tables   []Table `json:"tables"`   // a full one, then what changed, oldest first
-	Streams  int     `json:"streams"`  // for reports
+	Term     uint64  `json:"term"`           // of the leader that wrote the root
+	Nonce    string  `json:"nonce"`          // random: tells a writer its own root after a lost answer
+	Applied  uint64  `json:"applied"`        // log index of the cut; 0 for a group without a checkpoint in this epoch
+	Cut      int64   `json:"cut"`            // when that was, in Unix milliseconds
+	State    []byte  `json:"state"`          // what the group has beside its streams
+	Metadata uint64  `json:"metadata"`       // number of the object with metadata entries, 0 for none
+	Tables   []Table `json:"tables"`         // a full one, then what changed, oldest first
+	Full     int64   `json:"full,omitempty"` // when the first table was written, in Unix milliseconds; 0 if unknown
+	Streams  int     `json:"streams"`        // for reports
 
 	Share *slot.Share `json:"share,omitempty"` // the slots that the group had at the cut; see ShareOf
 

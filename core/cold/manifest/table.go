@@ -39,6 +39,14 @@ func (t *Table) Place(object, offset uint64) {
 	}
 }
 
+// Size returns the bytes of all blocks.
+func (t *Table) Size() (size uint64) {
+	for _, b := range t.Blocks {
+		size += uint64(b.Length)
+	}
+	return size
+}
+
 // find returns the only block that may have a name.
 func (t *Table) find(name string) (Block, bool) {
 	after := sort.Search(len(t.Blocks), func(i int) bool { return t.Blocks[i].First > name })
@@ -143,10 +151,15 @@ func (w *TableWriter) Add(name string, entry []byte) {
 	w.open = len(*block) < BlockSize
 }
 
+// Size returns the bytes of the blocks that Finish would return.
+func (w *TableWriter) Size() uint64 { return w.size }
+
 // Finish returns the table's blocks, their size together, and the table, with offsets in these bytes.
-// A table without entries has no blocks.
+// A table without entries has no blocks. Entries that are added afterwards make the next part of the same table.
 func (w *TableWriter) Finish() (blocks [][]byte, size uint64, t Table) {
-	return w.blocks, w.size, w.table
+	blocks, size, t = w.blocks, w.size, w.table
+	*w = TableWriter{last: w.last}
+	return blocks, size, t
 }
 
 // separator returns the shortest text that is after last and not after name.

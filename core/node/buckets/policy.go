@@ -221,6 +221,7 @@ func (p *Policy) Apply(g *replica.Group, c *stream.Command) (err error) {
 		} else if expires {
 			c.Expiry.TTL = int64(settings.TTL)
 		}
+		err = replica.Unavailable(m.Err())
 	})
 	return err
 }

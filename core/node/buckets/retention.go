@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// RetainEvery is the time between two passes over the streams of buckets with a retention setting. A pass over a
-	// million streams takes less than a second of CPU time.
+	// RetainEvery is the time between two passes over the streams of buckets with a retention setting, for each
+	// million streams on the node, or part of one. A pass over so many takes about a second of CPU time.
 	RetainEvery = 30 * time.Second
 	trimAtOnce  = 16 // streams
 )
@@ -34,7 +34,17 @@ type Retention struct {
 
 // Run trims until ctx ends.
 func (r Retention) Run(ctx context.Context) {
+	var skipped int64
 	r.Policy.repeat(ctx, RetainEvery, namespace.Settings.Keeps, func(kept map[string]namespace.Settings) {
+		var streams int64
+		for _, g := range r.Groups.All() {
+			n, _ := g.Engine.Replica().Streams()
+			streams += n
+		}
+		if skipped++; skipped*1_000_000 < streams {
+			return
+		}
+		skipped = 0
 		for _, g := range r.Groups.All() {
 			for bucket, s := range kept {
 				if err := r.TrimBucket(ctx, g, bucket, s); err != nil && ctx.Err() == nil {
@@ -49,7 +59,11 @@ func (r Retention) Run(ctx context.Context) {
 func (r Retention) TrimBucket(ctx context.Context, g *replica.Group, bucket string, s namespace.Settings) error {
 	prefix := bucket + "/"
 	for first := stream.Name(prefix); g.Engine.Leads(); {
-		found := g.Streams(prefix, first, replica.MaxListed).Streams
+		listed, err := g.Streams(prefix, first, replica.MaxListed)
+		if err != nil {
+			return err
+		}
+		found := listed.Streams
 		if err := r.trimDue(ctx, g, bucket, found, s); err != nil || len(found) < replica.MaxListed {
 			return err
 		}

@@ -52,6 +52,9 @@ func (c copier) turn(ctx context.Context) error {
 			}
 		}
 	}
+	if err := c.group.Engine.Replica().Err(); err != nil { // the fork may only seem to be gone
+		return replica.Unavailable(err)
+	}
 	// Until the object store has the whole copy, a restore needs the old source of a fork that clients already use.
 	if needed && !progress.Pending && !c.AwaitCheckpoint(ctx, c.group) {
 		return errCopying

@@ -33,7 +33,7 @@ func Answer(r stream.Result, err error) (stream.Result, error) {
 func Unavailable(err error) error {
 	for _, transient := range []error{
 		group.ErrUnknownOutcome, cold.ErrOverBudget, group.ErrOverloaded, group.ErrNoSpace, group.ErrNoLeader,
-		group.ErrShutdown, objstore.ErrUnavailable,
+		group.ErrShutdown, objstore.ErrUnavailable, stream.ErrIndex,
 	} {
 		if errors.Is(err, transient) {
 			return &refusal{reason: transient, cause: err}

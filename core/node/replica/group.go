@@ -51,6 +51,9 @@ type Group struct {
 // View calls read with the replica's state, which it must not change or keep.
 func (g *Group) View(read func(*stream.Machine)) { g.Engine.Replica().View(read) }
 
+// Fetch reads a stream's entry from the index if it is not in memory, so that a View of it does not keep others waiting.
+func (g *Group) Fetch(name stream.Name) error { return Unavailable(g.Engine.Replica().Fetch(name)) }
+
 // Maintain calls change with the replica's state. It may only change what is not replicated.
 func (g *Group) Maintain(change func(*stream.Machine)) { g.Engine.Replica().Maintain(change) }
 
@@ -176,7 +179,7 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 		return listed, Unavailable(err)
 	}
 	if !q.Metadata && q.Bucket == "" && q.Leftovers == "" && q.ForksOf == "" {
-		return g.Streams(q.Prefix, q.First, q.Limit), nil
+		return g.Streams(q.Prefix, q.First, q.Limit)
 	}
 	g.View(func(m *stream.Machine) {
 		if q.Metadata {
@@ -195,26 +198,27 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 		default:
 			listed.Usage = new(m.BucketUsage(q.Bucket, g.Now()))
 		}
+		err = Unavailable(m.Err())
 	})
 	return listed, err
 }
 
 // Streams lists the replica's streams whose names begin with prefix, in order, from first on. It returns fewer than
 // limit only at the end. A limit outside of 1 to MaxListed means MaxListed.
-func (g *Group) Streams(prefix string, first stream.Name, limit int) (listed forward.Listed) {
+func (g *Group) Streams(prefix string, first stream.Name, limit int) (listed forward.Listed, err error) {
 	if limit < 1 || limit > MaxListed {
 		limit = MaxListed
 	}
-	for more := true; more && len(listed.Streams) < limit; more = first != "" {
+	for more := true; more && len(listed.Streams) < limit; more = first != "" && err == nil {
 		g.View(func(m *stream.Machine) {
 			listed.Given = Children(m)
 			var found []stream.Info
 			found, first = m.List(prefix, first, g.Now(), limit)
-			listed.Streams = append(listed.Streams, found...)
+			listed.Streams, err = append(listed.Streams, found...), m.Err()
 		})
 	}
 	listed.Streams = listed.Streams[:min(len(listed.Streams), limit)]
-	return listed
+	return listed, Unavailable(err)
 }
 
 // Children returns the groups that a group has given slots to.

@@ -22,6 +22,7 @@ type Plan struct {
 	store   *source // without a bucket if there is no store to read
 	present present // the newest state in the store, whatever is restored
 	objects *objects
+	scratch *scratch
 	groups  []*stream.Machine
 	unsure  map[stream.Name]uint64 // see stream.Machine.Renew
 	term    uint64                 // the newest that is known of the old cluster
@@ -31,12 +32,22 @@ type Plan struct {
 	rootless bool // a group is lost, and nothing says which objects its streams need
 }
 
-// Prepare reads the store and the survivors. from is nil if there are survivors and no store.
+// Prepare reads the store and the survivors. from is nil if there are survivors and no store. Close the plan when it is no
+// longer needed.
 func Prepare(ctx context.Context, from objstore.Conditional, o Options) (*Plan, error) {
-	if names, err := o.Node.FS.List(o.Node.Dir); err == nil && len(names) > 0 && !datadir.UnfinishedSeed(o.Node.FS, o.Node.Dir) {
+	s := newScratch(o.Node.FS, o.Node.Dir, cmp.Or(min(o.Node.CacheStreams, scratchBatch), scratchBatch))
+	p, err := prepare(ctx, from, o, s)
+	if err != nil {
+		s.close()
+	}
+	return p, err
+}
+
+func prepare(ctx context.Context, from objstore.Conditional, o Options, s *scratch) (*Plan, error) {
+	if names, err := namesBesideScratch(o.Node.FS, o.Node.Dir); err == nil && len(names) > 0 && !datadir.UnfinishedSeed(o.Node.FS, o.Node.Dir) {
 		return nil, fmt.Errorf("%s %w: choose a new one", o.Node.Dir, ErrNotEmpty)
 	}
-	p := &Plan{options: o, store: &source{bucket: from}}
+	p := &Plan{options: o, scratch: s, store: &source{bucket: from, index: s.index}}
 	p.objects = &objects{local: make(map[string][]objstore.Store), damaged: make(map[string]bool)}
 	if err := p.openStore(ctx); err != nil {
 		return nil, err
@@ -65,6 +76,9 @@ func Prepare(ctx context.Context, from objstore.Conditional, o Options) (*Plan, 
 	p.listLosses()
 	return p, nil
 }
+
+// Close frees the files and the memory that hold the entries of idle streams.
+func (p *Plan) Close() { p.scratch.close() }
 
 // openStore reads the identity and the roots. Survivors can do without a store that was emptied,
 // and fill it again.
@@ -116,6 +130,9 @@ func (p *Plan) load(ctx context.Context, c *choice) error {
 	for g, m := range p.groups {
 		p.Groups = append(p.Groups, describe(m))
 		p.Groups[g].From = c.origins[g].name
+		if err := m.Err(); err != nil {
+			return fmt.Errorf("group %d: %w", g, err)
+		}
 	}
 	return nil
 }

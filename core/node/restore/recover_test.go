@@ -389,8 +389,12 @@ func TestAPartialRestoreKeepsAllOtherBytes(t *testing.T) {
 		to := tailOf(t, n, 5)
 		checkpoint()
 		closeNode(t, n)
-		n = open(t, s.options(t, disk)) // writes a full table
+		n = open(t, s.options(t, disk))
 		add(t, n, 5, "after")
+		for range 9 { // until there is a new full table
+			add(t, n, 5, "")
+			checkpoint()
+		}
 		time.Sleep(10 * time.Minute) // until compaction rests
 		closeNode(t, n)
 		key, whole := objectWith(t, s, victim)

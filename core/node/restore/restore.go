@@ -1,7 +1,7 @@
 // Package restore creates the data directory of a new node from what is left of a cluster: its
 // object store, data directories of its nodes, or both.
 //
-// Prepare reads everything and changes nothing. It takes the newest state of each group, makes
+// Prepare reads everything, and writes only unlinked files in the new directory. It takes the newest state of each group, makes
 // the groups fit together, and reports what is kept and what is lost. Execute then fills the
 // directory. The new cluster either continues in another store, and the old one stays as it
 // is, or it takes the old store over by starting a new epoch, which fences the old nodes.
@@ -105,6 +105,7 @@ func Restore(ctx context.Context, from objstore.Conditional, o Options) (*Report
 	if err != nil {
 		return nil, err
 	}
+	defer p.Close()
 	return p.Execute(ctx)
 }
 

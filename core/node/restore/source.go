@@ -18,6 +18,7 @@ import (
 
 // source is the bucket that a store is restored from.
 type source struct {
+	index  *stream.Index // for the states; nil keeps them in memory
 	bucket objstore.Conditional
 	id     manifest.Identity
 	sizes  map[coldobject.ID]int64 // of cold objects
@@ -161,7 +162,7 @@ func (s *source) rebuild(ctx context.Context, root *manifest.Root, share slot.Sh
 	if err != nil {
 		return nil, fmt.Errorf("metadata entries: %w", err)
 	}
-	r, err := stream.NewRebuild(root.State, metadata)
+	r, err := stream.NewRebuild(s.index, root.State, metadata)
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +216,7 @@ func (s *source) identifyByState(ctx context.Context) (found bool, err error) {
 	} else if err != nil {
 		return false, err
 	}
-	state, err := stream.NewRebuild(root.State, metadata)
+	state, err := stream.NewRebuild(nil, root.State, metadata)
 	if err != nil {
 		return false, err
 	}

@@ -37,7 +37,7 @@ type disk struct {
 
 // replay replays the groups of a directory, and returns their states by number. damage lists
 // what could not be read: a group is then missing, or older than it was.
-func (s Survivor) replay() (replicas map[uint32]*raftgroup.Replayed, damage []error, err error) {
+func (s Survivor) replay(index *stream.Index) (replicas map[uint32]*raftgroup.Replayed, damage []error, err error) {
 	logs, err := raftlog.OpenReadOnly(s.FS, datadir.JournalPath(s.Dir))
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", s.Dir, err)
@@ -62,7 +62,7 @@ func (s Survivor) replay() (replicas map[uint32]*raftgroup.Replayed, damage []er
 			share = slot.First(uint32(s.Identity.Groups), group)
 		}
 		snapshots := raftgroup.NewSnapshots(raftsnap.OpenReadOnly(s.FS, datadir.GroupPath(s.Dir, group)))
-		r, err := raftgroup.Replay(group, share, first, logs.Log(group), snapshots)
+		r, err := raftgroup.Replay(group, share, first, logs.Log(group), snapshots, index)
 		if err != nil && !errors.Is(err, raftgroup.ErrNoState) {
 			damage = append(damage, fmt.Errorf("%s: group %d: %w", s.Dir, group, err))
 		}
@@ -77,8 +77,8 @@ func (s Survivor) replay() (replicas map[uint32]*raftgroup.Replayed, damage []er
 	return replicas, damage, nil
 }
 
-func readDisk(s Survivor) (*disk, error) {
-	replayed, damage, err := s.replay()
+func readDisk(s Survivor, index *stream.Index) (*disk, error) {
+	replayed, damage, err := s.replay(index)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (c *choice) dropLaterSplits() {
 // readDisks reads all survivors, and returns those of the history that counts.
 func (p *Plan) readDisks(c *choice) (disks []*disk, err error) {
 	for _, s := range p.options.Survivors {
-		d, err := readDisk(s)
+		d, err := readDisk(s, p.scratch.over(s))
 		if err != nil {
 			return nil, err
 		}

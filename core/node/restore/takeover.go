@@ -36,7 +36,7 @@ func (p *Plan) takeOver(ctx context.Context) (*Plan, error) {
 	if err != nil || !changed {
 		return p, err
 	}
-	again, err := Prepare(ctx, s.bucket, p.options)
+	again, err := prepare(ctx, s.bucket, p.options, p.scratch)
 	if err != nil {
 		return nil, err
 	}
@@ -200,7 +200,7 @@ func (p *present) hasState() bool {
 
 // countersOf returns the state of a root without its streams and metadata entries.
 func countersOf(root *manifest.Root) (*stream.Machine, error) {
-	r, err := stream.NewRebuild(root.State, nil)
+	r, err := stream.NewRebuild(nil, root.State, nil)
 	if err != nil {
 		return nil, err
 	}

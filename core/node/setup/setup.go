@@ -21,6 +21,9 @@ const (
 // Durable reports whether what is acknowledged is on disk.
 func (e Engine) Durable() bool { return e == RaftWAL }
 
+// DefaultCacheStreams is the default number of idle streams whose entries a node keeps in memory.
+const DefaultCacheStreams = 50_000
+
 // DefaultNodeID is the id of a node that is given no other.
 const DefaultNodeID = "1"
 

@@ -97,6 +97,13 @@ func (b *Backlog) HasCheckpointed() bool {
 	return b.written
 }
 
+// Checkpoint returns the log index up to which the object store is known to have all changes.
+func (b *Backlog) Checkpoint() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.known.Index
+}
+
 // Learn takes over what the leader reports, or what an earlier process saved. Both may know
 // changes that this replica received only as part of a Raft snapshot.
 func (b *Backlog) Learn(s StorePosition) {

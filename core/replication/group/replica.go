@@ -1,6 +1,8 @@
 package group
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -33,6 +35,7 @@ type Replica struct {
 	appends rate
 	volume  volume
 	backlog Backlog
+	share   share
 	streams atomic.Int64                // the machine's count, readable without the lock
 	expired atomic.Int64                // likewise
 	half    atomic.Pointer[stream.Half] // likewise
@@ -58,13 +61,16 @@ func (r *Replica) Lead(leads bool) {
 	defer r.mu.Unlock()
 	r.leads = leads
 	r.machine.KeepFlushed(leads)
-	if !leads {
-		r.machine.ForgetCuts()
-	}
+}
+
+// Err returns an error that wraps stream.ErrIndex if the replica's index is damaged.
+func (r *Replica) Err() (err error) {
+	r.View(func(m *stream.Machine) { err = m.Err() })
+	return err
 }
 
 // View calls read with the machine, which it must not change, keep or use
-// after it returns. It must not wait for anything.
+// after it returns. It must not wait for anything. Call Fetch first for a stream that may be idle.
 func (r *Replica) View(read func(*stream.Machine)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -85,6 +91,7 @@ func (r *Replica) Level() uint64 { return uint64(r.level.Load()) }
 func (r *Replica) count() {
 	publish(&r.streams, r.machine.Streams())
 	publish(&r.expired, r.machine.Expired())
+	r.share.count(r.machine)
 	publish(&r.level, int(r.machine.Level()))
 	if half := r.machine.Half(); half != r.half.Load() {
 		r.half.Store(half)
@@ -105,6 +112,7 @@ func (r *Replica) Maintain(change func(*stream.Machine)) {
 	before := r.machine.Memory()
 	change(r.machine)
 	grown := r.machine.Memory() - before
+	r.share.count(r.machine)
 	r.mu.Unlock()
 	if grown != 0 {
 		r.observer.Applied(nil, grown)
@@ -113,20 +121,32 @@ func (r *Replica) Maintain(change func(*stream.Machine)) {
 
 // ApplyEntry applies the commands of a committed log entry and returns their
 // results. If the entry cannot be decoded, the caller must stop: its state no longer
-// matches the group's. Index and term are the entry's, or 0 for an engine without a log. The
+// matches the group's. After stream.ErrIndex it may repair the state, and try again. Index and term are the entry's, or 0 for an engine without a log. The
 // timings are nil for an entry that is not traced.
 func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]stream.Result, error) {
 	results := make([]stream.Result, 0, stream.CommandsIn(entry))
+	missing := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchEntry(entry) })
+	if err := missing.Read(); err != nil {
+		return nil, err
+	}
 	ahead := stream.HashAhead(entry, r.digest)
 	r.mu.Lock()
+	if err := r.machine.Err(); err != nil {
+		r.mu.Unlock()
+		return nil, err
+	}
+	r.machine.Admit(missing)
 	before := r.machine.Memory()
-	changed := false
+	changed, failed := false, error(nil)
 	err := stream.EachInBatch(entry, func(c *stream.Command) {
 		var result stream.Result
 		c.Index, c.Term, c.Hashed = index, term, ahead[len(results)]
 		result, r.events = r.machine.Apply(c, r.events)
 		results = append(results, result)
 		changed = changed || changesState(c, &result)
+		if result.Err != nil && errors.Is(result.Err, stream.ErrIndex) {
+			failed = result.Err
+		}
 	})
 	if changed {
 		r.backlog.add(index, r.machine.Time())
@@ -135,7 +155,9 @@ func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]st
 	r.appends.count(appended(r.events), r.machine.Time())
 	r.count()
 	r.mu.Unlock()
-	if err != nil {
+	if err = cmp.Or(err, failed); err != nil {
+		r.events = nil
+		r.observer.Applied(nil, grown)
 		return nil, fmt.Errorf("apply log entry: %w", err)
 	}
 	t.Reached(Applied)
@@ -159,12 +181,12 @@ func (r *Replica) Freeze() *stream.Snapshot {
 	return r.machine.Freeze()
 }
 
-// Cut returns the replicated state, and what changed since the last cut.
-func (r *Replica) Cut(full bool) *stream.Cut {
+// Cut returns the replicated state, and what changed since a checkpoint.
+func (r *Replica) Cut(base stream.Base) *stream.Cut {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.backlog.beginCheckpoint()
-	return r.machine.Cut(full)
+	return r.machine.Cut(base)
 }
 
 // Restore replaces the state.

@@ -137,15 +137,17 @@ func TestAnEntryThatCannotBeRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := e.Confirm(t.Context()); err != nil {
-		t.Fatal(err)
+	if err := e.Confirm(t.Context()); !errors.Is(err, group.ErrShutdown) || e.Leads() {
+		t.Fatalf("it leads with a stale state: %v", err)
 	}
-	if _, err := e.Propose(t.Context(), appended("v1/a", "x")); !errors.Is(err, group.ErrUnknownOutcome) {
+	if _, err := e.Propose(t.Context(), appended("v1/a", "x")); !errors.Is(err, group.ErrShutdown) {
 		t.Errorf("Propose afterwards: %v", err)
 	}
-	if got := grouptest.Content(t, e, "v1/a"); got != "" {
-		t.Errorf("applied afterwards: %q", got)
-	}
+	e.Replica().View(func(m *stream.Machine) {
+		if info, err := m.Stat("v1/a", 0); err != nil || info.Tail != 0 {
+			t.Errorf("applied afterwards: %+v, %v", info, err)
+		}
+	})
 	if err := e.Compact(t.Context()); err == nil || !strings.Contains(err.Error(), "index") {
 		t.Errorf("Compact afterwards: %v", err)
 	}

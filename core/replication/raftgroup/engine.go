@@ -11,11 +11,10 @@
 package raftgroup
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,11 +53,21 @@ type Engine struct {
 	voters    atomic.Pointer[voters]
 	transfers sync.Map // by node id, the term of the last transfer to it that failed
 	// turn has a token while an entry is under way, or the leadership is handed over.
-	turn   chan struct{}
-	half   *stream.Half // the last one that Options.Split was told of; for the goroutine that applies entries
-	stored atomic.Bool  // the group can be restored from its own snapshots
-	done   sync.WaitGroup
-	ending sync.Once
+	turn     chan struct{}
+	half     *stream.Half // the last one that Options.Split was told of; for the goroutine that applies entries
+	stored   atomic.Bool  // the group can be restored from its own snapshots
+	named    named
+	pause    pause
+	repaired atomic.Bool // since the last Save
+	dropping atomic.Bool // entries, until a repair
+	// snapshotting has a token while a snapshot is taken on request.
+	snapshotting chan struct{}
+	started      chan struct{} // closed once raft is set
+	// closing ends when Close begins.
+	closing context.Context
+	cancel  context.CancelFunc
+	done    sync.WaitGroup
+	ending  sync.Once
 }
 
 // Propose implements group.Engine.
@@ -139,13 +148,7 @@ func (e *Engine) Leads() bool { return e.leadership.term() != 0 }
 func (e *Engine) Term() uint64 { return e.leadership.term() }
 
 // Compact implements group.Engine.
-func (e *Engine) Compact(ctx context.Context) error {
-	err := e.await(ctx, func() raft.Future { return e.raft.Snapshot() })
-	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
-		return nil
-	}
-	return err
-}
+func (e *Engine) Compact(ctx context.Context) error { return e.snapshot(ctx, e.options.TrailingLogs) }
 
 // Shrink is Compact for a disk that has no room: it keeps as little of the log as possible,
 // so that a follower which is behind needs a snapshot. It does nothing if the newest snapshot
@@ -154,13 +157,7 @@ func (e *Engine) Shrink(ctx context.Context) error {
 	if done, err := e.shrunk(); done || err != nil {
 		return err
 	}
-	c := e.raft.ReloadableConfig()
-	short := c
-	short.TrailingLogs = 1
-	if err := e.raft.ReloadConfig(short); err != nil {
-		return err
-	}
-	return errors.Join(e.Compact(ctx), e.raft.ReloadConfig(c))
+	return e.snapshot(ctx, 1)
 }
 
 func (e *Engine) shrunk() (bool, error) {
@@ -201,6 +198,7 @@ func (e *Engine) Close() (err error) {
 	e.ending.Do(func() {
 		stuck := time.AfterFunc(e.options.Timers.Lease, e.quit)
 		defer stuck.Stop()
+		e.cancel()
 		e.batcher.Close()
 		close(e.leadership.closed)
 		e.tail.close()
@@ -208,6 +206,7 @@ func (e *Engine) Close() (err error) {
 		e.quit()
 		err = e.raft.Shutdown().Error()
 		e.leadership.set(0)
+		e.replica.LeaveCache()
 	})
 	return err
 }
@@ -225,8 +224,10 @@ func Open(o Options) (*Engine, error) {
 	o = o.withDefaults()
 	e := &Engine{
 		options: o, replica: group.NewReplica(o.Group, o.Share, o.Observer), leader: newLeader(),
-		forged: newForged(o.Transport), turn: make(chan struct{}, 1),
+		forged: newForged(o.Transport), turn: make(chan struct{}, 1), snapshotting: make(chan struct{}, 1), started: make(chan struct{}),
 	}
+	e.closing, e.cancel = context.WithCancel(context.Background())
+	e.replica.UseCache(o.Cache)
 	e.leadership = newLeadership(e.led)
 	e.batcher = group.NewBatcher(e.submit)
 	e.batcher.Pace(o.Pace)
@@ -238,6 +239,7 @@ func Open(o Options) (*Engine, error) {
 	}
 	notify := make(chan bool, 16)
 	if err := e.start(o.config(notify)); err != nil {
+		e.replica.LeaveCache()
 		return nil, fmt.Errorf("group %d: %w", o.Group, err)
 	}
 	e.followLeader()
@@ -262,6 +264,7 @@ func (e *Engine) led(leads bool) {
 
 func (e *Engine) start(config *raft.Config) (err error) {
 	o := &e.options
+	half := o.Half
 	first, err := e.inherit()
 	if err != nil {
 		return err
@@ -281,16 +284,18 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	if first != nil {
 		m.arrived.Store(first)
 	}
-	snapshots := &snapshotStore{SnapshotStore: o.Snapshots, tail: e.tail, votes: e.votes, arrived: &m.arrived}
+	snapshots := &snapshotStore{SnapshotStore: o.Snapshots, tail: e.tail, votes: e.votes, arrived: &m.arrived, named: &e.named, index: o.index()}
 	transport := newCheckedTransport(o.Transport, config, e.votes)
+	transport.index = o.index()
 	if e.raft, err = raft.NewRaft(config, m, logs, e.votes, snapshots, transport); err != nil {
 		return fmt.Errorf("start: %w", errors.Join(err, snapshots.cause(), m.broken))
 	}
+	close(e.started)
 	transport.sender.Store(e.raft)
 	snapshots.sends(e.raft)
 	e.tail.open()
 	if store, ok := o.Snapshots.(*inherited); ok {
-		e.done.Go(func() { e.storeFirst(store) })
+		e.done.Go(func() { e.storeFirst(store, half.Snapshot()) })
 	}
 	return nil
 }
@@ -357,12 +362,10 @@ func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
 	if err := e.Confirm(ctx); err != nil {
 		return err
 	}
-	content := bytes.NewBuffer(binary.LittleEndian.AppendUint64(nil, e.Applied()))
-	if _, err := m.Freeze().WriteTo(content); err != nil {
-		return fmt.Errorf("encode state: %w", err)
-	}
-	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: int64(content.Len())}
-	if err := e.raft.Restore(meta, content, 0); err != nil {
+	err := stateSnapshot{e.Applied(), m.Freeze()}.portable(func(content io.Reader, size int64) error {
+		return e.raft.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: size}, content, 0)
+	})
+	if err != nil {
 		return fmt.Errorf("install state: %w", err)
 	}
 	return nil

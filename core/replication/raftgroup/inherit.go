@@ -17,7 +17,7 @@ import (
 // the entry of the split. That is in memory, and on disk with the other group.
 type inherited struct {
 	raft.SnapshotStore
-	half *stream.Half
+	half *stream.Half // without its state
 }
 
 // firstID is the id of the snapshot that is not stored yet.
@@ -60,7 +60,7 @@ type notStored struct{}
 func (notStored) Read([]byte) (int, error) { return 0, errNotStored }
 
 // store puts the first snapshot on disk, unless there is a newer one.
-func (s *inherited) store(t raft.Transport) error {
+func (s *inherited) store(state *stream.Snapshot, t raft.Transport, named *named) error {
 	if stored, err := s.SnapshotStore.List(); err != nil || len(stored) > 0 {
 		return err
 	}
@@ -69,21 +69,22 @@ func (s *inherited) store(t raft.Transport) error {
 	if err != nil {
 		return err
 	}
-	if err := (stateSnapshot{s.half.Index, s.half.Snapshot()}).Persist(sink); err != nil {
-		return errors.Join(err, sink.Cancel())
-	}
-	return sink.Close()
+	return named.store(stateSnapshot{s.half.Index, state}, sink)
 }
 
 // inherit has the group begin with Options.Half, if that is not outdated. It returns the state for
-// Raft to restore.
+// Raft to restore. The engine keeps only the description of the split, so that the state's tables can be deleted.
 func (e *Engine) inherit() (*decoder, error) {
 	o := &e.options
+	half := o.Half
+	if half != nil {
+		o.Half = half.WithoutState()
+	}
 	if outdated, err := o.outdated(); err != nil || outdated {
 		e.stored.Store(err == nil)
 		return nil, err
 	}
-	state, err := o.Half.Machine()
+	state, err := half.Machine()
 	if err != nil {
 		return nil, fmt.Errorf("state that the group begins with: %w", err)
 	}
@@ -132,7 +133,7 @@ const clientsFirst = 100 * time.Millisecond
 
 // storeFirst stores the first snapshot once the group has a leader: clients wait for that. It
 // repeats what fails until the engine is closed.
-func (e *Engine) storeFirst(first *inherited) {
+func (e *Engine) storeFirst(first *inherited, state *stream.Snapshot) {
 	if id, changed := e.Leader(); id == "" {
 		select {
 		case <-changed:
@@ -147,7 +148,7 @@ func (e *Engine) storeFirst(first *inherited) {
 			return
 		case <-time.After(pause):
 		}
-		err := first.store(e.options.Transport)
+		err := first.store(state, e.options.Transport, &e.named)
 		if err == nil {
 			e.stored.Store(true)
 			return

@@ -21,13 +21,19 @@ type leadership struct {
 
 	closed chan struct{} // closed for good when the engine ends
 
+	// failed ends, with its cause, when the state no longer follows the log. The node must then never serve.
+	failed context.Context
+	fail   context.CancelCauseFunc
+
 	mu   sync.Mutex
 	open chan struct{} // closed while leadership is held
 	held uint64        // the term in which leadership is held; 0 when it is not
 }
 
 func newLeadership(changed func(bool)) *leadership {
-	return &leadership{changed: changed, open: make(chan struct{}), closed: make(chan struct{})}
+	l := &leadership{changed: changed, open: make(chan struct{}), closed: make(chan struct{})}
+	l.failed, l.fail = context.WithCancelCause(context.Background())
+	return l
 }
 
 // follow keeps up with Raft's own view until the engine is closed.
@@ -49,6 +55,9 @@ func (e *Engine) served(elected bool) uint64 {
 	r := e.raft
 	term := r.CurrentTerm()
 	if !elected || barrier(r) != nil || r.CurrentTerm() != term || e.commitFirst(term) != nil || r.CurrentTerm() != term {
+		return 0
+	}
+	if e.leadership.failed.Err() != nil || e.dropping.Load() { // Raft reports entries as applied that the state machine has refused
 		return 0
 	}
 	return term
@@ -108,6 +117,8 @@ func (l *leadership) wait(ctx context.Context, elsewhere func() (string, <-chan 
 		select {
 		case <-open:
 		case <-changed:
+		case <-l.failed.Done():
+			return fmt.Errorf("%w: %w", group.ErrShutdown, context.Cause(l.failed))
 		case <-l.closed:
 			return group.ErrShutdown
 		case <-ctx.Done():

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/backoff"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
@@ -28,6 +29,11 @@ type machine struct {
 	// later entries would be applied to the wrong state, and a snapshot of it
 	// would replace the log that could still make it right.
 	broken error
+	// ahead is the index of a state that a repair has taken from a peer, and seen that of the last entry from Raft.
+	ahead, seen uint64
+	// dropped is the last entry that was not applied because a repair had failed, or 0. The next attempt is not before retry.
+	dropped uint64
+	retry   backoff.Gate
 }
 
 var (
@@ -50,27 +56,57 @@ func (m *machine) Apply(log *raft.Log) any {
 	if e.options.Committed != nil {
 		e.options.Committed()
 	}
-	var results []stream.Result
-	var err error
-	e.progress.begun.Store(log.Index)
-	e.instant.change(log.Index, func() {
-		results, err = e.replica.ApplyEntry(log.Index, log.Term, log.Data, timings)
-		e.progress.set(log.Index)
-	}, e.freeze)
-	if err != nil {
+	m.seen = log.Index
+	results, err := m.apply(log, timings)
+	for errors.Is(err, stream.ErrIndex) && m.repair(err, log.Index) {
+		results, err = m.apply(log, timings)
+	}
+	switch {
+	case m.broken != nil:
+		return m.broken
+	case errors.Is(err, errSkipped), errors.Is(err, stream.ErrIndex):
+		return err
+	case err != nil:
 		m.broken = fmt.Errorf("group %d, index %d: %w: if a later version of this program has run here, start that one again",
 			m.engine.options.Group, log.Index, err)
-		m.engine.options.OnFatal(m.broken)
+		e.leadership.fail(m.broken)
+		e.options.OnFatal(m.broken)
 		return m.broken
 	}
 	e.tellOfHalf()
 	return results
 }
 
+var errSkipped = errors.New("the state was copied from a node that had applied the entry")
+
+func (m *machine) apply(log *raft.Log, timings *group.Timings) (results []stream.Result, err error) {
+	e := m.engine
+	if log.Index <= m.ahead {
+		return nil, errSkipped
+	}
+	if m.dropped != 0 {
+		return nil, errDropped
+	}
+	e.progress.begun.Store(log.Index)
+	e.instant.change(log.Index, func() bool {
+		if results, err = e.replica.ApplyEntry(log.Index, log.Term, log.Data, timings); err == nil {
+			e.progress.set(log.Index)
+		}
+		return err == nil
+	}, e.freeze)
+	return results, err
+}
+
 // Snapshot implements raft.FSM.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.broken != nil {
 		return nil, m.broken
+	}
+	if m.dropped != 0 {
+		return nil, errDropped
+	}
+	if m.seen < m.ahead { // who restores the snapshot would apply entries twice
+		return nil, errors.New("the state is ahead of the log after a repair")
 	}
 	return m.engine.freeze(), nil
 }
@@ -93,15 +129,27 @@ func (m *machine) Restore(content io.ReadCloser) error {
 		m.broken = fmt.Errorf("restore snapshot: %w", err)
 		return m.broken
 	}
+	if m.seen, m.broken = applied, nil; applied >= m.ahead { // the state must not go back
+		m.replace(applied, restored)
+	}
+	return content.Close()
+}
+
+// replace replaces the state by one that has the commands up to an index.
+func (m *machine) replace(applied uint64, state *stream.Machine) {
 	e := m.engine
 	e.progress.restored.Store(applied)
-	e.instant.change(applied, func() {
-		e.replica.Restore(restored)
+	e.instant.change(applied, func() bool {
+		e.replica.Restore(state)
 		e.progress.set(applied)
+		return true
 	}, e.freeze)
-	m.broken = nil
+	if applied >= m.dropped {
+		m.dropped = 0
+		m.retry.Succeed()
+		e.dropping.Store(false)
+	}
 	e.tellOfHalf()
-	return content.Close()
 }
 
 // stateSnapshot is a snapshot on its way to the store: the index of the last command in
@@ -111,16 +159,30 @@ type stateSnapshot struct {
 	state   *stream.Snapshot
 }
 
+const appliedBytes = 8
+
 // Persist implements raft.FSMSnapshot. Raft itself closes or cancels the sink.
 func (f stateSnapshot) Persist(sink raft.SnapshotSink) error {
 	if s, ok := sink.(*incoming); ok {
-		s.own = true
+		s.own, s.tables = true, f.state.Tables()
 	}
-	if err := binary.Write(sink, binary.LittleEndian, f.applied); err != nil {
+	return f.writeLocal(sink)
+}
+
+func (f stateSnapshot) writeLocal(w io.Writer) error {
+	if err := binary.Write(w, binary.LittleEndian, f.applied); err != nil {
 		return err
 	}
-	_, err := f.state.WriteTo(sink)
-	return err
+	return f.state.WriteLocal(w)
+}
+
+// WriteTo writes the portable form.
+func (f stateSnapshot) WriteTo(w io.Writer) (int64, error) {
+	if err := binary.Write(w, binary.LittleEndian, f.applied); err != nil {
+		return 0, err
+	}
+	n, err := f.state.WriteTo(w)
+	return appliedBytes + n, err
 }
 
 // received returns what content holds, which was read already if it has just arrived.
@@ -128,22 +190,32 @@ func (m *machine) received(content io.Reader) (applied uint64, state *stream.Mac
 	if r := m.arrived.Swap(nil); r != nil {
 		return r.applied, r.state, nil
 	}
-	return decodeSnapshot(content)
+	buffered := bufio.NewReaderSize(content, decoderBuffer)
+	local := isLocal(buffered)
+	if applied, state, err = decodeSnapshot(m.engine.options.index(), buffered); err == nil && local {
+		tables := state.Freeze().Tables()
+		m.engine.named.add("", tables)
+		m.engine.named.stored("", tables)
+	}
+	return applied, state, err
 }
 
-// decodeSnapshot reads what Persist wrote.
-func decodeSnapshot(content io.Reader) (applied uint64, state *stream.Machine, err error) {
+// decodeSnapshot reads a snapshot in either form. index may be nil.
+func decodeSnapshot(index *stream.Index, content io.Reader) (applied uint64, state *stream.Machine, err error) {
 	if err = binary.Read(content, binary.LittleEndian, &applied); err != nil {
 		return 0, nil, err
 	}
-	state, err = stream.ReadSnapshot(content)
-	return applied, state, err
+	if state, err = index.ReadSnapshot(content); err != nil {
+		return 0, nil, err
+	}
+	state.At(applied)
+	return applied, state, nil
 }
 
 // Release implements raft.FSMSnapshot.
 func (f stateSnapshot) Release() {}
 
-// decoder reads a snapshot while it is on its way to the store. What this build cannot
+// decoder reads a snapshot while it arrives. What this build cannot
 // read, or what arrived as something else than was sent, is refused before the store shows
 // it: as the newest snapshot it would be taken for what this node has, and the next start
 // would stop at it.
@@ -157,13 +229,16 @@ type decoder struct {
 
 const decoderBuffer = 64 << 10
 
-func newDecoder() *decoder {
+func newDecoder(index *stream.Index) *decoder {
 	from, to := io.Pipe()
 	r := &decoder{to: to, done: make(chan struct{})}
 	go func() {
 		defer close(r.done)
 		buffered := bufio.NewReaderSize(from, decoderBuffer)
-		if r.applied, r.state, r.err = decodeSnapshot(buffered); r.err == nil {
+		if r.err = refuseLocal(buffered); r.err == nil {
+			r.applied, r.state, r.err = decodeSnapshot(index, buffered)
+		}
+		if r.err == nil {
 			r.err = nothingMore(buffered)
 		}
 		_ = from.CloseWithError(r.err)
@@ -254,11 +329,13 @@ type awaited struct {
 	got  chan stateSnapshot // takes one
 }
 
-// change moves the state on to an index, and hands it to those that wait for that index.
-func (i *instant) change(index uint64, change func(), freeze func() stateSnapshot) {
+// change moves the state on to an index, and hands it to those that wait for that index. change reports whether it succeeded.
+func (i *instant) change(index uint64, change func() bool, freeze func() stateSnapshot) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	change()
+	if !change() {
+		return
+	}
 	for a := range i.awaited {
 		if a.from <= index {
 			a.got <- freeze()

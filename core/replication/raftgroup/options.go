@@ -47,6 +47,9 @@ type Options struct {
 	// the group keeps it. It is called by the goroutine that applies entries and must not
 	// block. Nil where groups are never split.
 	Split func(*stream.Half)
+	// Cache is where the entries of idle streams go. It needs Snapshots whose ids ascend. Nil keeps all in memory.
+	Cache  *group.Cache
+	Repair Repair
 	// Timers are those of a lone voter when left out.
 	Timers Timers
 	// Verify is required where there may be other voters.
@@ -81,7 +84,7 @@ type Options struct {
 	Tracer   trace.Tracer // optional: nil follows nothing
 	Logger   *slog.Logger
 	// OnFatal is told when the group cannot go on: a committed entry that this
-	// build cannot read.
+	// build cannot read, or a damaged index that nothing can repair.
 	OnFatal func(error)
 }
 
@@ -106,6 +109,13 @@ func (o Options) withDefaults() Options {
 		o.Timers = loneTimers()
 	}
 	return o
+}
+
+func (o *Options) index() *stream.Index {
+	if o.Cache == nil {
+		return nil
+	}
+	return o.Cache.Index
 }
 
 func (o *Options) config(notify chan<- bool) *raft.Config {

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"ursula/core/stream"
 )
 
 // logPlaceholder is the type of an entry of which only index and term are known (lastOf). It is never stored or sent. Raft
@@ -25,6 +27,7 @@ var (
 type checkedTransport struct {
 	raft.Transport
 	votes  *voteStore
+	index  *stream.Index
 	sender atomic.Pointer[raft.Raft] // nil until Raft has started
 }
 

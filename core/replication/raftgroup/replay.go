@@ -3,6 +3,7 @@ package raftgroup
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/hashicorp/raft"
 
@@ -32,9 +33,11 @@ type Replayed struct {
 
 // Replay reads a replica without changing its stores. A group without a snapshot begins with first
 // if that is not nil, and otherwise empty, with the given share. If only the log is damaged, the
-// state before the damage is returned with the error.
-func Replay(group uint32, share slot.Share, first *stream.Half, logs raft.LogStore, snapshots raft.SnapshotStore) (*Replayed, error) {
-	r, err := replayBase(group, first, snapshots)
+// state before the damage is returned with the error. index has the tables that the snapshot names.
+func Replay(
+	group uint32, share slot.Share, first *stream.Half, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
+) (*Replayed, error) {
+	r, err := replayBase(group, first, snapshots, index)
 	if err != nil {
 		return nil, err
 	}
@@ -64,13 +67,15 @@ func Replay(group uint32, share slot.Share, first *stream.Half, logs raft.LogSto
 	return r, nil
 }
 
-func replayBase(group uint32, first *stream.Half, snapshots raft.SnapshotStore) (r *Replayed, err error) {
+func replayBase(group uint32, first *stream.Half, snapshots raft.SnapshotStore, index *stream.Index) (r *Replayed, err error) {
 	newest, err := snapshots.List()
 	switch {
 	case err != nil:
 		return nil, err
 	case len(newest) == 0 && first == nil:
-		return &Replayed{Machine: stream.OldestMachine(group)}, nil
+		r = &Replayed{Machine: stream.OldestMachine(group)}
+		r.Machine.UseIndex(index)
+		return r, nil
 	case len(newest) == 0:
 		r = &Replayed{End: End{first.Term, first.Index}, Applied: first.Index}
 		r.Machine, err = first.Machine()
@@ -82,7 +87,10 @@ func replayBase(group uint32, first *stream.Half, snapshots raft.SnapshotStore) 
 	}
 	defer content.Close()
 	r = &Replayed{End: End{meta.Term, meta.Index}}
-	r.Applied, r.Machine, err = decodeSnapshot(content)
+	r.Applied, r.Machine, err = decodeSnapshot(index, content)
+	if err == nil {
+		_, err = r.Machine.Freeze().WriteTo(io.Discard) // reads all tables: a damaged replica must not be chosen
+	}
 	return r, err
 }
 
@@ -103,7 +111,7 @@ func (r *Replayed) apply(entry *raft.Log) error {
 			r.Last[e.Name] = e.From
 		}
 	}
-	return err
+	return errors.Join(err, r.Machine.Err())
 }
 
 func (r *Replayed) noteChild() {

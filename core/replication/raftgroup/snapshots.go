@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ursula/core/storage/raftsnap"
+	"ursula/core/stream"
 )
 
 // Snapshots keeps Raft's snapshots in a raftsnap.Store. Raft's own description
@@ -91,6 +92,8 @@ type snapshotStore struct {
 	tail    *tailLog
 	votes   *voteStore
 	arrived *atomic.Pointer[decoder] // the machine's
+	named   *named
+	index   *stream.Index
 
 	mu     sync.Mutex
 	failed error
@@ -200,14 +203,16 @@ func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) b
 }
 
 // incoming is a snapshot on its way to the store. One that this node takes itself is
-// marked as its own before it is written.
+// marked as its own before it is written. A leader's is decoded as it arrives, and stored
+// in this node's form at its end.
 type incoming struct {
 	raft.SnapshotSink
 	last     raft.Log // that it covers
 	store    *snapshotStore
 	held     func() bool // nil when it was asked, or need not be
 	own      bool
-	received *decoder // nil until the first byte from the leader
+	tables   []stream.Table // that its own names
+	received *decoder       // nil until the first byte from the leader
 }
 
 // Write implements raft.SnapshotSink.
@@ -222,26 +227,26 @@ func (s *incoming) Write(b []byte) (int, error) {
 		if s.held() {
 			return 0, heldError{s.last.Index}
 		}
-		s.received = newDecoder()
+		s.received = newDecoder(s.store.index)
 	}
 	if _, err := s.received.Write(b); err != nil {
 		return 0, fmt.Errorf("read snapshot: %w", err)
 	}
-	return s.SnapshotSink.Write(b)
+	return len(b), nil
 }
 
 // Close implements raft.SnapshotSink.
 func (s *incoming) Close() error {
 	if s.own {
-		return s.SnapshotSink.Close()
+		return s.store.named.commit(s.SnapshotSink, s.tables)
 	}
 	if s.received == nil {
-		s.received = newDecoder()
+		s.received = newDecoder(s.store.index)
 	}
 	if err := s.received.end(io.EOF); err != nil {
 		return errors.Join(fmt.Errorf("read snapshot: %w", err), s.SnapshotSink.Cancel())
 	}
-	if err := s.SnapshotSink.Close(); err != nil {
+	if err := s.store.named.store(stateSnapshot{s.received.applied, s.received.state.Freeze()}, s.SnapshotSink); err != nil {
 		return err
 	}
 	s.store.arrived.Store(s.received)

@@ -219,6 +219,9 @@ func (d *Directory) write(id Identity) error {
 // Close unlocks the directory.
 func (d *Directory) Close() error { return d.lock.Close() }
 
+// IndexPath returns the directory of the stream index in a data directory.
+func IndexPath(dir string) string { return path.Join(dir, "index") }
+
 // JournalPath returns the directory of the journal in the data directory dir.
 func JournalPath(dir string) string { return path.Join(dir, journalDir) }
 

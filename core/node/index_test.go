@@ -1,0 +1,348 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/cold"
+	"ursula/core/cold/manifest"
+	"ursula/core/storage/datadir"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/stream"
+)
+
+const idleStreams = 200
+
+// writeIdle creates streams, and waits until they are flushed and spilled.
+func writeIdle(t *testing.T, n *Node) {
+	t.Helper()
+	for i := range idleStreams {
+		c := creation(numbered(i), octets)
+		c.Data = filler(i, 1000)
+		mustCreate(t, n, c)
+	}
+	time.Sleep(time.Minute)
+	synctest.Wait()
+}
+
+func checkIdle(t *testing.T, n *Node) {
+	t.Helper()
+	for i := range idleStreams {
+		wantContent(t, n, numbered(i), string(filler(i, 1000)))
+	}
+}
+
+func tablesIn(t *testing.T, disk *faultfs.FS) (files []string) {
+	t.Helper()
+	dir := datadir.IndexPath("data")
+	names, err := disk.List(dir)
+	if err != nil || len(names) == 0 {
+		t.Fatalf("the index has %d files: %v", len(names), err)
+	}
+	for _, name := range names {
+		files = append(files, path.Join(dir, name))
+	}
+	return files
+}
+
+// damageIndex flips a bit in the first block of each table.
+func damageIndex(t *testing.T, disk *faultfs.FS) {
+	t.Helper()
+	for _, file := range tablesIn(t, disk) {
+		if err := disk.FlipBit(file, 20, 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func compactAll(t *testing.T, n *Node) {
+	t.Helper()
+	for _, g := range n.groups.All() {
+		if err := g.Engine.Compact(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestIdleStreamsLeaveMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, disk := newShared(t, faultfs.New()), faultfs.New()
+		n := open(t, s.in(small(t, disk, RaftWAL)))
+		writeIdle(t, n)
+		checkIdle(t, n)
+		settled()
+		if stats := n.Stats(); stats.Streams != idleStreams || stats.Cached > 3 || stats.Index.Bytes == 0 {
+			t.Errorf("%+v", stats)
+		}
+		disk = disk.CrashClone(rand.New(rand.NewPCG(1, 0)))
+		closeNode(t, n)
+
+		n = open(t, s.in(small(t, disk, RaftWAL)))
+		defer closeNode(t, n)
+		checkIdle(t, n)
+	})
+}
+
+func TestIdleStreamsExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := open(t, small(t, faultfs.New(), RaftWAL))
+		defer closeNode(t, n)
+		for i := range idleStreams {
+			c := creation(numbered(i), octets)
+			c.Expiry.TTL = int64(60 + i)
+			mustCreate(t, n, c)
+		}
+		settled()
+		if stats := n.Stats(); stats.Streams != idleStreams || stats.Cached > 3 {
+			t.Fatalf("%+v", stats)
+		}
+		time.Sleep(6 * time.Minute)
+		wantEmpty(t, n)
+	})
+}
+
+func TestIdleStreamsNeedNoObjectStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := faultfs.New()
+		n := open(t, newShared(t, bucket).in(small(t, faultfs.New(), RaftWAL)))
+		defer closeNode(t, n)
+		writeIdle(t, n)
+		for _, op := range []faultfs.Op{faultfs.OpOpen, faultfs.OpRead, faultfs.OpCreate} {
+			bucket.Inject(faultfs.Rule{Op: op, Err: errors.New("down")})
+		}
+		mustCreate(t, n, creation("v1/new", octets))
+		if r := mustAppend(t, n, addition(numbered(5), octets, []byte("more"))); r.Next.Position != 1004 {
+			t.Errorf("the append ends at %d", r.Next.Position)
+		}
+	})
+}
+
+func TestANewTermContinuesTheManifest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, disk := newShared(t, faultfs.New()), faultfs.New()
+		rowsOfLastTable := func() (rows int, root *manifest.Root) {
+			root, err := manifest.ReadRoot(t.Context(), s, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, err := range manifest.Rows(t.Context(), s, 0, root.Tables[len(root.Tables)-1:]) {
+				if rows++; err != nil {
+					t.Fatal(err)
+				}
+			}
+			return rows, root
+		}
+		n := open(t, s.in(small(t, disk, RaftWAL)))
+		writeIdle(t, n)
+		_, before := rowsOfLastTable()
+		mustAppend(t, n, addition(inGroup(n, 0, ""), octets, []byte("more")))
+		closeNode(t, n) // without a checkpoint
+
+		n = open(t, s.in(small(t, disk, RaftWAL)))
+		defer closeNode(t, n)
+		time.Sleep(time.Minute)
+		rows, after := rowsOfLastTable()
+		if after.Term <= before.Term || len(after.Tables) != len(before.Tables)+1 || rows > before.Streams/2 {
+			t.Errorf("term %d has %d tables, the last with %d rows; term %d had %d tables and %d streams",
+				after.Term, len(after.Tables), rows, before.Term, len(before.Tables), before.Streams)
+		}
+	})
+}
+
+// Both halves of a split begin with the same tables, and neither keeps them.
+func TestAScrubRewritesTheIndex(t *testing.T) {
+	onTrio(t, nil, func(t *testing.T, c *trio) {
+		writeIdle(t, c.peers[0].Node)
+		c.split(0, false)
+		time.Sleep(time.Minute)
+		for _, p := range c.peers {
+			before := tablesIn(t, p.disk)
+			if err := NewScrubber(p.Node).Journal(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if after := tablesIn(t, p.disk); slices.ContainsFunc(after, func(file string) bool { return slices.Contains(before, file) }) {
+				t.Errorf("the index had %q, and has %q", before, after)
+			}
+			checkIdle(t, p.Node)
+		}
+	})
+}
+
+// Tables that a stored snapshot names stay when the running state has merged them away.
+func TestASnapshotKeepsItsTables(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New()
+		for range 2 {
+			o := small(t, disk, RaftWAL)
+			o.JournalBytes = 1 << 30
+			n := open(t, o)
+			if n.Stats().Streams == 0 {
+				writeIdle(t, n)
+				compactAll(t, n)
+			}
+			for _, g := range n.groups.All() {
+				if err := n.indexer.spill(g, true); err != nil {
+					t.Fatal(err)
+				}
+			}
+			runtime.GC()
+			if err := n.indexer.tables.Clean(); err != nil {
+				t.Fatal(err)
+			}
+			closeNode(t, n)
+		}
+		n := open(t, small(t, disk, RaftWAL))
+		defer closeNode(t, n)
+		checkIdle(t, n)
+	})
+}
+
+func TestADamagedIndexIsRepairedFromTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, disk := newShared(t, faultfs.New()), faultfs.New()
+		n := open(t, s.in(small(t, disk, RaftWAL)))
+		writeIdle(t, n)
+		shutDown(t, n)
+		damageIndex(t, disk)
+
+		n = open(t, s.in(small(t, disk, RaftWAL)))
+		defer closeNode(t, n)
+		for i := range idleStreams {
+			mustAppend(t, n, addition(numbered(i), octets, []byte("!")))
+			wantContent(t, n, numbered(i), string(filler(i, 1000))+"!")
+		}
+		if repairs := n.Stats().Repairs; repairs != 4 {
+			t.Errorf("%d repairs", repairs)
+		}
+	})
+}
+
+func TestADamagedIndexWithoutACopyStopsTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New()
+		n := open(t, small(t, disk, RaftWAL))
+		for i := range idleStreams {
+			mustCreate(t, n, creation(numbered(i), octets))
+		}
+		settled()
+		compactAll(t, n)
+		closeNode(t, n)
+		damageIndex(t, disk)
+
+		o, fatal := small(t, disk, RaftWAL), make(chan error, 1)
+		o.OnFatal = func(err error) { fatal <- err }
+		n = open(t, o)
+		defer closeNode(t, n)
+		if _, err := n.Head(t.Context(), numbered(0)); !errors.Is(err, stream.ErrIndex) {
+			t.Errorf("Head: %v", err)
+		}
+		if _, err := n.Streams().Tails(t.Context(), []stream.Name{numbered(1)}); !errors.Is(err, stream.ErrIndex) {
+			t.Errorf("a subscription is told: %v", err)
+		}
+		if err := <-fatal; !errors.Is(err, stream.ErrIndex) {
+			t.Errorf("the node stops with %v", err)
+		}
+	})
+}
+
+// A replica that begins with a leader's snapshot gets an index of its own.
+func TestASnapshotBringsIdleStreams(t *testing.T) {
+	onTrio(t, nil, func(t *testing.T, c *trio) {
+		late := c.peers[2]
+		c.stop(late)
+		c.ready()
+		writeIdle(t, c.peers[0].Node)
+		for i := range 4 * (trailingLogs + 50) {
+			mustAppend(t, c.peers[0].Node, &stream.Command{Name: inGroup(c.peers[0].Node, uint32(i%4), ""), Close: true})
+		}
+		for _, p := range c.peers[:2] {
+			compactAll(t, p.Node)
+		}
+		c.start(late)
+		c.ready()
+		settled()
+		for _, g := range late.groups.All() {
+			if restored, _, _ := g.Raft.Published(); restored == 0 {
+				t.Errorf("group %d got no snapshot", g.ID)
+			}
+		}
+		c.crash(late, rand.New(rand.NewPCG(1, 0)))
+		c.start(late)
+		c.ready()
+		checkIdle(t, late.Node)
+		wantEqualReplicas(t, c)
+	})
+}
+
+func wantEqualReplicas(t *testing.T, c *trio) {
+	t.Helper()
+	settled()
+	for group := range uint32(4) {
+		var sums []string
+		for _, p := range c.peers {
+			d, err := p.host.Replica(group).Digest(t.Context(), t.Context(), 0)
+			sums = append(sums, fmt.Sprint(d, err))
+		}
+		if len(slices.Compact(sums)) != 1 {
+			t.Errorf("the replicas of group %d differ: %q", group, sums)
+		}
+	}
+}
+
+// Without a manifest only pressure flushes. These bytes alone would never cause any.
+func TestManyTinyStreamsAreFlushed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := small(t, faultfs.New(), RaftWAL)
+		o.Groups, o.Watermarks = 1, cold.Watermarks{Flush: 256 << 10, Evict: 1 << 20, Reject: 4 << 20}
+		n := open(t, o)
+		defer closeNode(t, n)
+		for i := range 600 {
+			c := creation(numbered(i), octets)
+			c.Data = []byte{'x'}
+			mustCreate(t, n, c)
+		}
+		settled()
+		if stats := n.Stats(); stats.Streams != 600 || stats.Cached > 512 {
+			t.Errorf("%+v", stats)
+		}
+	})
+}
+
+// The log after the snapshot names cold objects. A node that cannot apply it must not take them for orphans.
+func TestAStartThatCannotRepairChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New()
+		o := small(t, disk, RaftWAL)
+		o.JournalBytes = 1 << 30
+		n := open(t, o)
+		writeIdle(t, n)
+		compactAll(t, n)
+		for i := range idleStreams {
+			mustAppend(t, n, addition(numbered(i), octets, filler(i, 1000)))
+		}
+		settled()
+		closeNode(t, n)
+		damageIndex(t, disk)
+
+		o.OnFatal = nil
+		if n, err := Open(t.Context(), o); !errors.Is(err, stream.ErrIndex) {
+			t.Errorf("Open: %v", err)
+			settled()
+			closeNode(t, n)
+		}
+		damageIndex(t, disk) // which flips the bits back
+		n = open(t, small(t, disk, RaftWAL))
+		defer closeNode(t, n)
+		for i := range idleStreams {
+			wantContent(t, n, numbered(i), strings.Repeat(string(filler(i, 1000)), 2))
+		}
+	})
+}

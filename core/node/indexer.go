@@ -1,0 +1,235 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/base/backoff"
+	"ursula/core/base/iolock"
+	"ursula/core/node/replica"
+	"ursula/core/replication/group"
+	"ursula/core/storage/datadir"
+	"ursula/core/storage/index"
+	"ursula/core/stream"
+)
+
+const (
+	// entryBytes is about the memory that a stream's entry takes. A stream with unflushed bytes counts as at least so many, because
+	// its entry cannot leave memory either.
+	entryBytes = 512
+	// minEntryLimit is the least number of entries in memory at which writes are refused.
+	minEntryLimit = 1 << 20
+	// maxBatch bounds stream.Index.Batch, because many groups are read at the same time.
+	maxBatch = 1 << 14
+	// saveRows is the number of rows in new tables at which a group takes a snapshot.
+	saveRows = 4096
+	// indexCheck is the time between two looks at an index that does not change.
+	indexCheck = time.Minute
+	// indexPause is the least time between two looks, so that a small cache makes no table for each request.
+	indexPause = 100 * time.Millisecond
+	// progressEvery is the time between two log lines about large snapshots that are being read.
+	progressEvery = 2 * time.Second
+)
+
+// indexer keeps the node's cache of stream entries within its limit, and looks after the index below it.
+type indexer struct {
+	groups   *replica.Set
+	proposer *proposer
+	store    *objectStore
+	log      *slog.Logger
+
+	tables *index.Store // nil unless the engine is RaftWAL, and so is cache
+	cache  *group.Cache
+
+	free func() (int64, error) // of the disk
+
+	spilling iolock.Mutex
+	repairs  atomic.Int64
+	damaged  atomic.Bool  // a table has failed since the last look
+	reported atomic.Int64 // when progress was last logged, in Unix nanoseconds
+}
+
+// open prepares the index. It does not touch the disk.
+func (x *indexer) open(o *Options) {
+	x.tables = index.New(index.Options{FS: o.FS, Dir: datadir.IndexPath(o.Dir), Failed: func(error) {
+		x.damaged.Store(true)
+		x.cache.Wake()
+	}})
+	x.free = func() (int64, error) { return o.FS.Free(o.Dir) }
+	x.cache = group.NewCache(&stream.Index{Tables: x.tables, Batch: min(o.CacheStreams, maxBatch), Progress: x.progress}, o.CacheStreams)
+}
+
+// progress logs how far a portable snapshot has been read: one of an earlier release, or one from another node.
+func (x *indexer) progress(group uint32, streams int) {
+	now, last := time.Now().UnixNano(), x.reported.Load()
+	if now-last >= int64(progressEvery) && x.reported.CompareAndSwap(last, now) {
+		x.log.Info("moving the streams of a snapshot to the index", "group", group, "streams", streams)
+	}
+}
+
+// run works until ctx ends. All replicas that have a snapshot on disk must be open.
+func (x *indexer) run(ctx context.Context) {
+	if err := x.tables.Clean(); err != nil {
+		x.log.Warn("cannot delete unused tables of the stream index", "error", err)
+	}
+	var pauses backoff.Backoff
+	for ctx.Err() == nil {
+		x.cache.Rest()
+		x.store.flusher.Kick() // the bytes of many small streams may be due
+		if err := errors.Join(x.heal(ctx), x.relieve(ctx), x.upgrade(ctx), x.save(ctx), x.tables.Sweep()); err != nil {
+			if pauses.Failures == 0 && ctx.Err() == nil {
+				x.log.Warn("cannot update the stream index; trying again", "error", err)
+			}
+			_ = backoff.Sleep(ctx, pauses.Next())
+			continue
+		}
+		pauses = backoff.Backoff{}
+		select {
+		case <-ctx.Done():
+		case <-x.cache.Woken():
+		case <-time.After(indexCheck):
+		}
+		_ = backoff.Sleep(ctx, indexPause)
+	}
+}
+
+// heal has damaged replicas repair themselves, which they do before they apply the next entry.
+func (x *indexer) heal(ctx context.Context) (err error) {
+	if !x.damaged.Swap(false) {
+		return nil
+	}
+	for _, g := range x.groups.All() {
+		if !g.Raft.Heal() {
+			continue
+		}
+		_ = x.nudge(ctx, g) // the next look tells
+		x.damaged.Store(true)
+		err = fmt.Errorf("group %d is being repaired", g.ID)
+	}
+	return err
+}
+
+// relieve spills the groups with the most idle entries until the cache is within its limit.
+func (x *indexer) relieve(ctx context.Context) error {
+	if !x.cache.Full() {
+		return nil
+	}
+	idle := make(map[*replica.Group]int)
+	for _, g := range x.groups.All() {
+		g.View(func(m *stream.Machine) {
+			if entries, pinned := m.Cached(); entries > pinned && m.Err() == nil {
+				idle[g] = entries - pinned
+			}
+		})
+	}
+	order := slices.SortedFunc(slices.Values(x.groups.All()), func(a, b *replica.Group) int { return cmp.Compare(idle[b], idle[a]) })
+	var errs []error
+	for _, g := range order {
+		if idle[g] > 0 && x.cache.Full() && ctx.Err() == nil {
+			errs = append(errs, x.spill(g, false))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// spill moves a replica's idle entries to the index, or rewrites the index if it has one.
+func (x *indexer) spill(g *replica.Group, rewrite bool) error {
+	x.spilling.Lock()
+	defer x.spilling.Unlock()
+	r, published := g.Engine.Replica(), uint64(math.MaxUint64)
+	if x.store.roots != nil {
+		published = r.Backlog().Checkpoint()
+	}
+	needed := true
+	if rewrite {
+		r.Maintain(func(m *stream.Machine) {
+			m.DropTombstones(published)
+			needed = m.HasTables()
+		})
+	}
+	if !needed {
+		return nil
+	}
+	o := stream.SpillOptions{Published: published, Rewrite: rewrite}
+	if free, err := x.free(); err == nil {
+		o.Room = max(free/2, 1) // the rest is the journal's
+	}
+	return r.Spill(o)
+}
+
+// upgrade raises the feature version of the groups that have tables, which only snapshots of the newest one can name. Otherwise
+// an idle group of an earlier release would be read in full at each start.
+func (x *indexer) upgrade(ctx context.Context) (err error) {
+	for _, g := range x.groups.All() {
+		var has bool
+		if g.Leads() && g.Level() < stream.Level && x.groups.Level() == stream.Level {
+			g.View(func(m *stream.Machine) { has = m.HasTables() })
+		}
+		if has {
+			err = errors.Join(err, x.nudge(ctx, g))
+		}
+	}
+	return err
+}
+
+// nudge proposes a command that does nothing.
+func (x *indexer) nudge(ctx context.Context, g *replica.Group) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return x.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpSweep})
+}
+
+// save takes snapshots of the groups that have many rows in tables which no snapshot names yet.
+func (x *indexer) save(ctx context.Context) error {
+	var errs []error
+	for _, g := range x.groups.All() {
+		if ctx.Err() != nil || g.Raft.Unsaved() < saveRows && !x.behindStore(g) {
+			continue
+		}
+		index := g.Raft.Applied()
+		err := g.Raft.Save(ctx)
+		if c := x.store.get(g.ID); err == nil && c != nil {
+			c.saved.Store(index)
+		} else if g.IsOpen() {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// behindStore reports whether a standalone node has no snapshot of a group's last checkpoint. The checkpoint can only repair an
+// index that is not older than itself.
+func (x *indexer) behindStore(g *replica.Group) (behind bool) {
+	if c := x.store.get(g.ID); c != nil && !x.groups.Clustered() && g.Engine.Replica().Backlog().Checkpoint() > c.saved.Load() {
+		g.View(func(m *stream.Machine) { behind = m.HasTables() && m.Err() == nil })
+	}
+	return behind
+}
+
+// purgeWait is how long purge waits for those who still read old tables.
+const purgeWait = 10 * time.Second
+
+// purge returns nil once some tables are deleted.
+func (x *indexer) purge(ctx context.Context, tables []uint64) error {
+	waiting, cancel := context.WithTimeout(ctx, purgeWait)
+	defer cancel()
+	for pauses := (backoff.Backoff{Schedule: backoff.Schedule{First: 100 * time.Millisecond}}); ; {
+		if len(tables) > 0 {
+			runtime.GC() // which finds the tables that nobody uses
+		}
+		if err := x.tables.Clean(); err != nil || !slices.ContainsFunc(tables, x.tables.Has) {
+			return err
+		}
+		if backoff.Sleep(waiting, pauses.Next()) != nil {
+			return errors.New("old tables of the stream index are still in use")
+		}
+	}
+}

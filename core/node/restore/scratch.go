@@ -1,0 +1,63 @@
+package restore
+
+import (
+	"path"
+	"strings"
+
+	"ursula/core/storage/datadir"
+	"ursula/core/storage/index"
+	"ursula/core/storage/vfs"
+	"ursula/core/stream"
+)
+
+// scratchBatch is how many idle entries each group of a plan has in memory by default.
+const scratchBatch = 1 << 12
+
+// scratch holds the entries of a plan's idle streams, in unlinked files in the new data directory.
+type scratch struct {
+	index  *stream.Index
+	stores []*index.Store
+}
+
+func newScratch(files vfs.FS, dir string, batch int) *scratch {
+	own := index.New(index.Options{FS: files, Dir: dir, Scratch: true})
+	return &scratch{&stream.Index{Tables: own, Batch: batch}, []*index.Store{own}}
+}
+
+// over returns an index that also has the tables of a survivor, which it only reads.
+func (s *scratch) over(survivor Survivor) *stream.Index {
+	theirs := index.New(index.Options{FS: survivor.FS, Dir: datadir.IndexPath(survivor.Dir)})
+	s.stores = append(s.stores, theirs)
+	return &stream.Index{Tables: overlay{s.index.Tables, theirs}, Batch: s.index.Batch}
+}
+
+func (s *scratch) close() {
+	for _, store := range s.stores {
+		store.Close()
+	}
+}
+
+// overlay writes tables to one store, and opens those of either.
+type overlay struct {
+	stream.Tables
+	below *index.Store
+}
+
+// Open implements stream.Tables.
+func (o overlay) Open(id uint64, size int64) stream.Table {
+	if o.Tables.(*index.Store).Has(id) {
+		return o.Tables.Open(id, size)
+	}
+	return o.below.Open(id, size)
+}
+
+// namesBesideScratch lists a directory, after removing the scratch files that a crash left there.
+func namesBesideScratch(files vfs.FS, dir string) (others []string, err error) {
+	names, err := files.List(dir)
+	for _, name := range names {
+		if !strings.HasSuffix(name, index.ScratchSuffix) || files.Remove(path.Join(dir, name)) != nil {
+			others = append(others, name)
+		}
+	}
+	return others, err
+}

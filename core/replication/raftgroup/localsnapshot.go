@@ -1,0 +1,194 @@
+package raftgroup
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"ursula/core/stream"
+)
+
+// A replica with an index stores local snapshots, which name its tables, and sends portable ones.
+
+// named keeps the tables reachable that stored snapshots name, so that they are not deleted.
+type named struct {
+	mu     sync.Mutex
+	tables map[string][]stream.Table // by the id of a snapshot; "" is the one that the engine started from
+	newest []stream.Table            // of the last one that was stored
+}
+
+// add is called before a snapshot is stored. If that fails, the file may exist all the same.
+func (n *named) add(id string, tables []stream.Table) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.tables == nil {
+		n.tables = make(map[string][]stream.Table)
+	}
+	n.tables[id] = append(n.tables[id], tables...)
+}
+
+// stored is called once a snapshot is durable. It has replaced those with smaller ids.
+func (n *named) stored(id string, tables []stream.Table) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	maps.DeleteFunc(n.tables, func(other string, _ []stream.Table) bool { return other < id })
+	n.newest = tables
+}
+
+// store writes a snapshot to a sink, and closes or cancels that.
+func (n *named) store(f stateSnapshot, sink raft.SnapshotSink) error {
+	if err := f.writeLocal(sink); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	return n.commit(sink, f.state.Tables())
+}
+
+// commit closes a sink whose snapshot names tables.
+func (n *named) commit(sink raft.SnapshotSink, tables []stream.Table) error {
+	n.add(sink.ID(), tables)
+	err := sink.Close()
+	if err == nil {
+		n.stored(sink.ID(), tables)
+	}
+	return err
+}
+
+// Unsaved returns about how many rows of the index are in tables that no stored snapshot names. A start would have to derive them
+// from the log again. It is 0 while snapshots cannot name tables, and all after a repair, or if only the stored snapshot has a damaged table.
+func (e *Engine) Unsaved() (rows int) {
+	e.named.mu.Lock()
+	saved := e.named.newest
+	e.named.mu.Unlock()
+	e.replica.View(func(m *stream.Machine) {
+		m.EachTable(func(t stream.Table, n int) {
+			if m.Level() >= 2 && !slices.Contains(saved, t) {
+				rows += n
+			}
+		})
+		if m.Err() == nil && (e.repaired.Load() || slices.ContainsFunc(saved, func(t stream.Table) bool { return t.Err() != nil })) {
+			rows = math.MaxInt
+		}
+	})
+	return rows
+}
+
+// Save takes a snapshot so that a start has less to replay. Unlike Compact, it keeps the log if there are other members: to send them
+// a large group again would cost more.
+func (e *Engine) Save(ctx context.Context) error {
+	repaired, trailing := e.repaired.Swap(false), uint64(math.MaxInt64)
+	if e.alone.Load() {
+		trailing = e.options.TrailingLogs
+	}
+	err := e.snapshot(ctx, trailing)
+	if err != nil && repaired {
+		e.repaired.Store(true)
+	}
+	return err
+}
+
+// snapshot takes a snapshot, and keeps so many entries of the log before its end.
+func (e *Engine) snapshot(ctx context.Context, trailing uint64) error {
+	select {
+	case e.snapshotting <- struct{}{}:
+		defer func() { <-e.snapshotting }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	ctx, cancel := e.pause.limit(ctx)
+	defer cancel(nil)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if usual := e.raft.ReloadableConfig(); trailing != usual.TrailingLogs {
+		if err := e.setTrailing(trailing); err != nil {
+			return err
+		}
+		defer func() { _ = e.setTrailing(usual.TrailingLogs) }() // that was valid before
+	}
+	err := e.await(ctx, func() raft.Future { return e.raft.Snapshot() })
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		return nil
+	}
+	return err
+}
+
+func (e *Engine) setTrailing(entries uint64) error {
+	c := e.raft.ReloadableConfig()
+	c.TrailingLogs = entries
+	return e.raft.ReloadConfig(c)
+}
+
+// isLocal reports whether the snapshot that r begins with is a local one.
+func isLocal(r *bufio.Reader) bool {
+	header, err := r.Peek(appliedBytes + stream.HeaderBytes)
+	return err == nil && stream.IsLocal(header[appliedBytes:])
+}
+
+// NamesTables reports whether the newest snapshot of a store is a local one, or cannot be read.
+func NamesTables(store raft.SnapshotStore) bool {
+	newest, err := store.List()
+	if err != nil || len(newest) == 0 {
+		return err != nil
+	}
+	_, content, err := store.Open(newest[0].ID)
+	if err != nil {
+		return true
+	}
+	defer content.Close()
+	r := bufio.NewReader(content)
+	_, err = r.Peek(appliedBytes + stream.HeaderBytes)
+	return err != nil || isLocal(r)
+}
+
+func refuseLocal(r *bufio.Reader) error {
+	if isLocal(r) {
+		return errors.New("the snapshot names tables of another node")
+	}
+	return nil
+}
+
+// InstallSnapshot implements raft.Transport. It sends a local snapshot in its portable form.
+func (t *checkedTransport) InstallSnapshot(
+	id raft.ServerID, to raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
+) error {
+	content := bufio.NewReaderSize(data, decoderBuffer)
+	if !isLocal(content) {
+		return t.Transport.InstallSnapshot(id, to, request, response, content)
+	}
+	applied, state, err := decodeSnapshot(t.index, content)
+	if err != nil {
+		return err
+	}
+	return stateSnapshot{applied, state.Freeze()}.portable(func(content io.Reader, size int64) error {
+		request.Size = size
+		return t.Transport.InstallSnapshot(id, to, request, response, content)
+	})
+}
+
+// portable calls use with the portable form and its size. It encodes the state twice, instead of holding it in memory.
+func (f stateSnapshot) portable(use func(content io.Reader, size int64) error) error {
+	size, err := f.WriteTo(io.Discard)
+	if err != nil {
+		return err
+	}
+	from, to := io.Pipe()
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer from.Close()
+	writer.Go(func() {
+		buffered := bufio.NewWriterSize(to, decoderBuffer)
+		_, err := f.WriteTo(buffered)
+		if err == nil {
+			err = buffered.Flush()
+		}
+		_ = to.CloseWithError(err)
+	})
+	return use(from, size)
+}

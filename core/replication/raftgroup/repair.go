@@ -1,0 +1,209 @@
+package raftgroup
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"ursula/core/replication/group"
+	"ursula/core/stream"
+)
+
+// A damaged index loses state, but no log entry and no vote. So the replica stays a member, and the next entry
+// waits for one attempt to repair the state. If that fails, entries are dropped until a peer's state replaces this one. A peer's state may be ahead of this replica. It has committed entries
+// only, so the replica takes it and skips the entries that it contains. DESIGN.md of core/replication/group has the reasons.
+
+// Repair says where a replica gets what a damaged index has lost.
+type Repair struct {
+	// Peer returns what another member's Engine.WriteState writes. Optional.
+	Peer func(ctx context.Context, node string, from uint64) (io.ReadCloser, error)
+	// Checkpoint passes the entries of the group's checkpoint in the object store to add. Optional.
+	Checkpoint func(ctx context.Context, add func(entry []byte) error) error
+	// Done is told of a repair. It must not block. Optional.
+	Done func()
+}
+
+var errRepairing = errors.New("the replica is repairing its index")
+
+// pause keeps callers from waiting for a state machine that is being repaired. They also work for other groups.
+type pause struct {
+	mu     sync.Mutex
+	on     bool
+	cancel context.CancelCauseFunc // of the one caller that waits
+}
+
+func (p *pause) begin() (end func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.on = true; p.cancel != nil {
+		p.cancel(errRepairing)
+	}
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.on = false
+	}
+}
+
+// limit returns a context that ends when a repair is in progress.
+func (p *pause) limit(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if ctx, p.cancel = context.WithCancelCause(ctx); p.on {
+		p.cancel(errRepairing)
+	}
+	return ctx, p.cancel
+}
+
+// stateWait is how long WriteState waits for the replica to reach the requested index.
+const stateWait = 5 * time.Second
+
+// WriteState writes the state, with at least the commands up to an index, for another member: a portable snapshot, then its
+// CRC32C.
+func (e *Engine) WriteState(ctx context.Context, from uint64, w io.Writer) error {
+	waiting, cancel := context.WithTimeout(ctx, stateWait)
+	defer cancel()
+	f := e.instant.await(waiting, from, e.freeze)
+	if f.applied < from {
+		return fmt.Errorf("this replica has applied index %d, not %d", f.applied, from)
+	}
+	sum, buffered := crc32.New(crc32.MakeTable(crc32.Castagnoli)), bufio.NewWriterSize(w, decoderBuffer)
+	if _, err := f.WriteTo(io.MultiWriter(buffered, sum)); err != nil {
+		return err
+	}
+	return errors.Join(binary.Write(buffered, binary.LittleEndian, sum.Sum32()), buffered.Flush())
+}
+
+// readState reads what WriteState wrote.
+func readState(index *stream.Index, r io.Reader) (applied uint64, state *stream.Machine, err error) {
+	sum, buffered := crc32.New(crc32.MakeTable(crc32.Castagnoli)), bufio.NewReaderSize(r, decoderBuffer)
+	if err := refuseLocal(buffered); err != nil {
+		return 0, nil, err
+	}
+	if applied, state, err = decodeSnapshot(index, io.TeeReader(buffered, sum)); err != nil {
+		return 0, nil, err
+	}
+	var sent uint32
+	if err = binary.Read(buffered, binary.LittleEndian, &sent); err == nil && sent != sum.Sum32() {
+		err = errors.New("the state's checksum does not match")
+	}
+	return applied, state, err
+}
+
+var errDropped = fmt.Errorf("%w: the replica waits for the state of another node", stream.ErrIndex)
+
+// repair tries to make the state whole before the entry at an index, and reports whether it did. Otherwise the entry is
+// dropped, or the machine is broken if there is no other member to wait for.
+func (m *machine) repair(cause error, index uint64) bool {
+	e, o := m.engine, &m.engine.options
+	<-e.started
+	if m.dropped != 0 && (m.retry.Closed(time.Now()) || e.raft.State() == raft.Leader) {
+		m.drop(index)
+		return false
+	}
+	if m.dropped == 0 {
+		o.Logger.Error("the stream index is damaged; the replica pauses until it is repaired", "group", o.Group, "error", cause)
+	}
+	defer e.pause.begin()()
+	peers, _ := without(e.Voters(), o.NodeID)
+	source, err := m.repairFrom(peers)
+	switch {
+	case err == nil:
+		o.Logger.Info("the stream index is repaired", "group", o.Group, "from", source)
+		if e.repaired.Store(true); o.Repair.Done != nil {
+			o.Repair.Done()
+		}
+		return true
+	case e.closing.Err() != nil:
+		m.broken = group.ErrShutdown
+		e.leadership.fail(m.broken)
+	case e.alone.Load():
+		m.broken = fmt.Errorf("%w; it cannot be repaired (%w): restore the node, see docs/recovery.md", cause, err)
+		e.leadership.fail(m.broken)
+		o.OnFatal(fmt.Errorf("group %d: %w", o.Group, m.broken))
+	default:
+		o.Logger.Warn("cannot repair the stream index yet", "group", o.Group, "error", err)
+		m.retry.Fail(time.Now())
+		m.drop(index)
+	}
+	return false
+}
+
+// drop leaves an entry to the peer whose state will repair the replica.
+func (m *machine) drop(index uint64) {
+	m.dropped = index
+	m.engine.dropping.Store(true)
+	m.engine.leadership.set(0)
+}
+
+// Heal reports whether the replica waits for a repair. That is tried when the next entry arrives, so the caller proposes one. A
+// leader that could not repair itself hands over first.
+func (e *Engine) Heal() (damaged bool) {
+	dropping := e.dropping.Load()
+	if dropping && e.raft.State() == raft.Leader {
+		e.raft.LeadershipTransfer() // the next call tries again
+	}
+	return dropping || e.replica.Err() != nil
+}
+
+// StopRepairs ends a repair in progress, for which a proposal may be waiting. Call it before waiting for proposers, when the
+// engine is about to be closed.
+func (e *Engine) StopRepairs() { e.cancel() }
+
+// repairFrom tries each peer, and then the object store. It returns the source that helped.
+func (m *machine) repairFrom(peers []string) (source string, err error) {
+	e, sources := m.engine, &m.engine.options.Repair
+	var errs []error
+	for _, peer := range peers {
+		if sources.Peer == nil {
+			break
+		}
+		if err = m.copyState(peer); err == nil {
+			return "node " + peer, nil
+		}
+		errs = append(errs, fmt.Errorf("node %s: %w", peer, err))
+	}
+	if m.dropped != 0 {
+		return "", errors.Join(append(errs, errors.New("no other voter has sent its state"))...)
+	}
+	if sources.Checkpoint == nil {
+		return "", errors.Join(append(errs, errors.New("there is no checkpoint in an object store"))...)
+	}
+	restocked, err := e.replica.Freeze().Restock(func(add func([]byte) error) error { return sources.Checkpoint(e.closing, add) })
+	if err == nil {
+		e.replica.Maintain(func(state *stream.Machine) { state.UseRestocked(restocked) })
+		err = e.replica.Err()
+	}
+	if err != nil {
+		return "", errors.Join(append(errs, fmt.Errorf("the object store: %w", err))...)
+	}
+	return "the object store", nil
+}
+
+// copyState replaces the state by that of a peer.
+func (m *machine) copyState(peer string) error {
+	e := m.engine
+	from := max(e.progress.get(), m.dropped)
+	content, err := e.options.Repair.Peer(e.closing, peer, from)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	applied, state, err := readState(e.options.index(), content)
+	if err == nil && (applied < from || state.Group() != e.options.Group) {
+		err = fmt.Errorf("it sent group %d at index %d", state.Group(), applied)
+	}
+	if err == nil {
+		m.ahead = applied
+		m.replace(applied, state)
+	}
+	return err
+}

@@ -1,0 +1,282 @@
+// Package index stores the tables of a node's stream index (stream.Tables) as Pebble sstables, behind one block cache.
+//
+// A table's file exists for as long as the table is reachable: machines, their frozen snapshots, and whoever keeps a
+// snapshot file that names the table, all hold it in the same way. Sweep deletes the others. So no owner has to know of
+// another one, and nothing can name a file that is gone.
+//
+// The package does not know what rows mean, or which tables belong together.
+package index
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"path"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"weak"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
+
+	"ursula/core/storage/vfs"
+	"ursula/core/stream"
+)
+
+// DefaultCacheBytes is the default size of the block cache.
+const DefaultCacheBytes = 16 << 20
+
+const (
+	suffix = ".sst"
+	// ScratchSuffix ends the name that a scratch table has for an instant.
+	ScratchSuffix = ".scratch"
+)
+
+// Options say where a Store lives.
+type Options struct {
+	FS         vfs.FS
+	Dir        string // made by the first Write
+	CacheBytes int64  // 0: DefaultCacheBytes
+	// Scratch makes tables that end with the process: their files are unlinked at once, and never synced.
+	Scratch bool
+	// Failed is told of the first error of each table. It must not block. Optional.
+	Failed func(error)
+}
+
+// Store is a directory of tables. Its methods may be called concurrently.
+type Store struct {
+	o       Options
+	reads   atomic.Int64
+	durable atomic.Bool // the directory is
+
+	mu      sync.Mutex
+	files   map[uint64]*file // by id
+	users   int              // reads and writes in progress
+	closed  bool
+	cleaned bool          // Clean was called
+	cache   *pebble.Cache // nil until a table is opened
+	options sstable.ReaderOptions
+	serial  uint64 // of the last file that was opened
+}
+
+// file is what remains of a table that is no longer reachable.
+type file struct {
+	table   weak.Pointer[table]
+	reader  *sstable.Reader // nil if the file cannot be opened
+	size    int64
+	serial  uint64 // its number in the block cache
+	written bool   // by this process
+}
+
+var errClosed = errors.New("the index is closed")
+
+// New returns a store. It does not touch the disk.
+func New(o Options) *Store {
+	if o.CacheBytes == 0 {
+		o.CacheBytes = DefaultCacheBytes
+	}
+	if o.Failed == nil {
+		o.Failed = func(error) {}
+	}
+	return &Store{o: o, files: make(map[uint64]*file)}
+}
+
+func (s *Store) path(id uint64) string {
+	if s.o.Scratch {
+		return path.Join(s.o.Dir, fmt.Sprintf("%016x%s", id, ScratchSuffix))
+	}
+	return path.Join(s.o.Dir, fmt.Sprintf("%016x%s", id, suffix))
+}
+
+// enter begins a use of the block cache, whose memory is not the collector's. leave ends it.
+func (s *Store) enter() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return errClosed
+	}
+	s.users++
+	return nil
+}
+
+func (s *Store) leave() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.users--
+	s.release()
+}
+
+// Close closes the files and frees the cache, once the reads in progress have ended. Later ones fail.
+func (s *Store) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	s.release()
+}
+
+func (s *Store) release() {
+	if !s.closed || s.users > 0 {
+		return
+	}
+	for _, f := range s.files {
+		f.close()
+	}
+	clear(s.files)
+	if s.cache != nil {
+		s.options.CacheOpts.CacheHandle.Close()
+		s.cache.Unref()
+		s.cache = nil
+	}
+}
+
+func (f *file) close() {
+	if f.reader != nil {
+		_ = f.reader.Close() // it was only read
+	}
+}
+
+// Open implements stream.Tables.
+func (s *Store) Open(id uint64, size int64) stream.Table {
+	t := &table{store: s, id: id, size: size}
+	if err := s.enter(); err != nil {
+		t.failure.Store(&err)
+		return t
+	}
+	defer s.leave()
+	if known := s.register(t, false); known != t {
+		return known
+	}
+	f, err := s.o.FS.Open(s.path(id))
+	if err == nil {
+		err = s.attach(t, f)
+	}
+	if err != nil {
+		_ = t.Fail(err)
+	}
+	t.opened.Done()
+	return t
+}
+
+// register makes t the table of its id, and returns it. If there is one already, it returns that once it is open.
+func (s *Store) register(t *table, written bool) *table {
+	t.opened.Add(1)
+	s.mu.Lock()
+	if old := s.files[t.id]; old != nil {
+		if known := old.table.Value(); known != nil {
+			s.mu.Unlock()
+			known.opened.Wait()
+			return known
+		}
+		old.close()
+	}
+	s.serial++
+	s.files[t.id] = &file{table: weak.Make(t), size: t.size, serial: s.serial, written: written}
+	s.mu.Unlock()
+	return t
+}
+
+// Write implements stream.Tables. Ids are random, so a snapshot that names a lost table never gets another one instead.
+func (s *Store) Write(rows int, fill func(add func(key, value []byte) error) error) (stream.Table, error) {
+	if err := s.enter(); err != nil {
+		return nil, err
+	}
+	defer s.leave()
+	_ = s.Sweep() // for room
+	t := s.register(&table{store: s, id: rand.Uint64()}, true)
+	defer t.opened.Done()
+	if err := s.write(t, rows, fill); err != nil {
+		_ = s.o.FS.Remove(s.path(t.id)) // or else Sweep does
+		return nil, fmt.Errorf("write a table of the index: %w", err)
+	}
+	return t, nil
+}
+
+// Sweep deletes the tables that the collector has found unreachable. Until Clean, it leaves those of earlier processes: their
+// group may have failed to open.
+func (s *Store) Sweep() error {
+	var unreachable []uint64
+	s.mu.Lock()
+	for id, f := range s.files {
+		if (f.written || s.cleaned) && f.table.Value() == nil {
+			f.close()
+			delete(s.files, id)
+			unreachable = append(unreachable, id)
+		}
+	}
+	s.mu.Unlock()
+	var errs []error
+	for _, id := range unreachable {
+		errs = append(errs, ignoreMissing(s.o.FS.Remove(s.path(id))))
+	}
+	return errors.Join(errs...)
+}
+
+// Clean is Sweep that also deletes what an earlier process left, and makes the deletions durable. Call it only after all snapshots
+// that may name tables have been read.
+func (s *Store) Clean() error {
+	s.mu.Lock()
+	s.cleaned = true
+	s.mu.Unlock()
+	if err := s.Sweep(); err != nil {
+		return err
+	}
+	names, err := s.o.FS.List(s.o.Dir)
+	if err != nil {
+		return ignoreMissing(err)
+	}
+	for _, name := range names {
+		id, err := strconv.ParseUint(strings.TrimSuffix(name, suffix), 16, 64)
+		if err != nil || !strings.HasSuffix(name, suffix) || s.Has(id) {
+			continue
+		}
+		if err := ignoreMissing(s.o.FS.Remove(path.Join(s.o.Dir, name))); err != nil {
+			return err
+		}
+	}
+	return s.o.FS.SyncDir(s.o.Dir)
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// Has reports whether a table was opened or written, and has not been swept.
+func (s *Store) Has(id uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed || s.files[id] != nil
+}
+
+// IDs returns the tables that Has knows.
+func (s *Store) IDs() (ids []uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id := range s.files {
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// Stats describes a store.
+type Stats struct {
+	Tables int
+	Bytes  int64 // of their files
+	Reads  int64 // lookups of a key in a table, since New
+}
+
+// Stats returns the present figures.
+func (s *Store) Stats() Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stats := Stats{Tables: len(s.files), Reads: s.reads.Load()}
+	for _, f := range s.files {
+		stats.Bytes += f.size
+	}
+	return stats
+}

@@ -1,0 +1,194 @@
+package index
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/objstorage"
+	"github.com/cockroachdb/pebble/v2/sstable"
+
+	"ursula/core/storage/vfs"
+	"ursula/core/stream"
+)
+
+// table implements stream.Table.
+type table struct {
+	store   *Store
+	id      uint64
+	size    int64
+	opened  sync.WaitGroup
+	reader  *sstable.Reader // nil after a failure to open it
+	failure atomic.Pointer[error]
+}
+
+// filter is the Bloom filter of a table, with ten bits for each row.
+const filter = bloom.FilterPolicy(10)
+
+// attach makes a file the content of a table.
+func (s *Store) attach(t *table, f vfs.File) error {
+	size, err := f.Size()
+	if err == nil && size != t.size {
+		err = fmt.Errorf("it has %d bytes, not %d", size, t.size)
+	}
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	s.mu.Lock()
+	if s.cache == nil {
+		s.cache = pebble.NewCache(s.o.CacheBytes)
+		s.options.CacheOpts.CacheHandle = s.cache.NewHandle()
+		s.options.Filters = map[string]sstable.FilterPolicy{filter.Name(): filter}
+	}
+	options, entry := s.options, s.files[t.id]
+	s.mu.Unlock()
+	setNumber(&options.CacheOpts.FileNum, entry.serial)
+	if t.reader, err = sstable.NewReader(context.Background(), readable{f, size}, options); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	entry.reader, entry.size = t.reader, size
+	return nil
+}
+
+// setNumber sets a number whose type Pebble does not export.
+func setNumber[T ~uint64](dst *T, n uint64) { *dst = T(n) }
+
+// ID implements stream.Table.
+func (t *table) ID() uint64 { return t.id }
+
+// Size implements stream.Table.
+func (t *table) Size() int64 { return t.size }
+
+// Err implements stream.Table.
+func (t *table) Err() error {
+	if err := t.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Fail implements stream.Table.
+func (t *table) Fail(cause error) error {
+	err := fmt.Errorf("%s: %w", t.store.path(t.id), cause)
+	if t.failure.CompareAndSwap(nil, &err) && !errors.Is(cause, errClosed) {
+		t.store.o.Failed(err)
+	}
+	return t.Err()
+}
+
+// Get implements stream.Table.
+func (t *table) Get(key []byte) (value []byte, found bool, err error) {
+	t.store.reads.Add(1)
+	c := t.cursor(nil)
+	if c.rows != nil {
+		if row := c.rows.SeekPrefixGE(key, key, 0); row != nil && bytes.Equal(row.K.UserKey, key) {
+			value, found = bytes.Clone(row.InPlaceValue()), true
+		}
+	}
+	return value, found, c.Close()
+}
+
+// Scan implements stream.Table.
+func (t *table) Scan(from, to []byte) stream.Cursor {
+	c := t.cursor(to)
+	c.from = from
+	return &c
+}
+
+// cursor implements stream.Cursor.
+type cursor struct {
+	table *table
+	rows  sstable.Iterator // nil after a failure
+	from  []byte
+	begun bool
+}
+
+func (t *table) cursor(to []byte) (c cursor) {
+	if c.table = t; t.Err() != nil {
+		return c
+	}
+	err := t.store.enter()
+	if err == nil {
+		if c.rows, err = t.reader.NewIter(sstable.NoTransforms, nil, to, sstable.AssertNoBlobHandles); err != nil {
+			c.rows = nil
+			t.store.leave()
+		}
+	}
+	if err != nil {
+		_ = t.Fail(err)
+	}
+	return c
+}
+
+// Next implements stream.Cursor.
+func (c *cursor) Next() (key, value []byte, ok bool) {
+	if c.rows == nil {
+		return nil, nil, false
+	}
+	move := c.rows.Next
+	if !c.begun {
+		c.begun, move = true, c.rows.First
+		if len(c.from) > 0 {
+			move = bind(c.rows.SeekGE, c.from)
+		}
+	}
+	if row := move(); row != nil {
+		return row.K.UserKey, row.InPlaceValue(), true
+	}
+	_ = c.Close() // Err has an error from now on
+	return nil, nil, false
+}
+
+// bind returns a seek without flags. Pebble does not export the types.
+func bind[Flags ~uint8, Row any](seek func([]byte, Flags) Row, key []byte) func() Row {
+	return func() Row { return seek(key, 0) }
+}
+
+// Close implements stream.Cursor.
+func (c *cursor) Close() error {
+	if c.rows != nil {
+		if err := errors.Join(c.rows.Error(), c.rows.Close()); err != nil {
+			_ = c.table.Fail(err)
+		}
+		c.rows = nil
+		c.table.store.leave()
+	}
+	return c.table.Err()
+}
+
+// readable implements objstorage.Readable.
+type readable struct {
+	file vfs.File
+	size int64
+}
+
+// ReadAt implements objstorage.Readable.
+func (r readable) ReadAt(_ context.Context, p []byte, off int64) error {
+	n, err := r.file.ReadAt(p, off)
+	switch {
+	case n == len(p):
+		return nil
+	case err == io.EOF:
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}
+
+// Close implements objstorage.Readable.
+func (r readable) Close() error { return r.file.Close() }
+
+// Size implements objstorage.Readable.
+func (r readable) Size() int64 { return r.size }
+
+// NewReadHandle implements objstorage.Readable.
+func (r readable) NewReadHandle(objstorage.ReadBeforeSize) objstorage.ReadHandle {
+	return new(objstorage.MakeNoopReadHandle(r))
+}

@@ -1,0 +1,99 @@
+package index
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"path"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2/sstable"
+)
+
+// filterRows is the number of rows up to which a table gets a Bloom filter. A filter is read in one piece, so those of large
+// tables would crowd everything else out of the cache. A lookup there reads one block instead.
+const filterRows = 1 << 18
+
+// write writes the file of a table, and opens it.
+func (s *Store) write(t *table, rows int, fill func(add func(key, value []byte) error) error) error {
+	files, name := s.o.FS, s.path(t.id)
+	if err := files.MkdirAll(s.o.Dir); err != nil {
+		return err
+	}
+	f, err := files.Create(name)
+	if err != nil {
+		return err
+	}
+	if s.o.Scratch {
+		err = files.Remove(name)
+	}
+	if err == nil {
+		t.size, err = writeRows(io.NewOffsetWriter(f, 0), rows, fill)
+	}
+	if err == nil && !s.o.Scratch {
+		err = errors.Join(f.Sync(), files.SyncDir(s.o.Dir), s.syncParent())
+	}
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	return s.attach(t, f)
+}
+
+// syncParent makes the store's directory durable, once.
+func (s *Store) syncParent() error {
+	if s.durable.Load() {
+		return nil
+	}
+	err := s.o.FS.SyncDir(path.Dir(s.o.Dir))
+	s.durable.Store(err == nil)
+	return err
+}
+
+func writeRows(to io.Writer, rows int, fill func(add func(key, value []byte) error) error) (size int64, err error) {
+	// This format has a checksum in its footer. Its writer keeps no channel in a pool, which testing/synctest would refuse.
+	options := sstable.WriterOptions{
+		TableFormat: sstable.TableFormatPebblev6, Compression: sstable.SnappyCompression, DisableValueBlocks: true,
+		BlockSize: 4 << 10, IndexBlockSize: 16 << 10,
+	}
+	if rows <= filterRows {
+		options.FilterPolicy = filter
+	}
+	out := &writable{to: bufio.NewWriterSize(to, min(4<<10+128*rows, 256<<10))}
+	w := sstable.NewWriter(out, options)
+	err = fill(func(key, value []byte) error {
+		if err := out.failure.Load(); err != nil {
+			return *err
+		}
+		return w.Set(key, value)
+	})
+	if closed := w.Close(); err == nil {
+		err = closed
+	}
+	if err == nil {
+		err = out.to.Flush() // it has the first error
+	}
+	return out.size, err
+}
+
+// writable implements objstorage.Writable. It keeps errors to itself: Pebble's writer does not expect to go on after one, and
+// its goroutine ends only in Close.
+type writable struct {
+	to      *bufio.Writer
+	size    int64
+	failure atomic.Pointer[error]
+}
+
+// Write implements objstorage.Writable.
+func (w *writable) Write(p []byte) error {
+	if _, err := w.to.Write(p); err != nil {
+		w.failure.Store(&err)
+	}
+	w.size += int64(len(p))
+	return nil
+}
+
+// Finish implements objstorage.Writable.
+func (w *writable) Finish() error { return nil }
+
+// Abort implements objstorage.Writable.
+func (w *writable) Abort() {}

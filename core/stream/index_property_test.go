@@ -1,0 +1,333 @@
+package stream
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+// memoryTables implements Tables. The id of a table is its index.
+type memoryTables struct{ all []*memoryTable }
+
+func newIndex(batch int) *Index { return &Index{Tables: new(memoryTables), Batch: batch} }
+
+func (s *memoryTables) Write(rows int, fill func(func(key, value []byte) error) error) (Table, error) {
+	t := &memoryTable{id: uint64(len(s.all))}
+	s.all = append(s.all, t)
+	return t, fill(func(key, value []byte) error {
+		if n := len(t.rows); n > 0 && bytes.Compare(t.rows[n-1].key, key) >= 0 {
+			return fmt.Errorf("key %q after %q", key, t.rows[n-1].key)
+		}
+		t.rows = append(t.rows, row{bytes.Clone(key), bytes.Clone(value)})
+		return nil
+	})
+}
+
+func (s *memoryTables) Open(id uint64, _ int64) Table { return s.all[id] }
+
+type memoryTable struct {
+	id      uint64
+	rows    []row
+	damaged bool // the next read notices
+	err     error
+	reads   int // rows
+}
+
+var errDamage = errors.New("damage")
+
+func (t *memoryTable) ID() uint64  { return t.id }
+func (t *memoryTable) Size() int64 { return int64(len(t.rows)) }
+func (t *memoryTable) Err() error  { return t.err }
+
+func (t *memoryTable) Fail(err error) error {
+	t.err = err
+	return err
+}
+
+func (t *memoryTable) from(key []byte) []row {
+	if t.damaged {
+		t.err = errDamage
+		return nil
+	}
+	i, _ := slices.BinarySearchFunc(t.rows, key, func(r row, key []byte) int { return bytes.Compare(r.key, key) })
+	return t.rows[i:]
+}
+
+func (t *memoryTable) Get(key []byte) ([]byte, bool, error) {
+	t.reads++
+	if rows := t.from(key); len(rows) > 0 && bytes.Equal(rows[0].key, key) {
+		return rows[0].value, true, nil
+	}
+	return nil, false, t.err
+}
+
+func (t *memoryTable) Scan(from, to []byte) Cursor { return &memoryCursor{t, t.from(from), to} }
+
+type memoryCursor struct {
+	table *memoryTable
+	rows  []row
+	to    []byte
+}
+
+func (c *memoryCursor) Next() (key, value []byte, ok bool) {
+	if len(c.rows) == 0 || c.to != nil && bytes.Compare(c.rows[0].key, c.to) >= 0 {
+		return nil, nil, false
+	}
+	r := c.rows[0]
+	c.rows = c.rows[1:]
+	c.table.reads++
+	return r.key, r.value, true
+}
+
+func (c *memoryCursor) Close() error { return c.table.err }
+
+// spill ends the spill in progress, or begins one. So commands, cuts and splits come in between.
+func (x *experiment) spill(t *rapid.T) {
+	if x.spilling == nil {
+		x.spilling = x.machine.BeginSpill(SpillOptions{
+			Published: rapid.SampledFrom([]uint64{x.base.Index, 1 << 60}).Draw(t, "published"), Rewrite: rapid.IntRange(0, 3).Draw(t, "rewrite") == 0,
+		})
+		agree(t, x.spilling.Write(), nil)
+		if rapid.Bool().Draw(t, "later") {
+			return
+		}
+	}
+	x.machine.EndSpill(x.spilling)
+	x.spilling = nil
+}
+
+// restart replaces the machine by what a snapshot of it gives.
+func (x *experiment) restart(t *rapid.T) {
+	var b bytes.Buffer
+	frozen, index := x.machine.Freeze(), x.machine.streams.index
+	if rapid.Bool().Draw(t, "local") {
+		agree(t, frozen.WriteLocal(&b), nil)
+	} else {
+		b.Write(write(t, frozen))
+	}
+	m, err := index.ReadSnapshot(&b)
+	agree(t, err, nil)
+	m.At(x.machine.clock)
+	m.Own(x.machine.share)
+	x.machine = m
+}
+
+func (m *Machine) countOverheads() (all overheads) {
+	m.streams.Scan(func(_ Name, s *state) bool {
+		all.countStream(s, 1)
+		return true
+	})
+	m.metadata.Scan(func(key string, e metadataEntry) bool {
+		all.countEntry(key, e.value, 1)
+		return true
+	})
+	return all
+}
+
+// checkTotals counts anew what spares the machine a scan of its index.
+func checkTotals(t *rapid.T, m *Machine) {
+	count, sum := 0, uint64(0)
+	live, keyed := map[uint64]object{}, map[Name]bool{}
+	m.streams.Scan(func(name Name, s *state) bool {
+		if count++; s.generation == 0 {
+			sum += s.checksum()
+		}
+		if s.isRetained() {
+			keyed[name] = true
+		}
+		for i, r := range s.cold {
+			o := live[r.object]
+			o.count(name, s.rangeBytes(i), 1)
+			live[r.object] = o
+			if known, _ := m.objects.Get(r.object); max(s.changed, s.placed) < known.since {
+				t.Fatalf("%s is older than its object %+v", name, known)
+			}
+		}
+		return true
+	})
+	if count != m.streams.count || sum != m.streams.sum {
+		t.Fatalf("%d streams with sum %x, counted %d and %x", count, sum, m.streams.count, m.streams.sum)
+	}
+	m.objects.Scan(func(id uint64, o object) bool {
+		if o.bytes != live[id].bytes || o.names != live[id].names {
+			t.Fatalf("object %d has %+v, counted %+v", id, live[id], o)
+		}
+		return true
+	})
+	found := map[Name]bool{}
+	m.streams.eachRetained(func(s *state) bool {
+		found[s.name] = true
+		return true
+	})
+	if !maps.Equal(found, keyed) {
+		t.Fatalf("the secondary keys give %v, want %v", found, keyed)
+	}
+}
+
+// idleGroup returns a machine whose n streams are in the index, and a checkpoint of it. Stream i expires at 1000*(i+1).
+func idleGroup(t *testing.T, n int) (*Machine, *Cut) {
+	m := NewMachine(0)
+	m.UseIndex(newIndex(n))
+	for i := range n {
+		m.Apply(&Command{Op: OpCreate, Name: numberedName(i), Attributes: []byte(`{"secret":1}`), Expiry: Expiry{TTL: -1, ExpiresAt: int64(1000 * (i + 1))}}, nil)
+	}
+	spillNow(t, m, SpillOptions{})
+	if cached, _ := m.Cached(); cached != 0 {
+		t.Fatalf("%d entries are in memory", cached)
+	}
+	return m, m.Cut(Base{})
+}
+
+func numberedName(i int) Name { return Name(fmt.Sprintf("v1/%05d", i)) }
+
+func spillNow(t *testing.T, m *Machine, o SpillOptions) {
+	t.Helper()
+	p := m.BeginSpill(o)
+	if err := p.Write(); err != nil || !m.EndSpill(p) {
+		t.Fatalf("spill: %v", err)
+	}
+}
+
+func oldestTable(m *Machine) *memoryTable {
+	stack := m.streams.disk.stack
+	return stack[len(stack)-1].Table.(*memoryTable)
+}
+
+func TestWorkFollowsTheActiveStreams(t *testing.T) {
+	m, checkpoint := idleGroup(t, 2000)
+	table := oldestTable(m)
+	m.Apply(&Command{Op: OpAppend, Name: numberedName(7), Close: true}, nil)
+	m.Apply(&Command{Op: OpDelete, Name: numberedName(8)}, nil)
+	spillNow(t, m, SpillOptions{Published: checkpoint.Next().Index})
+
+	var local bytes.Buffer
+	if err := m.Freeze().WriteLocal(&local); err != nil || local.Len() > 200 {
+		t.Fatalf("a local snapshot of %d bytes: %v", local.Len(), err)
+	}
+	m, err := m.streams.index.ReadSnapshot(&local)
+	if err != nil || m.Streams() != 1999 {
+		t.Fatalf("%d streams after a restart: %v", m.Streams(), err)
+	}
+	var changes []string
+	err = m.Cut(Base{Index: checkpoint.Next().Index}).Each(func(c Changed) bool {
+		changes = append(changes, fmt.Sprint(c.Name, " ", c.Gone))
+		return true
+	})
+	if want := []string{"v1/00007 false", "v1/00008 true"}; err != nil || !slices.Equal(changes, want) {
+		t.Errorf("a new leader's cut has %v, want %v: %v", changes, want, err)
+	}
+	fetch := m.FetchDue(2500, 0, 100)
+	if err := fetch.Read(); err != nil || !m.Admit(fetch) {
+		t.Fatal(err)
+	}
+	if due, next := m.Due(2500, 0, 100); !slices.Equal(due, []Name{"v1/00000", "v1/00001"}) || next != 3000 {
+		t.Errorf("due are %v, and the next at %d", due, next)
+	}
+	if table.reads > 20 {
+		t.Errorf("all that read %d rows of the large table", table.reads)
+	}
+}
+
+func TestARewriteKeepsNothingOfRemovedStreams(t *testing.T) {
+	m, _ := idleGroup(t, 2)
+	m.Apply(&Command{Op: OpDelete, Name: numberedName(0)}, nil)
+	m.Apply(&Command{Op: OpDelete, Name: numberedName(1)}, nil)
+	m.Apply(&Command{Op: OpCreate, Name: numberedName(1), Data: []byte("unflushed"), Expiry: Forever()}, nil)
+	spillNow(t, m, SpillOptions{Published: m.clock, Rewrite: true})
+	if m.HasTables() {
+		t.Errorf("the index has %q", oldestTable(m).rows)
+	}
+	if info, err := m.Stat(numberedName(1), 0); err != nil || info.Tail != 9 {
+		t.Errorf("the new stream is %+v: %v", info, err)
+	}
+}
+
+func TestADamagedIndexIsNeverTakenForEmpty(t *testing.T) {
+	m, _ := idleGroup(t, 3)
+	oldestTable(m).damaged = true
+	if _, err := m.Stat(numberedName(0), 0); !errors.Is(err, ErrIndex) {
+		t.Errorf("Stat: %v", err)
+	}
+	if _, err := m.Freeze().WriteTo(new(bytes.Buffer)); !errors.Is(err, ErrIndex) {
+		t.Errorf("WriteTo: %v", err)
+	}
+	if err := m.Cut(Base{}).Each(func(Changed) bool { return true }); !errors.Is(err, ErrIndex) {
+		t.Errorf("Cut.Each: %v", err)
+	}
+	flush := &Flush{Object: 1, Ranges: []FlushedRange{{Name: numberedName(0), ID: MaxGroups, To: 1}}}
+	for _, c := range []*Command{{Op: OpFlush, Flush: flush}, {Op: OpCreate, Name: numberedName(0), Expiry: Forever()}} {
+		if r, _ := m.Apply(c, nil); !errors.Is(r.Err, ErrIndex) || len(m.Garbage()) > 0 || m.Streams() != 3 {
+			t.Errorf("operation %d: %v, garbage %v, %d streams", c.Op, r.Err, m.Garbage(), m.Streams())
+		}
+	}
+}
+
+func TestRestock(t *testing.T) {
+	entriesOf := func(c *Cut) (entries [][]byte) {
+		if err := c.Each(func(s Changed) bool { entries = append(entries, s.Entry(nil, nil)); return true }); err != nil {
+			t.Fatal(err)
+		}
+		return entries
+	}
+	restock := func(m *Machine, entries [][]byte) (*Restocked, error) {
+		return m.Freeze().Restock(func(add func([]byte) error) (err error) {
+			for _, e := range entries {
+				err = errors.Join(err, add(e))
+			}
+			return err
+		})
+	}
+	m, checkpoint := idleGroup(t, 100)
+	entries := entriesOf(checkpoint)
+	m.Apply(&Command{Op: OpDelete, Name: numberedName(1)}, nil)
+	m.Apply(&Command{Op: OpAttributes, Name: numberedName(2)}, nil)
+	spillNow(t, m, SpillOptions{})
+	m.Apply(&Command{Op: OpDelete, Name: numberedName(3)}, nil)
+	m.Apply(&Command{Op: OpAppend, Name: numberedName(4), ContentType: DefaultContentType, Data: []byte("x")}, nil)
+	var want, got bytes.Buffer
+	_, _ = m.Freeze().WriteTo(&want)
+	_ = oldestTable(m).Fail(errDamage)
+
+	if _, err := restock(m, entries[:99]); !errors.Is(err, ErrOtherEntries) {
+		t.Fatalf("from a checkpoint that lacks a stream: %v", err)
+	}
+	r, err := restock(m, entries)
+	if err != nil || !m.UseRestocked(r) {
+		t.Fatal(err)
+	}
+	if _, err := m.Freeze().WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want.Bytes()) {
+		t.Errorf("the state differs after the repair: %v", err)
+	}
+}
+
+func TestCompactionFindsRestockedStreams(t *testing.T) {
+	m := NewMachine(0)
+	m.UseIndex(newIndex(1))
+	r, _ := m.Apply(&Command{Op: OpCreate, Name: "v1/s", Data: []byte("x"), Expiry: Forever()}, nil)
+	m.Apply(&Command{Op: OpFlush, Flush: &Flush{Object: 1, Ranges: []FlushedRange{{Name: "v1/s", ID: r.Info.ID, To: 1}}}}, nil)
+	var entry []byte
+	_ = m.Cut(Base{}).Each(func(s Changed) bool { entry = s.Entry(nil, nil); return true })
+	spillNow(t, m, SpillOptions{})
+	_ = oldestTable(m).Fail(errDamage)
+	restocked, err := m.Freeze().Restock(func(add func([]byte) error) error { return add(entry) })
+	if err != nil || !m.UseRestocked(restocked) {
+		t.Fatal(err)
+	}
+	found := 0
+	if m.Freeze().EachFlushedTo(map[uint64]bool{1: true}, func(*Flushed) bool { found++; return true }); found != 1 {
+		t.Errorf("%d streams have bytes in the object", found)
+	}
+}
+
+func TestASplitFindsDamageBeforeItBegins(t *testing.T) {
+	m, _ := idleGroup(t, 3)
+	oldestTable(m).damaged = true
+	if err := m.FetchEntry(AppendToBatch(BeginBatch(nil), &Command{Op: OpSplit, Group: 1})).Read(); !errors.Is(err, ErrIndex) {
+		t.Errorf("Read: %v", err)
+	}
+}

@@ -1,0 +1,74 @@
+package stream
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// ErrOtherEntries says that a checkpoint does not have exactly the entries that a damaged index has lost.
+var ErrOtherEntries = errors.New("the checkpoint is not of the same moment as the damaged tables")
+
+// Restocked is an index that was rebuilt from a checkpoint.
+type Restocked struct{ from, disk *layers }
+
+// Restock rebuilds a damaged index from the entries of a checkpoint, which each passes to its argument, and from the
+// tables that are newer than the damaged ones. It succeeds only if the result has the checksum of the entries that the
+// index had, so it never guesses.
+func (s *Snapshot) Restock(each func(add func(entry []byte) error) error) (*Restocked, error) {
+	t := s.streams
+	if t.broken != nil || t.disk == nil {
+		return nil, errors.Join(errors.New("the state has a part of a log entry"), t.broken)
+	}
+	m := NewMachine(t.disk.group)
+	m.UseIndex(t.index)
+	set := func(s *state) error {
+		s.generation = m.generation
+		m.streams.cache.Set(s.name, s)
+		return m.spillBatch()
+	}
+	err := each(func(entry []byte) error {
+		e, err := DecodeEntry(entry)
+		if err != nil || e.state.pending { // the cache has these
+			return err
+		}
+		return set(e.state)
+	})
+	if err != nil {
+		return nil, err
+	}
+	damaged := slices.IndexFunc(t.disk.stack, func(in layer) bool { return in.Err() != nil })
+	newer := streamSet{disk: &layers{t.disk.group, t.disk.share, t.disk.stack[:max(damaged, 0)]}}
+	newer.ascend("", 0, func(s *state) bool { return set(s) == nil })
+	t.cache.Scan(func(name Name, s *state) bool {
+		return s.generation == 0 || set(&state{name: name, absent: true}) == nil
+	})
+	last := m.BeginSpill(SpillOptions{Published: s.clock, Rewrite: true})
+	if err := errors.Join(newer.err(), last.Write()); err != nil {
+		return nil, err
+	}
+	m.EndSpill(last)
+	m.local.rebuild(m)
+	if err := m.Err(); err != nil {
+		return nil, err
+	}
+	if m.streams.sum != t.sum {
+		return nil, fmt.Errorf("%w (group %d)", ErrOtherEntries, t.disk.group)
+	}
+	return &Restocked{t.disk, m.streams.disk}, nil
+}
+
+// UseRestocked replaces the damaged index, and reports whether it did. The machine must have applied and spilled nothing since the
+// snapshot was taken.
+func (m *Machine) UseRestocked(r *Restocked) bool {
+	if !slices.Equal(m.streams.disk.all(), r.from.stack) || m.streams.broken != nil {
+		return false
+	}
+	m.streams.disk, m.streams.forgotten, m.local.scanned = r.disk, m.clock, scanned{}
+	for _, id := range m.objects.Keys() { // the checkpoint's entries have no stamps
+		o, _ := m.objects.Get(id)
+		o.since = 0
+		m.objects.Set(id, o)
+	}
+	return true
+}

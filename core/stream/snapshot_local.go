@@ -1,0 +1,159 @@
+package stream
+
+import (
+	"encoding/binary"
+	"io"
+	"maps"
+	"slices"
+)
+
+// A local snapshot is for the disk of the replica that takes it. It has the entries that changed since they were spilled,
+// and names the tables with the others. So it takes time in proportion to the active streams, to write and to read. What
+// would otherwise be derived from all streams is stored. Other nodes get the portable form, from WriteTo.
+
+// WriteLocal writes a local snapshot. Its Tables must stay reachable for as long as it may be read.
+//
+// Below level 2 it writes the portable form instead, because the directory may go back to release 070537e.
+func (s *Snapshot) WriteLocal(w io.Writer) error {
+	_, err := s.write(w, s.isLocal())
+	return err
+}
+
+func (s *Snapshot) isLocal() bool { return s.level >= 2 && s.streams.index != nil }
+
+// Tables returns the tables that WriteLocal names.
+func (s *Snapshot) Tables() (tables []Table) {
+	if !s.isLocal() {
+		return nil
+	}
+	for _, in := range s.streams.disk.all() {
+		tables = append(tables, in.Table)
+	}
+	if s.half != nil {
+		tables = append(tables, s.half.state.Tables()...)
+	}
+	return tables
+}
+
+// HeaderBytes is the length of a snapshot's header.
+const HeaderBytes = len(snapshotMagic) + 1
+
+// IsLocal reports whether a header is that of a local snapshot.
+func IsLocal(header []byte) bool {
+	return len(header) == HeaderBytes && header[len(snapshotMagic)] == localVersion
+}
+
+// totals is what a local snapshot has of a machine's local state.
+type totals struct {
+	expired, internal int
+	overheads         overheads
+}
+
+// writeTotals writes what a portable snapshot leaves to the reader, after the accounts and the objects.
+func (s *Snapshot) writeTotals(e *itemWriter) {
+	t := s.streams
+	e.item(itemIndex, func(b []byte) []byte {
+		b = appendUints(b, []uint64{
+			s.clock, t.changed, t.placed, t.forgotten, t.sum, uint64(t.count), uint64(s.totals.expired), uint64(s.totals.internal),
+		})
+		return t.disk.append(b)
+	})
+	s.accounts.Scan(func(bucket string, a *account) bool {
+		return e.item(itemUsage, func(b []byte) []byte { return appendInts(appendBytes(b, bucket), a.streams, a.bytes) })
+	})
+	for _, bucket := range slices.Sorted(maps.Keys(s.totals.overheads)) {
+		o := s.totals.overheads[bucket]
+		e.item(itemOverhead, func(b []byte) []byte {
+			return appendInts(appendBytes(b, bucket), o.DeletedStreams, o.Subscriptions, o.MetadataBytes)
+		})
+	}
+	s.objects.Scan(func(id uint64, o object) bool {
+		return e.item(itemLive, func(b []byte) []byte {
+			return appendInts(binary.AppendUvarint(b, id), o.bytes, o.names, int64(o.since))
+		})
+	})
+}
+
+func appendInts(dst []byte, vs ...int64) []byte {
+	for _, v := range vs {
+		dst = binary.AppendVarint(dst, v)
+	}
+	return dst
+}
+
+func (l *layers) append(dst []byte) []byte {
+	if dst = binary.AppendUvarint(dst, uint64(len(l.all()))); l == nil {
+		return dst
+	}
+	for _, in := range l.stack {
+		dst = binary.AppendUvarint(dst, in.ID())
+		dst = appendBool(appendInts(dst, in.Size(), int64(in.rows), int64(in.newest), int64(in.group)), in.shared)
+	}
+	return dst
+}
+
+// writeCached writes the entries that differ from the index.
+func (s *Snapshot) writeCached(e *itemWriter) {
+	s.streams.cache.Scan(func(name Name, st *state) bool {
+		if st.generation == 0 {
+			return true
+		}
+		e.item(itemCached, func(b []byte) []byte { return st.appendRow(appendBytes(b, name)) })
+		if !st.absent {
+			st.eachHot(func(encode func([]byte) []byte) bool { return e.item(itemHot, encode) })
+		}
+		return e.err == nil
+	})
+}
+
+// localItem reads an item that only local snapshots have.
+func (in *restorer) localItem(kind byte, d *Decoder) {
+	m := in.m
+	switch kind {
+	case itemIndex:
+		m.decodeIndex(d)
+	case itemUsage:
+		a := m.unsettled(Name(d.Bytes()))
+		a.streams, a.bytes = d.Varint(), d.Varint()
+	case itemOverhead:
+		m.local.overheads.count(d.string(), Overhead{d.Varint(), d.Varint(), d.Varint()}, 1)
+	case itemLive:
+		id := d.Uvarint()
+		o, ok := m.objects.Get(id)
+		if o.bytes, o.names, o.since = d.Varint(), d.Varint(), uint64(d.Varint()); !ok {
+			d.Fail()
+		}
+		m.objects.Set(id, o)
+	case itemCached:
+		s := d.row(Name(d.Bytes()), &m.local.media)
+		if d.err != nil {
+			return
+		}
+		s.generation = m.generation
+		m.streams.cache.Set(s.name, s)
+		in.began(s)
+	default:
+		d.Fail()
+	}
+}
+
+func (m *Machine) decodeIndex(d *Decoder) {
+	t, c := &m.streams, d.uints()
+	if len(c) != 8 {
+		d.Fail()
+		return
+	}
+	m.clock, t.changed, t.placed, t.forgotten, t.sum = c[0], c[1], c[2], c[3], c[4]
+	t.count, m.local.expired, m.local.internal = int(c[5]), int(c[6]), int(c[7])
+	disk := &layers{group: m.Group(), share: m.share}
+	for range d.Count(6) {
+		id, size := d.Uvarint(), d.Varint()
+		in := layer{rows: int(d.Varint()), newest: uint64(d.Varint()), group: uint32(d.Varint()), shared: d.bool()}
+		if d.err != nil || t.index == nil {
+			d.Fail()
+			return
+		}
+		in.Table = t.index.Tables.Open(id, size)
+		disk.stack, t.disk = append(disk.stack, in), disk
+	}
+}

@@ -1,0 +1,286 @@
+package stream
+
+import (
+	"bytes"
+	"container/heap"
+	"math"
+	"slices"
+)
+
+// Spill moves the idle entries of a group from the cache to the index. Machine.BeginSpill makes it, Write carries it out
+// while the machine goes on, and Machine.EndSpill takes over the result. A machine has one at a time.
+type Spill struct {
+	SpillOptions
+	owner *Machine
+	from  *streamSet
+	group uint32
+
+	idle      []idleEntry // by name
+	written   bool
+	next      *layers
+	forgotten uint64
+}
+
+// SpillOptions say what a Spill keeps.
+type SpillOptions struct {
+	// Published is the log index up to which the manifest has all changes. Tombstones of later ones are kept for the
+	// next Cut.
+	Published uint64
+	// Rewrite replaces all tables, so that the index keeps nothing of removed streams and of earlier versions.
+	Rewrite bool
+	// Room is how many bytes of tables may be merged, unless Rewrite is set; 0: any number.
+	Room int64
+}
+
+// idleEntry is an entry that leaves the cache.
+type idleEntry struct {
+	*state
+	sum uint64 // what that adds to streamSet.sum
+}
+
+// isPinned reports whether a stream must stay in the cache.
+func (s *state) isPinned() bool { return !s.absent && (s.pending || s.unflushed() > 0) }
+
+// UseIndex gives a machine without streams an index. index may be nil.
+func (m *Machine) UseIndex(index *Index) { m.streams.index = index }
+
+// Err returns an error that wraps ErrIndex if the index is damaged. The machine may then take streams for missing, and
+// refuses all commands.
+func (m *Machine) Err() error { return m.streams.err() }
+
+// Cached returns how many entries are in memory, and how many of these must stay because they have unflushed bytes or are
+// pending forks.
+func (m *Machine) Cached() (entries, pinned int) {
+	entries = m.streams.cache.Len()
+	return entries, min(len(m.local.dirty.entries)-m.local.dirty.dead+m.pending.Len(), entries)
+}
+
+// HasTables reports whether some entries may be in the index only.
+func (m *Machine) HasTables() bool { return m.streams.disk != nil }
+
+// EachTable visits the tables of the index, each with about the number of its rows that are the group's.
+func (m *Machine) EachTable(visit func(t Table, rows int)) {
+	for _, in := range m.streams.disk.all() {
+		visit(in.Table, in.rows)
+	}
+}
+
+// BeginSpill begins to move all idle entries to the index, which the machine must have. It takes constant time.
+func (m *Machine) BeginSpill(o SpillOptions) *Spill {
+	m.generation++
+	return &Spill{SpillOptions: o, owner: m, from: m.streams.frozen(), group: m.Group()}
+}
+
+// row is a key and its value.
+type row struct{ key, value []byte }
+
+// Write writes the entries that have changed to a new table, and merges the newest tables into it.
+func (p *Spill) Write() error {
+	if err := p.from.err(); err != nil {
+		return err
+	}
+	rows, err := p.changes()
+	if err != nil {
+		return err
+	}
+	stack := p.from.disk.all()
+	n, total := 0, len(rows)
+	for size := int64(0); n < len(stack); n++ {
+		if size += stack[n].Size(); !p.Rewrite && (stack[n].rows > mergeRatio*total || p.Room != 0 && size > p.Room) {
+			break
+		}
+		total += stack[n].rows
+	}
+	kept := stack[n:]
+	if total > 0 {
+		merged, err := p.merge(rows, stack[:n], total, len(kept) == 0)
+		if err != nil {
+			return err
+		}
+		if merged.rows > 0 {
+			kept = append([]layer{merged}, kept...)
+		}
+	}
+	if p.written = true; len(kept) > 0 {
+		p.next = &layers{group: p.group, stack: slices.Clone(kept)}
+		if p.from.disk != nil {
+			p.next.share = p.from.disk.share
+		}
+	}
+	return nil
+}
+
+// mergeRatio is how many times larger a table must be than all newer ones together, or it is merged with them. So the number
+// of tables, and of times that an entry is written, grows with the logarithm of the number of streams.
+const mergeRatio = 2
+
+// changes lists the idle entries, and returns the rows that bring the index up to date, in order.
+func (p *Spill) changes() (rows []row, err error) {
+	p.from.cache.Scan(func(_ Name, s *state) bool {
+		next := s
+		switch {
+		case s.generation == 0:
+			p.idle = append(p.idle, idleEntry{s, 0})
+			return true
+		case !s.isPinned():
+			p.idle = append(p.idle, idleEntry{s, s.checksum()})
+		case p.Rewrite:
+			next = &state{name: s.name, absent: true} // the cache has the only version that counts
+		default:
+			return true
+		}
+		var old *state
+		if old, err = p.from.disk.get(s.name); err == nil {
+			rows = appendChange(rows, old, next)
+		}
+		return err == nil
+	})
+	slices.SortFunc(rows, func(a, b row) int { return bytes.Compare(a.key, b.key) })
+	return rows, err
+}
+
+// appendChange appends the rows that replace one version of an entry by the next.
+func appendChange(rows []row, old, next *state) []row {
+	rows = append(rows, row{entryKey(next.name), next.appendRow(make([]byte, 0, 128+len(next.name)))})
+	keys := next.secondaryKeys()
+	for _, key := range keys {
+		rows = append(rows, row{key, []byte{1}})
+	}
+	for _, key := range old.secondaryKeys() {
+		if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
+			rows = append(rows, row{key, nil})
+		}
+	}
+	return rows
+}
+
+// merge writes rows, and those of some layers that they do not hide, to one table. If it will be the oldest one, its tombstones
+// have nothing to hide.
+func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged layer, err error) {
+	merged.group = p.group
+	merged.Table, err = p.from.index.Tables.Write(total, func(add func(key, value []byte) error) (err error) {
+		write := func(key, value []byte) {
+			stamp, absent := uint64(0), len(value) == 0
+			if key[0] == keyEntry {
+				stamp, absent = stampOf(value)
+			}
+			switch {
+			case err != nil:
+			case absent && oldest && stamp <= p.Published:
+				p.forgotten = max(p.forgotten, stamp)
+			default:
+				merged.rows, merged.newest, err = merged.rows+1, max(merged.newest, stamp), add(key, value)
+			}
+		}
+		failed := p.from.disk.merge(stack, nil, nil, func(key, value []byte, in *layer) bool {
+			hidden := false
+			for ; len(rows) > 0 && bytes.Compare(rows[0].key, key) <= 0; rows = rows[1:] {
+				hidden = bytes.Equal(rows[0].key, key)
+				write(rows[0].key, rows[0].value)
+			}
+			if err == nil && !hidden && key[0] == keyEntry && in.group != p.group {
+				var s *state
+				if s, err = p.from.disk.decode(in, nameOf(key), value, nil); err == nil {
+					value = s.appendRow(nil)
+				}
+			}
+			if !hidden {
+				write(key, value)
+			}
+			return err == nil
+		})
+		if failed != nil {
+			return failed
+		}
+		for _, r := range rows {
+			write(r.key, r.value)
+		}
+		return err
+	})
+	return merged, err
+}
+
+// EndSpill drops the entries from the cache that have not changed since the spill began, and reports whether the spill took
+// effect. If Write has failed, it drops those that the index had before. Like Apply, it must not run concurrently with any
+// other method.
+func (m *Machine) EndSpill(p *Spill) bool {
+	t, l := &m.streams, &m.local
+	if m != p.owner || t.disk != p.from.disk || t.forgotten != p.from.forgotten { // the state was replaced, split or repaired
+		return false
+	}
+	idle := p.idle
+	t.keepCached(func(s *state) bool {
+		if !p.written {
+			return s.generation != 0
+		}
+		for len(idle) > 0 && idle[0].name < s.name {
+			idle = idle[1:]
+		}
+		if len(idle) == 0 || idle[0].state != s {
+			return true
+		}
+		t.sum += idle[0].sum
+		l.memory -= int64(s.hot.Size())
+		return false
+	})
+	if p.written {
+		t.disk, t.forgotten = p.next, max(t.forgotten, p.forgotten)
+	} else if t.disk != nil {
+		t.disk = new(*t.disk) // a FetchDue in progress counts on entries that were dropped
+	}
+	l.scanned = scanned{}
+	l.cached.sweep(m.isCached)
+	l.deadlines.sweep(func(e deadline) bool { return m.expires(e) != nil })
+	heap.Init(&l.deadlines)
+	return p.written
+}
+
+// DropTombstones is a rewrite for a machine without tables: it drops the tombstones that the manifest does not need. No spill may be in
+// progress.
+func (m *Machine) DropTombstones(published uint64) {
+	if t := &m.streams; t.disk == nil {
+		t.keepCached(func(s *state) bool {
+			dropped := s.absent && s.changed <= published
+			if dropped {
+				t.forgotten = max(t.forgotten, s.changed)
+			}
+			return !dropped
+		})
+	}
+}
+
+// spillBatch spills if the cache has more than a batch of entries beyond those that the last call left. It is for a machine that
+// nobody else uses yet. An error is also kept for Err.
+func (m *Machine) spillBatch() error {
+	t := &m.streams
+	if t.index == nil || t.cache.Len() <= m.local.unspilled+t.index.Batch {
+		return t.broken
+	}
+	p := m.BeginSpill(SpillOptions{Published: math.MaxUint64})
+	if err := p.Write(); err != nil {
+		t.broken = err
+		return err
+	}
+	m.EndSpill(p)
+	m.local.unspilled = t.cache.Len()
+	return nil
+}
+
+// update calls change with each stream that it selects, and keeps the cache small meanwhile. It is for a machine that nobody else
+// uses yet, and change may only touch its stream. Check Err afterwards.
+func (m *Machine) update(selects func(*state) bool, change func(*state)) {
+	m.generation++
+	before := m.streams.frozen()
+	before.Scan(func(_ Name, s *state) bool {
+		if !selects(s) {
+			return true
+		}
+		if present, ok := m.streams.Get(s.name); ok { // it may have been spilled since
+			change(m.own(present))
+		}
+		return m.spillBatch() == nil
+	})
+	if err := before.err(); err != nil { // its tables may have been merged since
+		m.streams.broken = err
+	}
+}

@@ -1,0 +1,210 @@
+package stream
+
+import (
+	"slices"
+
+	"github.com/tidwall/btree"
+)
+
+// streamSet is the streams of a group: a cache in memory, over the index. The cache has
+//
+//   - the streams that changed since they were last spilled, and tombstones of those that were removed;
+//   - copies of entries in the index, and of names that it lacks. Their generation is 0, so they never change.
+//
+// Without an Index everything is of the first kind.
+//
+// A method that cannot read the index acts as if it had nothing more, and err says so from then on. In Apply it panics
+// with an indexFailure instead, because a rule must not go on with a wrong answer.
+type streamSet struct {
+	cache btree.Map[Name, *state]
+	disk  *layers
+	index *Index
+
+	count int    // of streams
+	sum   uint64 // of the checksums of those that have not changed since they were spilled
+
+	// Stamps are log indexes.
+	changed   uint64 // of the newest change of an entry
+	placed    uint64 // of the newest flush
+	forgotten uint64 // the stamps and tombstones of changes up to here may be missing
+
+	applying *local // not nil during Apply
+	broken   error  // why a command was applied in part only
+}
+
+// indexFailure is the panic that ends a command. Apply recovers it.
+type indexFailure struct{ err error }
+
+// frozen returns a copy for reading. The states are shared: the caller begins a new generation.
+func (t *streamSet) frozen() *streamSet {
+	c := *t
+	c.cache, c.applying = *t.cache.Copy(), nil
+	return &c
+}
+
+// err returns an error that wraps ErrIndex if some streams cannot be read.
+func (t *streamSet) err() error {
+	if t.broken != nil {
+		return t.broken
+	}
+	return t.disk.err()
+}
+
+// check reports whether a read succeeded.
+func (t *streamSet) check(err error) bool {
+	if err != nil && t.applying != nil {
+		panic(indexFailure{err})
+	}
+	return err == nil
+}
+
+// Len returns the number of streams.
+func (t *streamSet) Len() int { return t.count }
+
+// Get returns a stream. It reads the index if it must. Only Apply keeps what it has read in the cache.
+func (t *streamSet) Get(name Name) (*state, bool) {
+	s, ok := t.cache.Get(name)
+	if !ok && t.disk != nil {
+		var err error
+		s, err = t.disk.get(name)
+		if ok = t.check(err); ok && t.applying != nil {
+			t.admit(t.applying, s)
+		}
+	}
+	if !ok || s.absent {
+		return nil, false
+	}
+	return s, true
+}
+
+// cached is Get for streams in the cache.
+func (t *streamSet) cached(name Name) (*state, bool) {
+	s, ok := t.cache.Get(name)
+	return s, ok && !s.absent
+}
+
+// admit puts an entry of the index into the cache, which must lack its name.
+func (t *streamSet) admit(l *local, s *state) {
+	t.cache.Set(s.name, s)
+	if s.absent {
+		return
+	}
+	s.media = l.media.of(s.media.contentType)
+	if !s.deleted {
+		l.deadlines.watch(s)
+		l.deadlines.newest = max(l.deadlines.newest, s.lapsed)
+	}
+}
+
+// insert adds a stream whose name is free.
+func (t *streamSet) insert(s *state) {
+	if old, replaced := t.cache.Set(s.name, s); !replaced || old.absent {
+		t.count++
+	}
+}
+
+// replace puts the next version of a stream in the place of the present one.
+func (t *streamSet) replace(old, next *state) {
+	if old.generation == 0 {
+		t.sum -= old.checksum()
+	}
+	t.cache.Set(next.name, next)
+}
+
+// maxTombstones is how many tombstones a set without an Index keeps beyond one for each stream.
+const maxTombstones = 1024
+
+// remove replaces a stream by a tombstone.
+func (t *streamSet) remove(s *state, generation uint32, stamp uint64) {
+	t.replace(s, &state{generation: generation, name: s.name, absent: true, changed: stamp})
+	t.count, t.changed = t.count-1, stamp
+	if t.index == nil && t.cache.Len() > 2*t.count+maxTombstones {
+		t.keepCached(func(s *state) bool { return !s.absent })
+		t.forgotten = stamp
+	}
+}
+
+// keepCached drops from the cache what keep does not want. It builds the tree anew, which is faster than many deletions.
+func (t *streamSet) keepCached(keep func(*state) bool) {
+	var kept btree.Map[Name, *state]
+	t.cache.Scan(func(name Name, s *state) bool {
+		if keep(s) {
+			kept.Load(name, s)
+		}
+		return true
+	})
+	t.cache = kept
+}
+
+// eachCached visits the streams in the cache.
+func (t *streamSet) eachCached(visit func(*state)) {
+	t.cache.Scan(func(_ Name, s *state) bool {
+		if !s.absent {
+			visit(s)
+		}
+		return true
+	})
+}
+
+// Scan calls visit with all streams in the order of their names, until it returns false.
+func (t *streamSet) Scan(visit func(Name, *state) bool) { t.Ascend("", visit) }
+
+// Ascend is Scan from a name on.
+func (t *streamSet) Ascend(first Name, visit func(Name, *state) bool) {
+	t.ascend(first, 0, func(s *state) bool { return s.absent || visit(s.name, s) })
+}
+
+// ascend is Ascend with tombstones. It may leave out entries whose stamps are less than since.
+func (t *streamSet) ascend(first Name, since uint64, visit func(*state) bool) {
+	if t.disk == nil {
+		t.cache.Ascend(first, func(_ Name, s *state) bool { return visit(s) })
+		return
+	}
+	cache, types := t.cache.Iter(), new(mediaTypes)
+	cached, more := cache.Seek(first), true
+	var invalid error
+	// Stamps of a name never decrease, so a layer that is left out hides nothing that counts.
+	stack := slices.DeleteFunc(slices.Clone(t.disk.stack), func(in layer) bool { return in.newest < since })
+	err := t.disk.merge(stack, entryKey(first), []byte{keyEntry + 1}, func(key, value []byte, in *layer) bool {
+		hidden := false
+		for more && cached && string(cache.Key()) <= string(key[1:]) {
+			hidden = string(cache.Key()) == string(key[1:])
+			more, cached = visit(cache.Value()), cache.Next()
+		}
+		if stamp, _ := stampOf(value); more && !hidden && stamp >= since {
+			var s *state
+			s, invalid = t.disk.decode(in, nameOf(key), value, types)
+			more = invalid == nil && visit(s)
+		}
+		return more
+	})
+	for more = t.check(err) && t.check(invalid) && more; more && cached; cached = cache.Next() {
+		more = visit(cache.Value())
+	}
+}
+
+// eachKeyed calls visit with the streams that have a kind of secondary key, until it returns false: first with those in
+// the cache, which has decides, and then with the others.
+func (t *streamSet) eachKeyed(kind byte, has func(*state) bool, visit func(*state) bool) {
+	more := true
+	t.cache.Scan(func(_ Name, s *state) bool {
+		more = s.absent || !has(s) || visit(s)
+		return more
+	})
+	if !more || t.disk == nil {
+		return
+	}
+	t.check(t.disk.merge(t.disk.stack, []byte{kind}, []byte{kind + 1}, func(key, value []byte, _ *layer) bool {
+		name := nameOf(key)
+		if _, cached := t.cache.Get(name); cached || len(value) == 0 {
+			return true
+		}
+		s, err := t.disk.get(name)
+		return t.check(err) && (s.absent || visit(s))
+	}))
+}
+
+// eachRetained visits the streams that are forks, have forks, or are hidden from clients.
+func (t *streamSet) eachRetained(visit func(*state) bool) {
+	t.eachKeyed(keyRetained, (*state).isRetained, visit)
+}
