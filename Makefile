@@ -205,6 +205,10 @@ bench-growth: build s3-server ## measure nine nodes, or NODES, beside three, and
 bench-cold: build s3-server ## measure what older bytes in S3 cost, and compare with the goals
 	@integration/coldbench.sh $(BINARY) $$(cd integration/s3server/versitygw && go tool -n versitygw) $(PARTS)
 
+.PHONY: bench-idle
+bench-idle: build ## measure memory, start time and first appends with ten million idle streams, or STREAMS
+	@integration/idlebench.sh $(BINARY) $(STREAMS)
+
 .PHONY: bench-edge
 bench-edge: build s3-server $(if $(shell command -v cargo),$(RUST_PEER)) ## measure edges beside nodes, Electric's server and the AWS SDK, and compare with the goals
 	@integration/edgebench.sh $(BINARY) $$(cd integration/s3server/versitygw && go tool -n versitygw) $(RUST_PEER) $(PARTS)

@@ -29,7 +29,8 @@ ready() { curl -fsS -o /dev/null "http://127.0.0.1:$1/readyz" 2>/dev/null && ech
 answers() { curl -s -o /dev/null "http://127.0.0.1:$1/" && echo ready; }
 
 port=24437 admin=24438 rust_port=24439
-"$binary" serve --listen "127.0.0.1:$port" --admin-listen "127.0.0.1:$admin" --data "$work/ursula" >"$work/ursula.log" 2>&1 &
+"$binary" serve --listen "127.0.0.1:$port" --admin-listen "127.0.0.1:$admin" --data "$work/ursula" --cold-compress off \
+    >"$work/ursula.log" 2>&1 &
 pids+=($!)
 await ready "$admin" >/dev/null
 targets=(--target "ursula=http://127.0.0.1:$port/v1/stream,pid=$!")

@@ -2,9 +2,11 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -16,8 +18,10 @@ import (
 // Many creates streams with a small first content and leaves them, to see what a
 // stream costs the server that nobody uses.
 type Many struct {
-	Streams int
-	Payload int // bytes of each stream
+	Streams     int
+	Payload     int // bytes of each stream
+	Connections int // that create them; 0: a few
+	Revisit     int // streams that then get two appends, one at a time: the first finds the stream idle, the second active
 }
 
 // Name implements Workload.
@@ -36,7 +40,7 @@ func (m Many) Run(ctx context.Context, t Target, opts Options) (Result, error) {
 	var created atomic.Int64
 	quiet := progressWhile(ctx, func() { opts.progress("many %s: %d of %d", t.Name, created.Load(), m.Streams) })
 	meter := startMeter(t)
-	err := forEach(ctx, t, m.Streams, func(c *conn, i int) error {
+	err := forEachOn(ctx, t, cmp.Or(m.Connections, setupConnections), m.Streams, func(c *conn, i int) error {
 		start := time.Now()
 		err := expect(c, request("PUT", c.host, t.streamPath(run, i), body, contentType(octets)))
 		rec.done(i, time.Since(start))
@@ -48,7 +52,37 @@ func (m Many) Run(ctx context.Context, t Target, opts Options) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("create %d streams on %s: %w", m.Streams, t.Name, err)
 	}
-	return m.result(t, rec, s), nil
+	r := m.result(t, rec, s)
+	if m.Revisit > 0 {
+		err = m.revisit(ctx, t, run, &r)
+	}
+	return r, err
+}
+
+// revisit appends to random streams of the older half.
+func (m Many) revisit(ctx context.Context, t Target, run string, r *Result) error {
+	idle, active := newRecorder(), newRecorder()
+	idle.open.Store(true)
+	active.open.Store(true)
+	n, body := min(m.Revisit, (m.Streams+1)/2), make([]byte, max(m.Payload, 1))
+	stride := (m.Streams + 1) / 2 / n
+	order := rand.Perm(n)
+	err := forEachOn(ctx, t, 1, n, func(c *conn, i int) error {
+		path := t.streamPath(run, order[i]*stride)
+		for _, rec := range []*recorder{idle, active} {
+			start := time.Now()
+			if err := expect(c, request("POST", c.host, path, body, contentType(octets))); err != nil {
+				return fmt.Errorf("append to %s on %s: %w", path, t.Name, err)
+			}
+			rec.done(i, time.Since(start))
+		}
+		return nil
+	})
+	first, _ := idle.totals()
+	second, _ := active.totals()
+	r.addLatencies("idle ", first)
+	r.addLatencies("active ", second)
+	return err
 }
 
 func (m Many) result(t Target, rec *recorder, s spent) Result {
@@ -79,8 +113,12 @@ const setupConnections = 16
 
 // forEach calls do for 0..n-1, spread over a few connections to the nodes in turn.
 func forEach(ctx context.Context, t Target, n int, do func(c *conn, i int) error) error {
+	return forEachOn(ctx, t, setupConnections, n, do)
+}
+
+func forEachOn(ctx context.Context, t Target, connections, n int, do func(c *conn, i int) error) error {
 	group, ctx := errgroup.WithContext(ctx)
-	workers := min(n, setupConnections)
+	workers := min(n, connections)
 	for w := range workers {
 		group.Go(func() error {
 			c, err := t.dial(ctx, w)

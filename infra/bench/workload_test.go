@@ -56,6 +56,7 @@ func TestEveryWorkloadRunsWithoutErrors(t *testing.T) {
 		{Wake{Stored: 100_000, Payload: 10}, "wakes"},
 		{Polls{Clients: 5, Payload: 10}, "wakes"},
 		{Many{Streams: 50, Payload: 10}, "throughput"},
+		{Many{Streams: 50, Payload: 10, Connections: 3, Revisit: 100}, "idle max"},
 		{Bootstrap{Streams: 4, History: 1000, Whole: true}, "throughput"},
 		{Datasync{Dir: t.TempDir(), Payload: 100}, "syncs"},
 	} {

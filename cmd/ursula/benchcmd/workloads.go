@@ -99,6 +99,8 @@ func manyFlags(flags *pflag.FlagSet) func() bench.Workload {
 	var w bench.Many
 	flags.IntVar(&w.Streams, "streams", 100_000, "number of streams")
 	flags.Var(sizeFlag(&w.Payload, 1024), "payload", "size of each stream")
+	flags.IntVar(&w.Connections, "connections", 0, "number of connections; 0: 16")
+	flags.IntVar(&w.Revisit, "revisit", 0, "number of streams that then get a first and a second append, which are timed")
 	return func() bench.Workload { return w }
 }
 
