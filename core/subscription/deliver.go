@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/stream"
 	"ursula/core/subscription/keys"
 	"ursula/core/subscription/wake"
@@ -81,10 +82,14 @@ func (m *Manager) carry(ctx context.Context, d *delivery) (written bool) {
 	}
 	if err := m.conclude(m.ctx, head, sent, err); err != nil && !errors.Is(err, errSuperseded) {
 		m.options.Log.Warn("outcome of a wake was not recorded", "id", head.ID, "error", err)
+		_ = backoff.Sleep(ctx, unrecordedPause) // the record has no time for the next attempt
 		return false
 	}
 	return err == nil && head.Config.Type == wake.PullWake
 }
+
+// unrecordedPause is the time before a wake is sent again whose outcome could not be recorded.
+const unrecordedPause = time.Second
 
 // errSuperseded says that a wake has moved on while it was delivered.
 var errSuperseded = errors.New("wake has moved on")

@@ -179,3 +179,26 @@ func TestReloadForgetsWhatOthersDrive(t *testing.T) {
 		}
 	})
 }
+
+// On a full disk neither the attempt nor its failure can be recorded, so nothing says when to try again.
+func TestAWakeThatCannotBeRecordedIsNotRepeatedAtOnce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.webhook("s", "events/*")
+		w.streams.Write("events/a", "123")
+		d := w.delivery()
+		var commits atomic.Int64
+		w.metadata.Fail(func(operation, _ string) error {
+			if operation == "commit" && commits.Add(1) < 1000 {
+				return errors.New("no room")
+			}
+			return nil
+		})
+		d.Answer(false, errors.New("the endpoint is down"))
+		time.Sleep(time.Minute)
+		if n := commits.Load(); n < 2 || n > 200 {
+			t.Errorf("%d commits in a minute", n)
+		}
+		w.metadata.Fail(func(string, string) error { return nil })
+		w.delivery().Answer(true, nil)
+	})
+}
