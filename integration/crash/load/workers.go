@@ -76,6 +76,9 @@ func (p *producer) step(ctx context.Context) error {
 	}
 	d := p.owed
 	d.tries++
+	if d.closing {
+		d.stream.Closure.Ask() // on every try: an audit between two tries settles it
+	}
 	send := d.stream.Send(d.id)
 	reply, err := p.world.client.Append(ctx, d.stream.Name, d.body, d.fields(p.id)...)
 	if err != nil {
@@ -97,9 +100,6 @@ func (p *producer) draw() *debt {
 	d := &debt{stream: stream, id: record.ID{Writer: p.id, Seq: p.seq}, seq: p.next[stream]}
 	d.body = record.Payload(d.id, p.size())
 	d.closing = p.chance(400)
-	if d.closing {
-		stream.Closure.Ask()
-	}
 	p.seq++
 	return d
 }
