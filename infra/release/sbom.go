@@ -76,7 +76,7 @@ func askGo(args ...string) ([]string, error) {
 
 // appendLicenses appends what a module's folder has. A module without a licence must not be shipped.
 func appendLicenses(out *bytes.Buffer, module, dir string) error {
-	files, err := filepath.Glob(filepath.Join(dir, "LICENSE*"))
+	files, err := filepath.Glob(filepath.Join(dir, "L[Ii][Cc][Ee][Nn][CcSs][Ee]*"))
 	if err != nil || len(files) == 0 {
 		return fmt.Errorf("%s has no licence in %s: %w", module, dir, os.ErrNotExist)
 	}
