@@ -2,6 +2,7 @@ package lambda_test
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -22,7 +23,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 func TestLambda(t *testing.T) {
 	program := build(t)
 	s3, keys := s3server.Start(t), credentials.New(t)
-	store, large, c := s3.NewStore(t, s3.URL), bytes.Repeat([]byte("0123456789abcdef"), 4<<20), client{t, keys.Token}
+	store, large, c := s3.NewStore(t, s3.URL), largeContent(), client{t, keys.Token}
 	node := harness.Start(t, harness.Config{
 		Args: store.Serve(append(keys.Flags(), "--cold-interval", "1s", "--long-poll-timeout", "100ms")...), Env: store.Env,
 	})
@@ -66,6 +67,13 @@ func TestLambda(t *testing.T) {
 		}
 		breaksOff(client{t, keys.Token}, f, requests)
 	})
+}
+
+// largeContent returns 64 MiB that repeat every 2 MiB. Only a quarter is compressible, so reading it takes many requests.
+func largeContent() []byte {
+	unit := bytes.Repeat([]byte("0123456789abcdef"), 128<<10)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(unit[len(unit)/4:])
+	return bytes.Repeat(unit, 32)
 }
 
 // breaksOff reads a stream while the store fails after some requests: the response must not look whole.
