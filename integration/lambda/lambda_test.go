@@ -57,13 +57,21 @@ func TestLambda(t *testing.T) {
 	t.Run("asks little, and breaks off what it cannot complete", func(t *testing.T) {
 		requests.forget()
 		f := start(t, program, append(settings, "URSULA_S3_ENDPOINT="+requests.URL)...)
-		offset := "-1"
-		for _, most := range []int{4, 1} { // by a function that knows nothing, and by one that has read the stream
+		var incarnation string
+		for _, read := range []struct {
+			position string
+			most     int
+		}{
+			{"-1", 4},                // the function knows nothing
+			{"0000000050000000_", 2}, // it knows the stream, and needs the block table of another object
+			{"0000000049500000_", 1}, // it knows the object, too
+		} {
+			offset := read.position + incarnation
 			got := client{t, keys.Token}.expect(f.url, request{method: "GET", target: "/v1/stream/large?max_bytes=1000&offset=" + offset}, http.StatusOK)
-			if asked := requests.forget(); rounds(t, store.Dir, asked) > most {
+			if asked := requests.forget(); rounds(t, store.Dir, asked) > read.most {
 				t.Errorf("before the first bytes at %s, it asks for %q", offset, asked)
 			}
-			offset = far(got)
+			_, incarnation, _ = strings.Cut(got.header.Get("Stream-Next-Offset"), "_")
 		}
 		breaksOff(client{t, keys.Token}, f, requests)
 	})
