@@ -175,7 +175,7 @@ func (b *Store) isMade(dir string) bool {
 }
 
 // clean removes the files that are not objects, or all files. It makes the names of the others durable: a killed
-// process may have renamed one without that, and whoever finds an object relies on it.
+// process may have renamed one without that, and a caller that finds an object relies on it.
 func (b *Store) clean(all bool) error {
 	dirs := make(map[string]bool)
 	for file, err := range b.walk("", "") {

@@ -1,6 +1,6 @@
 // Package index stores the tables of a node's stream index (stream.Tables) as Pebble sstables, behind one block cache.
 //
-// A table's file exists for as long as the table is reachable: machines, their frozen snapshots, and whoever keeps a
+// A table's file exists for as long as the table is reachable: machines, their frozen snapshots, and the owner of a
 // snapshot file that names the table, all hold it in the same way. Sweep deletes the others. So no owner has to know of
 // another one, and nothing can name a file that is gone.
 //
