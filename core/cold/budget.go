@@ -36,6 +36,7 @@ type Budget struct {
 	grown      atomic.Int64 // sum of all increases; never decreases
 	alarm      atomic.Int64 // value of grown at which the flusher wants to know
 	wake       chan struct{}
+	full       chan struct{} // hot bytes are above the evict watermark
 }
 
 // NewBudget returns an empty budget, or the error of Watermarks.Validate.
@@ -43,7 +44,7 @@ func NewBudget(watermarks Watermarks) (*Budget, error) {
 	if err := watermarks.Validate(); err != nil {
 		return nil, err
 	}
-	b := &Budget{watermarks: watermarks, wake: make(chan struct{}, 1)}
+	b := &Budget{watermarks: watermarks, wake: make(chan struct{}, 1), full: make(chan struct{}, 1)}
 	b.alarm.Store(watermarks.Flush)
 	return b, nil
 }
@@ -57,8 +58,18 @@ func (b *Budget) Hot() int64 { return b.hot.Load() }
 // Add counts a change of the bytes held. It never waits.
 func (b *Budget) Add(delta int64) {
 	b.hot.Add(delta)
-	if delta > 0 && b.grown.Add(delta) >= b.alarm.Load() {
+	if delta <= 0 {
+		return
+	}
+	if b.grown.Add(delta) >= b.alarm.Load() {
 		dirty.Wake(b.wake)
+	}
+	b.checkFull()
+}
+
+func (b *Budget) checkFull() {
+	if b.hot.Load() > b.watermarks.Evict {
+		dirty.Wake(b.full)
 	}
 }
 

@@ -62,7 +62,7 @@ type Options struct {
 }
 
 // Flusher keeps a node's hot bytes within their budget. Run does the work on
-// one goroutine; the other methods may be called concurrently with it.
+// one goroutine, and evicts on a second; the other methods may be called concurrently with it.
 type Flusher struct {
 	store       objstore.Store
 	reader      *Reader
@@ -79,6 +79,7 @@ type Flusher struct {
 	kick        chan struct{}
 	retry       chan struct{}
 	count       flushCounters
+	evictNext   atomic.Uint64 // where the next round of evicting begins
 
 	mu     sync.Mutex
 	groups map[uint32]Group
@@ -90,7 +91,6 @@ type Flusher struct {
 	deletes     backoff.Gate
 	helpless    backoff.Gate // pressed, and nothing to be done about it
 	replicas    []*replica   // by ID
-	evictNext   int          // where the next round of evicting begins
 	publishNext int          // where the next round of checkpoints begins
 	scanAt      time.Time    // when to look for orphans again
 
@@ -163,7 +163,10 @@ func (f *Flusher) Remove(group uint32) {
 // Kick has the flusher look at its groups. Call it when a group begins or
 // ceases to lead, when a replica applied a flush, and when its state has new
 // garbage. It never waits.
-func (f *Flusher) Kick() { dirty.Wake(f.kick) }
+func (f *Flusher) Kick() {
+	dirty.Wake(f.kick)
+	f.budget.checkFull()
+}
 
 // Retry ends the pauses that failures started. Call it when there is reason to
 // believe that the object store, or a quorum, works again. It never waits.
@@ -173,6 +176,9 @@ func (f *Flusher) Retry() { dirty.Wake(f.retry) }
 func (f *Flusher) Run(ctx context.Context) {
 	f.scanAt = time.Now().Add(f.scanEvery)
 	defer f.abandonCompaction()
+	var evicting sync.WaitGroup
+	defer evicting.Wait()
+	evicting.Go(func() { f.evict(ctx) })
 	for ctx.Err() == nil {
 		f.refresh()
 		f.relieve(ctx)

@@ -8,8 +8,8 @@ import (
 )
 
 // Group is what the Flusher needs of a group's replica on this node. Its
-// methods are called from the Flusher's goroutine, one at a time; those without
-// a context must not wait for disk, network or a proposal.
+// methods are called from the Flusher's goroutine, one at a time, except that Evict
+// may be called at any time. Those without a context must not wait for disk, network or a proposal.
 type Group interface {
 	ID() uint32
 	// Leads says whether this replica may propose. It is a hint: what depends

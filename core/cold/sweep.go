@@ -9,7 +9,7 @@ import (
 	"ursula/core/stream"
 )
 
-// The bounds of one step of sweeping, so that flushing is not kept waiting.
+// The bounds of one step of sweeping, so that checkpoints are not kept waiting. Flushes run between the deletions.
 const (
 	maxGarbage = 256 // objects of a group deleted together
 	maxOrphans = 256 // orphans of a group deleted in one scan
@@ -80,6 +80,7 @@ func (f *Flusher) collect(ctx context.Context, r *replica) bool {
 			return true
 		}
 		f.count.deleted.Add(1)
+		f.relieve(ctx)
 	}
 	f.forget(ctx, r)
 	return true
@@ -155,6 +156,7 @@ func (f *Flusher) scan(ctx context.Context, r *replica) {
 			return
 		default:
 			f.count.orphans.Add(1)
+			f.relieve(ctx)
 		}
 	}
 	r.scanned = true
