@@ -315,16 +315,26 @@ func (s *Set) Entry(ctx context.Context, id uint32, home, key string) (forward.E
 // GroupsAtOnce limits the groups that one request asks concurrently.
 const GroupsAtOnce = 64
 
-// Walk visits the initial groups concurrently, and after each one the children that its visit returns, until a visit fails.
+// Walk visits the initial groups, and after each one the children that its visit returns, until a visit fails. All other
+// visits are concurrent.
 func (s *Set) Walk(ctx context.Context, visit func(ctx context.Context, id uint32) (children []uint32, err error)) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(GroupsAtOnce)
 	var walk func(id uint32) error
 	walk = func(id uint32) error {
 		children, err := visit(ctx, id)
-		for i := 0; err == nil && i < len(children); i++ {
-			if err = s.Follow(ctx, id, children[i]); err == nil {
-				err = walk(children[i])
+		for _, child := range children {
+			if err != nil {
+				break
+			}
+			descend := func() error {
+				if err := s.Follow(ctx, id, child); err != nil {
+					return err
+				}
+				return walk(child)
+			}
+			if !all.TryGo(descend) { // waiting for a free goroutine could deadlock
+				err = descend()
 			}
 		}
 		return err
