@@ -3,7 +3,9 @@ package namespace
 import (
 	"context"
 	"errors"
+	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/stream"
 )
 
@@ -59,8 +61,10 @@ func (r Registry) clearEarlier(ctx context.Context, name string, at int64) error
 	return err
 }
 
-// deletions is how often Delete tries, if streams are made meanwhile.
-const deletions = 5
+const (
+	deletions  = 5                      // how often Delete tries, if streams are made meanwhile
+	longestTry = 500 * time.Millisecond // bounds the pauses after a try that waited for leftovers
+)
 
 // Delete deletes a bucket without streams. It returns stream.ErrNoBucket, stream.ErrBucketNotEmpty, ErrBuiltIn, or ErrInUse if
 // streams are made and deleted all the time.
@@ -69,13 +73,20 @@ func (r Registry) Delete(ctx context.Context, name string) error {
 		return ErrBuiltIn
 	}
 	follows := uint64(0) // the greatest epoch of a gate that is known
-	for range deletions {
+	for tries := 1; ; tries++ {
+		began := time.Now()
 		deleted, err := r.tryDelete(ctx, name, &follows)
 		if deleted || err != nil {
 			return err
 		}
+		if tries == deletions {
+			return ErrInUse
+		}
+		// A creation needs about as many steps as a try. Without a pause, the two would undo each other in lockstep.
+		if err := backoff.Sleep(ctx, time.Duration(tries)*min(time.Since(began), longestTry)); err != nil {
+			return err
+		}
 	}
-	return ErrInUse
 }
 
 // tryDelete returns false if a stream was to be made meanwhile.
