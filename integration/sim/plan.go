@@ -52,6 +52,10 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	c.SegmentBytes = pick[int64](r, 32<<10, 64<<10, 128<<10)
 	c.Limits.CacheStreams = 1 + int(seed%4) // nearly every operation on an idle stream meets a miss
 	c.Hot.Bytes = pick[int64](r, 256<<10, 512<<10, 4<<20)
+	if p.StoreLatency > time.Millisecond {
+		// A burst appends 200 KB while the flusher writes a checkpoint there. A smaller budget rightly refuses some.
+		c.Hot.Bytes = max(c.Hot.Bytes, 1<<20)
+	}
 	c.Cold.Interval = pick(r, 3*time.Second, 10*time.Second, time.Minute)
 	c.Cold.Grace = pick(r, time.Minute, 5*time.Minute)
 	c.Cold.CacheBytes = pick[int64](r, 0, 4<<20)
