@@ -25,17 +25,11 @@ const (
 // whole answer and a clean end, and the server neither panics nor dies.
 func TestDeleteDuringReads(t *testing.T) {
 	harness.Parallel(t)
-	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "500ms"}})
+	// A rotation would end an SSE connection that the deletion has left open.
+	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "500ms", "--sse-rotate", "1h"}})
 	client := wire.New(server.URL())
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
 	for round := range deletions {
-		name := fmt.Sprintf("doomed/%d", round)
-		reply, err := client.Create(ctx, name, make([]byte, deletedBytes))
-		if err != nil || !reply.OK() {
-			t.Fatalf("create: %v, %v", reply, err)
-		}
-		if err := deleteUnderReaders(ctx, client, name); err != nil {
+		if err := deleteUnderReaders(t.Context(), client, fmt.Sprint("doomed/", round)); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
 	}
@@ -47,7 +41,13 @@ func TestDeleteDuringReads(t *testing.T) {
 	}
 }
 
+// deleteUnderReaders creates a stream, and deletes it while it is being read.
 func deleteUnderReaders(ctx context.Context, client *wire.Client, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
+	defer cancel()
+	if reply, err := client.Create(ctx, name, make([]byte, deletedBytes)); err != nil || !reply.OK() {
+		return fmt.Errorf("create: %v, error %v", reply, err)
+	}
 	var group errgroup.Group
 	requests := []func(context.Context, string, string) (wire.Reply, error){
 		client.Read, client.Poll,

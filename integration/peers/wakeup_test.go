@@ -16,9 +16,8 @@ import (
 const (
 	pairs     = 8   // streams, each with a writer and two readers
 	exchanges = 300 // appends to each
-	// timeout ends a test that hangs. The server's long-poll timeout is longer,
-	// so that it cannot repair a lost wake-up unnoticed.
-	timeout = 60 * time.Second
+	// stallTimeout limits one step of a test, not the sum of its steps, which depends on the machine's load.
+	stallTimeout = 60 * time.Second
 )
 
 // TestNoWakeUpIsLost has writers append at the very moment in which a reader has
@@ -26,15 +25,14 @@ const (
 // to have reached the reader. A lost wake-up leaves both waiting for good.
 func TestNoWakeUpIsLost(t *testing.T) {
 	harness.Parallel(t)
-	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "5m"}})
+	// No timer of the server may wake a reader before stallTimeout, or end a slow run's SSE connection.
+	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "5m", "--sse-heartbeat", "5m", "--sse-rotate", "1h"}})
 	for _, mode := range []struct {
 		name string
 		read reading
 	}{{"long-poll", byPoll}, {"sse", byEvents}} {
 		t.Run(mode.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), timeout)
-			defer cancel()
-			group, ctx := errgroup.WithContext(ctx)
+			group, ctx := errgroup.WithContext(t.Context())
 			for pair := range pairs {
 				name := fmt.Sprintf("wakeup-%s/%d", mode.name, pair)
 				group.Go(func() error { return exchange(ctx, wire.New(server.URL()), name, mode.read) })
@@ -49,7 +47,12 @@ func TestNoWakeUpIsLost(t *testing.T) {
 // reading reads a stream live to its closure and reports each piece.
 type reading func(ctx context.Context, client *wire.Client, name string, piece func([]byte)) error
 
+// exchange runs the writer and the readers of one stream, and fails if they stall.
 func exchange(ctx context.Context, client *wire.Client, name string, read reading) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stalled := time.AfterFunc(stallTimeout, func() { cancel(fmt.Errorf("no progress for %v", stallTimeout)) })
+	defer stalled.Stop()
 	if reply, err := client.Create(ctx, name, nil); err != nil || !reply.OK() {
 		return fmt.Errorf("create %s: %v, error %v", name, reply, err)
 	}
@@ -64,7 +67,7 @@ func exchange(ctx context.Context, client *wire.Client, name string, read readin
 		return read(ctx, client, name, func(data []byte) { witness = append(witness, data...) })
 	})
 	group.Go(func() (err error) {
-		sent, err = alternate(ctx, client, name, got)
+		sent, err = alternate(ctx, client, name, got, func() { stalled.Reset(stallTimeout) })
 		return err
 	})
 	if err := group.Wait(); err != nil {
@@ -76,9 +79,9 @@ func exchange(ctx context.Context, client *wire.Client, name string, read readin
 	return nil
 }
 
-// alternate appends, waits until the reader has all of it, and so on; then it
+// alternate appends, waits until the reader has all of it, calls progress, and so on; then it
 // closes the stream.
-func alternate(ctx context.Context, client *wire.Client, name string, got <-chan []byte) ([]byte, error) {
+func alternate(ctx context.Context, client *wire.Client, name string, got <-chan []byte, progress func()) ([]byte, error) {
 	var sent, received []byte
 	for n := range exchanges {
 		piece := fmt.Appendf(nil, "%s %d\n", name, n)
@@ -97,6 +100,7 @@ func alternate(ctx context.Context, client *wire.Client, name string, got <-chan
 		if !bytes.Equal(received, sent) {
 			return sent, fmt.Errorf("after append %d the reader has other bytes than were sent", n)
 		}
+		progress()
 	}
 	_, err := client.Append(ctx, name, nil, wire.Closing())
 	return sent, err
