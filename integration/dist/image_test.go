@@ -50,7 +50,8 @@ func servesInContainer(t *testing.T, archive string) {
 	}
 	command := []string{"exec env --ignore-environment", strings.Join(i.Config.Env, " "), "/usr/sbin/chroot --userspec", i.Config.User, root}
 	command = append(append(command, i.Config.Entrypoint...), `"$@"`)
-	appends(t, harness.Start(t, harness.Config{Dir: "/var/lib/ursula", Binary: script(t, strings.Join(command, " "))}))
+	// The command drops the environment, which would announce inherited listeners.
+	appends(t, harness.Start(t, harness.Config{Dir: "/var/lib/ursula", Binary: script(t, strings.Join(command, " ")), OwnListeners: true}))
 }
 
 func read(t *testing.T, path string, into any) {

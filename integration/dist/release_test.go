@@ -62,7 +62,7 @@ func servesOnARM(t *testing.T, program string) {
 	if said := run(t, "qemu-aarch64", program, "version"); !strings.HasPrefix(said, "ursula "+version+" (") {
 		t.Errorf("it calls itself %q", said)
 	}
-	server := harness.Start(t, harness.Config{Binary: script(t, `exec qemu-aarch64 `+program+` "$@"`)})
+	server := harness.Start(t, harness.Config{Binary: script(t, `exec qemu-aarch64 `+program+` "$@"`), OwnListeners: true})
 	appends(t, server)
 }
 

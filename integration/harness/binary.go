@@ -96,6 +96,14 @@ const (
 	LastRelease = "070537e4e6ed9aa6c678cdae905c64e562827e19"
 )
 
+// releasesDir caches the programs of releases, relative to the root of the module.
+const releasesDir = "bin/releases"
+
+// isEarlier reports whether a program is from Earlier or Release. Those cannot inherit listeners.
+func isEarlier(program string) bool {
+	return program == os.Getenv(EarlierVar) || strings.HasSuffix(filepath.Dir(program), releasesDir)
+}
+
 // Earlier returns the program from which mixed-version tests start: the one that EarlierVar
 // names, or else LastRelease.
 func Earlier(t testing.TB) string {
@@ -110,7 +118,7 @@ func Earlier(t testing.TB) string {
 // caches it in bin/releases. The test fails if the commit cannot be built.
 func Release(t testing.TB, commit string) string {
 	t.Helper()
-	path := Path(t, "bin", "releases", "ursula-"+commit[:7])
+	path := Path(t, releasesDir, "ursula-"+commit[:7])
 	defer unlock(lock(t, commit[:7], 0))
 	if _, err := os.Stat(path); err == nil {
 		return path

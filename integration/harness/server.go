@@ -46,21 +46,10 @@ type Config struct {
 	Binary string   // program to start; "" takes the one under test
 	Nodes  string   // if set, "ursula edge" is started in front of these nodes
 
-	Sockets Sockets // which ports the server inherits as open listeners
+	// OwnListeners has the server open its ports itself, as earlier builds always do. Otherwise it
+	// inherits them, and they accept connections from its launch to its exit.
+	OwnListeners bool
 }
-
-// Sockets says which listeners a server inherits. It opens the others itself, as it does all of
-// them if it is not the binary under test.
-type Sockets int
-
-const (
-	// InheritInternal passes the admin and cluster ports. Clients are refused until the server is ready.
-	InheritInternal Sockets = iota
-	// InheritAll passes the client port, too, so that clients wait during a start.
-	InheritAll
-	// InheritNone passes no listener.
-	InheritNone
-)
 
 // Server is a server across restarts. Its methods are for one goroutine, except URL, AdminURL,
 // Kill, Pause and Resume.
@@ -163,7 +152,7 @@ func (s *Server) relaunch() error {
 	cmd := exec.Command(cmp.Or(s.config.Binary, os.Getenv(BinaryVar)), s.args()...)
 	cmd.Env = environment(append(s.defaults(), s.config.Env...))
 	var sockets []*net.TCPListener
-	if cmd.Args[0] == os.Getenv(BinaryVar) && s.config.Sockets != InheritNone {
+	if !s.config.OwnListeners && !isEarlier(cmd.Args[0]) {
 		if sockets, err = activate(cmd, s.inherited()); err != nil {
 			return err
 		}
@@ -177,12 +166,9 @@ func (s *Server) relaunch() error {
 
 // inherited returns the addresses that the server gets as open listeners.
 func (s *Server) inherited() []string {
-	addresses := []string{s.admin}
+	addresses := []string{s.listen, s.admin}
 	if i := slices.Index(s.config.Args, "--cluster-listen"); i >= 0 {
 		addresses = append(addresses, s.config.Args[i+1])
-	}
-	if s.config.Sockets == InheritAll {
-		addresses = append(addresses, s.listen)
 	}
 	return addresses
 }

@@ -15,7 +15,7 @@ import (
 // and then checks that the port does not outlive the process.
 func TestAnInheritedPortQueuesClients(t *testing.T) {
 	harness.Parallel(t)
-	server := harness.Launch(t, harness.Config{Sockets: harness.InheritAll})
+	server := harness.Launch(t, harness.Config{})
 	address := strings.TrimPrefix(server.URL(), "http://")
 	for _, status := range []int{http.StatusCreated, http.StatusOK} {
 		server.Pause()
@@ -43,6 +43,6 @@ func TestAnInheritedPortQueuesClients(t *testing.T) {
 func TestAnInheritedPortNeedsItsSetting(t *testing.T) {
 	harness.Parallel(t)
 	args := []string{"--listen", harness.Address(t, "127.0.0.1")}
-	server := harness.Launch(t, harness.Config{Sockets: harness.InheritAll, Args: args})
+	server := harness.Launch(t, harness.Config{Args: args})
 	awaitRefusal(t, server, "inherited socket", strings.TrimPrefix(server.URL(), "http://"))
 }
