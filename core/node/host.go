@@ -311,11 +311,18 @@ func (h *Host) Open(id uint32) error {
 	return nil
 }
 
-// lacksFirstState reports whether a group is the child of a split whose parent is gone from this node. The node then lost
-// power before the child's first state was on disk, and was replaced in the parent. The child's log alone is useless.
+// lacksFirstState reports whether a group is the child of a split that cannot get its first state from the parent on this
+// node. The node then lost power before that state was on disk, and was replaced. The child's log alone is useless.
+//
+// A parent that is here does not help once the split is recorded: it may come from a later snapshot. By then all voters of
+// the child have its state on disk, so other members can refill this replica.
 func (h *Host) lacksFirstState(id uint32) bool {
-	m := h.slots.Shared()
-	return int(id) >= h.id.Groups && int(id) < m.Groups() && h.groups.Get(m.At(id).From) == nil
+	m, c := h.slots.Shared(), h.o.Cluster
+	if int(id) < h.id.Groups || int(id) >= m.Groups() {
+		return false
+	}
+	parent := m.At(id).From
+	return h.groups.Get(parent) == nil || c != nil && len(c.Peers()) > 0 && h.slots.HasSplit(parent, id)
 }
 
 // Drop closes and deletes the replica of a group, if there is one. The group's leader must agree, and does so once the

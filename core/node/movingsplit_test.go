@@ -158,23 +158,44 @@ func TestUsageWhileAGroupSplits(t *testing.T) {
 func TestANewGroupWithoutABeginningIsFilledAgain(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		c, d := m.peers[2], m.peers[3]
-		c.disk.Inject(faultfs.Rule{Op: faultfs.OpCreate, Match: "groups/00004/", Err: syscall.ENOSPC})
-		made := m.split(0, false)
-		m.await("the new group", func() bool { return c.groups.Get(made) != nil && c.groups.Get(made).Raft.Applied() > 0 })
-		var name stream.Name
-		for i := 0; name == "" || c.groups.CurrentGroup(name) != made; i++ {
-			name = stream.Name(fmt.Sprint("v1/s", i))
-		}
-		mustCreate(t, c.Node, creation(name, octets))
-		m.crash(c, rand.New(rand.NewPCG(1, 1)))
-		m.mu.Lock()
-		m.lists = append(m.lists, slices.Clone(m.lists[0]))
-		m.mu.Unlock()
-		m.move(0, c.id, d.id)
-		m.move(made, c.id, d.id)
-		m.start(c)
-		m.finish(0)
+		made, name := m.loseFirstState(c, d)
 		m.move(made, d.id, c.id)
 		m.wantContent(name, "")
 	})
+}
+
+// A node that has lost the first state of a child gets the parent back first, from a snapshot that no longer has that state.
+func TestANewGroupWithoutABeginningIsFilledBesideItsParent(t *testing.T) {
+	onMoving(t, nil, func(t *testing.T, m *moving) {
+		c, d := m.peers[2], m.peers[3]
+		made, name := m.loseFirstState(c, d)
+		m.await("the end of the split", func() bool { return m.leader(0).groups.Get(0).Engine.Replica().Half() == nil })
+		if err := m.leader(0).Host().Replica(0).Compact(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		m.move(0, d.id, c.id)
+		m.move(made, d.id, c.id)
+		m.wantContent(name, "")
+	})
+}
+
+// loseFirstState splits group 0, and crashes c while it has a log of the child and no snapshot. When c is back, d has replaced
+// it in both groups. It returns the child, and an empty stream there.
+func (m *moving) loseFirstState(c, d *peer) (made uint32, name stream.Name) {
+	c.disk.Inject(faultfs.Rule{Op: faultfs.OpCreate, Match: "groups/00004/", Err: syscall.ENOSPC})
+	made = m.split(0, false)
+	m.await("the new group", func() bool { return c.groups.Get(made) != nil && c.groups.Get(made).Raft.Applied() > 0 })
+	for i := 0; name == "" || c.groups.CurrentGroup(name) != made; i++ {
+		name = stream.Name(fmt.Sprint("v1/s", i))
+	}
+	mustCreate(m.t, c.Node, creation(name, octets))
+	m.crash(c, rand.New(rand.NewPCG(1, 1)))
+	m.mu.Lock()
+	m.lists = append(m.lists, slices.Clone(m.lists[0]))
+	m.mu.Unlock()
+	m.move(0, c.id, d.id)
+	m.move(made, c.id, d.id)
+	m.start(c)
+	m.finish(0)
+	return made, name
 }
