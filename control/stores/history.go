@@ -42,6 +42,8 @@ type known struct {
 	Former  []objstore.Location `json:"former"` // newest first; they may still have objects
 	// Returned is when the present store came back from among the former ones.
 	Returned time.Time `json:"returned,omitzero"`
+	// Reused says that the present store was a former or a kept one before.
+	Reused bool `json:"reused,omitempty"`
 	// Kept are former stores whose objects are all copied, newest first. They await a purge.
 	Kept []Kept `json:"kept,omitempty"`
 }
@@ -97,9 +99,9 @@ func (h *History) Knows(url string) bool {
 // with returns what the file is to hold once d is the present store. What a directory is given
 // for S3 is for the former stores there.
 func (s *known) with(d objstore.Location, now time.Time) known {
-	next := known{Present: d, Former: s.without(d.URL), Returned: s.Returned, Kept: s.keptWithout(d.URL)}
+	next := known{Present: d, Former: s.without(d.URL), Returned: s.Returned, Reused: s.Reused, Kept: s.keptWithout(d.URL)}
 	if s.Present.URL != d.URL {
-		next.Returned = time.Time{}
+		next.Returned, next.Reused = time.Time{}, len(next.Former) < len(s.Former) || s.kept(d.URL) != nil
 		if k := s.kept(d.URL); len(next.Former) < len(s.Former) || k != nil && k.Purging {
 			next.Returned = now.UTC().Truncate(time.Second)
 		}
@@ -131,6 +133,13 @@ func (h *History) Present() objstore.Location {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.stores.Present
+}
+
+// Reused reports whether the node has left the present store before, and come back to it.
+func (h *History) Reused() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.stores.Reused
 }
 
 // Former lists the stores that may still have objects, the newest first.

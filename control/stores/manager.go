@@ -25,6 +25,9 @@ import (
 // signatureLife is how long S3 accepts a request after it was signed.
 const signatureLife = 15 * time.Minute
 
+// noteTimeout bounds a migration's wait for a group's leader. The migration tries again later.
+const noteTimeout = 30 * time.Second
+
 // Node is what a Manager needs from the open node.
 type Node struct {
 	Catalog peerstore.Catalog
@@ -32,6 +35,8 @@ type Node struct {
 	Groups  func() int
 	// Identity returns the identity with which the cluster claims stores.
 	Identity func(context.Context) (manifest.Identity, error)
+	// KeepsBackup is backup.Manager.Keeps. It is required if the store has a manifest.
+	KeepsBackup func(ctx context.Context, group uint32, id manifest.BackupID) (bool, error)
 }
 
 // Manager owns the object stores of a node: the present one, which gets all new objects, and the
@@ -131,6 +136,7 @@ func (m *Manager) openLocal() (objects objstore.Store, err error) {
 			return nil, err
 		}
 		options := m.moveOptions(l, moving.Preserve(from), objects)
+		options.Deleted = func(ctx context.Context, key string) (bool, error) { return m.ofDeletedBackup(ctx, from, key) }
 		if o.Store.Shared() && !returned.IsZero() { // deletions of a process that was leaving the store may still arrive
 			options.Settle = min(max(signatureLife-time.Since(returned), 0), signatureLife)
 		}
@@ -260,6 +266,32 @@ func (m *Manager) moveOptions(from objstore.Location, former, present objstore.S
 		o.Needed = func() bool { return !m.Peers.abandoned(from.URL) }
 	}
 	return o
+}
+
+// ofDeletedBackup implements moving.Options.Deleted. It is false for a part that this cluster cannot have put into
+// the present store: that may be an archive of "ursula ctl backup copy", named in --cold by mistake.
+func (m *Manager) ofDeletedBackup(ctx context.Context, former objstore.Store, key string) (bool, error) {
+	id, group, ok := manifest.ParseBackupKey(key)
+	if !ok {
+		return false, nil
+	}
+	if !m.History.Reused() {
+		if _, err := former.Stat(ctx, key); errors.Is(err, objstore.ErrNotFound) {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+	}
+	if int(group) >= m.node.Groups() { // after a restore of an earlier state, which notes the backup in all its groups
+		group = 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, noteTimeout)
+	defer cancel()
+	kept, err := m.node.KeepsBackup(ctx, group, id)
+	if err != nil {
+		return false, fmt.Errorf("ask group %d for the backup %s: %w", group, id.Name, err)
+	}
+	return !kept, nil
 }
 
 // ownCopies returns the part of the local stores that counts as this member's copies. A shared

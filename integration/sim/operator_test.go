@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/control/admin"
 	"ursula/control/rollout"
+	"ursula/core/cold/manifest"
 	"ursula/integration/wire"
 )
 
@@ -30,7 +32,8 @@ type operator struct {
 	stores  int    // used so far
 	backup  string // the newest one; "" if there is none
 	backups int
-	saved   []byte // what sampleStream had when that backup was requested
+	deleted []string // names of backups
+	saved   []byte   // what sampleStream had when that backup was requested
 }
 
 // sampleStream is a stream of the clients that only grows.
@@ -232,7 +235,16 @@ func (o *operator) migrate() error {
 			if err != nil || len(former) == 0 {
 				return err
 			}
-			_, err = o.Admin(s).Purge(ctx, admin.PurgeRequest{Store: former[0].Store, WithBackups: toDisks})
+			purge := admin.PurgeRequest{Store: former[0].Store, WithBackups: toDisks}
+			if strings.HasPrefix(purge.Store, "s3://") {
+				names, err := o.backupsIn(purge.Store)
+				if err != nil {
+					return err
+				}
+				// A former store keeps a backup that was deleted after the cluster left it.
+				purge.WithBackups = toDisks || slices.ContainsFunc(names, func(name string) bool { return slices.Contains(o.deleted, name) })
+			}
+			_, err = o.Admin(s).Purge(ctx, purge)
 			return errors.Join(fmt.Errorf("it still has %+v", former), err)
 		})
 		if err != nil {
@@ -261,7 +273,21 @@ func (o *operator) createBackup() error {
 	if err = errors.Join(err, o.CreateBackup(o.backup)); err != nil || last == "" {
 		return err
 	}
+	o.deleted = append(o.deleted, last)
 	return o.DeleteBackup(last)
+}
+
+// backupsIn returns the sorted names of the backups of which a store has any part.
+func (c *Cluster) backupsIn(url string) (names []string, err error) {
+	store, err := c.OpenStore(context.Background(), coldstore.Description{URL: url})
+	if err != nil {
+		return nil, err
+	}
+	ids, err := manifest.Backups(context.Background(), store, 1)
+	for _, id := range ids {
+		names = append(names, id.Name)
+	}
+	return names, err
 }
 
 // finish compares the replicas, stops the cluster, and lets the clients check a node that is created

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,12 +11,15 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
+	"ursula/core/node/restore"
 	"ursula/integration/wire"
 )
 
@@ -62,6 +66,94 @@ func TestANewDiskOutwaitsAStalePeer(t *testing.T) {
 			heal()
 		}))
 	})
+}
+
+// TestADeletedBackupStaysDeleted deletes one of two backups after a change of store. The former store keeps
+// its parts, which must not appear in the store that the cluster ends up with.
+func TestADeletedBackupStaysDeleted(t *testing.T) {
+	const first, second = "s3://simulation/first", "s3://simulation/second"
+	for name, c := range map[string]struct {
+		nodes   int
+		copied  bool   // the migration completes before the deletion
+		restart string // the store of a restart after the deletion; "" for no restart
+	}{
+		"Restart":      {nodes: 1, restart: second},
+		"OtherMembers": {nodes: 3},
+		"Return":       {nodes: 1, copied: true, restart: first},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := scenePlan(c.nodes)
+			p.Config.Cold.Store.URL = first
+			play(t, p, func(s *scene) {
+				s.write(5)
+				s.must(errors.Join(s.CreateBackup("deleted"), s.CreateBackup("kept")))
+				resume := s.AddStoreFault(func(r StoreRequest) StoreFault {
+					return StoreFault{Refuse: !c.copied && strings.HasPrefix(r.Key, "probe/")} // each round of a migration begins with one
+				})
+				s.restartWith(second)
+				if c.copied {
+					s.awaitCopied()
+				}
+				s.must(s.DeleteBackup("deleted"))
+				if c.restart != "" {
+					s.restartWith(c.restart)
+				}
+				resume()
+				s.awaitCopied()
+				store := cmp.Or(c.restart, second)
+				if names, err := s.backupsIn(store); err != nil || !slices.Equal(names, []string{"kept"}) {
+					s.must(fmt.Errorf("%s has parts of the backups %v (%v), want only kept", store, names, err))
+				}
+				s.must(s.VerifyStore(store))
+			})
+		})
+	}
+}
+
+// TestAnArchiveKeepsItsBackups names a store with the only copy of a backup in --cold, by mistake.
+func TestAnArchiveKeepsItsBackups(t *testing.T) {
+	const store, archive = "s3://simulation/store", "s3://simulation/archive"
+	p := scenePlan(1)
+	p.Config.Cold.Store.URL = store
+	play(t, p, func(s *scene) {
+		s.write(5)
+		s.must(s.CreateBackup("archived"))
+		from, err := s.OpenStore(context.Background(), coldstore.Description{URL: store})
+		s.must(err)
+		to, err := s.OpenStore(context.Background(), coldstore.Description{URL: archive})
+		s.must(err)
+		_, err = restore.CopyBackup(context.Background(), from, to, "archived")
+		s.must(errors.Join(err, s.DeleteBackup("archived")))
+		s.restartWith(archive)
+		s.awaitCopied()
+		if names, err := s.backupsIn(archive); err != nil || len(names) != 1 {
+			s.must(fmt.Errorf("the archive has the backups %v (%v), want archived", names, err))
+		}
+	})
+}
+
+// restartWith restarts one node after the other with a store.
+func (s *scene) restartWith(store string) {
+	for _, n := range s.Nodes() {
+		n.Stop()
+		useStore(n, store)
+		n.Start()
+		s.must(n.AwaitReady(context.Background()))
+		s.write(1)
+	}
+}
+
+// awaitCopied waits until every node has one former store, and has copied it.
+func (s *scene) awaitCopied() {
+	for _, n := range s.Nodes() {
+		s.must(s.persist("wait for the migration of "+n.ID, func(ctx context.Context) error {
+			former, err := s.Admin(n).FormerStores(ctx)
+			if err == nil && (len(former) != 1 || !former[0].Copied) {
+				err = fmt.Errorf("its former stores are %+v", former)
+			}
+			return err
+		}))
+	}
 }
 
 // TestAStopDuringTheStartIsClean stops a node that still waits for its peers.

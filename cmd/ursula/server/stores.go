@@ -77,7 +77,10 @@ func (s *Server) startStores() (err error) {
 		s.stopSecret = func() { cancel(); learning.Wait() }
 	}
 	groups := n.ReplicaSet()
-	s.stores.Start(stores.Node{Catalog: node.Catalog{Groups: groups}, Leads: groups.Leads, Groups: n.Groups, Identity: parts.Identity.Read})
+	s.stores.Start(stores.Node{
+		Catalog: node.Catalog{Groups: groups}, Leads: groups.Leads, Groups: n.Groups,
+		Identity: parts.Identity.Read, KeepsBackup: parts.Backups.Keeps,
+	})
 	s.startMonitor(&health.Node{Replicas: n.Host(), Leaders: groups, Directory: n.Directory(), Audit: parts.Audit, Interval: s.config.Cold.Interval})
 	s.scrub = scrub.Start(scrubbing)
 

@@ -53,6 +53,10 @@ type Options struct {
 	// Along are beginnings of keys that are copied when the objects are there: what the named
 	// backups consist of, in the order in which it is to arrive.
 	Along []string
+	// Deleted reports whether a key is of a named backup that has been deleted. It must know every
+	// deletion that has begun, also in another process. Such a key is not copied, and is
+	// removed from the present store before Run ends. Nil is none.
+	Deleted func(ctx context.Context, key string) (bool, error)
 	// First says that an object moves before the others: where several nodes have copies
 	// to move to the same store, each begins with other ones. Nil has no preference.
 	First func(key string) bool
@@ -88,6 +92,9 @@ func New(o Options) *Store {
 	}
 	if o.Records == nil {
 		o.Records = func(string) bool { return false }
+	}
+	if o.Deleted == nil {
+		o.Deleted = func(context.Context, string) (bool, error) { return false, nil }
 	}
 	return &Store{options: o}
 }

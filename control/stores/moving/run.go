@@ -84,10 +84,18 @@ func (b *Store) round(ctx context.Context, c Catalog) (left int64, err error) {
 	if left, err = b.lacking(ctx, c); left > 0 || err != nil {
 		return left, err
 	}
-	if pinned {
-		return 0, b.copyBackups(ctx)
+	switch {
+	case !pinned:
+		err = b.remove(ctx, records)
+	case len(b.options.Along) > 0 && b.options.Needed != nil && b.options.Needed():
+		return 1, nil // a leader that uses the former store would delete a backup there, and not its copy
+	default:
+		err = b.copyBackups(ctx)
 	}
-	return 0, b.remove(ctx, records)
+	if err != nil {
+		return 0, err
+	}
+	return 0, b.removeDeletedBackups(ctx)
 }
 
 // survey lists what is in the former store: objects in the order in which they move, and the
@@ -314,10 +322,35 @@ func (b *Store) copyBackups(ctx context.Context) error {
 	return nil
 }
 
-// bring copies a record, unless the present store has a newer one, or takes it back if it was
-// deleted meanwhile.
+// removeDeletedBackups removes the parts of deleted backups from the present store. A copy may have
+// overtaken their deletion, or the store has kept them since an earlier use.
+func (b *Store) removeDeletedBackups(ctx context.Context) error {
+	if len(b.options.Along) == 0 { // the present store takes no backups
+		return nil
+	}
+	for object, err := range b.options.Present.List(ctx, b.options.Backups) {
+		if err != nil {
+			return err
+		}
+		deleted, err := b.options.Deleted(ctx, object.Key)
+		if err == nil && deleted {
+			b.options.Logger.Info("removing a part of a deleted backup", "key", object.Key)
+			err = b.options.Present.Delete(ctx, object.Key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bring copies a record, unless the present store has a newer one or its backup is deleted. It takes
+// the copy back if the record was deleted meanwhile.
 func (b *Store) bring(ctx context.Context, object objstore.Object) error {
 	if _, err := b.options.Present.Stat(ctx, object.Key); !errors.Is(err, objstore.ErrNotFound) {
+		return err
+	}
+	if deleted, err := b.options.Deleted(ctx, object.Key); deleted || err != nil {
 		return err
 	}
 	content := make([]byte, object.Size)

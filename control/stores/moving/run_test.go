@@ -320,6 +320,70 @@ func TestABackupIsDeletedDuringAMove(t *testing.T) {
 	}
 }
 
+// Another process deletes a backup at each step of a move, in the present store only. Step 0 is before the move, when no copy
+// of the backup may appear at all.
+func TestABackupIsDeletedElsewhere(t *testing.T) {
+	const gone, kept = "backups/monday/g1.json", "backups/tuesday/g1.json"
+	for step, more := 0, true; more; step++ {
+		o := options(t, faultfs.New())
+		put(t, o.Former, gone, kept)
+		present, call := o.Present, 0
+		o.Former, o.Along = moving.Preserve(o.Former), []string{"backups/"}
+		o.Deleted = func(_ context.Context, key string) (bool, error) { return key == gone && call >= step, nil }
+		b := moving.New(hook(o, func() {
+			if call++; call == step {
+				if err := present.Delete(t.Context(), gone); err != nil {
+					t.Error(err)
+				}
+			}
+			if step == 0 && missing(present, gone) == nil {
+				t.Error("the deleted backup was copied")
+			}
+		}))
+		if !b.Run(t.Context(), state{}) {
+			t.Fatal("the move did not end")
+		}
+		if more = call >= step; more && keys(t, present) != kept {
+			t.Errorf("deleted at step %d: the present store has %s, want %s", step, keys(t, present), kept)
+		}
+	}
+}
+
+func TestBackupsAreCopiedWhenNobodyUsesTheFormerStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const part = "backups/monday/g1.json"
+		o, released := options(t, faultfs.New()), new(atomic.Bool)
+		put(t, o.Former, part)
+		o.Along, o.Needed = []string{"backups/"}, func() bool { return !released.Load() }
+		go moving.New(o).Run(t.Context(), state{})
+		anHour()
+		if got := keys(t, o.Present); got != "" {
+			t.Errorf("%s was copied while others use the former store", got)
+		}
+		released.Store(true)
+		anHour()
+		if err := missing(o.Present, part); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// While it is unknown whether a backup is deleted, the move neither removes it nor ends.
+func TestABackupStaysInDoubt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const part = "backups/monday/g1.json"
+		o := options(t, faultfs.New())
+		put(t, o.Present, part)
+		o.Along = []string{"backups/"}
+		o.Deleted = func(context.Context, string) (bool, error) { return true, errors.New("no leader") }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if over, err := moving.New(o).Run(ctx, state{}), missing(o.Present, part); over || err != nil {
+			t.Errorf("over: %v, the backup: %v", over, err)
+		}
+	})
+}
+
 func TestNothingIsRemovedThatOthersNeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := options(t, faultfs.New())

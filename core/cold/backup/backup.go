@@ -170,6 +170,13 @@ func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
 	return err
 }
 
+// Keeps reports whether a group has a backup that is not deleted. The read is linearizable. A note
+// is written before its part, so a part that exists without one belongs to a deleted backup.
+func (m *Manager) Keeps(ctx context.Context, group uint32, id manifest.BackupID) (bool, error) {
+	notes, err := m.notes(ctx, group, cold.BackupNotes+id.Name)
+	return slices.ContainsFunc(notes, func(n cold.BackupNote) bool { return n.BackupID == id && !n.Gone }), err
+}
+
 // A change maps a group's note, which is zero if there is none, to its replacement.
 type change func(cold.BackupNote) (cold.BackupNote, error)
 

@@ -62,12 +62,19 @@ func IsStoreKey(key string) bool {
 
 // IsBackupKey reports whether a key is that of a group's part in a named backup.
 func IsBackupKey(key string) bool {
+	_, _, ok := ParseBackupKey(key)
+	return ok
+}
+
+// ParseBackupKey returns the backup and the group of a part's key. ok is false for any other key.
+func ParseBackupKey(key string) (id BackupID, group uint32, ok bool) {
 	names := strings.Split(key, "/")
 	if len(names) != 4 {
-		return false
+		return id, 0, false
 	}
-	group, ok := ParseRootKey(strings.TrimSuffix(names[3], ".json") + "/root.json")
-	return ok && BackupID{names[1], names[2]}.key(group) == key
+	id = BackupID{names[1], names[2]}
+	group, ok = ParseRootKey(strings.TrimSuffix(names[3], ".json") + "/root.json")
+	return id, group, ok && id.key(group) == key
 }
 
 // ErrOverlap means that the keys of two stores cannot be told apart.
