@@ -35,6 +35,7 @@ type draft struct {
 
 	stored  []wake.Link           // sorted by path
 	read    bool                  // stored is complete
+	readOne bool                  // a single link was read
 	staged  map[string]*wake.Link // nil drops the link
 	changed bool
 
@@ -142,7 +143,9 @@ func (m *Manager) update(ctx context.Context, id string, stage func(*draft) erro
 		if err != nil {
 			return false, err
 		}
-		if err := stage(d); err != nil || !d.changed {
+		if err := stage(d); err != nil && d.torn(ctx) {
+			continue
+		} else if err != nil || !d.changed {
 			return false, err
 		}
 		if err = m.commit(ctx, d); !errors.Is(err, stream.ErrMetadataConflict) {
@@ -150,6 +153,16 @@ func (m *Manager) update(ctx context.Context, id string, stage func(*draft) erro
 		}
 	}
 	return false, fmt.Errorf("%w: %q", ErrContended, id)
+}
+
+// torn reports whether links may have been read after another change. A commit notices that by itself, but a refusal
+// could rest on an old head and newer links.
+func (d *draft) torn(ctx context.Context) bool {
+	if !d.read && !d.readOne {
+		return false
+	}
+	_, version, err := d.metadata.Get(ctx, Home(d.head.ID), headKey(d.head.ID))
+	return err == nil && version != d.version
 }
 
 func (m *Manager) commit(ctx context.Context, d *draft) error {
@@ -175,6 +188,7 @@ func (d *draft) link(ctx context.Context, path string) (link wake.Link, ok bool,
 		}
 		return link, ok, nil
 	}
+	d.readOne = true
 	value, version, err := d.metadata.Get(ctx, Home(d.head.ID), linkKey(d.head.ID, path))
 	if err != nil || version == 0 {
 		return wake.Link{}, false, wrap("read link", err)

@@ -215,3 +215,27 @@ func TestOneOfManyClaimsWins(t *testing.T) {
 		}
 	})
 }
+
+// A worker must learn that it lost its lease, also if its successor moves the cursor while the ack is being judged.
+func TestAnOvertakenAckIsFenced(t *testing.T) {
+	inWorld(t, func(w *world) {
+		ctx := context.Background()
+		w.pool("s", "events/*")
+		w.streams.Write("events/a", "123")
+		slow := w.claim("s", "slow")
+		synctest.Wait()
+		var overtaken atomic.Bool
+		w.metadata.Fail(func(operation, key string) error {
+			if operation == "get" && key == "link/s/events/a" && !overtaken.Swap(true) {
+				time.Sleep(11 * time.Second)
+				w.streams.Write("events/a", "45")
+				_, err := w.Ack(ctx, "s", report(w.claim("s", "fast"), true, w.ack("events/a", 5)))
+				w.check(err)
+			}
+			return nil
+		})
+		_, err := w.Ack(ctx, "s", report(slow, true, w.ack("events/a", 3)))
+		w.wantErr(err, wake.ErrFenced)
+		w.wantLinks("s", "events/a glob 5")
+	})
+}
