@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/integration/s3proxy"
 	"ursula/integration/s3server"
 )
@@ -47,7 +49,8 @@ func (r *requests) forget() []string {
 	return keys
 }
 
-// rounds is how many requests follow each other: the tables of a manifest are asked at the same time.
+// rounds is how many steps follow each other. The tables of a manifest are read at the same time, and count as one. A table
+// that a checkpoint has put behind the first block of its object takes a second request, for the object's block table.
 func rounds(t *testing.T, dir string, asked []string) int {
 	t.Helper()
 	at := slices.IndexFunc(asked, func(key string) bool { return path.Base(key) == "root.json" })
@@ -55,12 +58,20 @@ func rounds(t *testing.T, dir string, asked []string) int {
 		return len(asked)
 	}
 	text, err := os.ReadFile(filepath.Join(dir, path.Base(path.Dir(asked[at])), "root.json"))
-	var root struct{ Content struct{ Tables []any } }
+	var root struct {
+		Content struct{ Tables []manifest.Table }
+	}
 	if err == nil {
 		err = json.Unmarshal(text, &root)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	return len(asked) - len(root.Content.Tables) + 1
+	steps := len(asked) + 1
+	for _, table := range root.Content.Tables {
+		if steps--; table.Blocks[0].Offset >= coldobject.BlockSize {
+			steps--
+		}
+	}
+	return steps
 }
