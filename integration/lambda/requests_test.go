@@ -11,8 +11,6 @@ import (
 	"sync"
 	"testing"
 
-	"ursula/core/cold/coldobject"
-	"ursula/core/cold/manifest"
 	"ursula/integration/s3proxy"
 	"ursula/integration/s3server"
 )
@@ -49,6 +47,9 @@ func (r *requests) forget() []string {
 	return keys
 }
 
+// blockSize is that of cold objects (docs/formats).
+const blockSize = 64 << 10
+
 // rounds is how many steps follow each other. The tables of a manifest are read at the same time, and count as one. A table
 // that a checkpoint has put behind the first block of its object takes a second request, for the object's block table.
 func rounds(t *testing.T, dir string, asked []string) int {
@@ -59,7 +60,9 @@ func rounds(t *testing.T, dir string, asked []string) int {
 	}
 	text, err := os.ReadFile(filepath.Join(dir, path.Base(path.Dir(asked[at])), "root.json"))
 	var root struct {
-		Content struct{ Tables []manifest.Table }
+		Content struct {
+			Tables []struct{ Runs []struct{ Offset int } }
+		}
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &root)
@@ -69,7 +72,7 @@ func rounds(t *testing.T, dir string, asked []string) int {
 	}
 	steps := len(asked) + 1
 	for _, table := range root.Content.Tables {
-		if steps--; table.Blocks[0].Offset >= coldobject.BlockSize {
+		if steps--; table.Runs[0].Offset >= blockSize {
 			steps--
 		}
 	}
