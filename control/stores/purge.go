@@ -34,7 +34,7 @@ func (m *Manager) retire(ctx context.Context, mv move) error {
 		return err
 	}
 	if !used || mv.Stats().Same {
-		return m.History.Forget(mv.from.URL)
+		return m.forget(mv.from)
 	}
 	m.remindOfPurge(mv.from)
 	return m.History.Keep(Kept{Location: mv.from})
@@ -99,14 +99,23 @@ func (m *Manager) Purge(ctx context.Context, r admin.PurgeRequest) (done admin.P
 	if done.Deleted, done.Left, err = purge.Run(ctx, m.node.Catalog); err != nil || done.Left > 0 {
 		return done, err
 	}
-	if !k.Shared() { // or a power loss would bring back objects of a store that is forgotten
-		dir := cmp.Or(strings.TrimPrefix(k.URL, "dir:"), filepath.Join(m.options.Data, localDir))
-		if err := syncTree(m.options.FS, dir); err != nil {
-			return done, fmt.Errorf("purge %s: %w", k.Name(), err)
-		}
+	if err := m.forget(k.Location); err != nil {
+		return done, fmt.Errorf("purge %s: %w", k.Name(), err)
 	}
 	m.options.Log.Info("purged a former store", "store", k.Name())
-	return done, m.History.Forget(k.URL)
+	return done, nil
+}
+
+// forget drops a store from the History. It first makes the deletions in a directory durable, or a power loss would
+// bring back objects that nothing knows of.
+func (m *Manager) forget(l objstore.Location) error {
+	if !l.Shared() {
+		dir := cmp.Or(strings.TrimPrefix(l.URL, "dir:"), filepath.Join(m.options.Data, localDir))
+		if err := syncTree(m.options.FS, dir); err != nil {
+			return err
+		}
+	}
+	return m.History.Forget(l.URL)
 }
 
 // syncTree makes the deletions in a directory and in all below it durable.
