@@ -30,8 +30,11 @@ func duringASweep(t *testing.T, before, test func(t *testing.T, n *node, g *fake
 			fill(other, 1, 100_000)
 			synctest.Wait()
 		}
-		before(t, n, g)
+		other.lead(false) // the sweep waits, and all hot bytes are those of g
 		other.delete("v1/s0")
+		time.Sleep(time.Second) // beyond any pause of the flusher
+		before(t, n, g)
+		other.lead(true)
 		n.flusher.Kick()
 		synctest.Wait()
 		test(t, n, g)
@@ -44,12 +47,12 @@ func duringASweep(t *testing.T, before, test func(t *testing.T, n *node, g *fake
 
 func TestEvictionDoesNotWaitForTheObjectStore(t *testing.T) {
 	duringASweep(t, func(t *testing.T, _ *node, g *fakeGroup) {
-		fill(g, 1, 290_000)
+		g.append("v1/s0", record(0, 290_000))
 		synctest.Wait()
 	}, func(t *testing.T, n *node, g *fakeGroup) {
-		fill(g, 1, int(testWatermarks.Evict-n.budget.Hot())+2000)
+		g.append("v1/s0", record(1, 20_000))
 		synctest.Wait()
-		if g.Unflushed() > testWatermarks.Evict || n.budget.Hot() > testWatermarks.Evict {
+		if g.Unflushed() != 210_000 || n.budget.Hot() > testWatermarks.Evict {
 			t.Fatalf("unflushed %d, hot %d", g.Unflushed(), n.budget.Hot())
 		}
 	})
