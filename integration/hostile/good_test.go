@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"time"
 
@@ -19,17 +20,25 @@ const (
 	pace = 5 * time.Millisecond
 	// again is the pause before a repetition. It is shorter than what Retry-After asks for.
 	again = 50 * time.Millisecond
+	// keepUsed is how long the server spares a connection after a request (docs/limits.md).
+	keepUsed = 250 * time.Millisecond
+	// maxEvicted bounds the connections that one writer may lose.
+	maxEvicted = 3
 )
 
 // pair is two good clients: one writes a stream, and one follows it. Nothing that they
-// ask may fail. Only 503 and 429 may be repeated, as documented.
+// ask may fail. Only 503 and 429 may be repeated, as documented, and an append whose connection the
+// server may evict: a new one, or one idle for keepUsed. A starved writer has both, because net/http
+// does not reuse a connection whose write it cannot confirm within 50 ms.
 type pair struct {
 	stream        string
 	writer, tail  *wire.Client
 	sent, seen    []byte
 	waits         []time.Duration // from a line to its acknowledgement, with repetitions
 	refused, ends int
-	connect       func() // reports that the follower has its connection, or has given up
+	evicted       int
+	asked         time.Time // when the writer began its last request
+	connect       func()    // reports that the follower has its connection, or has given up
 }
 
 func newPair(server *harness.Server, n int) *pair {
@@ -54,11 +63,22 @@ func (p *pair) write(ctx context.Context) error {
 
 func (p *pair) append(line []byte, fields ...wire.Field) error {
 	for {
-		reply, err := p.writer.Append(context.Background(), p.stream, line, fields...)
-		if err != nil || reply.OK() {
-			return err
-		}
-		if !mayRepeat(reply.Status, reply.Header) {
+		reused, previous := false, p.asked
+		ctx := httptrace.WithClientTrace(context.Background(), &httptrace.ClientTrace{
+			GotConn: func(info httptrace.GotConnInfo) { reused = info.Reused },
+		})
+		p.asked = time.Now()
+		reply, err := p.writer.Append(ctx, p.stream, line, fields...)
+		switch {
+		case err != nil && reused && time.Since(previous) < keepUsed:
+			return fmt.Errorf("on a connection in use: %w", err)
+		case err != nil:
+			if p.evicted++; p.evicted > maxEvicted {
+				return fmt.Errorf("%d connections were lost, the last with: %w", p.evicted, err)
+			}
+		case reply.OK():
+			return nil
+		case !mayRepeat(reply.Status, reply.Header):
 			return fmt.Errorf("%v", reply)
 		}
 		p.refused++
