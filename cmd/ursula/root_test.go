@@ -29,7 +29,7 @@ func TestExitCodes(t *testing.T) {
 	}{
 		"version":               {[]string{"version"}, 0, ""},
 		"help":                  {[]string{"--help"}, 0, ""},
-		"nothing":               {nil, 2, "ursula: ursula needs a command\n"},
+		"nothing":               {[]string{}, 2, "ursula: ursula needs a command\n"},
 		"unknown command":       {[]string{"sreve"}, 2, `ursula: unknown command "ursula sreve"`},
 		"unknown flag":          {[]string{"config", "print", "--lisen=x"}, 2, "Try 'ursula config print --help'.\n"},
 		"too many arguments":    {[]string{"version", "please"}, 2, "ursula: "},
