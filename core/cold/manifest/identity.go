@@ -30,6 +30,9 @@ type Identity struct {
 	Parent string `json:"parent,omitempty"`
 	// Compress says that the identity was created by a release that reads compressed cold objects.
 	Compress bool `json:"compress,omitempty"`
+	// Copy marks a store of copied backups. Its objects are orphans to the cluster that they came
+	// from, so only a restore may take it over.
+	Copy bool `json:"copy,omitempty"`
 }
 
 // Claim records the cluster's identity in the object store, or checks that it is there. The error
@@ -64,6 +67,9 @@ func readIdentity(ctx context.Context, b objstore.Conditional) (id Identity, _ o
 
 func (id Identity) admits(want Identity) error {
 	switch {
+	case id.Copy && !want.Copy:
+		return fmt.Errorf("%w: %s marks it as a store of copied backups: restore from it, or choose another bucket or prefix for --cold",
+			ErrForeign, IdentityKey)
 	case id.Store == want.Store && id.Epoch == want.Epoch && id.Groups == want.Groups && id.Slots == want.Slots: // earlier releases drop the rest
 		return nil
 	case id.Store != want.Store:

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -107,6 +109,41 @@ func TestBackupsAreRestored(t *testing.T) {
 		defer func() { _ = n.Close() }()
 		if got, _ := content(t, n, name(40)); got != "kept 40" {
 			t.Errorf("the younger backup has %q", got)
+		}
+	})
+}
+
+// The objects of a copied backup are orphans to the cluster that has deleted the backup.
+func TestACopyIsRefusedAsTheStoreOfItsCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, copies, disk := newShared(t), newShared(t), faultfs.New()
+		n := open(t, s.options(t, disk))
+		fill(t, n)
+		backUp(t, n, "b")
+		if _, err := restore.CopyBackup(t.Context(), s, copies, "b"); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(n.Cold().Backups.DeleteBackup(t.Context(), "b"), n.Delete(t.Context(), name(0)), n.Close()); err != nil {
+			t.Fatal(err)
+		}
+		o := copies.options(t, disk)
+		var fatal atomic.Value
+		o.OnFatal = func(err error) { fatal.Store(err) }
+		n = open(t, o)
+		time.Sleep(3 * time.Hour)
+		_ = n.Close()
+		if err, _ := fatal.Load().(error); !errors.Is(err, manifest.ErrForeign) || !strings.Contains(err.Error(), "copied backups") {
+			t.Errorf("the node goes on: %v", err)
+		}
+		for _, o := range []restore.Options{{Backup: "b", To: newShared(t)}, {Backup: "b"}} {
+			n = restored(t, copies, o)
+			time.Sleep(time.Minute)
+			if got, _ := content(t, n, name(0)); got != "kept 0" {
+				t.Errorf("the copy has %q", got)
+			}
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
+			}
 		}
 	})
 }

@@ -167,7 +167,9 @@ func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string)
 func (s *source) claimCopy(ctx context.Context, to objstore.Conditional) error {
 	id, err := manifest.ReadIdentity(ctx, to)
 	if errors.Is(err, objstore.ErrNotFound) {
-		return manifest.Claim(ctx, to, s.id)
+		id = s.id
+		id.Copy = true
+		return manifest.Claim(ctx, to, id)
 	}
 	if err != nil {
 		return err

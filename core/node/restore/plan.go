@@ -158,6 +158,7 @@ func (p *Plan) identify(c *choice) (err error) {
 		p.Store = p.store.id
 		p.Store.Epoch++
 	}
+	p.Store.Copy = false
 	used := max(p.store.id.Incarnation, p.present.incarnation, c.incarnation)
 	for _, m := range p.groups {
 		used = max(used, m.Newest())
