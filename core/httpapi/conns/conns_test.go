@@ -167,6 +167,7 @@ func TestCloseWaitsForTheClient(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 	dial(t, l) // takes its place
+	<-accepted
 	if s := l.Stats(); s.Open != 1 || s.Refused != 0 {
 		t.Errorf("%+v", s)
 	}
