@@ -19,6 +19,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
+	"ursula/core/cold/manifest"
 	"ursula/core/node/restore"
 	"ursula/integration/wire"
 )
@@ -111,25 +112,52 @@ func TestADeletedBackupStaysDeleted(t *testing.T) {
 }
 
 // TestAnArchiveKeepsItsBackups names a store with the only copy of a backup in --cold, by mistake.
+// The node refuses it, unless release 070537e made the copy and so left it unmarked.
 func TestAnArchiveKeepsItsBackups(t *testing.T) {
 	const store, archive = "s3://simulation/store", "s3://simulation/archive"
-	p := scenePlan(1)
-	p.Config.Cold.Store.URL = store
-	play(t, p, func(s *scene) {
-		s.write(5)
-		s.must(s.CreateBackup("archived"))
-		from, err := s.OpenStore(context.Background(), coldstore.Description{URL: store})
-		s.must(err)
-		to, err := s.OpenStore(context.Background(), coldstore.Description{URL: archive})
-		s.must(err)
-		_, err = restore.CopyBackup(context.Background(), from, to, "archived")
-		s.must(errors.Join(err, s.DeleteBackup("archived")))
-		s.restartWith(archive)
-		s.awaitCopied()
-		if names, err := s.backupsIn(archive); err != nil || len(names) != 1 {
-			s.must(fmt.Errorf("the archive has the backups %v (%v), want archived", names, err))
-		}
-	})
+	for _, marked := range []bool{true, false} {
+		t.Run(fmt.Sprint("marked=", marked), func(t *testing.T) {
+			p := scenePlan(1)
+			p.Config.Cold.Store.URL = store
+			play(t, p, func(s *scene) {
+				ctx := context.Background()
+				s.write(5)
+				s.must(s.CreateBackup("archived"))
+				from, err := s.OpenStore(ctx, coldstore.Description{URL: store})
+				s.must(err)
+				to, err := s.OpenStore(ctx, coldstore.Description{URL: archive})
+				s.must(err)
+				if !marked {
+					id, err := manifest.ReadIdentity(ctx, from)
+					s.must(errors.Join(err, manifest.Claim(ctx, to, id)))
+				}
+				_, err = restore.CopyBackup(ctx, from, to, "archived")
+				s.must(errors.Join(err, s.DeleteBackup("archived")))
+				if marked {
+					s.expectRefusal(archive)
+					s.restartWith(store)
+					time.Sleep(time.Minute)
+				} else {
+					s.restartWith(archive)
+					s.awaitCopied()
+				}
+				if names, err := s.backupsIn(archive); err != nil || len(names) != 1 {
+					s.must(fmt.Errorf("the archive has the backups %v (%v), want archived", names, err))
+				}
+			})
+		})
+	}
+}
+
+// expectRefusal restarts the first node with a store that it must refuse.
+func (s *scene) expectRefusal(store string) {
+	n := s.Nodes()[0]
+	n.Stop()
+	useStore(n, store)
+	n.Start()
+	if err := n.AwaitReady(context.Background()); !errors.Is(n.Err(), manifest.ErrForeign) {
+		s.must(fmt.Errorf("%s started with %s: %v", n.ID, store, err))
+	}
 }
 
 // restartWith restarts one node after the other with a store.
