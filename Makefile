@@ -194,8 +194,9 @@ bench: build $(PEER_DIR)/node_modules/.package-lock.json $(if $(shell command -v
 	URSULA_TEST_BINARY=$(BINARY) go test ./integration/hostile -run '^$$' -bench GoodClients -benchtime 1x
 
 .PHONY: bench-cluster
-bench-cluster: build ## measure three nodes on this machine, and compare with the goals
-	@integration/clusterbench.sh $(BINARY)
+bench-cluster: build ## measure three nodes on this machine beside NATS JetStream, and compare with the goals
+	go build -o bin/nats-server github.com/nats-io/nats-server/v2
+	@integration/clusterbench.sh $(BINARY) bin/nats-server $(PARTS)
 
 .PHONY: bench-growth
 bench-growth: build s3-server ## measure nine nodes, or NODES, beside three, and one more that joins, and compare with the goals

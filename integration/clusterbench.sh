@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Measures a cluster of three nodes on this machine, with a single node beside it in the
-# same run, and prints what it found against its goals. All nodes sync every append.
+# same run, and prints what it found against its goals. All nodes sync every append. NATS JetStream
+# on three servers is the peer, with and without syncs. PARTS=jetstream measures only that.
 #
 # Reports go as text and JSON files to the directory BENCH_RESULTS (./bench-results/cluster), data
 # to a directory of its own below BENCH_DIR (/var/tmp), which must lie on a disk. It ends
-# within BENCH_LIMIT seconds (560); what it did not come to is shown as not measured.
+# within BENCH_LIMIT seconds (720); what it did not come to is shown as not measured.
 set -euo pipefail
 
 self=$(realpath "${BASH_SOURCE[0]}")
@@ -16,9 +17,11 @@ case ${1:-} in
 --start) start "$2" "$3" 1 2 3 && exit ;;
 esac
 
-binary=$(realpath "${1:?usage: clusterbench.sh BINARY}")
+binary=$(realpath "${1:?usage: clusterbench.sh BINARY NATS_SERVER [jetstream]}")
+nats=${2:?usage: clusterbench.sh BINARY NATS_SERVER [jetstream]} parts=${3:-}
+if [[ $parts && $parts != jetstream ]]; then echo "$parts is not a part: the only one is jetstream" >&2 && exit 2; fi
 results=${BENCH_RESULTS:-bench-results/cluster}
-limit=${BENCH_LIMIT:-560}
+limit=${BENCH_LIMIT:-720}
 mkdir -p "$results"
 rm -f "$results"/*.{json,txt,log}
 settle
@@ -58,6 +61,43 @@ compare() {
         --target "$(target "$dir" cluster "${cluster[@]}")" "${apart[@]}" "${@:2}"
 }
 
+# jetstream starts NATS servers $3 and on as a cluster called $1, with $2 as their sync_interval. They
+# have the ports of the nodes with these numbers. It adds them to peers.
+peers=()
+jetstream() {
+    local id
+    client() { echo "nats://127.0.0.1:$(port "$1")"; }
+    route() { echo "nats://$(link "$1")"; }
+    process() { echo "pid=$(pid "$dir" "$1")"; }
+    for id in "${@:3}"; do
+        cat >"$dir/$id.conf" <<END
+server_name: n$id, listen: "127.0.0.1:$(port "$id")"
+jetstream { store_dir: "$dir/$id", sync_interval: "$2" }
+cluster { name: "$1", listen: "$(link "$id")", routes: [$(joined route "${@:3}")] }
+END
+        "$nats" --config "$dir/$id.conf" </dev/null >"$dir/$id.log" 2>&1 &
+        echo $! >"$dir/$id.pid"
+        disown
+    done
+    peers+=(--target "$1=$(joined client "${@:3}"),$(joined process "${@:3}")")
+}
+
+report() {
+    printf '\nThree nodes on %s cores, data on %s, %d s in all. Load of the machine before: %s.\n\n' \
+        "$(nproc)" "$system" "$SECONDS" "$busy"
+    "$binary" bench goals "$results"
+}
+
+begin peers 0 ready-peers
+jetstream jetstream-synced always 4 5 6
+jetstream jetstream 2m 7 8 9 # its default
+for writers in 500 50; do
+    step "jetstream-$writers" compare --rounds 7 --warmup 300ms --duration 1500ms \
+        --target "$(target "$dir" cluster "${cluster[@]}")" "${peers[@]}" append --streams "$writers"
+done
+stop "$dir"
+if [[ $parts ]]; then report && exit; fi
+
 begin load 0 ready # 0: as many groups as the machine suggests
 start "$dir" 0
 step single ready --admin "$(admin 0)" --limit 60s
@@ -89,6 +129,4 @@ for round in 1 2 3; do
     stop "$dir"
 done
 
-printf '\nThree nodes on %s cores, data on %s, %d s in all. Load of the machine before: %s.\n\n' \
-    "$(nproc)" "$system" "$SECONDS" "$busy"
-"$binary" bench goals "$results"
+report

@@ -64,6 +64,7 @@ compare() {
 compare append-500 --bare append --streams 500
 compare append-50 --bare append --streams 50
 compare append-1 --bare append --streams 1
+compare append-16KiB --bare append --streams 50 --payload 16KiB
 compare fanout-1000 fanout --subscribers 1000 --rate 20
 compare idle-1000 idle --subscribers 1000
 compare catchup catchup

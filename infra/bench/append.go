@@ -45,6 +45,9 @@ func connections(wanted, streams int) int {
 
 // Run implements Workload.
 func (a Append) Run(ctx context.Context, t Target, opts Options) (Result, error) {
+	if t.nodes[0].nats {
+		return a.publish(ctx, t, opts)
+	}
 	run := runName()
 	if err := createStreams(ctx, t, run, a.Streams, octets, nil); err != nil {
 		return Result{}, fmt.Errorf("create %d streams on %s: %w", a.Streams, t.Name, err)

@@ -15,7 +15,8 @@
 // node drawn at random, and a connection that lasts, such as a subscriber's, to the
 // nodes in turn.
 //
-// The package knows HTTP and /proc. It does not know any server's code.
+// The package knows HTTP, /proc, and enough of NATS to append to JetStream.
+// It does not know any server's code.
 package bench
 
 import (

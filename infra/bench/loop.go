@@ -15,11 +15,13 @@ import (
 // loop is a closed loop of workers: each sends its next request when the last one has
 // been answered, and perhaps after a pause.
 type loop struct {
-	pause  time.Duration // the mean
-	send   func(c *conn, request []byte) (head, error)
-	ending atomic.Bool
-	links  []link
-	wg     sync.WaitGroup
+	pause time.Duration // the mean
+	send  func(c *conn, request []byte) (head, error)
+	// connect opens a worker's connections; nil for one to each node.
+	connect func(ctx context.Context, worker int) (link, error)
+	ending  atomic.Bool
+	links   []link
+	wg      sync.WaitGroup
 }
 
 // runLoop measures a workload that is a closed loop.
@@ -42,8 +44,11 @@ func runLoop(ctx context.Context, w Workload, t Target, opts Options, load *loop
 // start starts one worker for each set of calls. It opens all connections before the
 // first request, so that none is counted with a dial.
 func (l *loop) start(ctx context.Context, t Target, rec *recorder, work [][]*call) error {
+	if l.connect == nil {
+		l.connect = func(ctx context.Context, _ int) (link, error) { return t.link(ctx) }
+	}
 	for i := range work {
-		link, err := t.link(ctx)
+		link, err := l.connect(ctx, i)
 		if err != nil {
 			l.stop()
 			return fmt.Errorf("connection %d of %d to %s: %w", i+1, len(work), t.Name, err)

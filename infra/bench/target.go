@@ -36,7 +36,7 @@ func (t Target) WithToken(token string) Target {
 }
 
 // ParseTarget reads one root for each node, such as http://127.0.0.1:4437/v1/stream. With
-// https the generator's own CPU grows, too.
+// https the generator's own CPU grows, too. nats://host:port names a server of NATS JetStream.
 func ParseTarget(name string, roots []string, pids ...int) (Target, error) {
 	if len(roots) == 0 {
 		return Target{}, fmt.Errorf("target %s has no URL", name)
@@ -47,7 +47,7 @@ func ParseTarget(name string, roots []string, pids ...int) (Target, error) {
 		if err != nil {
 			return Target{}, fmt.Errorf("target %s: %w", name, err)
 		}
-		if i > 0 && path != t.path {
+		if i > 0 && (path != t.path || to.nats != t.nodes[0].nats) {
 			return Target{}, fmt.Errorf("target %s: %q and %q are roots of different streams", name, roots[0], root)
 		}
 		t.nodes, t.path = append(t.nodes, to), path
@@ -62,6 +62,9 @@ func parseRoot(root string) (to host, path string, err error) {
 	}
 	if u.User != nil {
 		return host{}, "", fmt.Errorf("%q has a user name, which is not sent: use a token", u.Redacted())
+	}
+	if u.Port() != "" && root == "nats://"+u.Host {
+		return host{address: u.Host, nats: true}, "", nil
 	}
 	secure := u.Scheme == "https"
 	if u.Scheme != "http" && !secure || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {

@@ -24,7 +24,15 @@ type conn struct {
 // readBuffer holds the head of a response, and a small body with it.
 const readBuffer = 4 << 10
 
+// dial connects to an HTTP server.
 func dial(ctx context.Context, to host) (*conn, error) {
+	if to.nats {
+		return nil, errOnlyAppend
+	}
+	return connect(ctx, to)
+}
+
+func connect(ctx context.Context, to host) (*conn, error) {
 	nc, err := to.dial(ctx)
 	if err != nil {
 		return nil, err
@@ -137,6 +145,7 @@ type host struct {
 	address string // with a port
 	tls     *tls.Config
 	token   string // "" for none
+	nats    bool   // it speaks the protocol of NATS, and gets no token
 }
 
 func (h host) dial(ctx context.Context) (net.Conn, error) {

@@ -30,6 +30,8 @@ func Cluster() []Goal {
 		{What: "500 streams, CPU an append, all nodes", Of: of("append-500", "server CPU"), Bound: 110},
 		{What: "100 streams, p99", Of: of("append-100", "latency p99"), Bound: 25},
 		{What: "1 stream, p50", Of: of("append-1", "latency p50"), Bound: 0.7, Factor: 3, Beside: Measure{"datasync", "disk", "sync p50"}},
+		jetStream("500", "jetstream-synced", 3), jetStream("50", "jetstream-synced", 3),
+		jetStream("500", "jetstream", 1.3), jetStream("50", "jetstream", 1),
 		{What: "kill of a leader, writes back, p50", Of: of("failover", "outage p50")},
 		{What: "kill of a leader, writes back, max", Of: of("failover", "outage max")},
 		{What: "longest read of history meanwhile", Of: of("failover", "history read max"), Bound: 1000},
@@ -40,6 +42,13 @@ func Cluster() []Goal {
 		head("500 clients", "head-500", "apart"), head("500 clients", "head-500", "single"),
 		head("100 clients", "head-100", "apart"), head("100 clients", "head-100", "single"),
 	}
+}
+
+// jetStream compares appends with those of NATS JetStream on three replicas, which by default does not sync them.
+func jetStream(writers, peer string, factor float64) Goal {
+	run := "jetstream-" + writers
+	return Goal{What: writers + " writers, appends, beside " + peer, Of: Measure{run, "cluster", "throughput"}, AtLeast: true,
+		Factor: factor, Beside: Measure{run, peer, "throughput"}}
 }
 
 // head compares with a local HEAD: of three servers apart, which share the processors as the

@@ -1,0 +1,137 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+)
+
+// NATS JetStream is the replicated peer of the append workload. The generator speaks its protocol
+// as it speaks HTTP, with prebuilt requests, so that it takes no more CPU from one server than from another.
+const (
+	jetStreams = 3 // the writers' subjects are spread over them
+
+	jetStreamAttempt  = 2 * time.Second // for a request of its API, which has no answer during an election
+	jetStreamPatience = 30 * time.Second
+)
+
+var errOnlyAppend = errors.New("a nats:// target supports only the workload append, without --producer and --connections")
+
+// publish is Run on JetStream. Each writer has its own subject, and one connection to the nodes in turn.
+func (a Append) publish(ctx context.Context, t Target, opts Options) (Result, error) {
+	if a.Producer || a.Connections != 0 {
+		return Result{}, errOnlyAppend
+	}
+	run := runName()
+	stream := func(i int) string { return fmt.Sprintf("bench-%s-%d", run, i%jetStreams) }
+	for i := range jetStreams {
+		config := fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"storage":"file","num_replicas":%d}`, stream(i), min(3, len(t.nodes)))
+		if err := manageJetStream(ctx, t, "STREAM.CREATE."+stream(i), config); err != nil {
+			return Result{}, fmt.Errorf("create a stream on %s: %w", t.Name, err)
+		}
+		defer func() { _ = manageJetStream(ctx, t, "STREAM.DELETE."+stream(i), "") }() // a leftover is in no other run's way
+	}
+	inbox := func(writer int) string { return fmt.Sprintf("_INBOX.%s.%d", run, writer) }
+	payload := bytes.Repeat([]byte("x"), a.Payload)
+	work := share(a.Streams, a.Streams, func(writer int) *call {
+		return &call{requests: [][]byte{natsRequest(fmt.Sprintf("%s.%d", stream(writer), writer), inbox(writer), payload)}}
+	})
+	load := &loop{send: (*conn).exchangeNATS, pause: a.Pause, connect: func(ctx context.Context, writer int) (link, error) {
+		c, err := dialNATS(ctx, t.nodes[writer%len(t.nodes)], inbox(writer))
+		return link{c}, err
+	}}
+	return runLoop(ctx, a, t, opts, load, work)
+}
+
+// manageJetStream makes a request of JetStream's API, and repeats it while the cluster has no leader.
+func manageJetStream(ctx context.Context, t Target, subject, body string) error {
+	attempt := func() (head, error) {
+		inbox := "_INBOX." + rand.Text()
+		c, err := dialNATS(ctx, t.nodes[0], inbox)
+		if err != nil {
+			return head{}, err
+		}
+		defer c.close()
+		_ = c.net.SetDeadline(time.Now().Add(jetStreamAttempt))
+		return c.exchangeNATS(natsRequest("$JS.API."+subject, inbox, []byte(body)))
+	}
+	for began := time.Now(); ; sleep(ctx, 100*time.Millisecond) {
+		h, err := attempt()
+		if err == nil && h.status == 200 {
+			return nil
+		}
+		if err == nil {
+			err = fmt.Errorf("status %d", h.status)
+		}
+		if ctx.Err() != nil || time.Since(began) > jetStreamPatience {
+			return err
+		}
+	}
+}
+
+// dialNATS returns a connection that receives the messages of inbox.
+func dialNATS(ctx context.Context, to host, inbox string) (*conn, error) {
+	c, err := connect(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := fmt.Fprintf(c.net, "CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true}\r\nSUB %s 1\r\n", inbox); err != nil {
+		c.close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func natsRequest(subject, inbox string, payload []byte) []byte {
+	return fmt.Appendf(nil, "PUB %s %s %d\r\n%s\r\n", subject, inbox, len(payload), payload)
+}
+
+// exchangeNATS sends a request to JetStream and receives its reply. The status is 200, 500 for a
+// reply with an error, or 503 if nobody subscribes to the subject.
+func (c *conn) exchangeNATS(request []byte) (head, error) {
+	_, err := c.net.Write(request)
+	for err == nil {
+		var line []byte
+		if line, err = c.in.ReadSlice('\n'); err != nil {
+			break
+		}
+		line = bytes.TrimSpace(line)
+		switch verb, _, _ := bytes.Cut(line, []byte(" ")); string(verb) {
+		case "MSG", "HMSG":
+			return c.natsReply(line)
+		case "PING":
+			_, err = io.WriteString(c.net, "PONG\r\n")
+		case "INFO":
+		default:
+			err = fmt.Errorf("NATS sent %.80q", line)
+		}
+	}
+	return head{}, err
+}
+
+// natsReply reads the message that line announces.
+func (c *conn) natsReply(line []byte) (head, error) {
+	size, err := strconv.Atoi(string(line[bytes.LastIndexByte(line, ' ')+1:]))
+	if err != nil || size < 0 {
+		return head{}, fmt.Errorf("NATS sent %.80q", line)
+	}
+	size += len("\r\n")
+	reply, err := c.in.Peek(size)
+	if err != nil {
+		return head{}, noEOF(err)
+	}
+	h := head{status: 200}
+	switch {
+	case bytes.HasPrefix(reply, []byte("NATS/1.0 503")):
+		h.status = 503
+	case bytes.Contains(reply, []byte(`"error":`)):
+		h.status = 500
+	}
+	_, err = c.in.Discard(size)
+	return h, err
+}
