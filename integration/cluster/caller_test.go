@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/http/httptrace"
 	"strconv"
 	"time"
 
@@ -21,12 +22,23 @@ type caller struct {
 	at    int  // the node that is asked
 	loyal bool // waits for that node, where others ask the next one
 	tally *tally
+	known map[int]bool // nodes to which it has had a connection
+}
+
+// gotConn counts a connection that replaces an earlier one. That is all that a client sees of a restart
+// between two of its requests: net/http dials again, and repeats a GET, without an error.
+func (c *caller) gotConn(info httptrace.GotConnInfo) {
+	if c.known[c.at] && !info.Reused {
+		c.tally.redialed()
+	}
+	c.known[c.at] = true
 }
 
 // ask returns the first answer of success.
 func (c *caller) ask(ctx context.Context, what string, send func(context.Context, *wire.Client) (wire.Reply, error)) (wire.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, untilAnswered)
 	defer cancel()
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: c.gotConn})
 	begin := time.Now()
 	for failures := 1; ; failures++ {
 		reply, err := send(ctx, c.nodes[c.at])

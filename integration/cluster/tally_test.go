@@ -12,6 +12,7 @@ type tally struct {
 	requests int           // that were answered in the end
 	refused  int           // attempts that were answered 503
 	broken   int           // attempts that got no answer, or not all of it
+	redials  int           // connections that replaced a closed one
 	ends     int           // live reads that the server ended in order
 	longest  time.Duration // from a request to its answer, with its repetitions
 	failures []string
@@ -35,6 +36,12 @@ func (t *tally) retried(status int) {
 	t.refused++
 }
 
+func (t *tally) redialed() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.redials++
+}
+
 func (t *tally) ended() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,8 +60,8 @@ func (t *tally) require(test *testing.T, who string) {
 	test.Helper()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	test.Logf("%s: %d answered, %d attempts refused, %d broken, %d reads ended, the longest wait %v",
-		who, t.requests, t.refused, t.broken, t.ends, t.longest.Round(time.Millisecond))
+	test.Logf("%s: %d answered, %d attempts refused, %d broken, %d redials, %d reads ended, the longest wait %v",
+		who, t.requests, t.refused, t.broken, t.redials, t.ends, t.longest.Round(time.Millisecond))
 	for _, failure := range t.failures {
 		test.Errorf("%s: %s", who, failure)
 	}
@@ -64,5 +71,5 @@ func (t *tally) require(test *testing.T, who string) {
 func (t *tally) noticed() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.refused+t.broken+t.ends > 0
+	return t.refused+t.broken+t.redials+t.ends > 0
 }

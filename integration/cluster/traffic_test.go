@@ -102,7 +102,7 @@ func (f *traffic) open(t *testing.T, i int) *written {
 
 // caller is a client that asks the node with that number first.
 func (f *traffic) caller(at int, tally *tally) caller {
-	c := caller{at: at % len(f.urls), tally: tally}
+	c := caller{at: at % len(f.urls), tally: tally, known: map[int]bool{}}
 	for _, url := range f.urls {
 		c.nodes = append(c.nodes, wire.New(url))
 	}
