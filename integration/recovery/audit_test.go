@@ -46,6 +46,7 @@ func (a audit) settle(ctx context.Context, s *stream, allowed []*state, report s
 	if found.life == nil {
 		return nil
 	}
+	found.life.deleted = false
 	return errors.Join(s.noteOffset(reply.Next(), found), a.repeatLastAppend(ctx, s))
 }
 

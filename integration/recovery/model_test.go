@@ -85,6 +85,7 @@ type life struct {
 	name     string
 	producer string
 	source   *state // of a fork: the state that it was forked from
+	deleted  bool   // a deletion was sent
 }
 
 // state is a stream after an operation.
@@ -107,10 +108,11 @@ func (s *state) String() string {
 }
 
 // sourceAtRisk reports whether a fork inherits bytes that may not have survived. The fork may then
-// lose these, but not its own, and the recovery must say so.
+// lose these, but not its own, and the recovery must say so. A deleted source is removed with its last
+// fork, so a fork that comes back after its own deletion may also find it gone.
 func (s *state) sourceAtRisk() bool {
 	source := s.source()
-	return source != nil && (!source.safe || source.sourceAtRisk())
+	return source != nil && (!source.safe || s.life.deleted && source.life.deleted || source.sourceAtRisk())
 }
 
 // source returns the state that a fork was created from, and otherwise nil.

@@ -63,6 +63,15 @@ func TestOnlyAListedForkWithoutSourceAndAppendsMayBeLost(t *testing.T) {
 	}
 }
 
+func TestASafeSourceIsAtRiskOnlyIfItAndItsForkWereDeleted(t *testing.T) {
+	for _, c := range [][2]bool{{false, false}, {true, false}, {false, true}, {true, true}} {
+		fork := &state{life: &life{deleted: c[0], source: &state{life: &life{deleted: c[1]}, safe: true}}}
+		if got := fork.sourceAtRisk(); got != (c == [2]bool{true, true}) {
+			t.Errorf("fork and source deleted %v: at risk is %v", c, got)
+		}
+	}
+}
+
 func TestCheckResumeFindsPlantedFaults(t *testing.T) {
 	_, states := written()
 	now := states[1]

@@ -193,6 +193,7 @@ func (w *worker) append(ctx context.Context, s *stream) error {
 }
 
 func (w *worker) delete(ctx context.Context, s *stream) error {
+	s.current().life.deleted = true
 	reply, err := w.send(ctx, s, new(state), func(c *wire.Client) (wire.Reply, error) { return c.Delete(ctx, s.name) })
 	if err == nil && !reply.OK() && (!reply.Gone() || !s.retried) {
 		return fmt.Errorf("delete %s: %v", s.name, reply)
