@@ -32,7 +32,13 @@ type Record struct {
 	Group   uint32
 	Kind    uint8
 	Payload []byte
+
+	// Rest is stored directly behind Payload, which saves the caller a copy to join them. A
+	// record that was read has all bytes in Payload.
+	Rest []byte
 }
+
+func (r *Record) length() int { return len(r.Payload) + len(r.Rest) }
 
 // Position says where a record lies. The zero Position is no record.
 type Position struct {
@@ -148,8 +154,8 @@ func (f frame) size() int { return frameHeaderSize + len(f.body) }
 func appendRecord(b []byte, r Record) []byte {
 	at := len(b)
 	b = append(b, make([]byte, recordHeaderSize)...)
-	b = append(b, r.Payload...)
-	le.PutUint32(b[at+4:], uint32(len(r.Payload)))
+	b = append(append(b, r.Payload...), r.Rest...)
+	le.PutUint32(b[at+4:], uint32(r.length()))
 	le.PutUint32(b[at+8:], r.Group)
 	b[at+12] = r.Kind
 	le.PutUint32(b[at:], crc32.Checksum(b[at+4:], castagnoli))

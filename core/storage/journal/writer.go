@@ -68,7 +68,7 @@ func (w *Writer) Append(records []Record) ([]Position, error) {
 	}
 	b := &batch{records: records, wake: make(chan bool, 1)}
 	for _, r := range records {
-		b.size += RecordSize(len(r.Payload))
+		b.size += RecordSize(r.length())
 	}
 	if b.size > MaxSegmentBytes-segmentOverhead {
 		return nil, ErrTooLarge
@@ -225,7 +225,7 @@ func (w *Writer) encode() {
 			b.positions[i] = Position{
 				Segment: w.current.number,
 				Offset:  uint32(w.offset) + uint32(len(w.buffer)),
-				Length:  uint32(recordHeaderSize + len(r.Payload)),
+				Length:  uint32(recordHeaderSize + r.length()),
 			}
 			w.buffer = appendRecord(w.buffer, r)
 		}

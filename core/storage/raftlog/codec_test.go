@@ -75,3 +75,6 @@ func FuzzReplay(f *testing.F) {
 		}
 	})
 }
+
+// appendEntry adds an entry to b as the journal returns it.
+func appendEntry(b []byte, e *raft.Log) []byte { return append(appendEntryHead(b, e), e.Data...) }

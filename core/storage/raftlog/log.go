@@ -154,12 +154,12 @@ func (l *Log) storeChunk(entries []*raft.Log, size int64) error {
 	if err := l.writer.ReserveHalf(size); err != nil {
 		return err
 	}
-	buffer := make([]byte, 0, size)
+	heads := make([]byte, 0, len(entries)*entryHeaderSize)
 	records := make([]journal.Record, len(entries))
 	for n, e := range entries {
-		at := len(buffer)
-		buffer = appendEntry(buffer, e)
-		records[n] = journal.Record{Group: l.group, Kind: kindEntry, Payload: buffer[at:]}
+		at := len(heads)
+		heads = appendEntryHead(heads, e)
+		records[n] = journal.Record{Group: l.group, Kind: kindEntry, Payload: heads[at:], Rest: e.Data}
 	}
 	positions, err := l.writer.Append(records)
 	if err != nil {

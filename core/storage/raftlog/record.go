@@ -101,15 +101,14 @@ const maxIndex = 1<<63 - 1
 
 func entrySize(e *raft.Log) int { return entryHeaderSize + len(e.Extensions) + len(e.Data) }
 
-// appendEntry adds an entry's encoding to b.
-func appendEntry(b []byte, e *raft.Log) []byte {
+// appendEntryHead adds an entry's encoding to b, up to the data.
+func appendEntryHead(b []byte, e *raft.Log) []byte {
 	b = le.AppendUint64(b, e.Index)
 	b = le.AppendUint64(b, e.Term)
 	b = le.AppendUint64(b, uint64(unixNano(e.AppendedAt)))
 	b = append(b, byte(e.Type), 0, 0, 0)
 	b = le.AppendUint32(b, uint32(len(e.Extensions)))
-	b = append(b, e.Extensions...)
-	return append(b, e.Data...)
+	return append(b, e.Extensions...)
 }
 
 // decodeEntry fills e. Data and Extensions alias b, and are nil when empty.
