@@ -156,9 +156,9 @@ func (f *Flusher) backupFailed(ctx context.Context, r *replica, err error) {
 	f.publishFailed(ctx, r, r.published.term, err)
 }
 
-// neededBy returns the keys of all objects that a root needs: its tables, its metadata entries and the
+// NeededBy returns the keys of all objects that a root needs: its tables, its metadata entries and the
 // bytes of its streams. It reads the tables.
-func neededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) (map[string]bool, error) {
+func NeededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) (map[string]bool, error) {
 	numbers := make(map[uint64]bool)
 	err := manifest.Each(objstore.ReadOnce(ctx), objects, root, func(name string, entry []byte) error {
 		e, err := stream.DecodeEntry(entry)
@@ -203,7 +203,7 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 	if missing, err := v.absent(ctx, own); err != nil || len(missing) > 0 {
 		return missing, err
 	}
-	needed, err := neededBy(ctx, v.objects, root)
+	needed, err := NeededBy(ctx, v.objects, root)
 	if lost(err) {
 		return own, nil
 	}
@@ -374,7 +374,7 @@ func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.
 		if part != own && !mayBorrow(&of.store, &part.Root, &own.Root) {
 			continue
 		}
-		needed, err := neededBy(ctx, objects, &part.Root)
+		needed, err := NeededBy(ctx, objects, &part.Root)
 		if err != nil {
 			return nil, err
 		}

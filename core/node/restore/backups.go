@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"ursula/core/cold"
@@ -142,16 +143,15 @@ func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string)
 	if err := s.claimCopy(ctx, to); err != nil {
 		return 0, err
 	}
-	groups, err := s.groups(ctx)
-	if err != nil {
-		return 0, err
-	}
-	keys := dataOf(groups)
+	keys := make(map[string]bool) // groups that were split share some
 	for _, part := range s.parts {
-		keys = append(keys, part.Root.Keys()...)
+		needed, err := cold.NeededBy(ctx, from, &part.Root)
+		if err != nil {
+			return 0, err
+		}
+		maps.Copy(keys, needed)
 	}
-	slices.Sort(keys) // a table may lie behind bytes of streams
-	if copied, err = copyObjects(ctx, from, to, slices.Compact(keys), true); err != nil {
+	if copied, err = copyObjects(ctx, from, to, slices.Sorted(maps.Keys(keys)), true); err != nil {
 		return copied, err
 	}
 	for _, part := range s.parts {

@@ -114,17 +114,6 @@ func (s *source) neverHadOne(group uint32) error {
 	return nil
 }
 
-func (s *source) groups(ctx context.Context) (groups []*stream.Machine, err error) {
-	for g, root := range s.roots {
-		m, err := s.group(ctx, uint32(g), root)
-		if err != nil {
-			return nil, fmt.Errorf("group %d: %w", g, err)
-		}
-		groups = append(groups, m)
-	}
-	return groups, nil
-}
-
 // group rebuilds the state of a group at its last checkpoint, without what other groups have now.
 func (s *source) group(ctx context.Context, g uint32, root *manifest.Root) (*stream.Machine, error) {
 	if root.State == nil { // there was no checkpoint yet
