@@ -114,7 +114,7 @@ type Config struct {
 
 	Data         string // directory of journal, snapshots and cold objects
 	Engine       setup.Engine
-	Groups       int        // 0: two for each core; fixed once Data has been created
+	Groups       int        // 0: one for each core; fixed once Data has been created
 	SegmentBytes int64      // size of one journal segment
 	Room         setup.Room // of the disk, for a member to lead; zero: the node's default
 

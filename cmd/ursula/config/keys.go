@@ -72,7 +72,7 @@ func keys() []key {
 			func(c *Config) value {
 				return oneOf(&c.Engine, setup.RaftWAL, setup.RaftMemory, setup.Memory)
 			}},
-		{"groups", "initial number of Raft groups; 0: two per core, rounded up to a multiple of three",
+		{"groups", "initial number of Raft groups; 0: one per core, rounded up to a multiple of three",
 			func(c *Config) value { return intOf(&c.Groups) }},
 		{"node-id", "id of this node in its cluster, fixed when the data directory is created",
 			func(c *Config) value { return textOf(&c.Cluster.NodeID) }},

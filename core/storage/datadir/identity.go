@@ -49,9 +49,9 @@ func newIdentity(o *Options) Identity {
 // DefaultGroups returns the number of groups for a node that is not configured with one.
 func DefaultGroups() int { return groupsFor(runtime.NumCPU()) }
 
-// groupsFor returns two groups for each core, rounded up to a multiple of three: three
+// groupsFor returns one group for each core, rounded up to a multiple of three: three
 // nodes then lead the same number of groups each.
-func groupsFor(cores int) int { return (2*cores + 2) / 3 * 3 }
+func groupsFor(cores int) int { return (cores + 2) / 3 * 3 }
 
 // sum returns the checksum. Without it, a flipped bit in the number of groups would silently hide streams.
 func (id Identity) sum() uint32 {
