@@ -80,7 +80,8 @@ func (c *compressor) block(number uint64, payload [][]byte) []byte {
 func newEncoder() *zstd.Encoder {
 	encoder, err := zstd.NewWriter(nil,
 		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(BlockSize), zstd.WithSingleSegment(false),
-		zstd.WithEncoderCRC(false), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true))
+		zstd.WithEncoderCRC(false), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true),
+		zstd.WithAllLitEntropyCompression(true)) // or data without repetitions, such as the lengths in an index, stays as it is
 	if err != nil {
 		panic("coldobject: the encoder's options are constants: " + err.Error())
 	}

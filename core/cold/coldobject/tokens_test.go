@@ -107,3 +107,11 @@ func TestTokenStreamsTakeAQuarter(t *testing.T) {
 		}
 	}
 }
+
+func TestDataWithoutRepetitionsShrinks(t *testing.T) {
+	r := response{random: rand.New(rand.NewPCG(3, 4))}
+	ranges := []coldobject.Range{text("v1/a", 1, 0, r.letters(256<<10))}
+	if s, _ := compress(t, id, ranges); s.Size > dataOf(ranges)*4/5 {
+		t.Errorf("%d random letters are stored in %d bytes", dataOf(ranges), s.Size)
+	}
+}
