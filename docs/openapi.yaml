@@ -822,23 +822,37 @@ paths:
     get:
       operationId: listStreamsInBucket
       tags: [buckets]
-      summary: List the streams of a bucket by name
-      parameters: &listParameters
-        - name: prefix
+      summary: List the streams of a bucket by name, or follow all with a prefix
+      parameters: &streamListParameters
+        - name: live
+          in: query
+          description: Report the streams as events, and then their changes. Not with `after` or `limit`.
+          schema: { type: string, enum: [sse] }
+        - &prefixParameter
+          name: prefix
           in: query
           description: Beginning of the names.
           schema: { type: string }
-        - name: after
+        - &afterParameter
+          name: after
           in: query
           description: The `next_cursor` of the last page.
           schema: { type: string }
-        - name: limit
+        - &limitParameter
+          name: limit
           in: query
           schema: { type: integer, minimum: 1, maximum: 1000, default: 1000 }
       responses: &listResponses
         "200":
-          description: A page of the list. There are more if `has_more` is true.
+          description: |
+            A page of the list. There are more if `has_more` is true.
+
+            With `live=sse`, events whose data is a JSON object. `listing` and `listed` enclose a complete list: a stream that
+            is not in it has been deleted. `stream` has `stream_id`, `status`, `content_type`, `next_offset`, `size` and
+            `created_at_ms` of a stream that is listed or has changed. `deleted` has `stream_id`.
           content:
+            text/event-stream:
+              schema: { type: string }
             application/json:
               schema:
                 type: object
@@ -868,21 +882,73 @@ paths:
                   next_cursor: { type: string }
                   has_more: { type: boolean }
         default: { $ref: "#/components/responses/problem" }
+    post:
+      operationId: followStreamsInBucket
+      tags: [buckets]
+      summary: Follow a list of streams of a bucket, each from its own offset
+      parameters: &followParameters
+        - name: live
+          in: query
+          required: true
+          schema: { type: string, enum: [sse] }
+      requestBody: &followBody
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [streams]
+              additionalProperties: false
+              properties:
+                streams:
+                  type: array
+                  minItems: 1
+                  maxItems: 10000
+                  items:
+                    type: object
+                    required: [stream_id]
+                    additionalProperties: false
+                    properties:
+                      stream_id:
+                        description: The name as in a listing, without percent-encoding.
+                        type: string
+                      offset:
+                        description: An offset of the stream, `-1` or `now`.
+                        type: string
+                        default: "-1"
+      responses: &followResponses
+        "200":
+          description: |
+            Events whose data is a JSON object with `stream_id`. `data` has `next_offset`, may have `content_type`, `up_to_date` and
+            `closed`, and has the bytes, if any, in `messages`, `text` or `base64`. `error` ends one stream, and has the
+            `status`, `code` and `detail` of a GET, and after a 410 `next_offset`. `delayed` has the same for a read that the
+            server repeats.
+          content:
+            text/event-stream:
+              schema: { type: string }
+        default: { $ref: "#/components/responses/problem" }
 
   /v1/stream/__ds/streams:
     get:
       operationId: listStreams
       tags: [streams]
-      summary: List the streams below `/v1/stream/` by name
-      parameters: *listParameters
+      summary: List the streams below `/v1/stream/` by name, or follow all with a prefix
+      parameters: *streamListParameters
       responses: *listResponses
+    post:
+      operationId: followStreams
+      tags: [streams]
+      summary: Follow a list of streams below `/v1/stream/`, each from its own offset
+      parameters: *followParameters
+      requestBody: *followBody
+      responses: *followResponses
 
   /v1/stream/__ds/subscriptions:
     get:
       operationId: listSubscriptions
       tags: [subscriptions]
       summary: List the subscriptions that the client may use, by id
-      parameters: *listParameters
+      parameters: [*prefixParameter, *afterParameter, *limitParameter]
       responses:
         "200":
           description: A page of the list.
@@ -932,7 +998,7 @@ paths:
       operationId: listBuckets
       tags: [buckets]
       summary: List the buckets by name
-      parameters: *listParameters
+      parameters: [*prefixParameter, *afterParameter, *limitParameter]
       responses:
         "200":
           description: A page of the list.

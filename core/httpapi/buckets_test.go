@@ -198,7 +198,7 @@ func TestQuestionsAboutBuckets(t *testing.T) {
 		{"DELETE", "/docs", "manage docs"},
 		{"DELETE", "/docs?purge=true", "manage *"},
 		{"GET", "/docs", "readall docs/**"},
-		{"GET", "/docs/streams?prefix=users/ann", "readall docs/users/**"},
+		{"GET", "/docs/streams?prefix=users/ann", "readall docs/users/ann**"},
 		{"GET", "/v1/stream/__ds/streams", "readall v1/**"},
 		{"GET", "/v1/buckets", "manage *"},
 		{"PUT", "/docs/a", "create docs/a"},

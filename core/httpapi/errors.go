@@ -85,6 +85,7 @@ var answers = [...]answer{
 	{stream.ErrDeepJSON, http.StatusBadRequest, "json-too-deep"},
 	{stream.ErrEmptyArray, http.StatusBadRequest, "empty-array"},
 	{errTransaction, http.StatusBadRequest, "invalid-transaction"},
+	{errFollowList, http.StatusBadRequest, "invalid-stream-list"},
 	{errAttributes, http.StatusBadRequest, "invalid-attributes"},
 	{errLongName, http.StatusRequestURITooLong, "path-too-long"},
 	{errParameter, http.StatusBadRequest, "invalid-parameter"},

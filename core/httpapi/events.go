@@ -186,6 +186,9 @@ func isReconnect(r *http.Request) bool {
 	if r.Method != http.MethodGet || r.Header[hLastEventID] == nil {
 		return false
 	}
+	if t, err := parseTarget(r.URL); err == nil && t.part == partStreams {
+		return isFollow(r)
+	}
 	q, err := parseQuery(r.URL.RawQuery)
 	return err == nil && q.mode == events
 }

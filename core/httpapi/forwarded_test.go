@@ -22,7 +22,7 @@ func own() []error {
 	return []error{
 		errNoRoute, errMethod, errLongName, errBucketName, namespace.ErrExists, namespace.ErrTooMany, namespace.ErrInUse, namespace.ErrSettings, errParameter, errHeader, errEmptyBody, errBodyTooLong, errBodyBroken,
 		errBodySlow, errCoding, errGzip, errOrigin, errDraining, feed.ErrTooManyWaiters,
-		errAttributes, errTransaction, errTrimmed, errBeyondRecord, errFrames, errTooManyFrames, errNoSnapshot, errNeededSnapshot, errSnapshotDigest,
+		errAttributes, errFollowList, errTransaction, errTrimmed, errBeyondRecord, errFrames, errTooManyFrames, errNoSnapshot, errNeededSnapshot, errSnapshotDigest,
 		access.ErrDenied, access.ErrUnauthenticated, access.ErrThrottled, access.ErrUnverifiable, stream.ErrForkSize, store.ErrNoSeqRange,
 	}
 }

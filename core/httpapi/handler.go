@@ -17,6 +17,7 @@ import (
 	"ursula/core/base/socket"
 	"ursula/core/feed"
 	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/follow"
 	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/docs"
@@ -28,7 +29,7 @@ type Tails interface {
 	WakeAll() // wakes all watches
 }
 
-// Options configure a Handler. Access, Reader, Tails and, without Elsewhere, Writer and Buckets are required;
+// Options configure a Handler. Access, Reader, Tails and, without Elsewhere, Writer, Buckets and Changes are required;
 // a zero field elsewhere takes its default.
 type Options struct {
 	Access  access.Policy
@@ -38,6 +39,7 @@ type Options struct {
 	Records store.Seeker // finds records by their number; without it, reads by record need another server
 	Present store.Reader // for writes, attributes and the like, which Reader may know in a past state; default: Reader
 	Buckets Buckets
+	Changes follow.Feed  // for requests that follow many streams
 	Control http.Handler // serves requests below __ds; default: 404
 
 	// IsTail reports whether the tail of an open stream is probably at an offset, and an event will tell
@@ -54,6 +56,8 @@ type Options struct {
 	Heartbeat time.Duration // longest silence on an SSE connection
 	Rotate    time.Duration // longest duration of an SSE connection; up to a tenth is taken off
 	BodyWait  time.Duration // longest wait for memory; default 2 s
+
+	Followers int // most requests that follow many streams, as in follow.Options; default feed.DefaultWatches
 
 	MaxBody  int64 // bytes of one request body
 	InFlight int64 // bytes of all request bodies in memory
@@ -93,6 +97,7 @@ func (o Options) withDefaults() Options {
 	o.Heartbeat = cmp.Or(o.Heartbeat, DefaultHeartbeat)
 	o.Rotate = cmp.Or(o.Rotate, DefaultRotate)
 	o.BodyWait = cmp.Or(o.BodyWait, 2*time.Second)
+	o.Followers = cmp.Or(o.Followers, feed.DefaultWatches)
 	o.MaxBody = cmp.Or(o.MaxBody, DefaultMaxBody)
 	o.InFlight = cmp.Or(o.InFlight, DefaultInFlight)
 	o.Answers = cmp.Or(o.Answers, DefaultAnswers)
@@ -131,6 +136,7 @@ type Handler struct {
 	bodies   *memory
 	answers  *memory
 	buffers  buffer.Pool
+	follow   *follow.Server
 	encoders [3]encoder   // by sse.Encoding
 	legacy   [3]encoder   // the same for streams with legacy offsets
 	live     atomic.Int64 // open long-polls and SSE connections
@@ -148,6 +154,7 @@ func New(opts Options) *Handler {
 	h.writers = newWriters(h.opts.Origins, h.opts.PublicURL)
 	h.bodies = newMemory("request bodies", h.opts.InFlight, h.opts.BodyWait, h.opts.BodyWait/rounds)
 	h.answers = newMemory("answers", h.opts.Answers, h.opts.BodyWait, answerStall)
+	h.follow = newFollowServer(&h.opts)
 	stop, cancel := context.WithCancel(context.Background())
 	h.stop, h.stopLive = stop, func() { cancel(); h.opts.Tails.WakeAll() }
 	h.encoders, h.legacy = newEncoders(h.interval, false), newEncoders(h.interval, true)

@@ -59,7 +59,7 @@ var knownHeaders = [...]input{
 		"it belongs on a read, append, batch or delete of a stream, or on its attributes; operations of a transaction have if_match",
 	},
 	{ // caches add it to any read
-		hIfNoneMatch, streamReads | createStream | getAttributes | putAttributes, getSnapshot | getBootstrap | getBucket | getList | getControl,
+		hIfNoneMatch, streamReads | createStream | getAttributes | putAttributes, getSnapshot | getBootstrap | getBucket | getList | followPrefix | getControl,
 		"it belongs on a read, on the PUT that creates a stream, or on attributes",
 	},
 }
@@ -68,15 +68,15 @@ var knownHeaders = [...]input{
 var knownParameters = [...]input{
 	{"offset", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention; If-Match makes a write conditional"},
 	{"record", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention"},
-	{"live", readStream, headStream, onRead + "; after a bootstrap, read on at its Stream-Next-Offset"},
+	{"live", readStream | followList | followPrefix, headStream, onRead + ", or of a bucket's streams; after a bootstrap, read on at its Stream-Next-Offset"},
 	{"cursor", readStream, headStream, onRead + "; a listing continues with after"},
 	{"timeout_ms", readStream, headStream | streamWrites, onRead},
 	{"max_bytes", readStream, headStream | streamWrites, onRead},
 	{"tail_records", readStream, headStream, onRead},
 	{"max_records", readStream, headStream, onRead},
 	{"record_view", readStream, headStream, onRead},
-	{"prefix", getList, 0, onList},
-	{"after", getList, 0, onList},
+	{"prefix", getList | followPrefix, 0, onList},
+	{"after", getList, 0, onList + " that is not live"},
 	{"limit", getList, 0, onList + "; reads have max_bytes and max_records"},
 	{"purge", deleteBucket, 0, "it belongs on the DELETE of a bucket"},
 }

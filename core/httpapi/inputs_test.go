@@ -38,6 +38,8 @@ func routeSamples() map[routes]sample {
 		changeBucket:    {"PATCH", "/work", `{"max_streams":9}`, json},
 		deleteBucket:    {"DELETE", "/work", "", ""},
 		getList:         {"GET", "/work/streams", "", ""},
+		followList:      {"POST", "/work/streams?live=sse", `{"streams":[{"stream_id":"k/s"}]}`, json},
+		followPrefix:    {"GET", "/work/streams?live=sse", "", ""},
 		getControl:      {"GET", Root + "__ds/subscriptions/a", "", ""},
 		changeControl:   {"DELETE", Root + "__ds/subscriptions/a", "", ""},
 	}
@@ -47,7 +49,7 @@ func routeSamples() map[routes]sample {
 func (s sample) send(t *testing.T, parameter string, header http.Header) *httptest.ResponseRecorder {
 	st := httpapitest.New()
 	st.Now = func() time.Time { return time.Unix(1e9, 0) }
-	h := newHandler(st, func(o *Options) { o.LongPoll, o.Now = time.Millisecond, st.Now })
+	h := newHandler(st, func(o *Options) { o.LongPoll, o.Rotate, o.Now = time.Millisecond, time.Millisecond, st.Now })
 	do := func(s sample, header http.Header) *httptest.ResponseRecorder {
 		r, w := httptest.NewRequest(s.method, s.url, strings.NewReader(s.body)), httptest.NewRecorder()
 		if header != nil {
@@ -110,6 +112,9 @@ func TestEachInputOnEachRoute(t *testing.T) {
 			if on == createStream && in.name == hIfNoneMatch {
 				s.url = Root + "s"
 				plain = s.send(t, "", nil)
+			}
+			if on == getList && in.name == "live" {
+				s.url = "/v1/buckets" // on a bucket's streams it selects another route
 			}
 			var w *httptest.ResponseRecorder
 			report := hIgnored

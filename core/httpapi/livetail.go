@@ -90,12 +90,17 @@ func (r *liveReader) over() bool {
 	return false
 }
 
-func (r *liveReader) startTimer() {
-	age := r.h.opts.Rotate
+// lifetime returns the age at which an SSE connection ends. It varies, so that clients do not reconnect together.
+func (h *Handler) lifetime() time.Duration {
+	age := h.opts.Rotate
 	if spread := int(age / 10 / time.Millisecond); spread > 0 {
-		age -= time.Duration(r.h.opts.Random(spread)) * time.Millisecond
+		age -= time.Duration(h.opts.Random(spread)) * time.Millisecond
 	}
-	age = within(age, r.grant)
+	return age
+}
+
+func (r *liveReader) startTimer() {
+	age := within(r.h.lifetime(), r.grant)
 	r.rotate = time.Now().Add(age)
 	r.timer = time.AfterFunc(min(age, r.h.opts.Heartbeat/2), r.ring)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/httpapi/httpapitest"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -170,7 +171,7 @@ func TestLongPollOfEventsIsAPage(t *testing.T) {
 
 func TestCursors(t *testing.T) {
 	now := time.Unix(cursorEpoch+20*1000, 0)
-	h := newHandler(nil, func(o *Options) { o.Now = func() time.Time { return now } })
+	h := newHandler(httpapitest.New(), func(o *Options) { o.Now = func() time.Time { return now } })
 	for client, want := range map[uint64]uint64{0: 1000, 1: 1000, 999: 1000} {
 		if got := h.nextCursor(client, 7); got != want {
 			t.Errorf("cursor after %d is %d, want %d", client, got, want)
@@ -189,7 +190,7 @@ func TestCursors(t *testing.T) {
 // A client that has got one answer less than others, because it came late, mostly sends the
 // same cursor as they after a few more.
 func TestCursorsMeet(t *testing.T) {
-	h := newHandler(nil, func(o *Options) { o.Now = func() time.Time { return time.Unix(cursorEpoch, 0) } })
+	h := newHandler(httpapitest.New(), func(o *Options) { o.Now = func() time.Time { return time.Unix(cursorEpoch, 0) } })
 	met := 0
 	for late := range uint64(100) {
 		ahead := h.nextCursor(late, 0)

@@ -29,6 +29,8 @@ const (
 	changeBucket
 	deleteBucket
 	getList // of buckets, streams or subscriptions
+	followList
+	followPrefix
 	getControl
 	changeControl
 
@@ -79,7 +81,12 @@ func resourceOf(u *url.URL, t target) resource {
 		return resource{put: putRetention}
 	case partBootstrap:
 		return resource{get: getBootstrap}
-	case partStreams, partBuckets:
+	case partStreams:
+		if u != nil && u.Query().Has("live") {
+			return resource{get: followPrefix, head: getList, post: followList}
+		}
+		return resource{get: getList, head: getList, post: followList}
+	case partBuckets:
 		return resource{get: getList, head: getList}
 	case reserved:
 		if u.Path == Root+reserved+"/subscriptions" {

@@ -1,8 +1,8 @@
 package httpapi
 
 import (
+	"context"
 	"net/http"
-	"strings"
 
 	"ursula/core/httpapi/access"
 	"ursula/core/stream"
@@ -33,14 +33,18 @@ type streamDocument struct {
 
 // listStreams serves the list of a bucket's streams.
 func (h *Handler) listStreams(w http.ResponseWriter, r *http.Request, t target) error {
-	q, err := h.askList(w, r, access.ReadAll, t.bucket+"/"+wholeTree(r.URL.Query().Get("prefix")))
+	switch {
+	case isFollow(r):
+		return h.followStreams(w, r, t)
+	case operation(r.Method) != access.Read:
+		return notAllowed(w, "GET, HEAD, POST, OPTIONS")
+	}
+	q, err := h.askList(w, r, access.ReadAll, t.bucket+"/"+r.URL.Query().Get("prefix")+anySuffix)
 	if err != nil {
 		return err
 	}
-	if t.bucket != stream.DefaultBucket {
-		if _, err := h.opts.Buckets.Get(r.Context(), t.bucket); err != nil {
-			return err
-		}
+	if err := h.checkBucket(r.Context(), t.bucket); err != nil {
+		return err
 	}
 	above := t.bucket + "/"
 	found, more, err := h.opts.Buckets.Streams(r.Context(), above+q.prefix, stream.Name(above+q.after), q.limit)
@@ -55,8 +59,16 @@ func (h *Handler) listStreams(w http.ResponseWriter, r *http.Request, t target) 
 	return writeJSON(w, list)
 }
 
-// wholeTree returns the pattern of the smallest tree that has all paths with a prefix.
-func wholeTree(prefix string) string { return prefix[:strings.LastIndexByte(prefix, '/')+1] + "**" }
+// anySuffix turns a prefix into the pattern of all names that begin with it.
+const anySuffix = "**"
+
+// checkBucket returns an error unless a bucket exists.
+func (h *Handler) checkBucket(ctx context.Context, bucket string) (err error) {
+	if bucket != stream.DefaultBucket {
+		_, err = h.opts.Buckets.Get(ctx, bucket)
+	}
+	return err
+}
 
 func describeStream(i *stream.Info) streamDocument {
 	d := streamDocument{

@@ -9,7 +9,7 @@ backend ursula {
 }
 
 sub vcl_recv {
-    if (req.method == "GET" && req.url ~ "[?&]live=sse(&|$)") {
+    if (req.url ~ "[?&]live=sse(&|$)") {
         return (pipe); # otherwise Varnish would hold back events until it has many
     }
     # Varnish would answer HEAD from a GET, which does not tell the tail, and fetch all that has

@@ -40,9 +40,10 @@ func lies() []lie {
 		{`GET .*/subscriptions/`, `"acked_offset":"0`, `"acked_offset":"1`, "the link is"},
 		{`POST .*/claim$`, `"generation":\d*[05],`, `"generation":1,`, "was claimed before"},
 		{`POST .*/release$`, `(?s)^409.*`, "204 ", "want the refusal of an old lease"},
-		{`GET .*/streams\?`, `"lasting/2"`, `"lasting/0"`, "lists"},
+		{`GET .*/streams\?limit`, `"lasting/2"`, `"lasting/0"`, "lists"},
 		{`HEAD .*/lasting/0$`, `^200`, "503", "unavailable"},
 		{request: `GET .*/watched\?live=sse`, surprise: "stalled"},
+		{request: `POST .*/streams\?live=sse`, surprise: "the followers of many streams are behind"},
 	}
 }
 

@@ -53,6 +53,10 @@ func (d *described) buckets() {
 	only := request{path: map[string]string{"bucket": "docs", "path": "only"}, kind: inText}
 	d.send("createStreamInBucket", only, 201)
 	d.send("listStreamsInBucket", docs, 200)
+	missing := request{query: map[string]string{"live": "sse"}, kind: inJSON, body: `{"streams":[{"stream_id":"none"}]}`}
+	d.send("followStreams", missing, 200)
+	missing.path = docs.path
+	d.send("followStreamsInBucket", missing, 200)
 	d.send("listBuckets", request{}, 200)
 	d.send("listStreams", request{query: map[string]string{"prefix": "a", "limit": "10"}}, 200)
 	d.send("deleteBucket", docs, 409)

@@ -127,6 +127,8 @@ func routeOf(r *http.Request) int {
 	switch {
 	case !builtIn && !inBucket:
 		return routeOther
+	case (below == "streams" || path == "__ds/streams") && asksLive(r.URL.RawQuery):
+		return routeLive
 	case inBucket && below == "", builtIn && (path == "__ds" || strings.HasPrefix(path, "__ds/")):
 		return routeControl
 	case r.Method == http.MethodGet && asksLive(r.URL.RawQuery):
@@ -145,7 +147,7 @@ func templateOf(r *http.Request) string {
 		return "/{bucket}"
 	case inBucket:
 		return "/{bucket}/{path}"
-	case route == routeControl:
+	case route == routeControl, r.URL.Path == httpapi.Root+"__ds/streams":
 		return httpapi.Root + "__ds/{path}"
 	}
 	return httpapi.Root + "{path}"

@@ -16,6 +16,7 @@
 package access
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -31,7 +32,7 @@ type Operation string
 // The operations, with the kind of name that each is about.
 const (
 	Read    Operation = "read"    // a stream, also as a fork's source or linked to a subscription
-	ReadAll Operation = "readall" // a subscription's pattern: all streams that it matches, now and later
+	ReadAll Operation = "readall" // a subscription's pattern, or a listing's prefix followed by "**": all streams that it matches, now and later
 	Append  Operation = "append"  // a stream, also as the wake stream of a subscription
 	Create  Operation = "create"  // a stream
 	Delete  Operation = "delete"  // a stream
@@ -47,6 +48,10 @@ const (
 	// subscriptions, and does not count as another request.
 	Scope Operation = "scope"
 
+	// Follow is a request for a list of streams; its name is "bucket/". It grants no stream: Further questions do. It
+	// needs no credential, but refuses an invalid one.
+	Follow Operation = "follow"
+
 	// Administer is any request to the admin port; its name is the URL's path.
 	Administer Operation = "administer"
 )
@@ -61,6 +66,17 @@ type Policy interface {
 	// The decision holds for the request. A read may be revoked while it runs (Grant.Watch).
 	Allow(r *http.Request, op Operation, name string) (Grant, error)
 }
+
+type furtherKey struct{}
+
+// Further returns r for the questions that follow the first one while a long request runs. They do not count against
+// the client's limits, and their grants need no Watch: the caller asks again before it sends more.
+func Further(r *http.Request) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), furtherKey{}, true))
+}
+
+// IsFurther reports whether Further has returned r.
+func IsFurther(r *http.Request) bool { return r.Context().Value(furtherKey{}) != nil }
 
 // AllowAll allows everything.
 type AllowAll struct{}

@@ -18,8 +18,9 @@ import (
 // Store implements store.Writer, store.Reader and the protocol's Tails. Fields
 // must not be set while it is in use; methods may be called concurrently.
 type Store struct {
-	Hub *feed.Hub
-	Now func() time.Time
+	Hub  *feed.Hub
+	Feed *feed.Feed // for followers
+	Now  func() time.Time
 	// Before, when set, is called before each operation ("create", "append",
 	// "change", "delete", "head", "read", "fetch") without the lock. Its error is the operation's.
 	Before func(op string, name stream.Name) error
@@ -41,7 +42,7 @@ var (
 
 // New returns an empty store with a hub of its own.
 func New() *Store {
-	return &Store{Hub: feed.NewHub(feed.Options{}), Now: time.Now, machine: stream.NewMachine(0)}
+	return &Store{Hub: feed.NewHub(feed.Options{}), Feed: feed.New(feed.Options{}), Now: time.Now, machine: stream.NewMachine(0)}
 }
 
 // Watch watches through the store's hub.
@@ -139,6 +140,7 @@ func (s *Store) apply(c *stream.Command) stream.Result {
 	c.Now = s.now()
 	result, changes := s.machine.Apply(c, nil)
 	s.Hub.Publish(changes)
+	s.Feed.Publish(changes)
 	for id, f := range s.machine.Releases() {
 		s.machine.Apply(&stream.Command{Op: stream.OpSettle, Outbox: id}, nil)
 		s.apply(&stream.Command{Op: stream.OpRelease, Name: f.Source, ID: f.SourceID, Ref: f.Ref})

@@ -84,6 +84,7 @@ func NewWith(o Options) *Crowd {
 		c.hook = newSubscriber(hire(), o.Webhook)
 		c.workers = append(c.workers, c.hook)
 	}
+	c.workers = append(c.workers, newInbox(hire()))
 	return c
 }
 

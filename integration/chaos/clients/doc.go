@@ -19,8 +19,8 @@
 //
 // The other clients are the only writers of their resources, and check each answer themselves:
 // recorder (records, epochs, trims, bootstraps), sequencer (Stream-Seq, sub-offsets, expiry times),
-// accountant (usage, quotas, purges) and subscriber (pull-wake and webhooks). An answer that breaks
-// a rule is a surprise, and is reported beside the history.
+// accountant (usage, quotas, purges), subscriber (pull-wake and webhooks) and inbox (following a list and a
+// prefix). An answer that breaks a rule is a surprise, and is reported beside the history.
 //
 // The seed determines what each client chooses, but not how the clients interleave. The package
 // injects no faults.

@@ -130,6 +130,8 @@ const (
 	kindStaleSeq     = "refused stale Stream-Seq"
 	kindSubOffset    = "fork at a sub-offset"
 	kindExpiresAt    = "end at Stream-Expires-At"
+	kindFollowList   = "list of streams followed"
+	kindFollowPrefix = "prefix followed"
 	kindUsage        = "usage"
 	kindQuota        = "refusal by a quota"
 	kindPurge        = "purge"
@@ -149,6 +151,7 @@ func Kinds() []string {
 		kindExpiry, kindSSE, kindLongPoll, kindListing, kindSnapshot, kindAttributes, kindBucketCreate, kindBucketDelete,
 		kindRecords, kindStaleEpoch, kindTrim, kindBootstrap, kindTrimmedFork, kindUsage, kindQuota, kindPurge,
 		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback,
+		kindFollowList, kindFollowPrefix,
 	}
 }
 

@@ -89,7 +89,9 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 	var who *client
 	grant, err := access.Grant{}, error(nil)
 	read := permit{name: name, at: g.options.Now()}
-	if g.isPublic(s, op, name) {
+	if op == access.Follow && r.Header.Get("Authorization") == "" && access.Credential(r) == "" {
+		who = s.public
+	} else if g.isPublic(s, op, name) {
 		who = g.publicReader(s, r, read.at)
 	} else {
 		if who, err = g.identify(s, r); err != nil {
@@ -99,13 +101,14 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 		read.credential, read.until = access.Credential(r), who.until
 		err = who.grants.Decide(op, name)
 	}
-	if err == nil && (begins(r, op) || cuts(r, op)) && !isOperation(r, name) {
+	further := access.IsFurther(r)
+	if err == nil && !further && (begins(r, op) || cuts(r, op)) && !isOperation(r, name) {
 		grant.Done, err = g.budgets.enter(who.accounts, name, g.options.Now)
 	}
 	if err != nil {
 		return access.Grant{}, g.refusals.note(who.subject, op, name, err)
 	}
-	if op == access.Read && r.Method == http.MethodGet {
+	if op == access.Read && r.Method == http.MethodGet && !further {
 		grant.Watch = g.leases.watch(s, read)
 	}
 	return grant, nil
@@ -184,7 +187,7 @@ func begins(r *http.Request, op access.Operation) bool {
 	case http.MethodGet, http.MethodHead:
 		return op != access.Scope
 	case http.MethodPost:
-		return op == access.Append || op == access.Subscribe
+		return op == access.Append || op == access.Subscribe || op == access.Follow
 	case http.MethodPut:
 		return op == access.Create || op == access.Manage || op == access.Subscribe
 	}

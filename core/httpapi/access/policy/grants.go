@@ -43,6 +43,7 @@ type grant struct {
 // Grants are what one principal may do.
 type Grants struct {
 	streams       []grant
+	prefix        grant    // of a signed URL: all names that begin with its name, whatever the segments
 	subscriptions []string // ids, or beginnings of ids that end in "*"
 	administer    bool
 	single        bool // they are about one stream, whose name may look like a pattern
@@ -57,6 +58,8 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 	switch op {
 	case access.Administer:
 		return allowedIf(g.administer)
+	case access.Follow:
+		return nil
 	case access.Scope:
 		return allowedIf(len(g.subscriptions) > 0)
 	case access.Subscribe:
@@ -71,6 +74,9 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 		}
 	}
 	visible := op == access.Create || op == access.ReadAll || op == access.Manage
+	if g.prefix.may != 0 && strings.HasPrefix(name, g.prefix.name) {
+		return allowedIf(g.prefix.may&operation(op) != 0)
+	}
 	for _, granted := range g.streams {
 		if granted.covers(name) {
 			if granted.may&operation(op) != 0 {

@@ -48,6 +48,10 @@ func (r *Rules) Administered() bool { return r.administered }
 // Grants returns what a principal may do. A nil principal is a client without a credential.
 func (r *Rules) Grants(who *Principal) *Grants {
 	g := &Grants{}
+	if who != nil && who.Only != nil && who.Only.Prefix {
+		g.prefix = who.Only.grants()[0]
+		return g
+	}
 	if who != nil && who.Only != nil {
 		g.streams, g.single = who.Only.grants(), true
 		return g
@@ -117,6 +121,7 @@ type Limit struct {
 type Only struct {
 	Bucket string // "" is the default bucket
 	Stream string // path in the bucket, with the affinity key if there is one
+	Prefix bool   // Stream is the beginning of the paths of many streams. It has no "*"
 	May    []string
 }
 
@@ -135,7 +140,7 @@ func (o *Only) grants() []grant {
 	return grants
 }
 
-// Signed reports whether these are the grants of a signed URL.
+// Signed reports whether these are the grants of a signed URL for one stream.
 func (g *Grants) Signed() bool { return g.single }
 
 // EachBucket is the bucket of a limit that has a separate budget for each bucket.

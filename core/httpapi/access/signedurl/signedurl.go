@@ -1,9 +1,9 @@
 // Package signedurl makes and checks the tokens of signed URLs: JWTs, signed by HMAC with a
 // secret that the servers share with an application's backend. A token permits some
-// operations on one stream until it expires, whatever the policy file says.
+// operations on one stream, or on all with a prefix, until it expires, whatever the policy file says.
 //
 // The claims are "may", "exp", for logs and limits "sub", and the name of the stream: "stream" in the built-in
-// bucket, or "bucket" and "path" in any other. Any JWT library can make them.
+// bucket, or "bucket" and "path" in any other. "prefix" takes the place of "stream" or "path". Any JWT library can make them.
 //
 // A token for a bucket has no claim "stream" on purpose. Servers that predate "bucket" ignore unknown claims, so they
 // would open the stream with the same path in the built-in bucket. Without "stream" they refuse the token.
@@ -27,29 +27,33 @@ import (
 // Refusals of a token.
 var (
 	errSignature = errors.New("the signed URL has no valid signature: no secret of this server has signed it")
-	errClaims    = errors.New(`the signed URL needs the claims "stream" (or "bucket" and "path"), "may" (a list of read, append, create, delete) and "exp"`)
+	errClaims    = errors.New(`the signed URL needs the claims "stream" (or "bucket" and "path", or "prefix"), "may" (a list of read, append, create, delete) and "exp"`)
 	errAmbiguous = errors.New(`the signed URL has both "bucket" and "stream": name a stream in a bucket with "bucket" and "path"`)
+	errPrefix    = errors.New(`the claim "prefix" of the signed URL is the beginning of paths, such as "inbox/alice/": it has no "*" or leading slash, and excludes "stream" and "path"`)
 	errBucket    = errors.New(`the claim "bucket" of the signed URL is not the name of a bucket; name a stream below /v1/stream/ with "stream"`)
 )
 
-// Permission is the content of a token. It has either Stream, or Bucket and Path. Paths are not percent-encoded.
+// Permission is the content of a token. It has either Stream, or Bucket and Path, or Prefix with or without Bucket. Paths are not percent-encoded.
 type Permission struct {
 	Stream  string   `json:"stream,omitempty"` // path below /v1/stream/
 	Bucket  string   `json:"bucket,omitempty"`
-	Path    string   `json:"path,omitempty"` // below /{bucket}/, with the affinity key if there is one
-	May     []string `json:"may"`            // read, append, create, delete
+	Path    string   `json:"path,omitempty"`   // below /{bucket}/, with the affinity key if there is one
+	Prefix  string   `json:"prefix,omitempty"` // beginning of paths
+	May     []string `json:"may"`              // read, append, create, delete
 	Subject string   `json:"sub,omitempty"`
 
 	Expiry    *jwt.NumericDate `json:"exp"`
 	NotBefore *jwt.NumericDate `json:"nbf,omitempty"`
 }
 
-// check reports whether p is complete, and names exactly one stream.
+// check reports whether p is complete, and names exactly one stream or prefix.
 func (p *Permission) check() error {
 	known := []string{"read", "append", "create", "delete"}
 	unknown := func(word string) bool { return !slices.Contains(known, word) }
 	switch {
-	case p.Stream == "" && (p.Bucket == "" || p.Path == ""):
+	case p.Prefix != "" && (p.Stream != "" || p.Path != "" || p.Prefix[0] == '/' || strings.Contains(p.Prefix, "*")):
+		return errPrefix
+	case p.Prefix == "" && p.Stream == "" && (p.Bucket == "" || p.Path == ""):
 		return fmt.Errorf("%w; it names no stream", errClaims)
 	case len(p.May) == 0, slices.ContainsFunc(p.May, unknown):
 		return fmt.Errorf("%w; may is %s", errClaims, claims.Quote(p.May...))
@@ -66,7 +70,11 @@ func (p *Permission) check() error {
 // principal returns the holder of a token that has passed check.
 func (p *Permission) principal() *policy.Principal {
 	only, name := &policy.Only{Stream: p.Stream, May: p.May}, p.Stream
-	if p.Stream == "" {
+	switch {
+	case p.Prefix != "":
+		only.Bucket, only.Stream, only.Prefix = p.Bucket, p.Prefix, true
+		name = "/" + cmp.Or(p.Bucket, policy.DefaultBucket) + "/" + p.Prefix + "*"
+	case p.Stream == "":
 		only.Bucket, only.Stream, name = p.Bucket, p.Path, "/"+p.Bucket+"/"+p.Path
 	}
 	return &policy.Principal{Kind: policy.SignedURL, Subject: cmp.Or(p.Subject, "url:"+name), Until: p.Expiry.Time(), Only: only}
@@ -114,7 +122,7 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 	for _, claim := range []struct {
 		name string
 		into *string
-	}{{"stream", &p.Stream}, {"bucket", &p.Bucket}, {"path", &p.Path}, {"sub", &p.Subject}} {
+	}{{"stream", &p.Stream}, {"bucket", &p.Bucket}, {"path", &p.Path}, {"prefix", &p.Prefix}, {"sub", &p.Subject}} {
 		text, ok := all.Text(claim.name)
 		_, isList := all[claim.name].([]any)
 		_, isBool := all[claim.name].(bool)
@@ -122,6 +130,9 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 			return nil, fmt.Errorf("%w; %s is neither a string nor a number", errClaims, claim.name)
 		}
 		*claim.into = text
+	}
+	if _, named := all["bucket"]; named && p.Bucket == "" && p.Prefix != "" {
+		return nil, errBucket // a tenant without a name must not get the built-in bucket
 	}
 	p.May = all.Texts("may")
 	if list, _ := all["may"].([]any); len(list) != len(p.May) {

@@ -1,0 +1,51 @@
+package signedurl
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/access/claims"
+	"ursula/core/httpapi/access/policy"
+)
+
+func TestAPrefixClaim(t *testing.T) {
+	now := time.Now()
+	keys := Keys{[]byte(strings.Repeat("k", 32))}
+	token, err := keys.Sign(Permission{Bucket: "docs", Prefix: "run-", May: []string{"read", "create"}}, now.Add(time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+	who, err := keys.Verify(token, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	grants := policy.Default().Grants(who)
+	for question, want := range map[string]error{
+		"read docs/run-1": nil, "create docs/run-1/a": nil, "readall docs/run-**": nil, "readall docs/run-1**": nil,
+		"append docs/run-1": access.ErrDenied, "readall docs/run**": access.ErrDenied, "readall docs/**": access.ErrDenied,
+		"manage docs": access.ErrDenied, "manage *": access.ErrDenied, "subscribe v1/__ds/subscriptions/run-1": access.ErrDenied,
+		"read docs/run": access.ErrHidden, "read v1/run-1": access.ErrHidden, "read docs2/run-1": access.ErrHidden,
+	} {
+		op, name, _ := strings.Cut(question, " ")
+		if got := grants.Decide(access.Operation(op), name); got != want {
+			t.Errorf("%s: %v, want %v", question, got, want)
+		}
+	}
+	if grants.Signed() {
+		t.Error("the token would be put into the Location of a new stream")
+	}
+}
+
+func TestInvalidPrefixClaims(t *testing.T) {
+	for _, all := range []claims.Set{
+		{"prefix": ""}, {"prefix": "/"}, {"prefix": "a*"}, {"prefix": true}, {"prefix": "a", "stream": "a"}, {"prefix": "a", "bucket": "docs", "path": "a"},
+		{"prefix": "a", "bucket": ""}, {"prefix": "a", "bucket": nil}, {"prefix": "a", "bucket": "v1"}, {"prefix": "a", "bucket": "docs/x"},
+	} {
+		all["may"], all["exp"] = []any{"read"}, float64(time.Now().Unix()+60)
+		if _, err := permission(all, time.Now()); err == nil || strings.Contains(err.Error(), "exp is") {
+			t.Errorf("%v: %v", all, err)
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package follow
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"ursula/core/httpapi/sse"
+)
+
+// flushAt is the size from which events are sent without waiting for further ones.
+const flushAt = 16 << 10
+
+// conn batches the events of one client, and ends its context when the connection has to end. It is for one goroutine.
+type conn struct {
+	Client
+	server *Server
+	end    context.CancelFunc
+	tick   *time.Ticker // twice per heartbeat
+	expiry *time.Timer  // nil until the lifetime has begun
+
+	out    []byte // from the pool; nil while nothing waits
+	silent bool   // nothing was sent since the last tick
+	broken bool
+}
+
+// open returns the connection of a client, and a context that ends with it. The caller calls close.
+func (s *Server) open(ctx context.Context, client Client) (context.Context, *conn) {
+	c := &conn{Client: client, server: s, tick: time.NewTicker(max(s.options.Heartbeat/2, time.Millisecond))}
+	ctx, c.end = context.WithCancel(ctx)
+	c.write(sse.Later)
+	return ctx, c
+}
+
+// close tells an EventSource to reconnect soon.
+func (c *conn) close() {
+	c.end()
+	c.tick.Stop()
+	if c.expiry != nil {
+		c.expiry.Stop()
+	}
+	c.write(sse.Last + "\n")
+	c.flush()
+}
+
+// beginLifetime starts the time after which the client has to reconnect, unless it is running.
+func (c *conn) beginLifetime() {
+	if c.expiry == nil {
+		c.expiry = time.AfterFunc(c.Lifetime, c.end)
+	}
+}
+
+// heartbeat is called at each tick. It also ends the connection of an idle client whose credential is revoked.
+func (c *conn) heartbeat() {
+	if !c.MayFollow() {
+		c.end()
+	} else if c.silent {
+		c.write(":\n\n")
+	}
+	c.silent = true
+}
+
+func (c *conn) write(text string) { c.out = append(c.buffer(len(text)), text...) }
+
+// buffer returns the waiting events, for the caller to append about n bytes.
+func (c *conn) buffer(n int) []byte {
+	if c.out == nil {
+		return c.server.buffers.Get(n)
+	}
+	return c.out
+}
+
+// begin returns the waiting events and the beginning of another one, whose data has about n bytes. The caller appends
+// the data, and passes the result to finish.
+func (c *conn) begin(event string, n int) []byte {
+	return append(append(append(c.buffer(n), "event: "...), event...), "\ndata:"...)
+}
+
+func (c *conn) finish(out []byte) {
+	if c.out = append(out, sse.End...); len(c.out) >= flushAt {
+		c.flush()
+	}
+}
+
+// event adds an event whose data is a JSON document.
+func (c *conn) event(event string, document any) { c.finish(appendJSON(c.begin(event, 0), document)) }
+
+// flush sends the waiting events.
+func (c *conn) flush() {
+	if c.out == nil {
+		return
+	}
+	if c.broken = c.broken || c.Send(c.out) != nil; c.broken {
+		c.end()
+	}
+	c.server.buffers.Put(c.out)
+	c.out, c.silent = nil, false
+}
+
+// appendJSON appends a value of this package, on one line.
+func appendJSON(dst []byte, value any) []byte {
+	text, _ := json.Marshal(value) // strings, numbers and booleans never fail
+	return append(dst, text...)
+}

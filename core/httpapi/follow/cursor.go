@@ -1,0 +1,131 @@
+package follow
+
+import (
+	"bytes"
+	"encoding/base64"
+	"unicode/utf8"
+
+	"ursula/core/httpapi/sse"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// Start says where a client begins to read a stream.
+type Start struct {
+	Name     stream.Name
+	From     stream.Offset
+	Now      bool // at the tail instead
+	Earliest bool // at the earliest retained message instead
+}
+
+// phase is what a stream of a list waits for.
+type phase uint8
+
+const (
+	idle    phase = iota // a change: the client has everything
+	queued               // its turn to be read, or a retry
+	reading              // the result of a read
+	done                 // nothing: it is closed or has failed
+)
+
+// cursor is a client's position in one stream of its list.
+type cursor struct {
+	Start           // of the next read
+	id       uint64 // Info.ID; 0 before the first read
+	present  uint64 // Info.Present
+	encoding sse.Encoding
+	legacy   bool
+	phase    phase
+	again    bool // the stream has changed since the read in progress began
+	tried    bool // a read has ended
+	delayed  bool // the client knows that reads fail
+	behind   bool // its last event was not up to date
+	flagged  bool // it is in inbox.flagged; guarded by inbox.mu
+}
+
+// request asks for one turn of the stream.
+func (s *Start) request() store.ReadRequest {
+	return store.ReadRequest{From: s.From, Now: s.Now, Earliest: s.Earliest, Max: turnBytes, Live: true}
+}
+
+// covers reports whether the client has everything that a change tells.
+func (c *cursor) covers(e *stream.Event) bool {
+	return e.ID == c.present && c.id != 0 && e.To <= c.From.Position && !e.Closed && !e.Gone
+}
+
+// joins reports whether a change has exactly the bytes that follow the client's offset.
+func (c *cursor) joins(e *stream.Event) bool {
+	return c.phase == idle && e.ID == c.present && e.From == c.From.Position && !e.Gone && uint64(len(e.Data)) == e.To-e.From
+}
+
+// part is what one data event says about a stream.
+type part struct {
+	data             []byte
+	contentType      string // only in the stream's first event
+	upToDate, closed bool
+}
+
+// held returns how many bytes at the end of a part must wait for the rest of their character.
+func (c *cursor) held(p *part) int {
+	if c.encoding != sse.Text || p.closed {
+		return 0
+	}
+	return store.UnfinishedRune(p.data)
+}
+
+// takeChange moves the cursor behind a change that joins it, and returns what the client gets.
+func (c *cursor) takeChange(e *stream.Event) part {
+	p := part{data: e.Data, upToDate: true, closed: e.Closed}
+	if p.data = p.data[:len(p.data)-c.held(&p)]; len(p.data) == 0 {
+		return p // the offset may be one of a fork's source
+	}
+	c.From = stream.Offset{Position: e.From + uint64(len(p.data)), Incarnation: e.ID}
+	if c.legacy {
+		c.From.Incarnation = stream.LegacyIncarnation
+	}
+	return p
+}
+
+// takePage moves the cursor behind a page, and returns what the client gets.
+func (c *cursor) takePage(page *store.Page, data []byte) part {
+	info := &page.Info
+	p := part{data: data, upToDate: page.UpToDate() || page.Closed(), closed: page.Closed()}
+	if c.id == 0 {
+		p.contentType = info.ContentType
+	}
+	c.id, c.present, c.legacy, c.encoding = info.ID, info.Present(), info.Legacy(), sse.EncodingOf(info.ContentType)
+	held := c.held(&p)
+	p.data = data[:len(data)-held]
+	c.Start = Start{Name: c.Name, From: info.At(page.Next - uint64(held))}
+	return p
+}
+
+// eventOverhead is about the size of a data event without the stream's name and bytes.
+const eventOverhead = 160
+
+// send adds the data event of a part that ends at the cursor.
+func (c *cursor) send(to *conn, p part) {
+	out := to.begin("data", len(c.Name)+len(p.data)*3/2+eventOverhead)
+	out = appendJSON(append(out, `{"stream_id":`...), c.Name.Path())
+	out = append(c.From.AppendTo(append(out, `,"next_offset":"`...)), '"')
+	if p.contentType != "" {
+		out = appendJSON(append(out, `,"content_type":`...), p.contentType)
+	}
+	if p.upToDate {
+		out = append(out, `,"up_to_date":true`...)
+	}
+	if p.closed {
+		out = append(out, `,"closed":true`...)
+	}
+	switch {
+	case len(p.data) == 0:
+	case c.encoding == sse.JSON:
+		out = sse.AppendJSON(append(out, `,"messages":[`...), [][]byte{p.data})
+		out = append(bytes.TrimSuffix(out, []byte{','}), ']')
+	case c.encoding == sse.Text && utf8.Valid(p.data):
+		out = appendJSON(append(out, `,"text":`...), string(p.data))
+	default:
+		out = append(base64.StdEncoding.AppendEncode(append(out, `,"base64":"`...), p.data), '"')
+	}
+	to.finish(append(out, '}'))
+}

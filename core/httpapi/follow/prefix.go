@@ -1,0 +1,235 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ursula/core/base/backoff"
+	"ursula/core/base/dirty"
+	"ursula/core/feed"
+	"ursula/core/stream"
+)
+
+const (
+	listPage = 1000
+
+	// maxHeads bounds the concurrent look-ups of changed streams. They wait at most headTimeout for a group without a
+	// leader, so that it does not hold up the streams of other groups.
+	maxHeads    = 128
+	headTimeout = 2 * time.Second
+
+	// coalesce is the pause after a batch of reports, in which further changes of a stream become one.
+	coalesce = 25 * time.Millisecond
+)
+
+// Prefix reports the streams whose names begin with a prefix, and then their changes.
+type Prefix struct {
+	server  *Server
+	changed changedNames
+	conn    *conn
+}
+
+// Prefix admits a request for "bucket/prefix". The caller calls Close. The error wraps feed.ErrTooManyWaiters.
+func (s *Server) Prefix(prefix string) (*Prefix, error) {
+	if err := s.admit(1); err != nil {
+		return nil, err
+	}
+	return &Prefix{server: s, changed: changedNames{prefix: prefix, signal: make(chan struct{}, 1), room: allowance{all: &s.queued}}}, nil
+}
+
+// Close ends the request.
+func (p *Prefix) Close() { p.server.requests.give(1) }
+
+// Run sends events until ctx or the connection ends.
+func (p *Prefix) Run(ctx context.Context, client Client) {
+	ctx, p.conn = p.server.open(ctx, client)
+	defer p.conn.close()
+	p.conn.write("id:listing\n\n") // with an id, the server can tell an EventSource's reconnect from a first request
+	p.conn.flush()
+
+	follower, key := p.server.options.Feed.Follow(&p.changed), feed.Prefix(p.changed.prefix)
+	follower.Add(key)
+	defer p.changed.take()
+	defer follower.Remove(key)
+	follower.Await(ctx)
+	p.changed.Gap() // the first listing
+	for {
+		select {
+		case <-p.changed.signal:
+			pause := p.catchUp(ctx)
+			p.conn.flush()
+			_ = backoff.Sleep(ctx, pause)
+		case <-p.conn.tick.C:
+			p.conn.heartbeat()
+			p.conn.flush()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// catchUp reports what has changed, and returns how long to wait before the next time.
+func (p *Prefix) catchUp(ctx context.Context) time.Duration {
+	names, gap := p.changed.take()
+	complete := true
+	if gap {
+		p.list(ctx)
+		p.conn.beginLifetime()
+	} else {
+		complete = p.report(ctx, slices.Sorted(maps.Keys(names)))
+	}
+	if !complete {
+		return retryEvery / 4
+	}
+	return coalesce
+}
+
+// allowed ends the connection unless the client may still list the prefix.
+func (p *Prefix) allowed(ctx context.Context) bool {
+	if ctx.Err() == nil && !p.conn.MayFollow() {
+		p.conn.end()
+	}
+	return ctx.Err() == nil
+}
+
+// list reports all streams, unless the connection ends.
+func (p *Prefix) list(ctx context.Context) {
+	p.conn.event("listing", struct{}{})
+	for after, more := stream.Name(""), true; more; {
+		found, rest, err := p.server.options.Lister.Streams(ctx, p.changed.prefix, after, listPage)
+		switch {
+		case !p.allowed(ctx):
+			return
+		case err != nil && !p.server.options.Explain(stream.Name(p.changed.prefix), err).Temporary:
+			p.conn.end()
+			return
+		case err != nil:
+			p.conn.write(":\n\n")
+			p.conn.flush()
+			_ = backoff.Sleep(ctx, retryEvery)
+			continue
+		}
+		for i := range found {
+			if after = found[i].Name; !p.send(ctx, after, &found[i]) {
+				return
+			}
+		}
+		more = rest
+	}
+	p.conn.event("listed", struct{}{})
+}
+
+// report looks up streams and sends their states. It returns false if some have to be looked up again.
+func (p *Prefix) report(ctx context.Context, names []stream.Name) (complete bool) {
+	infos, errs := make([]stream.Info, len(names)), make([]error, len(names))
+	var heads errgroup.Group
+	heads.SetLimit(maxHeads)
+	for i, name := range names {
+		heads.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, headTimeout)
+			defer cancel()
+			infos[i], errs[i] = p.server.options.Present.Head(ctx, name)
+			return nil
+		})
+	}
+	_ = heads.Wait() // errs has them
+	complete = true
+	if !p.allowed(ctx) {
+		return complete
+	}
+	for i, name := range names {
+		switch err := errs[i]; {
+		case err == nil:
+			p.send(ctx, name, &infos[i])
+		case errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone):
+			p.send(ctx, name, nil)
+		default:
+			p.changed.Changed(&feed.Change{Name: name})
+			complete = false
+		}
+	}
+	return complete
+}
+
+// state is the data of the event "stream". Its fields are named as in a listing.
+type state struct {
+	Stream      string `json:"stream_id"`
+	Status      string `json:"status"`
+	ContentType string `json:"content_type"`
+	Next        string `json:"next_offset"`
+	Size        uint64 `json:"size"`
+	Created     int64  `json:"created_at_ms"`
+}
+
+// send reports the state of a stream that the client may read; nil means deleted. It returns false if the connection has ended.
+func (p *Prefix) send(ctx context.Context, name stream.Name, info *stream.Info) bool {
+	switch err := p.conn.MayRead(name); {
+	case ctx.Err() != nil:
+	case err != nil && (p.server.options.Explain(name, err).Temporary || !p.conn.MayFollow()):
+		p.conn.end() // an omission would pass for a deletion
+	case err != nil:
+	case info == nil:
+		p.conn.event("deleted", map[string]string{"stream_id": name.Path()})
+	default:
+		s := state{name.Path(), "Open", info.ContentType, info.At(info.Tail).String(), info.Tail - max(info.Base, info.First), info.Created}
+		if info.Closed {
+			s.Status = "Closed"
+		}
+		p.conn.event("stream", s)
+	}
+	return ctx.Err() == nil
+}
+
+// changedNames is the feed.Consumer of a prefix. When it has no room for a name, it holds a gap instead of all names.
+type changedNames struct {
+	prefix string
+	signal chan struct{}
+
+	mu    sync.Mutex
+	room  allowance
+	names map[stream.Name]struct{}
+	gap   bool
+}
+
+// Changed implements feed.Consumer.
+func (c *changedNames) Changed(e *feed.Change) {
+	if !strings.HasPrefix(string(e.Name), c.prefix) || strings.ContainsRune(string(e.Name), 0) { // the names of hidden streams have a NUL
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, known := c.names[e.Name]; known || c.gap {
+		return
+	}
+	if c.gap = !c.room.take(len(e.Name) + changeOverhead); !c.gap {
+		if c.names == nil {
+			c.names = make(map[stream.Name]struct{})
+		}
+		c.names[e.Name] = struct{}{}
+	}
+	dirty.Wake(c.signal)
+}
+
+// Gap implements feed.Consumer.
+func (c *changedNames) Gap() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gap = true
+	dirty.Wake(c.signal)
+}
+
+func (c *changedNames) take() (names map[stream.Name]struct{}, gap bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	names, gap = c.names, c.gap
+	c.names, c.gap = nil, false
+	c.room.release()
+	return names, gap
+}

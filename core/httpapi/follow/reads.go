@@ -1,0 +1,119 @@
+package follow
+
+import (
+	"context"
+	"errors"
+
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+const (
+	// turnBytes is what a stream may send before it is the next one's turn, unless a single JSON message is larger.
+	turnBytes = 64 << 10
+
+	// maxReads bounds the pages of one client that are being read or wait to be sent.
+	maxReads = 16
+)
+
+// reads schedules the reads of a list. It takes streams from its two queues alternately, so that the next change of a
+// stream that was up to date does not wait for a turn of every stream with a backlog. It is for one goroutine.
+type reads struct {
+	options *Options
+	load    func(context.Context, *store.Page) ([]byte, func(), error)
+	results chan result
+
+	changed, backlog []*cursor
+	backlogFirst     bool
+	running          int
+}
+
+// result is the outcome of a read.
+type result struct {
+	of      *cursor
+	page    *store.Page // released already
+	data    []byte
+	release func()
+
+	err    error
+	resume *stream.Offset // where the client could continue after err; may be nil
+}
+
+func newReads(o *Options, load func(context.Context, *store.Page) ([]byte, func(), error)) reads {
+	return reads{options: o, load: load, results: make(chan result, maxReads)}
+}
+
+// next removes the stream whose turn it is from its queue. It returns nil if there is none, or no room for another read.
+func (rs *reads) next() *cursor {
+	if rs.running == maxReads || len(rs.changed)+len(rs.backlog) == 0 {
+		return nil
+	}
+	queue := &rs.changed
+	if rs.backlogFirst = !rs.backlogFirst; len(rs.changed) == 0 || rs.backlogFirst && len(rs.backlog) > 0 {
+		queue = &rs.backlog
+	}
+	c := (*queue)[0]
+	if *queue = (*queue)[1:]; len(*queue) == 0 {
+		*queue = nil
+	}
+	return c
+}
+
+// start begins a read. The caller takes its result from results, and passes it to finish.
+func (rs *reads) start(ctx context.Context, c *cursor) {
+	rs.running++
+	start, id := c.Start, c.id
+	go func() {
+		r := result{of: c}
+		if r.err = rs.read(ctx, &start, id, &r); r.err != nil {
+			r.resume, r.err = rs.resumeAt(ctx, &start, r.err)
+		}
+		rs.results <- r
+	}()
+}
+
+func (rs *reads) finish(r *result) {
+	rs.running--
+	if r.release != nil {
+		r.release()
+	}
+}
+
+// abandon waits for the reads in progress, whose context has ended.
+func (rs *reads) abandon() {
+	for rs.running > 0 {
+		r := <-rs.results
+		rs.finish(&r)
+	}
+}
+
+// read reads one turn. A new stream in the place of incarnation id is stream.ErrNotFound.
+func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err error) {
+	if r.page, err = rs.options.Reader.Read(ctx, s.Name, s.request()); err != nil {
+		return err
+	}
+	defer r.page.Release()
+	if id != 0 && r.page.Info.ID != id {
+		return stream.ErrNotFound
+	}
+	r.data, r.release, err = rs.load(ctx, r.page)
+	return err
+}
+
+// resumeAt returns the offset that a GET would suggest after err, and the error to report.
+func (rs *reads) resumeAt(ctx context.Context, s *Start, err error) (*stream.Offset, error) {
+	trimmed := errors.Is(err, stream.ErrTrimmed)
+	if !trimmed && !errors.Is(err, stream.ErrForeignOffset) {
+		return nil, err
+	}
+	info, failed := rs.options.Present.Head(ctx, s.Name)
+	switch {
+	case failed != nil:
+		return nil, failed
+	case !trimmed:
+		return new(info.Resume(s.From)), err
+	case s.Earliest && info.Snapshot == nil: // retention overtook the read
+		return nil, store.ErrUnavailable
+	}
+	return new(info.At(info.First)), err
+}

@@ -1,0 +1,204 @@
+package clients
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"sync"
+	"time"
+
+	"ursula/integration/wire"
+)
+
+// inbox follows its own streams with two requests at a time, a list and a prefix, and writes to them meanwhile. Message n of a
+// stream is the number n. Each step connects anew, to any node.
+type inbox struct {
+	script
+	written [listedStreams]int // messages
+	states  map[string]string  // of the streams with the prefix, as in stateOf
+
+	mu      sync.Mutex
+	offsets [listedStreams]string
+	got     [listedStreams]int
+	seen    map[string]string // states; nil before the connection's first listing
+}
+
+const (
+	listedStreams = 4
+	inboxPrefix   = "inbox/"
+
+	// inboxWait is how long the client waits for the report of its last write. It is longer than a recovery, so
+	// a change that the server missed during a fault is noticed, and shorter than the life of a connection.
+	inboxWait = 45 * time.Second
+)
+
+func listed(n int) string { return fmt.Sprint("listed/", n) }
+
+func stateOf(next string, closed bool) string { return fmt.Sprint(next, " ", closed) }
+
+func newInbox(p person) *inbox {
+	in := &inbox{script: script{person: p}, states: map[string]string{}}
+	in.plan, in.finish = in.choose, func() {}
+	for n := range listedStreams {
+		in.then(http.MethodPut, listed(n), nil, in.expect("", http.StatusCreated, http.StatusOK), asJSON())
+	}
+	return in
+}
+
+func (in *inbox) choose(context.Context) {
+	n := in.random.IntN(listedStreams)
+	in.written[n]++
+	in.then(http.MethodPost, listed(n), fmt.Append(nil, in.written[n]-1), in.expect("", http.StatusOK, http.StatusNoContent),
+		append(wire.Producer("inbox", 0, in.written[n]-1), asJSON())...)
+
+	name := fmt.Sprint(inboxPrefix, in.random.IntN(3))
+	unchecked := func(wire.Reply) error { return nil } // other clients check writes
+	switch _, exists := in.states[name]; {
+	case exists && in.chance(3):
+		in.then(http.MethodDelete, name, nil, unchecked)
+	case !exists:
+		in.then(http.MethodPut, name, nil, unchecked)
+	case in.chance(4):
+		in.then(http.MethodPost, name, nil, unchecked, wire.Closing())
+	default:
+		in.then(http.MethodPost, name, []byte("x"), unchecked)
+	}
+	in.look(name)
+}
+
+// look queues a request for the state of a stream with the prefix.
+func (in *inbox) look(name string) {
+	in.then(http.MethodHead, name, nil, func(reply wire.Reply) error {
+		if delete(in.states, name); reply.OK() {
+			in.states[name] = stateOf(reply.Next(), reply.Closed())
+		}
+		return nil
+	})
+}
+
+func (in *inbox) step(ctx context.Context) {
+	if in.world.ending.Load() || len(in.queue) > 0 {
+		in.script.step(ctx)
+		return
+	}
+	live, hangUp := context.WithCancel(ctx)
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	defer hangUp()
+	in.seen = nil
+	wanted := []wire.Wanted{{Stream: "listed/missing"}}
+	for n, offset := range in.offsets {
+		wanted = append(wanted, wire.Wanted{Stream: listed(n), Offset: offset})
+	}
+	var list, prefix connection
+	listAt, prefixAt := in.world.nodes[in.anyNode()-1], in.world.nodes[in.anyNode()-1]
+	readers.Go(func() {
+		defer hangUp()
+		reports, err := listAt.FollowList(live, wanted)
+		list.read(in, reports, err, in.takeMessages)
+	})
+	readers.Go(func() {
+		defer hangUp()
+		reports, err := prefixAt.FollowPrefix(live, inboxPrefix)
+		prefix.read(in, reports, err, in.stateTaker())
+	})
+	for range 1 + in.random.IntN(4) {
+		if in.script.step(ctx); len(in.queue) > 0 {
+			return
+		}
+	}
+	in.await(live, &list, &prefix)
+}
+
+// await returns when both requests have reported all writes, or one has ended.
+func (in *inbox) await(live context.Context, list, prefix *connection) {
+	began := time.Now()
+	for wait := think; live.Err() == nil; wait = min(2*wait, time.Second) {
+		in.mu.Lock()
+		messages, states := in.got == in.written, in.seen != nil && maps.Equal(in.seen, in.states)
+		lacks := fmt.Sprintf("%v of %v messages, and the states %v of %v", in.got, in.written, in.seen, in.states)
+		alive := time.Since(list.heard) < inboxWait/2 && time.Since(prefix.heard) < inboxWait/2
+		in.mu.Unlock()
+		switch {
+		case messages && states:
+			in.world.notes.count(kindFollowList, kindFollowPrefix)
+			return
+		case time.Since(began) > inboxWait:
+			if !states {
+				states = !in.refresh(live)
+			}
+			if alive && in.world.notes.settled() && !(messages && states) {
+				in.world.notes.surprise("the followers of many streams are behind: %s", lacks)
+			}
+			return
+		}
+		in.pause(live, wait)
+	}
+}
+
+// refresh reads the states again, and reports whether they are as expected. A request that timed out may have
+// taken effect after its repetition.
+func (in *inbox) refresh(ctx context.Context) (same bool) {
+	before := maps.Clone(in.states)
+	for n := range 3 {
+		in.look(fmt.Sprint(inboxPrefix, n))
+	}
+	in.run(ctx)
+	return len(in.queue) == 0 && maps.Equal(before, in.states)
+}
+
+// connection is one request of the inbox.
+type connection struct{ heard time.Time } // guarded by inbox.mu
+
+func (c *connection) read(in *inbox, reports *wire.Reports, err error, take func(wire.Report)) {
+	if err != nil {
+		return
+	}
+	defer reports.Close()
+	for {
+		report, err := reports.Next()
+		if err != nil {
+			return
+		}
+		in.mu.Lock()
+		c.heard = time.Now()
+		take(report)
+		in.mu.Unlock()
+	}
+}
+
+func (in *inbox) takeMessages(r wire.Report) {
+	var n int
+	if _, err := fmt.Sscanf(r.Stream, "listed/%d", &n); err != nil || r.Event == "delayed" {
+		return
+	}
+	if r.Event != "data" {
+		in.world.notes.surprise("the follower of a list gets %+v", r)
+		return
+	}
+	for _, message := range r.Messages {
+		if string(message) != fmt.Sprint(in.got[n]) {
+			in.world.notes.surprise("the follower of a list gets message %s of %s, and wants %d", message, r.Stream, in.got[n])
+		}
+		in.got[n]++
+	}
+	in.offsets[n] = r.Next
+}
+
+// stateTaker returns the consumer of one connection's reports about the prefix.
+func (in *inbox) stateTaker() func(wire.Report) {
+	states := map[string]string{}
+	return func(r wire.Report) {
+		switch r.Event {
+		case "listing":
+			states = map[string]string{}
+		case "listed":
+			in.seen = states
+		case "stream":
+			states[r.Stream] = stateOf(r.Next, r.Status == "Closed")
+		case "deleted":
+			delete(states, r.Stream)
+		}
+	}
+}
