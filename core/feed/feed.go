@@ -85,12 +85,12 @@ func New(o Options) *Feed {
 
 // Follow returns a follower without keys. It holds nothing once its keys are removed.
 func (f *Feed) Follow(c Consumer) *Follower {
-	return &Follower{all: &f.followers, tracker: f.tracker, consumer: c, keys: make(map[Key]int)}
+	return &Follower{all: &f.followers, tracker: f.tracker, consumer: c}
 }
 
 // FollowReplicas is Follow for what this node's replicas publish, and nothing else. It reports no gaps.
 func (f *Feed) FollowReplicas(c Consumer) *Follower {
-	return &Follower{all: &f.followers, consumer: c, keys: make(map[Key]int)}
+	return &Follower{all: &f.followers, consumer: c}
 }
 
 // Publish distributes the events that a replica on this node has applied, as Hub.Publish does.

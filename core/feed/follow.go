@@ -122,13 +122,16 @@ type Follower struct {
 	all      *followers
 	tracker  *tracker // nil if only this node's replicas are followed
 	consumer Consumer
-	keys     map[Key]int // how often each was added; guarded by all.mu
+
+	// Guarded by all.mu. The keys themselves are only in all.table, because a follower may have thousands.
+	keys    int
+	repeats map[Key]int // how often a key was added after the first time
 }
 
 // Add begins to follow keys. A key that is added twice has to be removed twice.
 func (f *Follower) Add(keys ...Key) { f.count(keys, 1) }
 
-// Remove undoes Add.
+// Remove undoes Add. It ignores keys that the follower lacks.
 func (f *Follower) Remove(keys ...Key) { f.count(keys, -1) }
 
 func (f *Follower) count(keys []Key, by int) {
@@ -154,24 +157,29 @@ type followers struct {
 	active map[*Follower]struct{}
 }
 
-// count changes how often f has added k. It fails if f removes a key that it lacks.
+// count changes how often f has added k, by 1 or -1. It fails if f removes a key that it lacks.
 func (fs *followers) count(f *Follower, k Key, by int) (ok bool) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	before := f.keys[k]
-	switch after := before + by; {
-	case after < 0:
+	switch has := slices.Contains(fs.table.byKey[k], f); {
+	case !has && by < 0:
 		return false
-	case after == 0:
+	case !has:
+		fs.table.add(k, f)
+		f.keys++
+		fs.active[f] = struct{}{}
+	case by > 0 || f.repeats[k] > 0:
+		if f.repeats == nil {
+			f.repeats = make(map[Key]int)
+		}
+		if f.repeats[k] += by; f.repeats[k] == 0 {
+			delete(f.repeats, k)
+		}
+	default:
 		fs.table.remove(k, f)
-		if delete(f.keys, k); len(f.keys) == 0 {
+		if f.keys--; f.keys == 0 {
 			delete(fs.active, f)
 		}
-	case before == 0:
-		fs.table.add(k, f)
-		f.keys[k], fs.active[f] = after, struct{}{}
-	default:
-		f.keys[k] = after
 	}
 	fs.any.Store(len(fs.active) > 0)
 	return true

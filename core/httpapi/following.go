@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"time"
 
@@ -154,7 +153,7 @@ func (h *Handler) admitList(r *http.Request, bucket string) (following, error) {
 func parseFollowList(body []byte, bucket string) (starts []follow.Start, err error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
-	if err := expectTokens(d, json.Delim('{'), "streams", json.Delim('[')); err != nil {
+	if err := expect(d, "streams", json.Delim('{'), "streams", json.Delim('[')); err != nil {
 		return nil, err
 	}
 	seen := make(map[stream.Name]bool)
@@ -170,25 +169,13 @@ func parseFollowList(body []byte, bucket string) (starts []follow.Start, err err
 		}
 		starts, seen[start.Name] = append(starts, start), true
 	}
-	if err := expectTokens(d, json.Delim(']'), json.Delim('}')); err != nil {
+	if err := expect(d, "streams", json.Delim(']'), json.Delim('}'), nil); err != nil {
 		return nil, err
-	}
-	if _, err := d.Token(); err != io.EOF {
-		return nil, errors.New("something follows the object")
 	}
 	if len(starts) == 0 {
 		return nil, errors.New("it is empty")
 	}
 	return starts, nil
-}
-
-func expectTokens(d *json.Decoder, tokens ...json.Token) error {
-	for _, want := range tokens {
-		if got, err := d.Token(); err != nil || got != want {
-			return fmt.Errorf("%q is expected before byte %d", want, d.InputOffset())
-		}
-	}
-	return nil
 }
 
 func decodeStart(d *json.Decoder, bucket string) (start follow.Start, err error) {

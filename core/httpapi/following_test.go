@@ -145,9 +145,9 @@ func TestInvalidListsAreRefused(t *testing.T) {
 		long = append(long, fmt.Sprint(i))
 	}
 	for body, want := range map[string]string{
-		"": "expected", "[]": "expected", `{"streams":[]}`: "empty", `{"streams":["a"]}`: "stream 0", `{"streams":[{}]}`: "empty segment",
+		"": "EOF", "[]": "expected", `{"streams":[]}`: "empty", `{"streams":["a"]}`: "stream 0", `{"streams":[{}]}`: "empty segment",
 		`{"streams":[{"stream_id":"a","ofset":"now"}]}`: "ofset", `{"streams":[{"stream_id":"a","offset":""}]}`: "invalid offset",
-		`{"streams":[{"stream_id":"a"}],"x":1}`: "expected", listOf("a") + "{}": "follows", listOf("a", "b", "a"): "twice",
+		`{"streams":[{"stream_id":"a"}],"x":1}`: "expected", listOf("a") + "{}": "expected", listOf("a", "b", "a"): "twice",
 		listOf("a", "b@7"): "stream 1", listOf("a/../b"): "segment", `{"streams":[{"stream_id":"a\u0000snapshot"}]}`: "control",
 		listOf(long...): "at most 10000",
 	} {
@@ -253,11 +253,12 @@ func TestEveryByteOfAListArrivesOnce(t *testing.T) {
 		for n := range appends {
 			parts = append(parts, fmt.Sprint(n, strings.Repeat("€", random.IntN(1<<random.IntN(14)))))
 		}
-		want[name], at[name] = strings.Join(parts, ""), "-1"
+		text := strings.Join(parts, "")
+		want[name], at[name] = text, "-1"
 		s.create(name, "text/plain", "")
 		writers.Go(func() {
-			for n, rest := 0, want[name]; rest != ""; n++ {
-				size := min(len(rest), 1+random.IntN(len(want[name])/appends*2))
+			for n, rest := 0, text; rest != ""; n++ {
+				size := min(len(rest), 1+random.IntN(len(text)/appends*2))
 				s.push(name, "text/plain", rest[:size], size == len(rest))
 				if rest = rest[size:]; n%50 == i {
 					s.store.Feed.Gap()

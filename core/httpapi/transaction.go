@@ -115,7 +115,7 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 	}
 	d := json.NewDecoder(bytes.NewReader(b.data))
 	d.DisallowUnknownFields() // one may be a condition
-	err = expect(d, json.Delim('{'), "operations", json.Delim('['))
+	err = expect(d, "operations", json.Delim('{'), "operations", json.Delim('['))
 	for err == nil && d.More() && len(all) <= maxOperations {
 		all = append(all, transactionAppend{})
 		err = d.Decode(&all[len(all)-1])
@@ -124,7 +124,7 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 		err = fmt.Errorf("it has 1 to %d operations", maxOperations)
 	}
 	if err == nil {
-		err = expect(d, json.Delim(']'), json.Delim('}'), nil)
+		err = expect(d, "operations", json.Delim(']'), json.Delim('}'), nil)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %.200v", errTransaction, err)
@@ -132,8 +132,8 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 	return all, nil
 }
 
-// expect reads tokens, of which nil is the end of the text.
-func expect(d *json.Decoder, tokens ...json.Token) error {
+// expect reads tokens, of which nil is the end of the text, in an object that has one list.
+func expect(d *json.Decoder, list string, tokens ...json.Token) error {
 	for _, want := range tokens {
 		token, err := d.Token()
 		switch {
@@ -142,7 +142,7 @@ func expect(d *json.Decoder, tokens ...json.Token) error {
 		case err != nil:
 			return err
 		case token != want:
-			return fmt.Errorf(`%.40v is not expected in {"operations": [...]}`, token)
+			return fmt.Errorf(`%.40v is not expected in {%q: [...]}`, token, list)
 		}
 	}
 	return nil

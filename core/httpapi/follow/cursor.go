@@ -30,7 +30,7 @@ const (
 
 // cursor is a client's position in one stream of its list.
 type cursor struct {
-	Start           // of the next read
+	Start           // of the next read; the inbox reads its Name concurrently
 	id       uint64 // Info.ID; 0 before the first read
 	present  uint64 // Info.Present
 	encoding sse.Encoding
@@ -96,7 +96,7 @@ func (c *cursor) takePage(page *store.Page, data []byte) part {
 	c.id, c.present, c.legacy, c.encoding = info.ID, info.Present(), info.Legacy(), sse.EncodingOf(info.ContentType)
 	held := c.held(&p)
 	p.data = data[:len(data)-held]
-	c.Start = Start{Name: c.Name, From: info.At(page.Next - uint64(held))}
+	c.From, c.Now, c.Earliest = info.At(page.Next-uint64(held)), false, false
 	return p
 }
 

@@ -1,6 +1,8 @@
 package follow
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 
 	"ursula/core/base/dirty"
@@ -11,7 +13,7 @@ import (
 // inbox is the feed.Consumer of a list. It keeps changes with their bytes while it has room, and beyond that only flags
 // their streams.
 type inbox struct {
-	cursors map[stream.Name]*cursor // does not change once keys are followed
+	cursors []*cursor // sorted by name, which takes less memory than a map
 	signal  chan struct{}
 
 	mu      sync.Mutex
@@ -28,10 +30,11 @@ type change struct {
 
 // Changed implements feed.Consumer. The bytes of an event never change, so it keeps them without a copy.
 func (in *inbox) Changed(e *feed.Change) {
-	c := in.cursors[e.Name]
-	if c == nil {
+	i, found := slices.BinarySearchFunc(in.cursors, e.Name, func(c *cursor, name stream.Name) int { return cmp.Compare(c.Name, name) })
+	if !found {
 		return
 	}
+	c := in.cursors[i]
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	switch {

@@ -1,7 +1,9 @@
 package follow
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"ursula/core/feed"
@@ -37,11 +39,12 @@ func (s *Server) List(starts []Start) (*List, error) {
 		return nil, err
 	}
 	l := &List{server: s, cost: cost, cursors: make([]cursor, len(starts)), open: len(starts), untried: len(starts)}
-	l.inbox = inbox{cursors: make(map[stream.Name]*cursor, len(starts)), signal: make(chan struct{}, 1), room: allowance{all: &s.queued}}
+	l.inbox = inbox{cursors: make([]*cursor, len(starts)), signal: make(chan struct{}, 1), room: allowance{all: &s.queued}}
 	for i, start := range starts {
 		l.cursors[i].Start = start
-		l.inbox.cursors[start.Name] = &l.cursors[i]
+		l.inbox.cursors[i] = &l.cursors[i]
 	}
+	slices.SortFunc(l.inbox.cursors, func(a, b *cursor) int { return cmp.Compare(a.Name, b.Name) })
 	return l, nil
 }
 
@@ -56,16 +59,18 @@ func (l *List) Run(ctx context.Context, client Client) {
 	defer l.conn.close()
 
 	follower := l.server.options.Feed.Follow(&l.inbox)
-	var keys []feed.Key
 	for i := range l.cursors {
 		c := &l.cursors[i]
 		if l.mayRead(c); c.phase != done {
-			keys = append(keys, feed.Stream(c.Name))
+			follower.Add(feed.Stream(c.Name))
 		}
 	}
-	follower.Add(keys...)
-	defer l.inbox.take()
-	defer follower.Remove(keys...)
+	defer func() {
+		for _, c := range l.inbox.cursors {
+			follower.Remove(feed.Stream(c.Name))
+		}
+		l.inbox.take()
+	}()
 	follower.Await(ctx)
 	l.inbox.take() // the first reads show all of it
 	l.readAll()
