@@ -1,6 +1,7 @@
 package signedurl
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -38,14 +39,32 @@ func TestAPrefixClaim(t *testing.T) {
 	}
 }
 
+// permissionWith adds valid claims may and exp.
+func permissionWith(t *testing.T, all claims.Set) (*Permission, error) {
+	all["may"], all["exp"] = []string{"read"}, time.Now().Unix()+60
+	payload, _ := json.Marshal(all)
+	parsed, err := claims.Parse(payload)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return permission(parsed, time.Now())
+}
+
 func TestInvalidPrefixClaims(t *testing.T) {
 	for _, all := range []claims.Set{
-		{"prefix": ""}, {"prefix": "/"}, {"prefix": "a*"}, {"prefix": true}, {"prefix": "a", "stream": "a"}, {"prefix": "a", "bucket": "docs", "path": "a"},
+		{"prefix": ""}, {"prefix": "/"}, {"prefix": "a*"}, {"prefix": true},
 		{"prefix": "a", "bucket": ""}, {"prefix": "a", "bucket": nil}, {"prefix": "a", "bucket": "v1"}, {"prefix": "a", "bucket": "docs/x"},
 	} {
-		all["may"], all["exp"] = []any{"read"}, float64(time.Now().Unix()+60)
-		if _, err := permission(all, time.Now()); err == nil || strings.Contains(err.Error(), "exp is") {
+		if _, err := permissionWith(t, all); err == nil {
 			t.Errorf("%v: %v", all, err)
+		}
+	}
+}
+
+func TestATokenForOneStreamIgnoresAPrefixClaim(t *testing.T) {
+	for _, all := range []claims.Set{{"prefix": "a", "stream": "a"}, {"prefix": true, "stream": "a"}, {"prefix": "a", "bucket": "docs", "path": "a"}} {
+		if p, err := permissionWith(t, all); err != nil || p.principal().Only.Prefix {
+			t.Errorf("%v: %+v, %v", all, p, err)
 		}
 	}
 }

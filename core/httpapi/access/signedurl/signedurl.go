@@ -29,7 +29,7 @@ var (
 	errSignature = errors.New("the signed URL has no valid signature: no secret of this server has signed it")
 	errClaims    = errors.New(`the signed URL needs the claims "stream" (or "bucket" and "path", or "prefix"), "may" (a list of read, append, create, delete) and "exp"`)
 	errAmbiguous = errors.New(`the signed URL has both "bucket" and "stream": name a stream in a bucket with "bucket" and "path"`)
-	errPrefix    = errors.New(`the claim "prefix" of the signed URL is the beginning of paths, such as "inbox/alice/": it has no "*" or leading slash, and excludes "stream" and "path"`)
+	errPrefix    = errors.New(`the claim "prefix" of the signed URL is the beginning of paths, such as "inbox/alice/", without "*" or a leading slash, in place of "stream" or "path"`)
 	errBucket    = errors.New(`the claim "bucket" of the signed URL is not the name of a bucket; name a stream below /v1/stream/ with "stream"`)
 )
 
@@ -123,6 +123,9 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 		name string
 		into *string
 	}{{"stream", &p.Stream}, {"bucket", &p.Bucket}, {"path", &p.Path}, {"prefix", &p.Prefix}, {"sub", &p.Subject}} {
+		if claim.name == "prefix" && (p.Stream != "" || p.Path != "") {
+			continue // releases ignored the claim, and their tokens keep granting one stream
+		}
 		text, ok := all.Text(claim.name)
 		_, isList := all[claim.name].([]any)
 		_, isBool := all[claim.name].(bool)
