@@ -49,7 +49,13 @@ func newInbox(p person) *inbox {
 func (in *inbox) choose(context.Context) {
 	n := in.random.IntN(listedStreams)
 	in.written[n]++
-	in.then(http.MethodPost, listed(n), fmt.Append(nil, in.written[n]-1), in.expect("", http.StatusOK, http.StatusNoContent),
+	stored := func(reply wire.Reply) error {
+		if reply.Status == http.StatusNoContent { // the server may repeat the append itself, and then reports a duplicate
+			return nil
+		}
+		return in.expect("", http.StatusOK)(reply)
+	}
+	in.then(http.MethodPost, listed(n), fmt.Append(nil, in.written[n]-1), stored,
 		append(wire.Producer("inbox", 0, in.written[n]-1), asJSON())...)
 
 	name := fmt.Sprint(inboxPrefix, in.random.IntN(3))
