@@ -111,6 +111,7 @@ const BuiltIn = "v1"
 // Bucket is a client of the streams in one bucket. Only Ursula lists them: that is no part of the
 // protocol. Its methods may be called concurrently.
 type Bucket struct {
+	name    string
 	root    string // URL below which the streams are
 	options Options
 	listing *Stream
@@ -131,24 +132,44 @@ func (l *Listed) Created() time.Time { return time.UnixMilli(l.CreatedMS) }
 
 // OpenBucket returns the client of a bucket on the server at rawURL. It sends nothing.
 func OpenBucket(rawURL, bucket string, o Options) (*Bucket, error) {
-	b := &Bucket{root: strings.TrimSuffix(rawURL, "/") + "/" + url.PathEscape(bucket) + "/", options: o}
-	listing := b.root + "streams"
-	if bucket == BuiltIn {
-		b.root += "stream/"
-		listing = b.root + "__ds/streams"
+	if bucket == "" {
+		return nil, errors.New("the bucket has no name")
 	}
+	root, listing := bucketURLs(rawURL, bucket)
+	b := &Bucket{name: bucket, root: root, options: o}
 	var err error
 	b.listing, err = Open(listing, o)
 	return b, err
 }
 
-// Stream returns the client of one of the streams.
-func (b *Bucket) Stream(name string) (*Stream, error) {
+// bucketURLs returns the URL below which the streams of a bucket are, and that of their listing.
+func bucketURLs(server, bucket string) (root, listing string) {
+	server = strings.TrimSuffix(server, "/")
+	if bucket == BuiltIn || bucket == "" {
+		return server + builtInRoot, server + builtInRoot + "__ds/streams"
+	}
+	root = server + "/" + url.PathEscape(bucket) + "/"
+	return root, root + "streams"
+}
+
+// Stream returns the client of one of the streams. It shares the bucket's token, also after a renewal.
+func (b *Bucket) Stream(name string) (*Stream, error) { return b.open(EscapeName(name)) }
+
+func (b *Bucket) open(path string) (*Stream, error) {
+	s, err := Open(b.root+path, b.options)
+	if err == nil {
+		s.token = b.listing.token
+	}
+	return s, err
+}
+
+// EscapeName returns a stream's name as a part of a URL's path.
+func EscapeName(name string) string {
 	segments := strings.Split(name, "/")
 	for i, s := range segments {
 		segments[i] = url.PathEscape(s)
 	}
-	return Open(b.root+strings.Join(segments, "/"), b.options)
+	return strings.Join(segments, "/")
 }
 
 // perListing is how many streams are asked for at a time.

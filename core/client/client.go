@@ -13,8 +13,10 @@
 //   - Refusals are values: an *Error carries the status and the problem document, and
 //     matches the sentinels of this package with errors.Is.
 //
-// A Bucket lists its streams, and Buckets has the buckets of a server with their settings. Only
-// Ursula knows them.
+// The rest needs Ursula. A Stream has snapshots (Bootstrap, PublishSnapshot), attributes and
+// compare-and-append (AppendIf). A Bucket lists its streams, follows many of them in one request
+// (Follow, Watch) and has transactions. Buckets has the buckets of a server with their settings.
+// SignURL signs URLs, and Options.Renew replaces one that has expired.
 //
 // Every method ends when its context ends.
 package client
@@ -50,6 +52,9 @@ type Options struct {
 	// Token proves to the server who the client is. A signed URL has another one, as the
 	// query parameter "token", which counts more.
 	Token string
+	// Renew returns a new token or signed URL after the server has refused the last one with 401. The request is then
+	// sent again, unless its body is a reader that cannot be rewound. It may be nil.
+	Renew func(context.Context) (string, error)
 	// PageBytes asks an Ursula server for pages and live batches of at most this size, or one JSON
 	// message; 0 leaves the size to the server.
 	PageBytes int64
@@ -61,7 +66,7 @@ const DefaultMaxBatch = 256 << 20
 // Stream is a client of one stream. Its methods may be called concurrently.
 type Stream struct {
 	url       *url.URL // without a token, because errors name it
-	token     string
+	token     *credential
 	http      *http.Client
 	retry     Retry
 	maxBatch  int64
@@ -80,7 +85,7 @@ func Open(rawURL string, opts Options) (*Stream, error) {
 		return nil, fmt.Errorf("stream URL: %q is not an http:// or https:// URL", rawURL)
 	}
 	query := u.Query()
-	token := cmp.Or(query.Get("token"), opts.Token)
+	token := &credential{token: cmp.Or(query.Get("token"), opts.Token), renew: opts.Renew, renewing: make(chan struct{}, 1)}
 	query.Del("token")
 	u.RawQuery = query.Encode()
 	s := &Stream{url: u, token: token, http: opts.HTTP, retry: opts.Retry.orDefault(), maxBatch: opts.MaxBatch, pageBytes: opts.PageBytes, pause: pause}

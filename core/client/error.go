@@ -20,6 +20,8 @@ var (
 	ErrClosed   = errors.New("stream is closed")                  // 409 with Stream-Closed
 	ErrGap      = errors.New("producer sequence has a gap")       // 409 with Producer-Expected-Seq
 	ErrFenced   = errors.New("a newer producer epoch is at work") // 403 with Producer-Epoch
+
+	ErrPrecondition = errors.New("stream has changed") // 412
 )
 
 // Errors that the client itself finds.
@@ -73,6 +75,8 @@ func (e *Error) Is(target error) bool {
 		return e.Status == http.StatusConflict && e.Closed
 	case ErrGap:
 		return e.Status == http.StatusConflict && e.Expected != ""
+	case ErrPrecondition:
+		return e.Status == http.StatusPreconditionFailed
 	case ErrFenced:
 		return e.Status == http.StatusForbidden && e.Epoch != ""
 	}

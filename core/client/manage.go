@@ -37,6 +37,9 @@ type CreateOptions struct {
 	ExpiresAt   time.Time     // zero: never; not together with TTL
 	Closed      bool          // Body is all that the stream will ever hold
 	Body        []byte        // first bytes
+
+	ForkOf string // URL path of the stream that this one is a fork of; empty: none
+	ForkAt Offset // where the fork diverges; empty: at the source's tail
 }
 
 func (o CreateOptions) header() http.Header {
@@ -52,6 +55,12 @@ func (o CreateOptions) header() http.Header {
 	}
 	if o.Closed {
 		h.Set(headerClosed, "true")
+	}
+	if o.ForkOf != "" {
+		h.Set("Stream-Forked-From", o.ForkOf)
+	}
+	if o.ForkAt != "" {
+		h.Set("Stream-Fork-Offset", string(o.ForkAt))
 	}
 	return h
 }

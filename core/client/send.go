@@ -39,10 +39,7 @@ func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 	for name, values := range r.header {
 		req.Header[name] = values
 	}
-	if s.token != "" {
-		req.Header.Set("Authorization", "Bearer "+s.token)
-	}
-	resp, err := s.http.Do(req)
+	resp, err := s.do(req)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", r.op, err)
 	}
@@ -51,6 +48,31 @@ func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 		return nil, refusal(r.op, s.url.Redacted(), resp)
 	}
 	return resp, nil
+}
+
+// do sends a request with the token, and once more with a new one if that has expired. A 401 has changed nothing.
+func (s *Stream) do(req *http.Request) (*http.Response, error) {
+	for first := true; ; first = false {
+		token := s.token.current()
+		if token != "" {
+			req.Header.Set("Authorization", "Bearer "+token)
+		}
+		resp, err := s.http.Do(req)
+		if err != nil || resp.StatusCode != http.StatusUnauthorized || s.token.renew == nil || !first {
+			return resp, err
+		}
+		if err := s.token.replace(req.Context(), token); err != nil {
+			resp.Body.Close()
+			return nil, fmt.Errorf("renew the token: %w", err)
+		}
+		if req.Body != nil && req.GetBody == nil {
+			return resp, nil
+		}
+		resp.Body.Close()
+		if req = req.Clone(req.Context()); req.GetBody != nil {
+			req.Body, _ = req.GetBody() // the readers that net/http rewinds never fail
+		}
+	}
 }
 
 // queryWith adds a request's parameters to those of the stream's URL. Those of the URL that choose
@@ -191,22 +213,25 @@ func pause(ctx context.Context, d time.Duration) error {
 
 // Headers of the protocol, in canonical form.
 const (
-	headerNext         = "Stream-Next-Offset"
-	headerUpToDate     = "Stream-Up-To-Date"
-	headerClosed       = "Stream-Closed"
-	headerCursor       = "Stream-Cursor"
-	headerTTL          = "Stream-Ttl"
-	headerExpiresAt    = "Stream-Expires-At"
-	headerSeq          = "Stream-Seq"
-	headerEncoding     = "Stream-Sse-Data-Encoding"
-	headerProducerID   = "Producer-Id"
-	headerEpoch        = "Producer-Epoch"
-	headerProducerSeq  = "Producer-Seq"
-	headerSeqRange     = "Producer-Seq-Range"
-	headerExpectedSeq  = "Producer-Expected-Seq"
-	headerContentType  = "Content-Type"
-	headerRetryAfter   = "Retry-After"
-	headerAcceptCoding = "Accept-Encoding"
+	headerNext           = "Stream-Next-Offset"
+	headerUpToDate       = "Stream-Up-To-Date"
+	headerClosed         = "Stream-Closed"
+	headerCursor         = "Stream-Cursor"
+	headerTTL            = "Stream-Ttl"
+	headerExpiresAt      = "Stream-Expires-At"
+	headerSeq            = "Stream-Seq"
+	headerEncoding       = "Stream-Sse-Data-Encoding"
+	headerProducerID     = "Producer-Id"
+	headerEpoch          = "Producer-Epoch"
+	headerProducerSeq    = "Producer-Seq"
+	headerSeqRange       = "Producer-Seq-Range"
+	headerExpectedSeq    = "Producer-Expected-Seq"
+	headerContentType    = "Content-Type"
+	headerRetryAfter     = "Retry-After"
+	headerETag           = "Etag"
+	headerSnapshotOffset = "Stream-Snapshot-Offset"
+	headerSnapshotDigest = "Stream-Snapshot-Digest"
+	headerAcceptCoding   = "Accept-Encoding"
 )
 
 // says reports whether a header of the protocol has the value true; any other value means nothing.

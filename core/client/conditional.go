@@ -1,0 +1,113 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+)
+
+// ETag returns the stream's entity tag, for AppendIf.
+func (i Info) ETag() string { return i.Header.Get(headerETag) }
+
+// Condition describes a compare-and-append.
+type Condition struct {
+	AppendOptions
+	ETag string // that the stream must have: from Head, or from the last AppendIf
+	// Sequence makes the append safe to repeat. If it is nil, the append is sent once, and an error is as in Append.
+	Sequence *Sequence
+}
+
+// Outcome describes an append of AppendIf or of a transaction.
+type Outcome struct {
+	Next      Offset `json:"stream_next_offset"`
+	ETag      string `json:"etag"` // of the stream after the append; may be empty for a duplicate, or without a condition
+	Duplicate bool   `json:"-"`    // the server already had the sequence numbers, and stored nothing
+}
+
+// AppendIf appends body if the stream has not changed. Otherwise the error matches ErrPrecondition.
+func (s *Stream) AppendIf(ctx context.Context, body []byte, c Condition) (o Outcome, err error) {
+	if c.ETag == "" {
+		return o, errors.New("append: the condition has no ETag")
+	}
+	header := c.header()
+	header.Set("If-Match", c.ETag)
+	try := func() error {
+		h, status, err := s.roundTrip(ctx, request{op: "append", method: http.MethodPost, header: header, body: bytes.NewReader(body)})
+		o = Outcome{Next: next(h), ETag: h.Get(headerETag), Duplicate: c.Sequence != nil && status == http.StatusNoContent && len(body) > 0}
+		return err
+	}
+	if c.Sequence == nil {
+		err = try()
+		return o, err
+	}
+	for name, values := range c.Sequence.header(c.ContentType) {
+		header[name] = values
+	}
+	err = s.again(ctx, try)
+	return o, err
+}
+
+// Operation is one append of a transaction. The ETag of its Condition is optional, and its Sequence is no range.
+type Operation struct {
+	Stream string // the name after the affinity key
+	Data   []byte
+	Condition
+}
+
+// MarshalJSON returns the operation as the server takes it.
+func (o Operation) MarshalJSON() ([]byte, error) {
+	fields := map[string]any{"stream": o.Stream, "content_type": o.ContentType, "payload_base64": o.Data, "close_after": o.Close}
+	if o.Seq != "" {
+		fields["stream_seq"] = o.Seq
+	}
+	if o.ETag != "" {
+		fields["if_match"] = o.ETag
+	}
+	if q := o.Sequence; q != nil && q.First != q.Last {
+		return nil, errors.New("a transaction takes no range of sequence numbers")
+	} else if q != nil {
+		fields["producer"] = map[string]any{"producer_id": q.Producer, "producer_epoch": q.Epoch, "producer_seq": q.Last}
+	}
+	return json.Marshal(fields)
+}
+
+// Transact appends to streams of one affinity key: to all or none. It retries after temporary failures only if every
+// operation has a Sequence.
+func (b *Bucket) Transact(ctx context.Context, key string, operations ...Operation) ([]Outcome, error) {
+	if b.name == BuiltIn {
+		return nil, errors.New("transaction: the built-in bucket has no affinity keys")
+	}
+	body, err := json.Marshal(map[string]any{"operations": operations})
+	if err != nil {
+		return nil, fmt.Errorf("transaction: %w", err)
+	}
+	s, err := b.open(url.PathEscape(key) + "/$transaction")
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(operations, func(o Operation) bool { return o.Sequence == nil }) {
+		s.retry.Attempts = 1
+	}
+	var answers []struct {
+		Outcome
+		Status int
+	}
+	r := request{op: "transaction", method: http.MethodPost, header: http.Header{headerContentType: {"application/json"}}}
+	if err := s.ask(ctx, r, body, &answers); err != nil {
+		return nil, err
+	}
+	if len(answers) != len(operations) {
+		return nil, fmt.Errorf("%w: %d results for %d operations", ErrProtocol, len(answers), len(operations))
+	}
+	outcomes := make([]Outcome, len(answers))
+	for i, a := range answers {
+		outcomes[i] = a.Outcome
+		outcomes[i].Duplicate = operations[i].Sequence != nil && a.Status == http.StatusNoContent
+	}
+	return outcomes, nil
+}

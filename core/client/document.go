@@ -1,0 +1,175 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"mime/multipart"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+)
+
+// Snapshot is an application's state after all messages before an offset.
+type Snapshot struct {
+	At          Offset
+	ContentType string
+	Data        []byte
+	Digest      string // set by the server; PublishSnapshot ignores it
+}
+
+// Document is what a new reader of a stream needs. To follow it, call Tail at Next.
+type Document struct {
+	Snapshot *Snapshot // nil if the stream has none
+	Updates  [][]byte  // the messages after it; of a stream that is not JSON, the appends
+	Next     Offset
+	Closed   bool
+}
+
+// Bootstrap reads the stream's snapshot and all messages after it in one request, up to Options.MaxBatch bytes.
+func (s *Stream) Bootstrap(ctx context.Context) (d Document, err error) {
+	err = s.part("bootstrap", "").fetch(ctx, request{op: "bootstrap"}, func(h http.Header, body []byte) (err error) {
+		if d, err = parseBootstrap(h, body); err != nil {
+			return fmt.Errorf("%w: bootstrap: %w", ErrProtocol, err)
+		}
+		return nil
+	})
+	return d, err
+}
+
+func parseBootstrap(h http.Header, body []byte) (Document, error) {
+	d := Document{Next: next(h), Closed: says(h, headerClosed)}
+	_, parameters, _ := mime.ParseMediaType(h.Get(headerContentType))
+	parts := multipart.NewReader(bytes.NewReader(body), parameters["boundary"])
+	for first := true; ; first = false {
+		part, err := parts.NextRawPart()
+		if err == io.EOF && !first {
+			return d, nil
+		}
+		if err != nil {
+			return Document{}, err
+		}
+		data, err := io.ReadAll(part)
+		switch at := Offset(h.Get(headerSnapshotOffset)); {
+		case err != nil:
+			return Document{}, err
+		case !first:
+			d.Updates = append(d.Updates, data)
+		case at != Start:
+			d.Snapshot = &Snapshot{at, part.Header.Get(headerContentType), data, h.Get(headerSnapshotDigest)}
+		}
+	}
+}
+
+// Snapshot reads the stream's snapshot. Without one the error matches ErrNotFound, and has the code "snapshot-not-found".
+func (s *Stream) Snapshot(ctx context.Context) (snapshot Snapshot, err error) {
+	for { // the server's redirect would name its public URL, to which the token is not sent
+		info, err := s.Head(ctx)
+		if err != nil {
+			return Snapshot{}, err
+		}
+		at := Offset(info.Header.Get(headerSnapshotOffset))
+		if at == "" {
+			return Snapshot{}, &Error{Op: "snapshot", URL: s.url.Redacted(), Status: http.StatusNotFound, Title: "the stream has no snapshot", Code: "snapshot-not-found"}
+		}
+		replaced := at != snapshot.At
+		snapshot.At = at
+		err = s.part("snapshot", at).fetch(ctx, request{op: "snapshot"}, func(h http.Header, body []byte) error {
+			snapshot = Snapshot{at, h.Get(headerContentType), body, h.Get(headerSnapshotDigest)}
+			return nil
+		})
+		if !errors.Is(err, ErrNotFound) || !replaced {
+			return snapshot, err
+		}
+	}
+}
+
+// PublishSnapshot makes a snapshot the stream's, and returns its digest. If replaces is not empty, the current
+// snapshot must have that digest. A newer snapshot, or another one at the same offset, is ErrConflict.
+func (s *Stream) PublishSnapshot(ctx context.Context, snapshot Snapshot, replaces string) (digest string, err error) {
+	header := AppendOptions{ContentType: snapshot.ContentType}.header()
+	if replaces != "" {
+		header.Set("Stream-Snapshot-Match", replaces)
+	}
+	h, err := s.part("snapshot", snapshot.At).put(ctx, "publish", header, snapshot.Data)
+	return h.Get(headerSnapshotDigest), err
+}
+
+// Trim deletes the data before an offset, which must not be after the snapshot.
+func (s *Stream) Trim(ctx context.Context, before Offset) error {
+	_, err := s.part("retention", before).put(ctx, "trim", nil, nil)
+	return err
+}
+
+// Attributes returns the stream's attributes, a JSON object with an optional title and metadata.
+func (s *Stream) Attributes(ctx context.Context) (attributes json.RawMessage, err error) {
+	err = s.part("attrs", "").ask(ctx, request{op: "attributes", method: http.MethodGet}, nil, &attributes)
+	return attributes, err
+}
+
+// SetAttributes replaces the stream's attributes.
+func (s *Stream) SetAttributes(ctx context.Context, attributes json.RawMessage) error {
+	_, err := s.part("attrs", "").put(ctx, "set attributes", http.Header{headerContentType: {"application/json"}}, attributes)
+	return err
+}
+
+// OffsetAfter returns the offset after a record of a JSON stream. Records are numbered from 0.
+func (s *Stream) OffsetAfter(ctx context.Context, record uint64) (after Offset, err error) {
+	query := url.Values{"record": {strconv.FormatUint(record, 10)}, "max_records": {"1"}}
+	err = s.fetch(ctx, request{op: "read", query: query}, func(h http.Header, _ []byte) error {
+		after = next(h)
+		return nil
+	})
+	return after, err
+}
+
+// builtInRoot is the path below which the streams of the bucket BuiltIn are.
+const builtInRoot = "/v1/stream/"
+
+// part returns the client of one of the stream's extensions, at an offset unless that is empty.
+func (s *Stream) part(name string, at Offset) *Stream {
+	part, u := *s, *s.url
+	path := u.EscapedPath() + "/" + name
+	if base, stream, builtIn := strings.Cut(u.EscapedPath(), builtInRoot); builtIn {
+		path = base + builtInRoot + "__ds/" + name + "/" + stream
+		if at != "" {
+			u.RawQuery = s.queryWith(url.Values{"offset": {string(at)}}).Encode()
+		}
+	} else if at != "" {
+		path += "/" + url.PathEscape(string(at))
+	}
+	u.Path, _ = url.PathUnescape(path) // all of it is escaped
+	u.RawPath, part.url = path, &u
+	return &part
+}
+
+// fetch passes the whole response of a GET to use, and retries after temporary failures.
+func (s *Stream) fetch(ctx context.Context, r request, use func(http.Header, []byte) error) error {
+	r.method = http.MethodGet
+	return s.again(ctx, func() error {
+		resp, err := s.send(ctx, r)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		b, err := s.batch(resp)
+		if err != nil {
+			return err
+		}
+		return use(resp.Header, b.Data)
+	})
+}
+
+// put sends a PUT, and retries after temporary failures.
+func (s *Stream) put(ctx context.Context, op string, header http.Header, body []byte) (h http.Header, err error) {
+	err = s.again(ctx, func() (err error) {
+		h, _, err = s.roundTrip(ctx, request{op: op, method: http.MethodPut, header: header, body: bytes.NewReader(body)})
+		return err
+	})
+	return h, err
+}

@@ -1,0 +1,200 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// Update is a batch of one of many streams, or the end of that stream by a refusal.
+type Update struct {
+	Name        string
+	ContentType string
+	Batch
+	Refused *Error // the stream is not followed any more; nil for a batch
+}
+
+// Follow reads up to 10,000 streams in one request, each from its offset on, and then follows them. It ends when every
+// stream is closed or refused; an error is the last element. Lost connections are replaced, and each stream resumes after its
+// last batch. A loop may be left at any time.
+func (b *Bucket) Follow(ctx context.Context, from map[string]Offset) iter.Seq2[Update, error] {
+	return func(yield func(Update, error) bool) {
+		if len(from) == 0 {
+			return
+		}
+		f := &listFollower{at: maps.Clone(from), types: make(map[string]string), yield: yield}
+		if err := b.listing.events(ctx, f.request, f.take); err != nil {
+			yield(Update{}, err)
+		}
+	}
+}
+
+// listFollower is a call of Follow.
+//
+// Invariant: exactly the bytes before at have been yielded.
+type listFollower struct {
+	at    map[string]Offset // of the streams that go on
+	types map[string]string
+	yield func(Update, error) bool
+}
+
+func (f *listFollower) request() request {
+	var streams []map[string]any
+	for _, name := range slices.Sorted(maps.Keys(f.at)) {
+		streams = append(streams, map[string]any{"stream_id": name, "offset": f.at[name]})
+	}
+	body, _ := json.Marshal(map[string]any{"streams": streams}) // strings never fail
+	return request{
+		method: http.MethodPost, query: url.Values{}, header: http.Header{headerContentType: {"application/json"}}, body: bytes.NewReader(body),
+	}
+}
+
+func (f *listFollower) take(e event) error {
+	if e.name != "data" && e.name != "error" {
+		return nil
+	}
+	var got struct {
+		Name         string `json:"stream_id"`
+		Next         Offset `json:"next_offset"`
+		ContentType  string `json:"content_type"`
+		UpToDate     bool   `json:"up_to_date"`
+		Closed       bool
+		Messages     json.RawMessage
+		Text         string
+		Base64       []byte
+		Status       int
+		Code, Detail string
+	}
+	if err := json.Unmarshal(e.data, &got); err != nil || f.at[got.Name] == "" {
+		return fmt.Errorf("%w: event %.200q", ErrProtocol, e.data)
+	}
+	if got.ContentType != "" {
+		f.types[got.Name] = got.ContentType
+	}
+	u := Update{Name: got.Name, ContentType: f.types[got.Name]}
+	if e.name == "error" {
+		u.Refused = &Error{
+			Op: "follow", URL: got.Name, Status: got.Status, Title: http.StatusText(got.Status), Detail: got.Detail, Code: got.Code, Next: got.Next,
+		}
+	} else if err := forward(f.at[got.Name], got.Next); err != nil {
+		return err
+	} else {
+		u.Batch = Batch{slices.Concat(got.Messages, []byte(got.Text), got.Base64), got.Next, got.UpToDate, got.Closed}
+	}
+	if f.at[got.Name] = got.Next; u.Closed || u.Refused != nil {
+		delete(f.at, got.Name)
+	}
+	if !f.yield(u, nil) || len(f.at) == 0 {
+		return errEnd
+	}
+	return nil
+}
+
+// Change is a report about the streams with a prefix.
+type Change struct {
+	Listed  // the stream's new state; its last one if it is deleted
+	Deleted bool
+	Current bool // the Change is about no stream: all that existed when the client connected have been reported
+}
+
+// Watch reports the streams whose names begin with prefix, and then each one that is created, grows, is closed or is deleted.
+// Changes may be coalesced, but the final state is reported, also after a lost connection. An error is the last element. A loop
+// may be left at any time.
+func (b *Bucket) Watch(ctx context.Context, prefix string) iter.Seq2[Change, error] {
+	return func(yield func(Change, error) bool) {
+		w := &prefixWatcher{known: make(map[string]Listed), yield: yield}
+		ask := func() request { return request{method: http.MethodGet, query: url.Values{"prefix": {prefix}}} }
+		if err := b.listing.events(ctx, ask, w.take); err != nil {
+			yield(Change{}, err)
+		}
+	}
+}
+
+// prefixWatcher is a call of Watch. It turns repeated listings into their differences.
+type prefixWatcher struct {
+	known    map[string]Listed
+	unlisted map[string]Listed // known, and not yet in the listing in progress
+	yield    func(Change, error) bool
+}
+
+func (w *prefixWatcher) take(e event) error {
+	var changes []Change
+	switch e.name {
+	case "listing":
+		w.unlisted = maps.Clone(w.known)
+	case "listed":
+		for _, name := range slices.Sorted(maps.Keys(w.unlisted)) {
+			changes = append(changes, Change{Listed: w.known[name], Deleted: true})
+			delete(w.known, name)
+		}
+		changes, w.unlisted = append(changes, Change{Current: true}), nil
+	case "stream", "deleted":
+		var l Listed
+		if err := json.Unmarshal(e.data, &l); err != nil {
+			return fmt.Errorf("%w: event %.200q", ErrProtocol, e.data)
+		}
+		delete(w.unlisted, l.Name)
+		if old, known := w.known[l.Name]; e.name == "deleted" && known {
+			changes = append(changes, Change{Listed: old, Deleted: true})
+			delete(w.known, l.Name)
+		} else if e.name == "stream" && l != old {
+			changes, w.known[l.Name] = append(changes, Change{Listed: l}), l
+		}
+	}
+	for _, c := range changes {
+		if !w.yield(c, nil) {
+			return errEnd
+		}
+	}
+	return nil
+}
+
+// events passes the events of one connection after the other to take, until that returns errEnd or a permanent error.
+func (s *Stream) events(ctx context.Context, ask func() request, take func(event) error) error {
+	attempts := s.retries()
+	for {
+		err := s.eventsOnce(ctx, ask(), func(e event) error {
+			attempts.Reset()
+			return take(e)
+		})
+		if errors.Is(err, errEnd) {
+			return nil
+		}
+		if err != nil {
+			if err := attempts.failed(ctx, err); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (s *Stream) eventsOnce(ctx context.Context, r request, take func(event) error) error {
+	r.op = "follow"
+	r.query.Set("live", "sse")
+	resp, err := s.send(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if kind := resp.Header.Get(headerContentType); !strings.HasPrefix(kind, "text/event-stream") {
+		return fmt.Errorf("%w: SSE was answered with %q", ErrProtocol, kind)
+	}
+	events := newEventReader(resp.Body, s.maxBatch*2)
+	for some := false; ; some = true {
+		e, err := events.next()
+		if err != nil {
+			return ended(err, some)
+		}
+		if err := take(e); err != nil {
+			return err
+		}
+	}
+}
