@@ -2,7 +2,6 @@ package console
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -108,7 +107,7 @@ func (c *Console) bucketFacts(r *http.Request, name string) g.Node {
 		fact("Ever written", g.Text(size(b.Written))),
 		g.If(b.KeepDays > 0, fact("Keeps", g.Text(number(b.KeepDays)+" days"))),
 		g.If(b.KeepBytes > 0, fact("Keeps of each stream", g.Text(size(b.KeepBytes)))),
-		g.If(b.TTL > 0, fact("New streams expire", g.Text(fmt.Sprint(b.TTL, " s after the last use")))),
+		g.If(b.TTL > 0, fact("New streams expire", g.Text(duration(b.TTL)+" after the last use"))),
 		g.If(b.PublicRead, fact("Readers", g.Text("everybody"))),
 	)
 }

@@ -57,6 +57,9 @@ func New(o Options) *Console {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+Root+"{$}", c.streams)
 	mux.HandleFunc("GET "+Root+"stream", c.stream)
+	mux.HandleFunc("POST "+Root+"create", c.create)
+	mux.HandleFunc("POST "+Root+"close", c.close)
+	mux.HandleFunc("POST "+Root+"delete", c.delete)
 	mux.HandleFunc("GET "+Root+"buckets", c.buckets)
 	mux.HandleFunc("GET "+Root+"servers", c.servers)
 	mux.HandleFunc("GET "+Root+"sign-in", c.askForToken)
@@ -81,6 +84,17 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.pages.ServeHTTP(w, r)
+}
+
+// FromRoot redirects a GET of "/" to the console, and passes all other requests to rest.
+func FromRoot(rest http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
+			http.Redirect(w, r, Root, http.StatusFound)
+			return
+		}
+		rest.ServeHTTP(w, r)
+	})
 }
 
 // setPolicies tells the browser what a page may do: nothing but what our own files need.

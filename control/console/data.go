@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -60,8 +61,14 @@ type answer struct {
 
 // ask sends a request to the public protocol, with the credential of r.
 func (c *Console) ask(r *http.Request, method, path string, query url.Values) *answer {
+	return c.send(r, method, path, query, nil)
+}
+
+// send is ask with headers.
+func (c *Console) send(r *http.Request, method, path string, query url.Values, header http.Header) *answer {
 	asked, _ := http.NewRequestWithContext(r.Context(), method, path+"?"+query.Encode(), http.NoBody) // the path is encoded
 	asked.RequestURI, asked.Host, asked.RemoteAddr, asked.TLS = asked.URL.RequestURI(), r.Host, r.RemoteAddr, r.TLS
+	maps.Copy(asked.Header, header)
 	if credential := r.Header["Authorization"]; credential != nil {
 		asked.Header["Authorization"] = credential
 	}

@@ -24,7 +24,7 @@ func TestTheServersPageShowsHealth(t *testing.T) {
 		EdgeHealth: func() placement.Health { return placement.Health{Store: placement.StoreFailing} },
 	}), console.Root+"servers").Body.String()
 	for _, want := range []string{
-		"Not healthy: node 7: the object store has been failing", "&lt;b&gt;denied", "Not healthy: this edge: the object store", "1m15s", "2031-02-03",
+		"Not healthy: node 7: the object store has been failing", "&lt;b&gt;denied", "Not healthy: this edge: the object store", "1 min 15 s", "2031-02-03",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %q in\n%s", want, page)

@@ -120,6 +120,25 @@ func since(d time.Duration) string {
 	return fmt.Sprintf("%d d", d/(24*time.Hour))
 }
 
+// duration formats seconds in their two largest units, such as "7 d" or "1 h 30 min".
+func duration(seconds int64) string {
+	units := []struct {
+		seconds int64
+		name    string
+	}{{86400, "d"}, {3600, "h"}, {60, "min"}, {1, "s"}}
+	for i, unit := range units[:3] {
+		if seconds < unit.seconds {
+			continue
+		}
+		text := number(seconds/unit.seconds) + " " + unit.name
+		if rest := seconds % unit.seconds / units[i+1].seconds; rest > 0 {
+			text += fmt.Sprintf(" %d %s", rest, units[i+1].name)
+		}
+		return text
+	}
+	return fmt.Sprintf("%d s", seconds)
+}
+
 // rate formats appends a second.
 func rate(perSecond float64) string {
 	if perSecond < 10 {

@@ -92,7 +92,7 @@ func sums(s placement.Status) g.Node {
 	return h.Dl(h.Class("figures"),
 		figure("Streams", number(streams)), figure("Bytes", size(bytes)), figure("Appends in the last hour", rate(appends)),
 		figure("S3 requests", dollarsOf(dollars)),
-		g.If(checkpointed, figure("Oldest change not in the object store", lag.String())),
+		g.If(checkpointed, figure("Oldest change not in the object store", duration(int64(lag.Seconds())))),
 		g.If(certified != "", figure("First certificate expires", certificate.Expires.UTC().Format(time.DateOnly))))
 }
 

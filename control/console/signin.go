@@ -49,6 +49,9 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 
 // wanted returns the page for which a person signs in.
 func wanted(r *http.Request) string {
+	if r.URL.Path != Root+"sign-in" && r.Method == http.MethodPost { // a form's address is no page
+		return searchOf(r).link()
+	}
 	if r.URL.Path != Root+"sign-in" {
 		return r.URL.RequestURI()
 	}

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
@@ -15,6 +16,7 @@ import (
 // described is a stream as a HEAD request tells of it.
 type described struct {
 	bucket, name, path, url string
+	title                   string
 	contentType             string
 	tail                    string // offset
 	legacy                  bool   // its offsets have the position in their second half
@@ -62,10 +64,11 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request) {
 	d.legacy = c.hasLegacyOffsets(r, d)
 	d.covered = d.position(a.header.Get("Stream-Snapshot-Offset"))
 	if ttl := a.header.Get("Stream-TTL"); ttl != "" {
-		d.expires = ttl + " s after the last use"
-	} else {
-		d.expires = a.header.Get("Stream-Expires-At")
+		d.expires = duration(integer(ttl)) + " after the last use"
+	} else if at, err := time.Parse(time.RFC3339, a.header.Get("Stream-Expires-At")); err == nil {
+		d.expires = "in " + duration(max(at.Unix()-time.Now().Unix(), 0)) + ", at " + at.UTC().Format(time.DateTime) + " UTC"
 	}
+	d.title = c.title(r, s.bucket, name)
 	c.render(w, r, http.StatusOK, name, h.Div(h.Class("stream"), d.heading(), d.log(r.URL.Query().Get("from") == "start"), d.appendBox()))
 }
 
@@ -87,6 +90,7 @@ func (d *described) heading() g.Node {
 	return h.Div(h.Class("about"),
 		breadcrumb(of, search{bucket: d.bucket}.link()),
 		h.H1(g.Text(d.name)),
+		g.If(d.title != "", h.P(h.ID("title"), g.El("bdi", g.Text(d.title)))),
 		h.Dl(h.Class("facts"),
 			fact("Type", g.Text(d.contentType)),
 			g.If(d.numbered, fact("Messages", h.Span(h.ID("count"), g.Text(number(d.messages))))),
@@ -96,6 +100,7 @@ func (d *described) heading() g.Node {
 			g.If(d.expires != "", fact("Expires", g.Text(d.expires))),
 		),
 		h.Details(h.Summary(g.Text("Read it from a shell")), command("curl -N '"+d.url+"?offset=-1&live=sse'")),
+		d.actions(),
 	)
 }
 

@@ -63,6 +63,7 @@ func (c *Console) streams(w http.ResponseWriter, r *http.Request) {
 	list, status := g.Node(nil), http.StatusOK
 	switch {
 	case refused == nil:
+		c.addTitles(r, s.bucket, found.Streams)
 		list = results(s, found, time.Now(), c.URL(r))
 	case refused.status == http.StatusForbidden:
 		list, status = notice("You may not see all of these streams", h.P(g.Text("Search for the beginning of names that you may see."))), refused.status
@@ -74,6 +75,7 @@ func (c *Console) streams(w http.ResponseWriter, r *http.Request) {
 		h.Div(h.Class("heading"), bucketTitle(s.bucket), searchBox(s, "stream")),
 		c.bucketFacts(r, s.bucket),
 		h.Section(h.ID("results"), h.Aria("label", "Streams"), list),
+		createBox(s),
 	)
 }
 
@@ -113,7 +115,8 @@ func table(bucket string, streams []listed, now time.Time) g.Node {
 			h.Th(h.Scope("col"), h.Class("number"), g.Text("Size")), h.Th(h.Scope("col"), h.Class("wide number"), g.Text("Age")))),
 		h.TBody(g.Map(streams, func(s listed) g.Node {
 			return h.Tr(
-				h.Th(h.Scope("row"), h.A(h.Href(streamLink(bucket, s.Name)), g.Text(s.Name)), g.If(s.Status == "Closed", badge("closed"))),
+				h.Th(h.Scope("row"), h.A(h.Href(streamLink(bucket, s.Name)), g.Text(s.Name)), g.If(s.Status == "Closed", badge("closed")),
+					g.If(s.title != "", g.El("bdi", h.Class("muted title"), g.Text(s.title)))),
 				h.Td(h.Class("wide muted"), g.Text(s.ContentType)),
 				h.Td(h.Class("number"), g.Text(size(s.Size))),
 				h.Td(h.Class("wide number muted"), ago(s.created(), now)),
@@ -158,6 +161,7 @@ type listed struct {
 	ContentType string `json:"content_type"`
 	Size        int64  `json:"size"` // in bytes
 	CreatedMS   int64  `json:"created_at_ms"`
+	title       string
 }
 
 func (l *listed) created() time.Time { return time.UnixMilli(l.CreatedMS) }

@@ -157,6 +157,36 @@ test("what the servers do is kept up to date, and says so if it is not", async (
   await page.getByText("Healthy").waitFor();
 });
 
+test("a person creates a stream with a title, closes it and deletes it", async () => {
+  await page.goto(`${admin}/`);
+  const fill = async (name, ttl) => {
+    await page.getByText("New stream", { exact: true }).click();
+    await page.getByLabel("Name of the stream").fill(name);
+    await page.getByLabel("Title").fill("Grüße <b>");
+    await page.getByLabel("Expires").fill(ttl);
+    await page.getByRole("button", { name: "Create" }).click();
+  };
+  for (const [name, ttl, refusal] of [["made", "soon", "not a duration"], ["__ds/subscriptions/a", "", "No stream can"], ["client/news", "", "exists already"]]) {
+    await fill(name, ttl);
+    await page.getByText(refusal).waitFor();
+    await page.goto(`${admin}/`);
+  }
+  await fill("made/a #1", "36h");
+  await page.getByText("1 d 12 h after the last use").waitFor();
+  await page.getByText("Grüße <b>").waitFor();
+  await page.getByText("Close…").click();
+  await page.getByRole("button", { name: "Close the stream" }).click();
+  await page.getByText("Stateclosed").waitFor();
+  await page.goto(`${admin}/console/?prefix=made`);
+  await page.getByRole("row", { name: /Grüße <b>/ }).getByRole("link").click();
+  await page.getByText("Delete…").click();
+  await page.getByRole("button", { name: "Delete the stream" }).click();
+  await page.getByRole("heading", { name: "Streams" }).waitFor();
+  expect((await fetch(`${serverUrl}/v1/stream/made/a%20%231`, { headers })).status).toBe(404);
+  const forged = { method: "POST", headers: { ...headers, "Sec-Fetch-Site": "cross-site" }, body: new URLSearchParams({ name: "client/news" }) };
+  expect((await fetch(`${serverUrl}/console/delete`, forged)).status).toBe(403);
+});
+
 test("pages of the admin port are accessible, and fit on a telephone", async () => {
   const found = [];
   const context = await browser.newContext({ viewport: { width: 390, height: 780 }, bypassCSP: true, storageState: await page.context().storageState() });
@@ -165,6 +195,7 @@ test("pages of the admin port are accessible, and fit on a telephone", async () 
   for (const path of ["", "?prefix=none", "buckets", "?bucket=desk", "stream?name=client/chat/1", "stream?name=none", "servers", "sign-in"]) {
     await small.goto(`${admin}/console/${path}`);
     if (path.endsWith("/1")) await small.getByText("Live", { exact: true }).waitFor();
+    await small.evaluate(() => document.querySelectorAll("details").forEach((details) => (details.open = true)));
     if (await small.evaluate(() => document.documentElement.scrollWidth > window.innerWidth)) found.push(`${path} is too wide`);
     await small.evaluate(axe);
     for (const colorScheme of ["light", "dark"]) {

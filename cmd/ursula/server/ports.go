@@ -57,6 +57,9 @@ func (s *Server) openAdmin() (err error) {
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
 	h := s.state.WithProbes(admin.Guard(s.config.AdminNames(), s.access, mux))
+	if s.config.ConsoleAtAdmin() {
+		h = console.FromRoot(h)
+	}
 	if s.admin, err = s.ports().Admin(s.config.AdminListen, s.consoles.admin.Under(console.Root, h)); err != nil {
 		return err
 	}

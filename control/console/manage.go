@@ -1,0 +1,94 @@
+package console
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"ursula/core/base/quantity"
+	"ursula/core/httpapi"
+)
+
+// maxForm bounds the bytes of a form.
+const maxForm = 16 << 10
+
+// createBox is the form for a new stream.
+func createBox(s search) g.Node {
+	field := func(name, label string, more ...g.Node) g.Node {
+		return h.Div(h.Label(h.For("new-"+name), g.Text(label)), h.Input(h.ID("new-"+name), h.Name(name), h.AutoComplete("off"), g.Group(more)))
+	}
+	return h.Details(h.Class("create"), h.Summary(g.Text("New stream")),
+		h.Form(h.Method("post"), h.Action(Root+"create?"+url.Values{"bucket": {s.bucket}}.Encode()),
+			field("name", "Name of the stream", h.Required(), h.SpellCheck("false")),
+			field("type", "Content type", h.Value("application/json"), h.Required(), h.SpellCheck("false")),
+			field("title", "Title (optional)"),
+			field("ttl", "Expires when unused for (optional)", h.Placeholder("30m, 12h, 7d")),
+			h.Button(h.Class("primary"), g.Text("Create")),
+		))
+}
+
+// actions closes and deletes a stream. Each button is behind a disclosure that names the consequence.
+func (d *described) actions() g.Node {
+	action := func(verb, path, consequence string) g.Node {
+		return h.Details(h.ID(path), h.Summary(g.Text(verb+"…")),
+			h.Form(h.Class("bar"), h.Method("post"), h.Action(Root+path+"?"+url.Values{"bucket": {d.bucket}}.Encode()),
+				h.Input(h.Type("hidden"), h.Name("name"), h.Value(d.name)),
+				h.Span(g.Text(consequence)), h.Button(h.Class("danger"), g.Text(verb+" the stream"))))
+	}
+	return h.Div(h.Class("actions"),
+		g.If(!d.closed, action("Close", "close", "Nothing can be appended afterwards. This cannot be undone.")),
+		action("Delete", "delete", "All its messages are deleted. This cannot be undone."))
+}
+
+func (c *Console) create(w http.ResponseWriter, r *http.Request) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+	header := http.Header{"Content-Type": {r.PostFormValue("type")}, "If-None-Match": {"*"}}
+	if title := r.PostFormValue("title"); title != "" {
+		header.Set("Stream-Attrs", titleAttributes(title))
+	}
+	if text := strings.TrimSpace(r.PostFormValue("ttl")); text != "" {
+		ttl, err := quantity.ParseDuration(text)
+		if err != nil || ttl < time.Second || ttl%time.Second != 0 {
+			c.say(w, r, http.StatusBadRequest, "No stream was created", h.P(g.Text(fmt.Sprintf("“%s” is not a duration of whole seconds, such as 30m or 7d.", text))))
+			return
+		}
+		header.Set("Stream-Ttl", strconv.FormatInt(int64(ttl/time.Second), 10))
+	}
+	c.change(w, r, http.MethodPut, header)
+}
+
+func (c *Console) close(w http.ResponseWriter, r *http.Request) {
+	c.change(w, r, http.MethodPost, http.Header{"Stream-Closed": {"true"}})
+}
+
+func (c *Console) delete(w http.ResponseWriter, r *http.Request) {
+	c.change(w, r, http.MethodDelete, nil)
+}
+
+// change sends a request for the stream that a form names, and leads to the stream or, after its deletion, to the list.
+func (c *Console) change(w http.ResponseWriter, r *http.Request, method string, header http.Header) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+	bucket, name := searchOf(r).bucket, r.PostFormValue("name")
+	path, next := streamPath(bucket, name), streamLink(bucket, name)
+	if u, err := url.Parse(path); err != nil || !httpapi.IsStream(u) {
+		c.say(w, r, http.StatusBadRequest, "No stream can have this name", h.P(g.Text(
+			"A name has no empty segment, and is not that of an extension. In a bucket it has one segment or two, and at most 122 bytes with the bucket's name.")))
+		return
+	}
+	switch a := c.send(r, method, path, nil, header); {
+	case a.status == http.StatusPreconditionFailed:
+		c.say(w, r, http.StatusConflict, "“"+name+"” exists already", h.P(h.A(h.Href(next), g.Text("Open it"))))
+	case a.status >= http.StatusMultipleChoices:
+		c.explain(w, r, a)
+	case method == http.MethodDelete:
+		http.Redirect(w, r, search{bucket: bucket}.link(), http.StatusSeeOther)
+	default:
+		http.Redirect(w, r, next, http.StatusSeeOther)
+	}
+}
