@@ -14,6 +14,7 @@ import (
 	"ursula/cmd/ursula/agentcmd"
 	"ursula/cmd/ursula/benchcmd"
 	"ursula/cmd/ursula/config"
+	"ursula/cmd/ursula/contexts"
 	"ursula/cmd/ursula/ctlcmd"
 	"ursula/cmd/ursula/release"
 	"ursula/cmd/ursula/streamcmd"
@@ -63,6 +64,7 @@ func newRoot() *cobra.Command {
 	root := usage.Group(&cobra.Command{
 		Use:           "ursula",
 		Short:         "Durable streams over plain HTTP",
+		Version:       release.Version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	},
@@ -72,10 +74,12 @@ func newRoot() *cobra.Command {
 		streamcmd.New(),
 		tokencmd.New(),
 		ctlcmd.New(),
+		contexts.New(),
 		agentcmd.New(),
 		benchcmd.New(),
 		newVersionCommand(),
 	)
+	root.SetVersionTemplate(versionLine())
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usage.Wrap(err) })
 	return root
 }
@@ -86,9 +90,13 @@ func newVersionCommand() *cobra.Command {
 		Short: "Print the version of this program",
 		Args:  usage.Args(cobra.NoArgs),
 		Run: func(cmd *cobra.Command, _ []string) {
-			fmt.Fprintf(cmd.OutOrStdout(), "ursula %s (%s, %s/%s)\n", release.Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			fmt.Fprint(cmd.OutOrStdout(), versionLine())
 		},
 	}
+}
+
+func versionLine() string {
+	return fmt.Sprintf("ursula %s (%s, %s/%s)\n", release.Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 // advice tells the user what to do about a refusal by a server, or returns "".

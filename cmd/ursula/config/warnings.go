@@ -109,7 +109,7 @@ func (c Config) hasRemoteFiles() (found bool) {
 
 // variableNames lists the environment variables that any command reads.
 func variableNames() []string {
-	names := []string{"URSULA_CONFIG", "URSULA_TOKEN", "URSULA_ADMIN_SECRET"}
+	names := []string{"URSULA_CONFIG", "URSULA_TOKEN", "URSULA_SOURCE_TOKEN", "URSULA_CONTEXT", "URSULA_ADMIN_SECRET"}
 	for _, k := range keys() {
 		names = append(names, k.env(), k.former().env())
 	}

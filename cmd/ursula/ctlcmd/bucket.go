@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,16 +15,20 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/confirm"
+	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
 	"ursula/core/client"
 )
 
 // buckets reach the public port of a server: buckets are a matter of the access policy, not of the admin secret.
-type buckets struct{ server string }
+type buckets struct {
+	server string
+	ctl    *connection
+}
 
-func newBucket() *cobra.Command {
-	b := &buckets{}
+func newBucket(c *connection) *cobra.Command {
+	b := &buckets{ctl: c}
 	group := usage.Group(&cobra.Command{
 		Use:   "bucket",
 		Short: "Manage buckets",
@@ -42,7 +45,7 @@ func newBucket() *cobra.Command {
 
 // open returns the client. A request is repeated for some attempts.
 func (b *buckets) open(attempts int) (*client.Buckets, error) {
-	c, err := client.OpenBuckets(b.server, client.Options{Retry: client.Retry{Attempts: attempts}, Token: os.Getenv("URSULA_TOKEN")})
+	c, err := client.OpenBuckets(b.server, client.Options{Retry: client.Retry{Attempts: attempts}, Token: b.ctl.context.TokenFor(b.server)})
 	return c, usage.Wrap(err)
 }
 
@@ -78,8 +81,12 @@ func (b *buckets) list() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if listing.WantsJSON(cmd) {
+			return listing.JSON(cmd, all...)
+		}
 		return printBuckets(cmd.OutOrStdout(), all)
 	}
+	listing.AddFlag(cmd)
 	return cmd
 }
 
@@ -142,9 +149,13 @@ func (b *buckets) usage() *cobra.Command {
 			return err
 		}
 		p, err := c.Describe(cmd.Context(), args[0])
+		if err == nil && listing.WantsJSON(cmd) {
+			return listing.JSON(cmd, p)
+		}
 		printProperties(cmd.OutOrStdout(), p)
 		return err
 	}
+	listing.AddFlag(cmd)
 	return cmd
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/confirm"
+	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
 	"ursula/control/membership"
@@ -173,8 +174,12 @@ joined or left, and each node's resulting load.`,
 		if err := suppose(&view, add, remove); err != nil {
 			return err
 		}
+		if listing.WantsJSON(cmd) {
+			return listing.JSON(cmd, forecastOf(view, now))
+		}
 		return printForecast(cmd.OutOrStdout(), view, now, every)
 	}
+	listing.AddFlag(cmd)
 	cmd.Flags().StringArrayVar(&add, "add", nil, "simulate adding node `ID`, or ID=ZONE; repeatable")
 	cmd.Flags().StringArrayVar(&remove, "remove", nil, "simulate removing node `ID`; repeatable")
 	cmd.Flags().BoolVar(&every, "groups", false, "list all changes, not only the first ones")
@@ -224,6 +229,23 @@ func printForecast(w io.Writer, v placement.Input, now placement.Placement, ever
 		fmt.Fprintln(w, c)
 	}
 	return nil
+}
+
+// forecastOf is printForecast as a JSON document.
+func forecastOf(v placement.Input, now placement.Placement) map[string]any {
+	later, end, changes := placement.Forecast(v, now)
+	before, after := loads(v, now), loads(later, end)
+	fields := func(l load) map[string]float64 {
+		return map[string]float64{"groups": l.groups, "bytes": l.bytes, "streams": l.streams, "appends_per_second": l.appends}
+	}
+	nodes, texts := []any{}, []string{}
+	for _, n := range v.Nodes {
+		nodes = append(nodes, map[string]any{"id": n.ID, "zone": n.Zone, "now": fields(before[n.ID]), "then": fields(after[n.ID])})
+	}
+	for _, c := range changes {
+		texts = append(texts, c.String())
+	}
+	return map[string]any{"nodes": nodes, "changes": texts}
 }
 
 // printLoads writes a row for each node, with what it has and would have.

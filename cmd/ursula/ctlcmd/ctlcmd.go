@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ursula/cmd/ursula/config"
+	"ursula/cmd/ursula/contexts"
 	"ursula/cmd/ursula/storecmd"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
@@ -39,8 +40,9 @@ func newCommand(c *connection) *cobra.Command {
   ursula ctl rollout run
   ursula ctl bucket set docs max_bytes=1000000000
   ursula ctl restore --from s3://my-bucket/ursula --data /var/lib/ursula   # after the loss of every node`,
-	}, newCluster(c), newRollout(c), newBackup(c), newScrub(c), newBucket(), storecmd.NewRestore(), storecmd.NewRecover(), newCold(c))
+	}, newCluster(c), newRollout(c), newBackup(c), newScrub(c), newBucket(c), storecmd.NewRestore(), storecmd.NewRecover(), newCold(c))
 	group.PersistentPreRunE = c.checkFlags
+	contexts.AddFlag(group)
 	group.PersistentFlags().StringSliceVar(&c.admin, "admin", []string{"http://" + config.Default().AdminListen},
 		"admin `URLs` of nodes; the first one that answers is used")
 	group.PersistentFlags().StringVar(&c.secretFile, "secret-file", "data/admin-secret",
@@ -55,6 +57,8 @@ const secretVar = "URSULA_ADMIN_SECRET"
 type connection struct {
 	admin      []string
 	secretFile string
+	context    contexts.Context
+	noAdmin    bool          // neither the context nor a flag names an admin address
 	pause      time.Duration // between two looks at what is awaited
 }
 
@@ -70,6 +74,9 @@ func (c *connection) status(ctx context.Context) (admin.Status, error) {
 }
 
 func (c *connection) to(addresses ...string) (*admin.Client, error) {
+	if c.noAdmin { // the default would be another deployment than the context's
+		return nil, usage.Errorf("context %q has no admin address: pass --admin, or save one with 'ursula context set'", c.context.Name)
+	}
 	client, err := admin.NewClient(c.secret(), addresses...)
 	if err != nil {
 		return nil, usage.Wrap(err)
@@ -157,7 +164,11 @@ func checkAdminFlag(cmd *cobra.Command, _ []string) error {
 
 // checkFlags runs before every command. It refuses flags that would make the command act on the
 // wrong target, and warns about those that it does not use.
-func (c *connection) checkFlags(cmd *cobra.Command, args []string) error {
+func (c *connection) checkFlags(cmd *cobra.Command, args []string) (err error) {
+	if c.context, err = contexts.Apply(cmd); err != nil {
+		return err
+	}
+	c.noAdmin = c.context.Name != "" && len(c.context.Admin) == 0 && !cmd.Flags().Changed("admin")
 	if err := checkAdminFlag(cmd, args); err != nil {
 		return err
 	}

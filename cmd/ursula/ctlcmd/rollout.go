@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/confirm"
+	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/rollout"
 	"ursula/core/base/quantity"
@@ -117,8 +118,12 @@ func (r *rolloutFlags) status() *cobra.Command {
 		if next := plan.Next(); next >= 0 {
 			now = executor.Look(cmd.Context(), plan, next).Why
 		}
+		if listing.WantsJSON(cmd) {
+			return listing.JSON(cmd, map[string]any{"plan": plan, "waits_for": now})
+		}
 		return printPlan(cmd.OutOrStdout(), plan, now)
 	}
+	listing.AddFlag(cmd)
 	return cmd
 }
 

@@ -4,16 +4,15 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/confirm"
+	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/storecmd"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/admin"
@@ -165,18 +164,14 @@ object that a backup needs is still there.`,
 		if err != nil {
 			return err
 		}
-		return printBackups(cmd.OutOrStdout(), all)
+		var rows []storecmd.ListedBackup
+		for _, b := range all {
+			rows = append(rows, storecmd.ListedBackup{Name: b.Name, Request: b.Request, Complete: b.Complete(), State: describe(b)})
+		}
+		return storecmd.PrintBackups(cmd, rows)
 	}
+	listing.AddFlag(cmd)
 	return cmd
-}
-
-func printBackups(w io.Writer, all []admin.Backup) error {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NAME\tASKED FOR\tSTATE")
-	for _, b := range all {
-		fmt.Fprintf(table, "%s\t%.16s\t%s\n", b.Name, b.Request, describe(b))
-	}
-	return table.Flush()
 }
 
 // newCold adds the commands that need a node to those that read a store directly.
@@ -189,8 +184,8 @@ func newCold(c *connection) *cobra.Command {
 // formerStore is a former store of the node at an admin address.
 type formerStore struct {
 	admin.FormerStore
-	address string
-	client  *admin.Client
+	Node   string `json:"node"`
+	client *admin.Client
 }
 
 // formerStores asks every node of --admin, because each has its own list.
@@ -225,17 +220,14 @@ func newListFormer(c *connection) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		table := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-		fmt.Fprintln(table, "NODE\tSTORE\tSTATE")
-		for _, s := range all {
-			state := "being copied"
+		return listing.Print(cmd, all, "NODE\tSTORE\tSTATE", func(s formerStore) []string {
 			if s.Copied {
-				state = "copied"
+				return []string{s.Node, s.String(), "copied"}
 			}
-			fmt.Fprintf(table, "%s\t%s\t%s\n", s.address, s, state)
-		}
-		return table.Flush()
+			return []string{s.Node, s.String(), "being copied"}
+		})
 	}
+	listing.AddFlag(cmd)
 	return cmd
 }
 
@@ -261,14 +253,14 @@ while the store may still be needed. Files and objects that Ursula did not write
 		}
 		var lines []string
 		for _, s := range targets {
-			lines = append(lines, fmt.Sprintf("Deleting all data in %s, a former store of the node at %s", s, s.address))
+			lines = append(lines, fmt.Sprintf("Deleting all data in %s, a former store of the node at %s", s, s.Node))
 		}
 		if err := confirm.Ask(cmd, "%s", strings.Join(lines, "\n")); err != nil {
 			return err
 		}
 		for _, s := range targets {
 			if err := s.purge(cmd, request); err != nil {
-				return fmt.Errorf("purge %s at %s: %w", s, s.address, err)
+				return fmt.Errorf("purge %s at %s: %w", s, s.Node, err)
 			}
 		}
 		return nil
@@ -285,7 +277,7 @@ func (s formerStore) purge(cmd *cobra.Command, request admin.PurgeRequest) error
 			return err
 		}
 		deleted += done.Deleted
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s: deleted %d objects, %d left\n", s.address, deleted, done.Left)
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s: deleted %d objects, %d left\n", s.Node, deleted, done.Left)
 		if done.Left == 0 {
 			return nil
 		}

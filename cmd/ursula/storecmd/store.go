@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
+	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/node/restore"
 )
@@ -141,12 +141,24 @@ func ListBackups(cmd *cobra.Command, from string) error {
 	if err != nil {
 		return fmt.Errorf("list the backups in %s: %w", source, err)
 	}
-	table := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NAME\tASKED FOR\tSTATE")
+	var rows []ListedBackup
 	for _, b := range all {
-		fmt.Fprintf(table, "%s\t%.16s\t%s\n", printableKey(b.Name), printableKey(b.Request), backupState(b))
+		rows = append(rows, ListedBackup{printableKey(b.Name), printableKey(b.Request), backupState(b) == "complete", backupState(b)})
 	}
-	return table.Flush()
+	return PrintBackups(cmd, rows)
+}
+
+// ListedBackup is a row of `ursula ctl backup list`.
+type ListedBackup struct {
+	Name     string `json:"name"`
+	Request  string `json:"request"` // begins with its time
+	Complete bool   `json:"complete"`
+	State    string `json:"state"`
+}
+
+// PrintBackups prints the list of backups.
+func PrintBackups(cmd *cobra.Command, all []ListedBackup) error {
+	return listing.Print(cmd, all, "NAME\tASKED FOR\tSTATE", func(b ListedBackup) []string { return []string{b.Name, fmt.Sprintf("%.16s", b.Request), b.State} })
 }
 
 func backupState(b restore.StoredBackup) string {

@@ -7,11 +7,13 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/confirm"
+	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
 	"ursula/core/base/textfile"
@@ -44,6 +46,10 @@ func (f *createFlags) run(cmd *cobra.Command, s *client.Stream) error {
 	if err := f.complete(cmd); err != nil {
 		return err
 	}
+	return f.create(cmd, s)
+}
+
+func (f *createFlags) create(cmd *cobra.Command, s *client.Stream) error {
 	info, created, err := s.Create(cmd.Context(), f.options)
 	if err != nil {
 		return err
@@ -56,8 +62,7 @@ func (f *createFlags) run(cmd *cobra.Command, s *client.Stream) error {
 	return printOffset(cmd, info.Next)
 }
 
-// complete fills in what is not a plain flag.
-func (f *createFlags) complete(cmd *cobra.Command) (err error) {
+func (f *createFlags) parseExpiry(cmd *cobra.Command) (err error) {
 	if f.options.TTL%time.Second != 0 || f.options.TTL < 0 {
 		return usage.Errorf("--ttl is a number of whole seconds, not %v", f.options.TTL)
 	}
@@ -71,6 +76,14 @@ func (f *createFlags) complete(cmd *cobra.Command) (err error) {
 		if f.options.ExpiresAt, err = time.Parse(time.RFC3339, f.expiresAt); err != nil {
 			return usage.Errorf("--expires-at is a time such as 2030-01-31T12:00:00Z, not %q", f.expiresAt)
 		}
+	}
+	return nil
+}
+
+// complete fills in what is not a plain flag.
+func (f *createFlags) complete(cmd *cobra.Command) (err error) {
+	if err := f.parseExpiry(cmd); err != nil {
+		return err
 	}
 	if f.options.Body, err = f.body(cmd); err != nil || !client.IsJSON(f.options.ContentType) {
 		return err
@@ -108,10 +121,17 @@ func printOffset(cmd *cobra.Command, at client.Offset) error {
 }
 
 func newHead(c *connection) *cobra.Command {
-	return c.command("head", "Print a stream's tail offset and settings", func(cmd *cobra.Command, s *client.Stream) error {
+	cmd := c.command("head", "Print a stream's tail offset and settings", func(cmd *cobra.Command, s *client.Stream) error {
 		info, err := s.Head(cmd.Context())
 		if err != nil {
 			return err
+		}
+		if listing.WantsJSON(cmd) {
+			headers := make(map[string]string)
+			for name, values := range info.Header {
+				headers[strings.ToLower(name)] = strings.Join(values, ", ")
+			}
+			return listing.JSON(cmd, headers)
 		}
 		for _, name := range slices.Sorted(maps.Keys(info.Header)) {
 			for _, value := range info.Header[name] {
@@ -120,6 +140,8 @@ func newHead(c *connection) *cobra.Command {
 		}
 		return nil
 	})
+	listing.AddFlag(cmd)
+	return cmd
 }
 
 func newClose(c *connection) *cobra.Command {
@@ -141,16 +163,18 @@ func newDelete(c *connection) *cobra.Command {
 // irreversible builds a subcommand that names its stream, and asks on a terminal, before it runs.
 func (c *connection) irreversible(name, short, action string, run func(*cobra.Command, *client.Stream) error) *cobra.Command {
 	cmd := c.command(name, short, func(cmd *cobra.Command, s *client.Stream) error {
-		u, err := url.Parse(cmd.Flags().Arg(0))
-		if err != nil {
-			return err
-		}
-		u.User, u.RawQuery = nil, "" // a signed URL is a credential
-		if err := confirm.Ask(cmd, "%s stream %s", action, u); err != nil {
+		if err := confirm.Ask(cmd, "%s stream %s", action, shown(s)); err != nil {
 			return err
 		}
 		return run(cmd, s)
 	})
 	confirm.AddFlag(cmd)
 	return cmd
+}
+
+// shown returns a stream's URL without anything that may be a credential.
+func shown(s *client.Stream) string {
+	u, _ := url.Parse(s.URL()) // Open has parsed it
+	u.User, u.RawQuery = nil, ""
+	return u.String()
 }

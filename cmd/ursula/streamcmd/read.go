@@ -21,6 +21,7 @@ type readFlags struct {
 	from string
 	raw  bool
 	mode string
+	last int
 }
 
 func (f *readFlags) add(cmd *cobra.Command) {
@@ -64,6 +65,7 @@ func newTail(c *connection) *cobra.Command {
 		func(cmd *cobra.Command, s *client.Stream) error { return f.tail(cmd, s) })
 	f.add(cmd)
 	cmd.Flags().StringVar(&f.mode, "mode", "auto", "how to wait: sse, long-poll or auto")
+	cmd.Flags().IntVarP(&f.last, "lines", "n", 0, "start with the last `N` lines or JSON messages, instead of the whole stream")
 	return cmd
 }
 
@@ -74,6 +76,11 @@ func (f *readFlags) tail(cmd *cobra.Command, s *client.Stream) error {
 	if !known {
 		return usage.Errorf("--mode is sse, long-poll or auto, not %q", f.mode)
 	}
+	if cmd.Flags().Changed("lines") {
+		if err := f.printLast(cmd, s); err != nil {
+			return err
+		}
+	}
 	at, err := f.print(cmd, s, s.Tail(cmd.Context(), client.Offset(f.from), mode))
 	if !errors.Is(err, context.Canceled) {
 		return err
@@ -82,6 +89,19 @@ func (f *readFlags) tail(cmd *cobra.Command, s *client.Stream) error {
 		fmt.Fprintf(cmd.ErrOrStderr(), "resume with --from %s\n", at)
 	}
 	return nil
+}
+
+// printLast prints the last lines, and moves the start of the read behind them.
+func (f *readFlags) printLast(cmd *cobra.Command, s *client.Stream) error {
+	if f.last < 0 || f.raw || cmd.Flags().Changed("from") {
+		return usage.Errorf("-n takes a number from 0 on, and excludes --from and --raw")
+	}
+	lines, next, err := lastLines(cmd.Context(), s, f.last)
+	if err != nil {
+		return err
+	}
+	f.from = string(next)
+	return writeRaw(cmd.OutOrStdout(), lines)
 }
 
 // print writes batches to standard output, and returns the offset after the last one.
@@ -109,13 +129,14 @@ func (f *readFlags) writer(ctx context.Context, s *client.Stream) (func(io.Write
 		return writeRaw, nil
 	}
 	info, err := s.Head(ctx)
-	if err != nil {
-		return nil, err
-	}
+	return writerFor(info), err
+}
+
+func writerFor(info client.Info) func(io.Writer, []byte) error {
 	if client.IsJSON(info.ContentType) {
-		return writeMessages, nil
+		return writeMessages
 	}
-	return writeRaw, nil
+	return writeRaw
 }
 
 func writeRaw(w io.Writer, data []byte) error {

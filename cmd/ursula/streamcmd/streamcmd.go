@@ -12,7 +12,6 @@ import (
 	"io"
 	"maps"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ursula/cmd/ursula/contexts"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/client"
 )
@@ -33,6 +33,8 @@ func New() *cobra.Command {
 		Long: `Create, write and read streams on any Durable Streams server. If it requires authentication, set URSULA_TOKEN or use a
 signed URL, whose token takes precedence.
 
+A STREAM is a URL, or a name as ls prints it. A name is looked up in --bucket on --server, or in the current context.
+
 In the URL of read and tail, offset, live and max_bytes act like --from, --mode and --page-bytes. Other read parameters are
 refused. Parameters that Ursula does not know are sent with every request.
 
@@ -44,15 +46,20 @@ On a terminal, control characters in the output are escaped. Pipes and files get
   ursula stream watch 'chat/*'`,
 	},
 		newCreate(c), newAppend(c), newRead(c), newTail(c), newHead(c), newClose(c), newDelete(c), newList(c), newWatch(c),
+		newFork(c), newSnapshot(c), newCopy(c),
 	)
 	c.messages = group.ErrOrStderr
-	group.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
-		usage.WarnEmpty(cmd, "producer", "seq", "expires-at", "content-type")
+	group.PersistentPreRunE = func(cmd *cobra.Command, args []string) (err error) {
+		if c.context, err = contexts.Apply(cmd); err != nil {
+			return err
+		}
+		usage.WarnEmpty(cmd, "producer", "seq", "expires-at", "content-type", "at", "replaces")
 		if c.attempts == 0 {
 			usage.Warn(cmd, "--attempts 0 means the default: use 1 for no retries, or -1 for no limit")
 		}
-		return nil
+		return checkNameFlags(cmd, args)
 	}
+	contexts.AddFlag(group)
 	group.PersistentFlags().IntVar(&c.attempts, "attempts", 8, "consecutive failures before giving up; -1: never give up. Deletes and single appends are not retried")
 	return group
 }
@@ -61,6 +68,8 @@ On a terminal, control characters in the output are escaped. Pipes and files get
 type connection struct {
 	attempts int
 	messages func() io.Writer
+	names    bucketFlags // where names are looked up
+	context  contexts.Context
 }
 
 func open(u *url.URL, o client.Options) (*client.Stream, error) {
@@ -68,8 +77,9 @@ func open(u *url.URL, o client.Options) (*client.Stream, error) {
 	return s, usage.Wrap(err)
 }
 
-func (c *connection) options() client.Options {
-	return client.Options{Retry: client.Retry{Attempts: c.attempts, OnFailure: c.tryAgain}, Token: os.Getenv("URSULA_TOKEN")}
+// options returns those for requests to a URL.
+func (c *connection) options(rawURL string) client.Options {
+	return client.Options{Retry: client.Retry{Attempts: c.attempts, OnFailure: c.tryAgain}, Token: c.context.TokenFor(rawURL)}
 }
 
 // tryAgain says why nothing happens yet.
@@ -79,16 +89,16 @@ func (c *connection) tryAgain(err error) {
 
 // command builds a subcommand that works on one stream.
 func (c *connection) command(name, short string, run func(cmd *cobra.Command, s *client.Stream) error) *cobra.Command {
-	return &cobra.Command{
-		Use:   name + " URL",
+	cmd := &cobra.Command{
+		Use:   name + " STREAM",
 		Short: short,
 		Args:  usage.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			u, err := applyQuery(cmd, args[0])
+			u, err := c.resolve(cmd, args[0])
 			if err != nil {
 				return err
 			}
-			options := c.options()
+			options := c.options(u.String())
 			options.PageBytes = pageBytes(cmd)
 			if u.User != nil && (options.Token != "" || u.Query().Has("token")) {
 				usage.Warn(cmd, "the user name in the URL has no effect, because a token is sent instead")
@@ -102,6 +112,8 @@ func (c *connection) command(name, short string, run func(cmd *cobra.Command, s 
 			return err
 		},
 	}
+	c.names.add(cmd)
+	return cmd
 }
 
 // addReason completes the refusal of a HEAD request, which has no body, with the reason that the
@@ -113,7 +125,7 @@ func (c *connection) addReason(ctx context.Context, u *url.URL, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reasonTimeout)
 	defer cancel()
-	s, err := open(u, client.Options{Retry: client.Retry{Attempts: 1}, Token: c.options().Token})
+	s, err := open(u, client.Options{Retry: client.Retry{Attempts: 1}, Token: c.options(u.String()).Token})
 	if err != nil {
 		return
 	}

@@ -101,7 +101,7 @@ func TestMistakesAreToldFromFailures(t *testing.T) {
 		mistake bool
 	}{
 		"no URL":                   {[]string{"head"}, true},
-		"not a URL":                {[]string{"head", "localhost"}, true},
+		"not a URL":                {[]string{"head", "localhost:4437/docs/a"}, true},
 		"no such command":          {[]string{"hed", url}, true},
 		"no command":               {nil, true},
 		"half seconds":             {[]string{"create", url, "--ttl", "1500ms"}, true},

@@ -37,7 +37,7 @@ func (c *connection) openBucket(f bucketFlags) (*client.Bucket, error) {
 	if err := usage.BaseURL("server", f.server); err != nil {
 		return nil, err
 	}
-	b, err := client.OpenBucket(f.server, f.bucket, c.options())
+	b, err := client.OpenBucket(f.server, f.bucket, c.options(f.server))
 	return b, usage.Wrap(err)
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,11 +26,11 @@ import (
 func New() *cobra.Command {
 	return usage.Group(&cobra.Command{
 		Use:   "token",
-		Short: "Create tokens and signed URLs for clients",
+		Short: "Create and revoke tokens, and sign URLs for clients",
 		Example: `  ursula token new --file tokens.toml --subject backend
   ursula token mint --url-key url.key --may read --for 10m http://127.0.0.1:4437/v1/stream/chat/42
   ursula token mint --url-key url.key --may read,append http://127.0.0.1:4437/docs/a`,
-	}, newNew(), newMint())
+	}, newNew(), newList(), newRevoke(), newMint())
 }
 
 // newFlags describe a new token.
@@ -45,7 +46,7 @@ func newNew() *cobra.Command {
 		Use:   "new",
 		Short: "Print a new token, and add its hash to the file of --auth-tokens",
 		Long: `Print a new random token, and add an entry with its hash to the file of --auth-tokens. Servers reload the
-file when it changes. The token itself is not stored. To revoke it, delete its entry.`,
+file when it changes. The token itself is not stored. 'ursula token revoke' deletes its entry.`,
 		Args: usage.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
@@ -104,6 +105,7 @@ type mintFlags struct {
 	key, subject string
 	may          []string
 	lifetime     time.Duration
+	prefix       bool
 }
 
 func newMint() *cobra.Command {
@@ -122,11 +124,16 @@ bootstrap, and URL may name one of them. A backend can sign such URLs with any J
 	flags.StringSliceVar(&f.may, "may", []string{"read"}, "permissions to grant: read, append, create, delete")
 	flags.Var(quantity.DurationFlag(&f.lifetime, 10*time.Minute), "for", "how long the URL is valid")
 	flags.StringVar(&f.subject, "subject", "", "name of the holder, for the log and for limits")
+	flags.BoolVar(&f.prefix, "prefix", false, "grant all streams whose URLs begin with URL, and print one that follows them with SSE")
 	return cmd
 }
 
 func (f *mintFlags) run(cmd *cobra.Command, rawURL string) error {
-	u, name, err := parseURL(rawURL)
+	parse := parseURL
+	if f.prefix {
+		parse = parsePrefix
+	}
+	u, name, err := parse(rawURL)
 	if err != nil {
 		return err
 	}
@@ -146,6 +153,9 @@ func (f *mintFlags) run(cmd *cobra.Command, rawURL string) error {
 		permission.Stream = name.Path()
 	} else {
 		permission.Bucket, permission.Path = name.Bucket(), name.Path()
+	}
+	if f.prefix {
+		permission.Prefix, permission.Stream, permission.Path = name.Path(), "", ""
 	}
 	token, err := keys.Sign(permission, time.Now().Add(f.lifetime))
 	if err != nil {
@@ -174,6 +184,21 @@ func parseURL(rawURL string) (*url.URL, stream.Name, error) {
 	name, err := httpapi.StreamOf(u)
 	if err != nil {
 		return nil, "", usage.Errorf("%v: give the URL of a stream, %s", err, examples)
+	}
+	return u, name, nil
+}
+
+// parsePrefix returns the URL that follows all streams whose URLs begin with rawURL, and the beginning of their names.
+func parsePrefix(rawURL string) (*url.URL, stream.Name, error) {
+	const end = "z" // makes a stream's URL of any prefix, and completes no percent escape
+	u, name, err := parseURL(rawURL + end)
+	if err != nil || strings.ContainsAny(rawURL, "?#") || name.Path() == end || !strings.HasSuffix(u.Path, name.Path()) {
+		return nil, "", usage.Errorf("with --prefix, URL is the beginning of streams' URLs, without a query, such as https://streams.example.com/v1/stream/inbox/ann/")
+	}
+	name = name[:len(name)-len(end)]
+	u.Path, u.RawPath, u.RawQuery = "/"+name.Bucket()+"/streams", "", url.Values{"live": {"sse"}, "prefix": {name.Path()}}.Encode()
+	if name.Bucket() == stream.DefaultBucket {
+		u.Path = httpapi.Root + "__ds/streams"
 	}
 	return u, name, nil
 }

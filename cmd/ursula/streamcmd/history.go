@@ -1,0 +1,116 @@
+package streamcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"ursula/cmd/ursula/confirm"
+	"ursula/cmd/ursula/contexts"
+	"ursula/cmd/ursula/usage"
+	"ursula/core/base/quantity"
+	"ursula/core/client"
+	"ursula/core/stream"
+)
+
+func newFork(c *connection) *cobra.Command {
+	var f createFlags
+	cmd := &cobra.Command{
+		Use:   "fork SRC DST",
+		Short: "Create a stream that begins with the data of another one on the same server",
+		Long:  "Create a stream that begins with the data of another one on the same server, and print its tail offset.",
+		Args:  usage.Args(cobra.ExactArgs(2)),
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		from, to, err := c.resolveTwo(cmd, args)
+		if err != nil {
+			return err
+		}
+		if !contexts.SameOrigin(from.String(), to.String()) {
+			return usage.Errorf("a fork is on the server of its source: use 'ursula stream copy'")
+		}
+		if from.RawQuery != "" {
+			usage.Warn(cmd, "the query of SRC has no effect: the token of DST must also permit reading SRC")
+		}
+		if err := f.parseExpiry(cmd); err != nil {
+			return err
+		}
+		s, err := open(to, c.options(to.String()))
+		if err != nil {
+			return err
+		}
+		f.options.ForkOf = from.EscapedPath()
+		return f.create(cmd, s)
+	}
+	c.names.add(cmd)
+	flags := cmd.Flags()
+	flags.StringVar((*string)(&f.options.ForkAt), "at", "", "`offset` of SRC at which the fork diverges; empty: its tail")
+	flags.Var(quantity.DurationFlag(&f.options.TTL, 0), "ttl", "expire after this long without a read or write; default: as SRC")
+	flags.StringVar(&f.expiresAt, "expires-at", "", "expire at this `time`, such as 2030-01-31T12:00:00Z")
+	return cmd
+}
+
+func newSnapshot(c *connection) *cobra.Command {
+	return usage.Group(&cobra.Command{
+		Use:   "snapshot",
+		Short: "Publish and read the snapshot of a stream on an Ursula server",
+		Example: `  ursula stream snapshot put doc --at OFFSET --content-type application/json < state.json
+  ursula stream snapshot get doc > state.json
+  ursula stream snapshot trim doc`,
+	}, newPutSnapshot(c), newGetSnapshot(c), newTrim(c))
+}
+
+func newPutSnapshot(c *connection) *cobra.Command {
+	var snapshot client.Snapshot
+	var replaces string
+	cmd := c.command("put", "Publish standard input as the snapshot at an offset, and print its digest", func(cmd *cobra.Command, s *client.Stream) (err error) {
+		if snapshot.At == "" {
+			return usage.Errorf("--at is needed: the offset after the last message that the snapshot contains")
+		}
+		if snapshot.Data, err = readAll(cmd.Context(), cmd.InOrStdin()); err != nil {
+			return err
+		}
+		digest, err := s.PublishSnapshot(cmd.Context(), snapshot, replaces)
+		if err == nil {
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), digest)
+		}
+		return err
+	})
+	flags := cmd.Flags()
+	flags.StringVar((*string)(&snapshot.At), "at", "", "`offset` after the last message that the snapshot contains")
+	flags.StringVar(&snapshot.ContentType, "content-type", stream.DefaultContentType, "media type of the snapshot")
+	flags.StringVar(&replaces, "replaces", "", "publish only if the current snapshot has this `digest`")
+	return cmd
+}
+
+func newGetSnapshot(c *connection) *cobra.Command {
+	return c.command("get", "Print the snapshot; its offset goes to standard error", func(cmd *cobra.Command, s *client.Stream) error {
+		snapshot, err := s.Snapshot(cmd.Context())
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "read on with --from %s\n", snapshot.At)
+		return writeRaw(cmd.OutOrStdout(), snapshot.Data)
+	})
+}
+
+func newTrim(c *connection) *cobra.Command {
+	cmd := c.command("trim", "Delete the data before the snapshot, and print the first retained offset", func(cmd *cobra.Command, s *client.Stream) error {
+		info, err := s.Head(cmd.Context())
+		at := client.Offset(info.Header.Get("Stream-Snapshot-Offset"))
+		if at == "" {
+			return cmp.Or(err, errors.New("the stream has no snapshot"))
+		}
+		if err := confirm.Ask(cmd, "Deleting the data before offset %s of stream %s", at, shown(s)); err != nil {
+			return err
+		}
+		if err := s.Trim(cmd.Context(), at); err != nil {
+			return err
+		}
+		return printOffset(cmd, at)
+	})
+	confirm.AddFlag(cmd)
+	return cmd
+}

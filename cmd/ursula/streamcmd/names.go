@@ -1,0 +1,58 @@
+package streamcmd
+
+import (
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ursula/cmd/ursula/usage"
+	"ursula/core/client"
+)
+
+// isURL tells a URL from a stream's name, which has no empty segment.
+func isURL(argument string) bool { return strings.Contains(argument, "://") }
+
+// resolve returns the URL of a stream that an argument names: by its URL, or as ls prints it.
+func (c *connection) resolve(cmd *cobra.Command, argument string) (*url.URL, error) {
+	if isURL(argument) {
+		return applyQuery(cmd, argument)
+	}
+	withoutScheme := regexp.MustCompile(`^[^/]+:\d+/|(^|/)v1/stream/|[?&]token=`).MatchString(argument) && !cmd.Flags().Changed("server")
+	if argument == "" || strings.HasPrefix(argument, "/") || withoutScheme {
+		return nil, usage.Errorf("a stream is an http:// or https:// URL, or a name as 'ursula stream ls' prints it. " +
+			"A name that looks like a URL needs --server")
+	}
+	b, err := c.openBucket(c.names)
+	if err != nil {
+		return nil, err
+	}
+	s, err := b.Stream(argument)
+	if err != nil {
+		return nil, usage.Wrap(err)
+	}
+	return url.Parse(s.URL())
+}
+
+func (c *connection) resolveTwo(cmd *cobra.Command, args []string) (from, to *url.URL, err error) {
+	if from, err = c.resolve(cmd, args[0]); err == nil {
+		to, err = c.resolve(cmd, args[1])
+	}
+	for _, u := range []*url.URL{from, to} {
+		if err == nil {
+			_, err = open(u, client.Options{})
+		}
+	}
+	return from, to, err
+}
+
+// checkNameFlags refuses flags that would not select the target of a command, because it has only URLs.
+func checkNameFlags(cmd *cobra.Command, args []string) error {
+	if (cmd.Flags().Changed("server") || cmd.Flags().Changed("bucket")) && len(args) > 0 && cmd.Name() != "ls" && cmd.Name() != "watch" &&
+		!slices.ContainsFunc(args, func(argument string) bool { return !isURL(argument) }) {
+		return usage.Errorf("--server and --bucket go with the name of a stream, not with a URL")
+	}
+	return nil
+}

@@ -1,0 +1,251 @@
+package streamcopy
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"mime"
+	"strconv"
+	"time"
+
+	"ursula/core/client"
+	"ursula/core/stream"
+)
+
+// pageBytes is the size of the pages that Ursula is asked for. Other servers choose theirs.
+const pageBytes = 4 << 20
+
+// hRetained is in every response of Ursula to a HEAD, and so shows that a server has its extensions.
+const hRetained = "Stream-Retained-Offset"
+
+// transfer copies one stream.
+type transfer struct {
+	Pair
+	warn     func(format string, args ...any)
+	progress func(bytes uint64)
+
+	mirror   *mirror
+	at       client.Offset // of the source: all before it is in the mirror
+	closed   bool          // the source ends at at
+	extended bool          // the destination has snapshots and attributes
+	sliding  bool          // it has a TTL
+
+	first, tail client.Offset // of an Ursula source, when the copy began
+	cut         uint64        // position in the mirror at which an append has to end, for the snapshot
+}
+
+// begin creates the destination, or checks the one that an earlier run has left.
+func (t *transfer) begin(ctx context.Context) error {
+	source, err := t.From.Head(ctx)
+	if err != nil {
+		return err
+	}
+	target, err := t.To.Head(ctx)
+	if errors.Is(err, client.ErrNotFound) {
+		target, err = t.create(ctx, source)
+	}
+	if err != nil {
+		return err
+	}
+	if mediaType(source) != mediaType(target) {
+		return fmt.Errorf("the destination exists with the content type %q, and the source has %q", target.ContentType, source.ContentType)
+	}
+	if want, got := expiry(source), expiry(target); want != got && want != never {
+		return fmt.Errorf("the destination exists and expires %s, and the source %s", got, want)
+	} else if want != got {
+		t.warn("the source never expires, but the destination expires %s", got)
+	}
+	t.mirror, t.at = newMirror(t.To, target.ContentType), client.Start
+	t.extended, t.sliding = target.Header.Get(hRetained) != "", target.TTL != ""
+	t.first, t.tail = client.Offset(source.Header.Get(hRetained)), source.Next
+	snapshot := client.Offset(source.Header.Get("Stream-Snapshot-Offset"))
+	t.cut, _ = t.distance(snapshot)
+	if skipped, _ := t.position(t.first); skipped > 0 {
+		t.trimmed(t.first)
+	}
+	if snapshot != "" && !t.mirror.json {
+		t.warn("appends are joined, so a bootstrap of the copy has other parts")
+	}
+	return nil
+}
+
+func (t *transfer) create(ctx context.Context, source client.Info) (client.Info, error) {
+	o := client.CreateOptions{ContentType: source.ContentType}
+	seconds, err := strconv.ParseInt(cmp.Or(source.TTL, "0"), 10, 64)
+	if o.TTL = time.Duration(seconds) * time.Second; err == nil && o.TTL/time.Second != time.Duration(seconds) {
+		err = fmt.Errorf("%d s is too long", seconds)
+	}
+	if source.ExpiresAt != "" {
+		o.TTL = 0
+		o.ExpiresAt, err = time.Parse(time.RFC3339, source.ExpiresAt)
+	}
+	if err != nil {
+		return client.Info{}, fmt.Errorf("the source's expiry: %w", err)
+	}
+	if _, _, err := t.To.Create(ctx, o); err != nil {
+		return client.Info{}, err
+	}
+	return t.To.Head(ctx)
+}
+
+func mediaType(i client.Info) string {
+	kind, _, _ := mime.ParseMediaType(cmp.Or(i.ContentType, stream.DefaultContentType))
+	return kind
+}
+
+const never = "never"
+
+// expiry spells when a stream expires, in the same way for all servers.
+func expiry(i client.Info) string {
+	if at, err := time.Parse(time.RFC3339, i.ExpiresAt); err == nil {
+		return "at " + at.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano)
+	}
+	if i.TTL != "" {
+		return i.TTL + " s after its last use"
+	}
+	return never
+}
+
+func (t *transfer) trimmed(first client.Offset) {
+	t.at = first
+	t.warn("the source is trimmed: the copy lacks everything before offset %s, and numbers its records from 0", first)
+}
+
+// position returns the number of stored bytes before an offset of an Ursula source.
+func (t *transfer) position(at client.Offset) (_ uint64, known bool) {
+	o, err := stream.ParseOffset(string(at))
+	tail, _ := stream.ParseOffset(string(t.tail))
+	if legacy, ok := o.AsLegacy(); ok && tail.Position == 0 && t.tail != t.first { // the stream has bytes, so it is a migrated one
+		o = legacy
+	}
+	return o.Position, err == nil && t.first != ""
+}
+
+// distance returns the number of stored bytes from the source's first retained one to an offset.
+func (t *transfer) distance(to client.Offset) (_ uint64, known bool) {
+	from, _ := t.position(t.first)
+	at, known := t.position(to)
+	if !known || at < from {
+		return 0, false
+	}
+	return at - from, true
+}
+
+// catchUp copies the source up to its tail.
+func (t *transfer) catchUp(ctx context.Context) error {
+	if t.mirror == nil {
+		if err := t.begin(ctx); err != nil {
+			return err
+		}
+	}
+	if t.sliding { // the reads of the source renew its TTL
+		t.mirror.atTail = false
+	}
+	for page, err := range t.From.Pages(ctx, t.at) {
+		if refused, ok := errors.AsType[*client.Error](err); ok && errors.Is(err, client.ErrGone) && t.at == client.Start && refused.Next != "" {
+			t.trimmed(refused.Next)
+			return t.catchUp(ctx)
+		}
+		if err == nil {
+			err = t.write(ctx, page.Data)
+		}
+		if err != nil {
+			return err
+		}
+		t.at, t.closed = page.Next, page.Closed
+	}
+	return t.mirror.look(ctx)
+}
+
+func (t *transfer) write(ctx context.Context, page []byte) error {
+	m := t.mirror
+	data, err := content(page, m.json)
+	if before := t.cut - m.position; err == nil && !m.json && t.cut > m.position && before < uint64(len(data)) {
+		err, data = m.write(ctx, data[:before]), data[before:]
+		t.progress(before)
+	}
+	if err != nil {
+		return err
+	}
+	defer t.progress(uint64(len(data)))
+	return m.write(ctx, data)
+}
+
+// settle verifies the copy, and gives it the source's attributes, snapshot and closure.
+func (t *transfer) settle(ctx context.Context) error {
+	if err := t.mirror.verify(ctx); err != nil {
+		return err
+	}
+	if t.first != "" {
+		if err := errors.Join(t.copyAttributes(ctx), t.copySnapshot(ctx)); err != nil {
+			return err
+		}
+	}
+	if t.closed {
+		_, err := t.To.Close(ctx)
+		return err
+	}
+	target, err := t.To.Head(ctx)
+	if err == nil && target.Closed {
+		if source, err := t.From.Head(ctx); err != nil || !source.Closed { // another run may have seen the closure first
+			return cmp.Or(err, errors.New("the destination is closed, and the source is open"))
+		}
+	}
+	return err
+}
+
+func (t *transfer) copyAttributes(ctx context.Context) error {
+	want, err := t.From.Attributes(ctx)
+	if err != nil {
+		return err
+	}
+	if !t.extended {
+		if !bytes.Equal(want, []byte("{}")) {
+			t.warn("the attributes were not copied: the destination's server has none")
+		}
+		return nil
+	}
+	if got, err := t.To.Attributes(ctx); err != nil || bytes.Equal(got, want) {
+		return err
+	}
+	return t.To.SetAttributes(ctx, want)
+}
+
+func (t *transfer) copySnapshot(ctx context.Context) error {
+	snapshot, err := t.From.Snapshot(ctx)
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "snapshot-not-found" {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if snapshot.At > t.at { // it was published after the last read
+		t.cut, _ = t.distance(snapshot.At)
+		if err := t.catchUp(ctx); err != nil {
+			return err
+		}
+		if err := t.mirror.verify(ctx); err != nil {
+			return err
+		}
+	}
+	at, placed := t.translate(snapshot.At)
+	if !t.extended || !placed {
+		return errors.New("the data was copied, but not the snapshot: that takes Ursula's offsets at both ends")
+	}
+	snapshot.At = at
+	if _, err := t.To.PublishSnapshot(ctx, snapshot, ""); err != nil {
+		return fmt.Errorf("the data was copied, but not the snapshot: %w", err)
+	}
+	return nil
+}
+
+// translate returns the destination's offset for one of the source. ok is false unless both count the same bytes.
+func (t *transfer) translate(at client.Offset) (_ client.Offset, ok bool) {
+	tail, err := stream.ParseOffset(string(t.mirror.verified))
+	copied, known := t.distance(t.at)
+	position, alsoKnown := t.distance(at)
+	ok = err == nil && known && alsoKnown && copied == tail.Position && position <= copied
+	tail.Position = position
+	return client.Offset(tail.String()), ok
+}
