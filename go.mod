@@ -2,6 +2,8 @@ module ursula
 
 go 1.26.8
 
+ignore node_modules
+
 require (
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0
 	github.com/MicahParks/jwkset v0.12.0

@@ -10,6 +10,8 @@ if curl --silent --output /dev/null "$SERVER"; then
     exit 1
 fi
 export URSULA_DATA=$(mktemp -d)
+# shellcheck source=/dev/null
+[[ ! -e $1/settings.sh ]] || source "$1/settings.sh"
 "${URSULA:-../../bin/ursula}" serve >"$URSULA_DATA.log" 2>&1 &
 server=$!
 trap 'kill $server 2>/dev/null || true; wait; rm -r "$URSULA_DATA" "$URSULA_DATA.log"' EXIT

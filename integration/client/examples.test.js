@@ -62,6 +62,20 @@ test("a job's page shows its end, also to those who come later", async () => {
   await shows(page, "#now", "All 40 photos are ready.");
 });
 
+test("an inbox shows every run to its end, and a plain EventSource follows its signed URL", async () => {
+  const page = await visit(await address(start("inbox")));
+  await shows(page, "#summary", "12 runs, 0 at work");
+  expect(await page.getByText("Answer: start at 13:00").count()).toBe(12);
+  const listings = await page.evaluate(async () => {
+    const events = new EventSource(await (await fetch("/inbox-url")).text());
+    const sizes = [];
+    events.addEventListener("listing", () => sizes.push(0));
+    events.addEventListener("stream", () => sizes[sizes.length - 1]++);
+    return new Promise((resolve) => events.addEventListener("listed", () => sizes.length === 2 && resolve(sizes))); // it reconnects by itself
+  });
+  expect(listings).toEqual([12, 12]);
+});
+
 test("people write a text together, and each goes on when the network is gone", async () => {
   const url = await address(start("text"));
   const open = async () => {

@@ -37,7 +37,7 @@ type Credentials struct {
 func New(t testing.TB) *Credentials {
 	t.Helper()
 	c := &Credentials{dir: t.TempDir()}
-	for name, text := range map[string]string{"policy.toml": policy, "url.key": strings.Repeat("secret", 8)} {
+	for name, text := range map[string]string{"policy.toml": policy, "url.key": c.Secret()} {
 		if err := os.WriteFile(c.path(name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -45,6 +45,9 @@ func New(t testing.TB) *Credentials {
 	c.Token = strings.TrimSpace(harness.Command(t, nil, "token", "new", "--file", c.path("tokens.toml"), "--subject", "suite"))
 	return c
 }
+
+// Secret is the one that signs URLs.
+func (*Credentials) Secret() string { return strings.Repeat("secret", 8) }
 
 func (c *Credentials) path(name string) string { return filepath.Join(c.dir, name) }
 

@@ -1,9 +1,9 @@
 // Runs an agent, shows its steps as any other client sees them, and kills it now and then.
 import { spawn } from "node:child_process";
-import { DurableStream } from "@durable-streams/client";
+import { Stream } from "@ursula/sdk";
 
 const url = `${process.env.SERVER}/v1/stream/runs/${crypto.randomUUID()}`;
-const run = await DurableStream.create({ url, contentType: "application/json" });
+const run = await new Stream(url).handle().create({ contentType: "application/json" });
 const start = () => spawn(process.execPath, [`${import.meta.dirname}/agent.js`, url], { stdio: "inherit" });
 
 let agent = start();

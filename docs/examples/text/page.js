@@ -1,8 +1,8 @@
 // A text field that shows a Yjs document.
+import { indexedDbStorage } from "@ursula/sdk";
+import { connectYjs } from "@ursula/sdk/yjs";
 import { simpleDiffString } from "lib0/diff";
-import { IndexeddbPersistence } from "y-indexeddb";
 import * as Y from "yjs";
-import { keepInStream } from "./stream.js";
 
 const url = new URLSearchParams(location.search).get("text");
 const doc = new Y.Doc(), text = doc.getText();
@@ -26,7 +26,10 @@ text.observe(({ delta, transaction }) => {
   }
 });
 
-await new IndexeddbPersistence(url, doc).whenSynced; // what was written here while offline outlives the page
-keepInStream(doc, url, (waiting) => {
-  state.textContent = waiting === 0 ? "Everybody has what you wrote." : "Write on. The others get it when the server can be reached.";
+connectYjs(doc, url, {
+  storage: indexedDbStorage(url), // what was written here while offline outlives the page
+  snapshotEvery: 100,
+  onStatus({ loaded, pending }) {
+    state.textContent = loaded && pending === 0 ? "Everybody has what you wrote." : "Write on. The others get it when the server can be reached.";
+  },
 });

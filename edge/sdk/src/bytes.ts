@@ -1,0 +1,39 @@
+export type Bytes = Uint8Array<ArrayBuffer>;
+
+export const encodeText = (text: string): Bytes => new TextEncoder().encode(text);
+
+export const decodeText = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
+
+export const toBytes = (data: string | Uint8Array): Bytes => (typeof data === "string" ? encodeText(data) : new Uint8Array(data));
+
+export function toBase64(bytes: Uint8Array): string {
+  const step = 0x4000; // arguments of one call
+  let text = "";
+  for (let at = 0; at < bytes.length; at += step) text += String.fromCharCode(...bytes.subarray(at, at + step));
+  return btoa(text);
+}
+
+export function fromBase64(text: string): Bytes {
+  const binary = atob(text);
+  const bytes = new Uint8Array(binary.length);
+  for (let at = 0; at < bytes.length; at++) bytes[at] = binary.charCodeAt(at);
+  return bytes;
+}
+
+export function concat(parts: readonly Uint8Array[]): Bytes {
+  const all = new Uint8Array(parts.reduce((size, part) => size + part.length, 0));
+  let at = 0;
+  for (const part of parts) {
+    all.set(part, at);
+    at += part.length;
+  }
+  return all;
+}
+
+/** Returns the first index of `pattern` in `bytes` from `from` on, or -1. */
+export function indexOf(bytes: Uint8Array, pattern: Uint8Array, from: number): number {
+  for (let at = from; (at = bytes.indexOf(pattern[0] ?? 0, at)) >= 0; at++) {
+    if (pattern.every((byte, i) => bytes[at + i] === byte)) return at;
+  }
+  return -1;
+}

@@ -1,0 +1,125 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Stream } from "@ursula/sdk";
+import { connectLoro } from "@ursula/sdk/loro";
+import { connectYjs } from "@ursula/sdk/yjs";
+import { LoroDoc } from "loro-crdt";
+import * as Y from "yjs";
+import { backoff, bucket, create, fresh, json, lossy, server, token, until } from "./setup.js";
+
+const kinds = {
+  yjs: {
+    create: () => new Y.Doc(), connect: connectYjs, apply: Y.applyUpdate, record: (doc, take) => doc.on("update", take),
+    type: (doc, text) => doc.getText("t").insert(doc.getText("t").length, text),
+  },
+  loro: {
+    create: () => new LoroDoc(), connect: connectLoro, apply: (doc, update) => doc.import(update), record: (doc, take) => doc.subscribeLocalUpdates(take),
+    type: (doc, text) => (doc.getText("t").push(text), doc.commit()),
+  },
+};
+
+const read = (doc) => doc.getText("t").toString();
+const base64 = (update) => JSON.stringify(Buffer.from(update).toString("base64"));
+
+function memoryStorage() {
+  let state;
+  const pending = new Map();
+  const key = (p) => `${p.producer} ${p.seq}`;
+  return {
+    load: async () => ({ state, pending: [...pending.values()] }),
+    add: async (p) => void pending.set(key(p), p),
+    save: async (newer, uploaded) => ((state = newer), uploaded.forEach((p) => pending.delete(key(p)))),
+  };
+}
+
+for (const [name, kind] of Object.entries(kinds)) {
+  // A client whose network can be switched off, and which loses every third response to an append.
+  function open(t, stream, options = {}, doc = kind.create(), network = { up: true }) {
+    const errors = [];
+    const send = (url, init) => (network.up ? fetch(init.method === "POST" ? String(url).replace(server, lossy) : url, init) : Promise.reject(new TypeError("offline")));
+    const provider = kind.connect(doc, new Stream(stream.url, { token, backoff, fetch: send }), { onError: (error) => errors.push(error), ...options });
+    t.after(() => provider.destroy());
+    return { doc, provider, errors, network };
+  }
+
+  test(`${name}: offline edits survive a restart, and two pages upload each once`, async (t) => {
+    const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+    const first = open(t, stream, { storage });
+    for (const letter of "abcdef") {
+      kind.type(first.doc, letter);
+      await first.provider.flush();
+    }
+    first.network.up = false;
+    for (const letter of "ghi") kind.type(first.doc, letter);
+    await first.provider.destroy();
+
+    const network = { up: false };
+    const pages = [0, 1].map(() => open(t, stream, { storage }, undefined, network));
+    await until(() => pages.every((page) => read(page.doc) === "abcdefghi"));
+    network.up = true;
+    await Promise.all(pages.map((page) => page.provider.flush()));
+    assert.equal((await stream.bootstrap()).messages.length, 9);
+    await pages[0].provider.destroy();
+    assert.deepEqual([(await storage.load()).pending, first.errors, ...pages.map((page) => page.errors)], [[], [], [], []]);
+
+    await pages[1].provider.destroy();
+    await stream.handle().delete();
+    await assert.rejects(open(t, stream, { storage }).provider.loaded, { status: 404 });
+  });
+
+  test(`${name}: earlier content is uploaded once, and snapshots replace the history`, async (t) => {
+    const [stream, doc] = [bucket.stream(fresh()), kind.create()];
+    kind.type(doc, "old!");
+    doc.getText("t").delete(3, 1);
+    const before = open(t, stream, {}, doc).provider;
+    kind.type(doc, ".");
+    await before.flush();
+    await before.destroy();
+    const writer = open(t, stream, { snapshotEvery: 5, trim: true }, doc);
+    await writer.provider.flush();
+    assert.equal((await stream.bootstrap()).messages.length, 2);
+    for (let n = 0; n < 12; n++) kind.type(doc, ".");
+    await until(async () => (await stream.bootstrap()).snapshot);
+    const late = open(t, stream);
+    await until(() => read(late.doc) === `old${".".repeat(13)}`);
+    assert.deepEqual([writer.errors, late.errors], [[], []]);
+  });
+
+  test(`${name}: no snapshot is published before every update has been applied`, async (t) => {
+    const [author, updates] = [kind.create(), []];
+    kind.record(author, (update) => updates.push(update));
+    for (const letter of "xy") kind.type(author, letter);
+    for (const obstacle of [base64(updates[1]), '{"no":"update"}']) {
+      const stream = await create(fresh(), json, obstacle);
+      const [writer, witness] = [open(t, stream, { snapshotEvery: 1 }), open(t, stream)];
+      for (const text of ["a", "ab", "abc"]) {
+        kind.type(writer.doc, text.at(-1));
+        await writer.provider.flush();
+        await until(() => read(witness.doc) === text);
+      }
+      assert.equal((await stream.head()).snapshotOffset, undefined);
+      if (obstacle.startsWith("{")) return assert.equal(writer.errors.length, 1);
+      await stream.append(base64(updates[0]), { contentType: json });
+      await until(async () => (await stream.head()).snapshotOffset);
+      const restored = kind.create();
+      kind.apply(restored, (await stream.bootstrap()).snapshot.data);
+      assert.equal([...read(restored)].sort().join(""), "abcxy");
+    }
+  });
+
+  test(`${name}: a stream that has lost updates gets them again`, async (t) => {
+    const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+    const first = open(t, stream, { storage });
+    kind.type(first.doc, "a");
+    await first.provider.flush();
+    first.network.up = false;
+    kind.type(first.doc, "b");
+    await first.provider.destroy();
+    await stream.handle().delete();
+    await stream.handle().create({ contentType: json });
+    await open(t, stream, { storage }).provider.flush();
+    const reader = open(t, stream);
+    await reader.provider.loaded;
+    assert.equal(read(reader.doc), "ab");
+  });
+}

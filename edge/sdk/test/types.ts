@@ -1,0 +1,18 @@
+// The published declarations, as a strict project sees them. This file is only compiled.
+import { Bucket, type Provider, signUrl } from "@ursula/sdk";
+import { connectLoro } from "@ursula/sdk/loro";
+import { connectYjs } from "@ursula/sdk/yjs";
+import { LoroDoc } from "loro-crdt";
+import * as Y from "yjs";
+
+const bucket = new Bucket("http://127.0.0.1:4437");
+export const providers: Provider[] = [connectYjs(new Y.Doc(), bucket.stream("a")), connectLoro(new LoroDoc(), bucket.stream("b"))];
+
+for await (const update of bucket.follow<{ n: number }>({ a: "-1" })) {
+  if (update.type === "batch") update.messages[0]?.n.toFixed();
+  // @ts-expect-error: an error has no messages
+  else update.messages.at(0);
+}
+
+// @ts-expect-error: a permission has a name or a prefix
+await signUrl("http://127.0.0.1:4437", "secret", { name: "a", prefix: "a" });
