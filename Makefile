@@ -6,14 +6,15 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 BINARY := $(CURDIR)/bin/ursula
-NODE_DIRS := integration/conformance integration/client docs/examples
+SDK := edge/sdk
+NODE_DIRS := integration/conformance integration/client integration/peer $(SDK) docs/examples
 PEER_DIR := integration/peer
 RUST_PEER_VERSION := 0.1.5
 RUST_PEER := $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-streams-server
 PYTHON_DIR := integration/client/python_modules
 
 # Packages below integration that start real processes, the slowest first.
-E2E := cluster client crash agent hostile conformance chaos manual lifecycle matrix lambda cdn peers earlier front
+E2E := cluster client crash agent hostile conformance chaos manual lifecycle matrix lambda cdn peers earlier front helm
 UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist recovery terraform sim),$(shell go list ./...))
 
 # using prints the packages of UNITS in which a file matches a pattern.
@@ -50,6 +51,13 @@ help: ## print the targets
 build: ## build bin/ursula
 	go build -ldflags '$(LINK_VERSION)' -o $(BINARY) ./cmd/ursula
 
+PREFIX ?= $(shell [ -w /usr/local/bin ] && echo /usr/local || echo "$$HOME/.local")
+
+.PHONY: install
+install: ## build, and install ursula in PREFIX/bin: /usr/local if that is writable, otherwise ~/.local
+	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LINK_VERSION)' -o '$(DESTDIR)$(PREFIX)/bin/ursula' ./cmd/ursula
+	@[[ -n '$(DESTDIR)' || :$$PATH: == *:'$(PREFIX)/bin':* ]] || echo 'Add $(PREFIX)/bin to your PATH to run ursula.'
+
 .PHONY: run
 run: build ## build, then serve on 127.0.0.1:4437 with the data in ./data
 	exec $(BINARY) serve
@@ -58,9 +66,11 @@ run: build ## build, then serve on 127.0.0.1:4437 with the data in ./data
 cluster: build ## build, then run a cluster of three nodes, or of NODES, and print what to try
 	exec integration/playground.sh $(BINARY) $(NODES)
 
-.PHONY: example-agent example-job example-text
+.PHONY: example-agent example-inbox example-job example-text
 example-agent: build docs/examples/node_modules/.package-lock.json ## watch an agent that is killed and goes on
 	@docs/examples/run.sh agent
+example-inbox: build docs/examples/node_modules/.package-lock.json ## watch an inbox of agent runs over two requests
+	@docs/examples/run.sh inbox
 example-job: build docs/examples/node_modules/.package-lock.json ## watch a job's progress in a page
 	@docs/examples/run.sh job
 example-text: build docs/examples/node_modules/.package-lock.json ## write a text with others in a page, also offline
@@ -84,7 +94,7 @@ check: ## lint, and run the unit tests with fewer random seeds: before each comm
 # Tests with real deadlines (the server's, and those on processes) do not run beside other stages.
 .PHONY: test
 test: ## install what is missing, run all tests, and print a summary
-	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' 'terraform-tools node-modules python-modules' -- \
+	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' 'terraform-tools helm-tools node-modules python-modules' -- \
 	    test-modules test-production 'lint lint-new test-monitoring test-sim test-recovery fuzz test-dist' -- \
 	    'test-unit test-race' -- test-e2e test-e2e-race
 
@@ -126,7 +136,7 @@ test-e2e-race: s3-server
 	URSULA_TEST_BUILD_FLAGS=-race go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments
 
 .PHONY: e2e-tools
-e2e-tools: build s3-server node-modules python-modules system-packages
+e2e-tools: build s3-server helm-tools node-modules python-modules system-packages
 
 .PHONY: test-monitoring
 test-monitoring: ## check dashboards and alert rules against the exported metrics
@@ -153,9 +163,15 @@ test-production: build terraform-tools
 terraform-tools: system-packages ## install the pinned Terraform providers, moto, tflint and shellcheck
 	@integration/terraform/install.sh bin/terraform
 
+.PHONY: helm-tools
+helm-tools: ## install the pinned helm, Kubernetes API server and etcd
+	@integration/helm/install.sh bin/kubernetes
+
 .PHONY: lint-new
-lint-new: terraform-tools ## run shellcheck and tflint on the files that are new since 070537e
+lint-new: terraform-tools $(SDK)/dist/index.js ## run shellcheck, tflint, eslint and tsc on the files that are new since 070537e
 	@$(TERRAFORM_TOOLS) integration/lint-new.sh
+	cd $(SDK) && npm run --silent lint
+	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 
 CHAOS_TIME ?= 20s
 CHAOS_SEEDS ?= 40
@@ -175,7 +191,7 @@ chaos: build s3-server ## check faults on real processes: CHAOS_SEEDS histories 
 
 .PHONY: lint
 lint: ## check formatting, go vet and staticcheck
-	@unformatted=$$(gofmt -l cmd control core docs/*.go edge infra integration); \
+	@unformatted=$$(git ls-files -co --exclude-standard '*.go' | xargs gofmt -l); \
 	    if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
 	go vet ./...
 	go -C infra/release vet ./...
@@ -210,6 +226,10 @@ bench-cold: build s3-server ## measure what older bytes in S3 cost, and compare 
 bench-idle: build ## measure memory, start time and first appends with ten million idle streams, or STREAMS
 	@integration/idlebench.sh $(BINARY) $(STREAMS)
 
+.PHONY: bench-follow
+bench-follow: build ## compare following 1000 streams in one request with one request for each
+	URSULA_TEST_BINARY=$(BINARY) go test ./integration/lifecycle -run '^$$' -bench Follow -benchtime 1x
+
 .PHONY: bench-edge
 bench-edge: build s3-server $(if $(shell command -v cargo),$(RUST_PEER)) ## measure edges beside nodes, Electric's server and the AWS SDK, and compare with the goals
 	@integration/edgebench.sh $(BINARY) $$(cd integration/s3server/versitygw && go tool -n versitygw) $(RUST_PEER) $(PARTS)
@@ -231,6 +251,16 @@ node-modules: $(NODE_DIRS:%=%/node_modules/.package-lock.json) ## install the pi
 	cd $* && npm ci --no-audit --no-fund
 	@touch $@
 
+.PHONY: sdk
+sdk: $(SDK)/dist/index.js ## pack the TypeScript SDK into bin/
+	mkdir -p bin && cd $(SDK) && npm pack --ignore-scripts --pack-destination $(CURDIR)/bin
+
+$(SDK)/dist/index.js: $(wildcard $(SDK)/src/*.ts) $(SDK)/tsconfig.json $(SDK)/node_modules/.package-lock.json
+	cd $(SDK) && npm run --silent build
+
+# The examples install a copy of the SDK, as users do.
+docs/examples/node_modules/.package-lock.json: $(SDK)/dist/index.js
+
 $(RUST_PEER):
 	cargo install --quiet --locked --root $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION) durable-streams@$(RUST_PEER_VERSION)
 
@@ -249,4 +279,4 @@ system-packages: ## install Chromium, nginx, HAProxy and others where they are m
 
 .PHONY: clean
 clean: ## remove what was built and installed
-	rm -rf bin $(PYTHON_DIR) $(PEER_DIR)/node_modules $(PEER_DIR)/durable-streams-* $(NODE_DIRS:%=%/node_modules)
+	rm -rf bin $(PYTHON_DIR) $(SDK)/dist $(PEER_DIR)/durable-streams-* $(NODE_DIRS:%=%/node_modules)

@@ -43,8 +43,29 @@ func file(dist, arch, suffix string) string {
 	return filepath.Join(dist, "ursula-"+version+"-linux-"+arch+suffix)
 }
 
+func TestMakeInstall(t *testing.T) {
+	tree, prefix := copyTree(t), t.TempDir()
+	run(t, "make", "--directory", tree, "install", "PREFIX="+prefix, "VERSION="+version)
+	if err := os.RemoveAll(tree); err != nil {
+		t.Fatal(err)
+	}
+	program := filepath.Join(prefix, "bin", "ursula")
+	if said := run(t, program, "--version"); !strings.HasPrefix(said, "ursula "+version+" (") {
+		t.Errorf("it calls itself %q", said)
+	}
+	appends(t, harness.Start(t, harness.Config{Binary: program}))
+}
+
 // build runs make dist in a copy of the working tree, and returns the folder that it fills.
 func build(t *testing.T) string {
+	t.Helper()
+	tree := copyTree(t)
+	run(t, "make", "--directory", tree, "dist", "VERSION="+version, "SOURCE_DATE_EPOCH=1800000000")
+	return filepath.Join(tree, "dist")
+}
+
+// copyTree returns a copy of the working tree, without git's history and ignored files.
+func copyTree(t *testing.T) string {
 	t.Helper()
 	root, err := harness.Root()
 	if err != nil {
@@ -54,8 +75,7 @@ func build(t *testing.T) string {
 	run(t, "bash", "-c", `set -o pipefail
 		git -C "$0" ls-files -z --cached --others --exclude-standard |
 		    tar --create --directory "$0" --null --files-from - --ignore-failed-read | tar --extract --directory "$1"`, root, tree)
-	run(t, "make", "--directory", tree, "dist", "VERSION="+version, "SOURCE_DATE_EPOCH=1800000000")
-	return filepath.Join(tree, "dist")
+	return tree
 }
 
 func servesOnARM(t *testing.T, program string) {

@@ -1,0 +1,118 @@
+{{/* Pod names are node ids, and a StatefulSet adds a hash to its name in a label. Both have at most 63 characters. */}}
+{{- define "ursula.name" -}}
+{{- $name := ternary .Release.Name (printf "%s-ursula" .Release.Name) (contains "ursula" .Release.Name) -}}
+{{- if or (gt (len $name) 52) (contains "." $name) }}{{ fail "the release's name must have at most 45 characters, and no dot" }}{{ end -}}
+{{- $name -}}
+{{- end -}}
+
+{{/* Takes a list of the root and, optionally, a component. */}}
+{{- define "ursula.selector" -}}
+app.kubernetes.io/name: ursula
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+{{- range rest . }}
+app.kubernetes.io/component: {{ . }}
+{{- end }}
+{{- end -}}
+
+{{/* The cluster addresses of all nodes. Takes a list of the root, and whether to put each node's id before its address. */}}
+{{- define "ursula.addresses" -}}
+{{- $root := first . }}{{ $name := include "ursula.name" $root }}{{ $all := list -}}
+{{- range $i := until (int $root.Values.nodes.count) -}}
+{{- $address := printf "%s-%d.%s-nodes.%s.svc.%s:5437" $name $i $name $root.Release.Namespace $root.Values.clusterDomain -}}
+{{- $all = append $all (ternary (printf "%s-%d=%s" $name $i $address) $address (last $)) -}}
+{{- end -}}
+{{- join "," $all -}}
+{{- end -}}
+
+{{/* The flags that nodes and edges share. Takes a list of the root and the role's values. */}}
+{{- define "ursula.flags" -}}
+{{- $values := (first .).Values }}{{ $role := last . }}{{ $auth := $values.auth -}}
+{{- $flags := dict "log-format" "json" "drain-delay" "5s" -}}
+{{- if $auth.secret -}}
+{{- $_ := merge $flags (dict "auth" "tokens" "auth-tokens" "/etc/ursula/auth/tokens.toml") -}}
+{{- if $auth.policy }}{{ $_ := set $flags "policy" "/etc/ursula/auth/policy.toml" }}{{ end -}}
+{{- if $auth.urlKey }}{{ $_ := set $flags "url-key" "/etc/ursula/auth/url.key" }}{{ end -}}
+{{- else if or $auth.policy $auth.urlKey }}{{ fail "auth.policy and auth.urlKey need auth.secret" -}}
+{{- end -}}
+{{- range $settings := list $values.settings $role.settings }}{{ range $key, $value := $settings -}}
+{{- if has $key (list "listen" "admin-listen" "cluster-listen" "data" "node-id" "peers" "nodes" "groups" "zone" "insecure" "cluster-cert" "cluster-key" "cluster-ca") -}}
+{{- fail (printf "the chart sets %s itself: remove it from settings" $key) -}}
+{{- end -}}
+{{- $_ := set $flags $key $value -}}
+{{- end }}{{ end -}}
+{{- if eq $auth.insecure (ne ($flags.auth | default "none") "none") }}{{ fail "set either auth.secret (or settings.auth), or auth.insecure" }}{{ end -}}
+{{- if $auth.insecure }}{{ $_ := set $flags "insecure" true }}{{ end -}}
+{{- if $role.tlsSecret -}}
+{{- $_ := merge $flags (dict "cluster-cert" "/etc/ursula/tls/tls.crt" "cluster-key" "/etc/ursula/tls/tls.key" "cluster-ca" "/etc/ursula/tls/ca.crt") -}}
+{{- end -}}
+- --listen=:4437
+- --admin-listen=:4438
+{{- range $key, $value := $flags }}
+- {{ printf "--%s=%s" $key (ternary (toString $value) (toJson $value) (kindIs "string" $value)) | replace "$" "$$" | quote }}
+{{- end }}
+{{- end -}}
+
+{{/* What the containers of both roles share, but for their arguments. Takes a list of the root and the role's values. */}}
+{{- define "ursula.container" -}}
+{{- $values := (first .).Values }}{{ $role := last . -}}
+image: {{ required "image is required: build one with infra/docker/Dockerfile" $values.image | quote }}
+envFrom: {{ toJson $values.envFrom }}
+resources: {{ toJson $role.resources }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+readinessProbe:
+  httpGet: { path: /readyz, port: admin }
+  periodSeconds: 2
+  timeoutSeconds: 2
+livenessProbe:
+  httpGet: { path: /healthz, port: admin }
+  timeoutSeconds: 5
+  failureThreshold: 6
+volumeMounts:
+  - { name: data, mountPath: /var/lib/ursula }
+  - { name: tmp, mountPath: /tmp }
+  {{- if $values.auth.secret }}
+  - { name: auth, mountPath: /etc/ursula/auth, readOnly: true }
+  {{- end }}
+  {{- if $role.tlsSecret }}
+  - { name: tls, mountPath: /etc/ursula/tls, readOnly: true }
+  {{- end }}
+{{- end -}}
+
+{{/* What the pods of both roles share. Takes a list of the root, the component and the role's values. */}}
+{{- define "ursula.pod" -}}
+{{- $root := first . }}{{ $component := index . 1 }}{{ $role := last . -}}
+serviceAccountName: {{ include "ursula.name" $root }}
+automountServiceAccountToken: false
+enableServiceLinks: false
+terminationGracePeriodSeconds: 120
+imagePullSecrets: {{ toJson $root.Values.imagePullSecrets }}
+nodeSelector: {{ toJson $role.nodeSelector }}
+tolerations: {{ toJson $role.tolerations }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+topologySpreadConstraints:
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    whenUnsatisfiable: {{ $root.Values.zones.whenUnsatisfiable }}
+    labelSelector:
+      matchLabels: {{- include "ursula.selector" (list $root $component) | nindent 8 }}
+volumes:
+  - { name: tmp, emptyDir: {} }
+  {{- if eq $component "edge" }}
+  - { name: data, emptyDir: {} }
+  {{- end }}
+  {{- with $root.Values.auth.secret }}
+  - { name: auth, secret: { secretName: {{ quote . }} } }
+  {{- end }}
+  {{- with $role.tlsSecret }}
+  - { name: tls, secret: { secretName: {{ quote . }} } }
+  {{- end }}
+{{- end -}}

@@ -1,0 +1,64 @@
+# docs/operations/kubernetes.md explains these values.
+
+# Required: an image from infra/docker/Dockerfile or `make dist`, with its tag or digest.
+image: ""
+imagePullSecrets: []
+
+auth:
+  # A Secret with tokens.toml, and optionally policy.toml and url.key. Required, unless insecure is true or settings has auth.
+  secret: ""
+  policy: false # use the Secret's policy.toml
+  urlKey: false # use its url.key
+  insecure: false # let everybody who reaches the Service do everything
+
+# Settings of nodes and edges, by their keys in docs/configuration.md, such as cold: s3://my-bucket/ursula.
+settings: {}
+
+# Sources of environment variables for nodes and edges, such as a Secret with AWS credentials.
+envFrom: []
+
+serviceAccount:
+  annotations: {}
+
+service:
+  type: ClusterIP
+  port: 4437
+  annotations: {}
+
+# Only the release's pods may reach the cluster port.
+networkPolicy: true
+
+clusterDomain: cluster.local
+
+zones:
+  # DoNotSchedule keeps a pod pending rather than spread unevenly. Use ScheduleAnyway if the hosts have no zone labels.
+  whenUnsatisfiable: DoNotSchedule
+
+nodes:
+  count: 3
+  groups: 12 # fixed when the cluster is created
+  settings: {}
+  tlsSecret: "" # with tls.crt, tls.key and ca.crt for the cluster port
+  storage:
+    size: 50Gi
+    className: ""
+  resources:
+    requests:
+      cpu: "1"
+      memory: 1536Mi
+  separateHosts: true
+  nodeSelector: {}
+  tolerations: []
+  podAnnotations: {}
+
+edges:
+  count: 0 # with edges, the Service leads to them
+  settings: {}
+  tlsSecret: "" # as for nodes, with the organizational unit ursula-edge
+  resources:
+    requests:
+      cpu: 500m
+      memory: 768Mi
+  nodeSelector: {}
+  tolerations: []
+  podAnnotations: {}
