@@ -21,7 +21,7 @@ import (
 func executed(page string) bool {
 	return path.Dir(page) == "docs/operations" || path.Dir(page) == "docs/examples" || slices.Contains([]string{
 		"README.md", "docs/quickstart.md", "docs/command-line.md", "docs/configuration.md", "docs/operations.md",
-		"docs/object-stores.md", "docs/recovery.md", "docs/upgrading.md", "docs/fencing.md", "docs/store-health.md",
+		"docs/object-stores.md", "docs/recovery.md", "docs/upgrading.md", "docs/fencing.md", "docs/store-health.md", "docs/following.md",
 	}, page)
 }
 
