@@ -150,6 +150,7 @@ export class Bucket {
   /** Appends to streams of one affinity key: to all or none. It is retried only if every operation has a producer. */
   async transact(key: string, operations: readonly Operation[], { signal }: Cancel = {}): Promise<Appended[]> {
     if (this.name === builtIn) throw new TypeError("the built-in bucket has no affinity keys");
+    if (operations.some((o) => !Number.isSafeInteger(o.recordMatch ?? 0))) throw new TypeError("recordMatch is an integer");
     const body = JSON.stringify({
       operations: operations.map((o) => ({
         stream: o.stream, content_type: o.contentType, payload_base64: toBase64(toBytes(o.data)),

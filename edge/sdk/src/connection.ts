@@ -4,7 +4,7 @@ import { createParser, type EventSourceMessage } from "eventsource-parser";
 export interface ConnectionOptions {
   /** A bearer token, or a signed URL. */
   token?: string;
-  /** Returns a new token or signed URL. It is called when the server answers 401, and the request is then sent again. */
+  /** Returns a new token or signed URL. It is called while there is none, and after a 401. If it fails, the request is retried. */
   renew?: () => string | Promise<string>;
   /** How temporary failures are retried. By default forever, after 100 ms to 5 s. */
   backoff?: Partial<BackoffOptions>;
@@ -53,7 +53,12 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
-const tokenOf = (tokenOrUrl: string): string => (tokenOrUrl.includes("://") ? (new URL(tokenOrUrl).searchParams.get("token") ?? "") : tokenOrUrl);
+function tokenOf(tokenOrUrl: string): string {
+  const text = tokenOrUrl.trim();
+  const token = text.includes("://") ? new URL(text).searchParams.get("token") : text;
+  if (token === null || !/^[!-~]*$/.test(token)) throw new TypeError("the credential is neither a token nor a signed URL");
+  return token;
+}
 
 /** The slowest upload that does not time out, in bytes per millisecond. */
 const slowestUpload = 8;
@@ -90,14 +95,14 @@ class Attempt {
 export class Connection {
   readonly backoff: BackoffOptions;
   readonly #options: ConnectionOptions;
-  readonly #timeoutMs: number;
+  readonly timeoutMs: number;
   #token: string;
   #renewal: Promise<void> | undefined;
 
   constructor(options: ConnectionOptions) {
     this.backoff = { initialDelay: 100, maxDelay: 5000, multiplier: 2, ...options.backoff };
     this.#options = options;
-    this.#timeoutMs = options.timeoutMs ?? 45_000;
+    this.timeoutMs = options.timeoutMs ?? 45_000;
     this.#token = tokenOf(options.token ?? "");
   }
 
@@ -108,20 +113,22 @@ export class Connection {
       if (this.#token) headers.set("Authorization", `Bearer ${this.#token}`);
       return (this.#options.fetch ?? fetch)(url, { ...init, headers });
     };
+    const { renew } = this.#options;
+    if (renew && !this.#token) await this.#renew(renew);
     const used = this.#token;
     const response = await send();
-    const { renew } = this.#options;
     if (response.status !== 401 || !renew) return response;
-    if (this.#token === used) {
-      this.#renewal ??= (async () => {
-        this.#token = tokenOf(await renew());
-      })().finally(() => (this.#renewal = undefined));
-      await this.#renewal;
-    }
+    if (this.#token === used) await this.#renew(renew);
     if (init?.body instanceof ReadableStream) return response;
     await response.body?.cancel();
     return send();
   };
+
+  #renew(renew: () => string | Promise<string>): Promise<void> {
+    return (this.#renewal ??= (async () => {
+      this.#token = tokenOf(await renew());
+    })().finally(() => (this.#renewal = undefined)));
+  }
 
   /** Returns a whole, successful response. Unless the request is `repeatable`, it is sent once. */
   request(url: string | URL, init: RequestInit, repeatable = true): Promise<Response> {
@@ -130,7 +137,7 @@ export class Connection {
       try {
         const response = await this.#begin(url, init, attempt);
         const chunks = [];
-        for await (const chunk of attempt.chunks(response, this.#timeoutMs)) chunks.push(chunk);
+        for await (const chunk of attempt.chunks(response, this.timeoutMs)) chunks.push(chunk);
         return new Response(chunks.length > 0 ? new Blob(chunks) : null, response);
       } finally {
         attempt.abort();
@@ -172,7 +179,7 @@ export class Connection {
     const parser = createParser({ onEvent: (event) => events.push(event) });
     const decoder = new TextDecoder();
     try {
-      for await (const chunk of attempt.chunks(response, this.#timeoutMs)) {
+      for await (const chunk of attempt.chunks(response, this.timeoutMs)) {
         parser.feed(decoder.decode(chunk, { stream: true }));
         yield* events.splice(0);
       }
@@ -188,14 +195,23 @@ export class Connection {
 
   #begin(url: string | URL, init: RequestInit, attempt: Attempt): Promise<Response> {
     const size = init.body instanceof Uint8Array || typeof init.body === "string" ? init.body.length : 0;
-    return attempt.within(this.#timeoutMs + size / slowestUpload, this.fetch(url, { ...init, signal: attempt.controller.signal }));
+    return attempt.within(this.timeoutMs + size / slowestUpload, this.fetch(url, { ...init, signal: attempt.controller.signal }));
   }
 
   async #retry(url: string | URL, { signal }: RequestInit, repeatable: boolean, attempt: () => Promise<Response>): Promise<Response> {
+    let full: UrsulaError | undefined;
+    const untilFull = async (): Promise<Response> => { // the official client would retry every 429, but a quota does not pass by itself
+      const response = await attempt();
+      const refusal = response.status === 429 ? UrsulaError.from(await FetchError.fromResponse(response.clone(), String(url))) : undefined;
+      if (refusal?.code !== "bucket-full") return response;
+      full = refusal;
+      return new Response(null, { status: 400 });
+    };
     try {
-      return await createFetchWithBackoff(attempt, repeatable ? this.backoff : { ...this.backoff, maxRetries: 0 })(url, { signal });
+      return await createFetchWithBackoff(untilFull, repeatable ? this.backoff : { ...this.backoff, maxRetries: 0 })(url, { signal });
     } catch (error) {
       signal?.throwIfAborted();
+      if (full) throw full;
       throw error instanceof FetchError ? UrsulaError.from(error) : error;
     }
   }

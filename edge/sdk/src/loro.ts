@@ -2,7 +2,7 @@ import type { LoroDoc, PeerID } from "loro-crdt";
 import { type Local, type Mirror, Provider, type ProviderOptions } from "./provider.js";
 import { Stream } from "./stream.js";
 
-/** Keeps a Loro document in a stream, which it creates if there is none. Edits are uploaded when they are committed. */
+/** Keeps a Loro document in a stream, which it creates if there is none. Edits are uploaded when they are committed, which `flush` does, too. */
 export function connectLoro(doc: LoroDoc, stream: Stream | string, options: ProviderOptions = {}): Provider {
   let applying = false;
   const local: Local = {
@@ -15,6 +15,7 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Prov
       }
     },
     encode: () => doc.export({ mode: "snapshot" }),
+    commit: () => { doc.commit(); },
     mirror: () => mirrorOf(doc),
     observe(edited, imported) {
       const subscriptions = [

@@ -15,6 +15,8 @@ export interface Replica {
 export interface Local extends Replica {
   /** Calls `edited` with each local update, and `imported` after one from another source than `apply`. Returns a function that ends the calls. */
   observe(edited: (update: Uint8Array) => void, imported: () => void): () => void;
+  /** Turns pending edits into an update. */
+  commit?(): void;
   /** Returns an empty document of the same kind. */
   mirror(): Mirror;
 }
@@ -32,12 +34,16 @@ export interface Status {
   loaded: boolean;
   /** The number of local updates that the server has not acknowledged. */
   pending: number;
+  /** The refusal because of which the updates of others do not arrive. After a 401 or 403 the provider tries again; after any other it has stopped. */
+  error?: unknown;
 }
 
 export interface ProviderOptions {
   /** Keeps the document and its pending updates across restarts. Without it, offline edits last as long as the provider. */
   storage?: Storage;
-  /** The number of updates after which a client that writes publishes a snapshot. The default is 200; `Infinity` is never. */
+  /** Create the stream if there is none. The default is true. */
+  create?: boolean;
+  /** The number of updates after which a client that writes publishes a snapshot. The first one is published at once. The default is 200; `Infinity` is never. */
   snapshotEvery?: number;
   /** Delete the updates before each snapshot. It takes the `delete` permission. */
   trim?: boolean;
@@ -46,7 +52,7 @@ export interface ProviderOptions {
   onError?: (error: unknown) => void;
 }
 
-/** The pause before a refused upload is tried again. */
+/** The pause before a refused upload or read is tried again. */
 const refusedPauseMs = 10_000;
 
 /** The longest time for which the storage lacks updates of other clients. */
@@ -72,6 +78,7 @@ export class Provider {
   #damaged = false; // the mirror lacks an update
   #unchecked = false; // the document may have content that is neither in the stream nor in the outbox
   #uploading = false;
+  #error: unknown;
 
   #snapshot = { offset: "", updatesSince: 0, wrote: false, publishing: false };
   #uploaded: Pending[] = []; // and still in the storage
@@ -97,7 +104,8 @@ export class Provider {
     );
     this.loaded = new Promise((resolve, reject) => {
       this.#run(resolve).then(() => { reject(new Error("the provider was destroyed")); }, (error: unknown) => {
-        this.#report(error);
+        this.#refused(error);
+        void this.#end(error);
         reject(error instanceof Error ? error : new Error(String(error)));
       });
     });
@@ -105,12 +113,14 @@ export class Provider {
   }
 
   get status(): Status {
-    return { loaded: this.#mirror !== undefined, pending: this.#outbox.size };
+    return { loaded: this.#mirror !== undefined, pending: this.#outbox.size, error: this.#error };
   }
 
-  /** Resolves when the server has everything in the document. It waits while the client is offline, and rejects after `destroy`. */
+  /** Resolves when the server has everything in the document. It waits while the client is offline, and rejects once the provider has stopped. */
   async flush(): Promise<void> {
+    this.local.commit?.();
     await this.loaded;
+    this.#stop.signal.throwIfAborted();
     await new Promise<void>((resolve) => {
       this.#flushes.push(resolve);
       this.#advance();
@@ -119,10 +129,14 @@ export class Provider {
   }
 
   /** Disconnects. Updates that are pending stay in the storage. */
-  async destroy(): Promise<void> {
+  destroy(): Promise<void> {
+    return this.#end();
+  }
+
+  async #end(reason?: unknown): Promise<void> {
     if (this.#stop.signal.aborted) return;
     this.#unobserve();
-    this.#stop.abort();
+    this.#stop.abort(reason);
     this.#advance();
     if (this.#saveTimer !== undefined) await this.#save();
   }
@@ -130,6 +144,13 @@ export class Provider {
   readonly #report = (error: unknown): void => {
     if (!this.#stop.signal.aborted) (this.options.onError ?? console.error)(error);
   };
+
+  #refused(error: unknown): void {
+    if (this.#stop.signal.aborted) return;
+    this.#error = error;
+    this.#report(error);
+    this.options.onStatus?.(this.status);
+  }
 
   async #run(loaded: () => void): Promise<void> {
     const { signal } = this.#stop;
@@ -142,17 +163,30 @@ export class Provider {
       this.#advance();
     }
     const head = await this.stream.head({ signal }).catch(async (error: unknown) => {
-      if (!hasStatus(error, 404) || stored?.state) throw error; // a document that was deleted must not come back from a local copy
+      if (!hasStatus(error, 404) || stored?.state || this.options.create === false) throw error; // a document that was deleted must not come back from a local copy
       await this.stream.handle({ signal }).create({ contentType: "application/json" });
     });
     if (head && !head.contentType.startsWith("application/json")) throw new Error(`the stream of a document is JSON, not ${head.contentType}`);
-    for await (const event of this.stream.open({ signal })) {
-      this.#receive(event);
-      loaded();
+    for (;;) {
+      try {
+        for await (const event of this.stream.open({ signal })) {
+          const first = !this.#mirror;
+          this.#receive(event);
+          if (first) await this.#save(); // a stored state shows that the stream has existed
+          loaded();
+        }
+        return;
+      } catch (error) {
+        if (!this.#mirror || !hasStatus(error, 401, 403)) throw error;
+        this.#refused(error);
+        await sleep(Math.min(refusedPauseMs, this.stream.backoff.maxDelay), signal);
+      }
     }
   }
 
-  #receive({ reset, snapshot, messages, offset }: DocumentEvent): void {
+  #receive({ reset, snapshot, truncated, messages, offset }: DocumentEvent): void {
+    this.#error = undefined;
+    if (truncated) this.#report(new Error("retention has deleted the document's first updates, and it has no snapshot"));
     if (reset || !this.#mirror) {
       this.#mirror = this.local.mirror();
       this.#snapshot = { ...this.#snapshot, offset: snapshot?.offset ?? "", updatesSince: 0 };
@@ -219,7 +253,9 @@ export class Provider {
 
   async #publish(mirror: Mirror): Promise<void> {
     const { updatesSince, wrote, publishing } = this.#snapshot;
-    if (updatesSince < (this.options.snapshotEvery ?? 200) || !wrote || publishing || this.#damaged || !mirror.complete()) return;
+    const every = this.options.snapshotEvery ?? 200;
+    const due = this.#snapshot.offset === "" && every < Infinity ? 1 : every; // a bucket's retention stops at a snapshot
+    if (updatesSince < due || !wrote || publishing || this.#damaged || !mirror.complete()) return;
     const [offset, state, known] = [this.#offset, mirror.encode(), this.#snapshot.offset];
     this.#snapshot = { offset, updatesSince: 0, wrote: false, publishing: true };
     const cancel = { signal: this.#stop.signal };

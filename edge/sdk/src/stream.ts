@@ -1,5 +1,5 @@
-import { DurableStream, type DurableStreamOptions } from "@durable-streams/client";
-import { concat, decodeText, encodeText, fromBase64, toBytes } from "./bytes.js";
+import { type BackoffOptions, DurableStream, type DurableStreamOptions } from "@durable-streams/client";
+import { concat, decodeText, fromBase64, toBytes } from "./bytes.js";
 import { type Cancel, Connection, type ConnectionOptions, hasStatus } from "./connection.js";
 import { parseMultipart } from "./multipart.js";
 import { extensionUrl, withQuery } from "./urls.js";
@@ -26,6 +26,8 @@ export interface Snapshot {
 export interface DocumentEvent<T = unknown> extends Batch<T> {
   reset: boolean;
   snapshot?: Snapshot;
+  /** With `reset`: retention has deleted the first messages, and no snapshot replaces them. */
+  truncated?: boolean;
 }
 
 export interface Head {
@@ -57,7 +59,7 @@ export interface AppendOptions {
 
 export interface Appended {
   offset: string;
-  /** For the next conditional append. A duplicate may have none. */
+  /** For the next conditional append. A duplicate may have none, and in a transaction only an operation with `ifMatch` has one. */
   etag?: string;
   /** The server had the producer's append already. */
   duplicate: boolean;
@@ -84,6 +86,11 @@ export class Stream<T = unknown> {
     parsed.searchParams.delete("token");
     this.url = parsed.href;
     this.#connection = options instanceof Connection ? options : new Connection({ ...options, token: token ?? options.token });
+  }
+
+  /** How temporary failures are retried. */
+  get backoff(): Readonly<BackoffOptions> {
+    return this.#connection.backoff;
   }
 
   /** Returns the official client's handle, with this stream's credential: to create, read, close and delete it, and for `IdempotentProducer`. */
@@ -126,7 +133,7 @@ export class Stream<T = unknown> {
   }
 
   /** Reads the snapshot and everything after it in one request. `parts` are the appends of a stream that is not JSON. */
-  async bootstrap({ signal }: Cancel = {}): Promise<Batch<T> & { snapshot?: Snapshot; parts: Uint8Array[] }> {
+  async bootstrap({ signal }: Cancel = {}): Promise<Batch<T> & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean }> {
     const response = await this.#connection.request(extensionUrl(this.url, "bootstrap"), { signal });
     const [first, ...rest] = parseMultipart(header(response, "Content-Type"), new Uint8Array(await response.arrayBuffer()));
     const at = header(response, "Stream-Snapshot-Offset");
@@ -136,6 +143,7 @@ export class Stream<T = unknown> {
       snapshot: first && at !== "-1" ? { ...first, offset: at, digest: header(response, "Stream-Snapshot-Digest") } : undefined,
       messages: json ? rest.map((part) => JSON.parse(decodeText(part.data)) as T) : [],
       parts,
+      truncated: at === "-1" && !/^0+_/.test(header(response, "Stream-Retained-Offset")),
       bytes: concat(parts),
       offset: header(response, "Stream-Next-Offset"),
       upToDate: response.headers.get("Stream-Up-To-Date") === "true",
@@ -156,7 +164,8 @@ export class Stream<T = unknown> {
         if (start.closed) return;
         const { contentType } = await this.head({ signal });
         following = true;
-        for await (const batch of this.#tail(start.offset, contentType, signal)) yield { ...batch, reset: false };
+        const batches = /^text\//i.test(contentType) ? this.#poll(start.offset, signal) : this.#tail(start.offset, contentType, signal);
+        for await (const batch of batches) yield { ...batch, reset: false };
         return;
       } catch (error) {
         if (signal?.aborted) return;
@@ -165,10 +174,22 @@ export class Stream<T = unknown> {
     }
   }
 
+  /** Follows a text stream by long-polls, because SSE would change its line ends and encoding. */
+  async *#poll(from: string, signal?: AbortSignal): AsyncGenerator<Batch<T>> {
+    const query: Record<string, string> = { offset: from, live: "long-poll", timeout_ms: String(Math.ceil(this.#connection.timeoutMs / 3)) };
+    for (let closed = false; !closed; ) {
+      const response = await this.#connection.request(withQuery(this.url, query), { signal });
+      const [bytes, cursor] = [new Uint8Array(await response.arrayBuffer()), response.headers.get("Stream-Cursor")];
+      const offset = (query.offset = header(response, "Stream-Next-Offset"));
+      if (cursor !== null) query.cursor = cursor;
+      closed = response.headers.has("Stream-Closed");
+      if (bytes.length > 0 || closed) yield { messages: [], bytes, offset, upToDate: response.headers.has("Stream-Up-To-Date"), closed };
+    }
+  }
+
   /** Data counts when its control event has arrived, so a connection that breaks between the two loses nothing. */
   async *#tail(from: string, contentType: string, signal?: AbortSignal): AsyncGenerator<Batch<T>> {
     const json = isJson(contentType);
-    const decode = /^text\//i.test(contentType) ? encodeText : fromBase64;
     let offset = from;
     let held: string[] = [];
     for await (const { event, data } of this.#connection.events(() => [withQuery(this.url, { offset, live: "sse" }), {}], { signal })) {
@@ -181,7 +202,7 @@ export class Stream<T = unknown> {
       if (held.length === 0 && !closed) continue;
       const texts = held.splice(0);
       const messages = json ? texts.flatMap((text) => JSON.parse(text) as T[]) : [];
-      yield { messages, bytes: concat(json ? [] : texts.map(decode)), offset, upToDate: control.upToDate ?? false, closed };
+      yield { messages, bytes: concat(json ? [] : texts.map(fromBase64)), offset, upToDate: control.upToDate ?? false, closed };
       if (closed) return;
     }
   }

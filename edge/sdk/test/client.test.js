@@ -123,3 +123,31 @@ test("a silent connection is replaced", async () => {
   for await (const update of user.follow(new Map([[stream.url.split("/").at(-1), "-1"]]))) return assert.deepEqual(update.messages, [1]);
   assert.fail("no update");
 });
+
+test("a text document keeps its bytes when they arrive live", async (t) => {
+  const stream = await create(fresh(), "text/plain; charset=iso-8859-1");
+  const events = collect(t, (cancel) => stream.open(cancel));
+  await until(() => events.length > 0);
+  const bytes = Uint8Array.of(0x61, 0x0d, 0x0a, 0xe9);
+  await stream.append(bytes, { contentType: "text/plain; charset=iso-8859-1", close: true });
+  await events.done;
+  assert.deepEqual([events[0].truncated, events.flatMap((e) => [...e.bytes])], [false, [...bytes]]);
+});
+
+test("a failed renewal is repeated, also for a list", async () => {
+  const name = fresh();
+  await create(name, json, "1");
+  const answers = ["<html>\r\n502</html>", "Bad Gateway", `${token}\n`];
+  for await (const update of new Bucket(server, { backoff, renew: () => answers.shift() }).follow({ [name]: "-1" })) return assert.deepEqual(update.messages, [1]);
+  assert.fail("no update");
+});
+
+test("a full bucket is a refusal", async () => {
+  const name = `b${fresh().slice(0, 8)}`;
+  await fetch(`${server}/${name}`, { method: "PUT", headers: { Authorization: `Bearer ${token}`, "Content-Type": json }, body: '{"max_bytes":1}' });
+  const stream = await create("a", json, undefined, new Bucket(server, { token, backoff, bucket: name }));
+  const fill = async () => {
+    for (let seq = 0; ; seq++) await stream.append("12345", { contentType: json, producer: { id: "p", epoch: 0, seq } });
+  };
+  await assert.rejects(fill(), { status: 429, code: "bucket-full" });
+});

@@ -36,8 +36,13 @@ for (const [name, kind] of Object.entries(kinds)) {
   // A client whose network can be switched off, and which loses every third response to an append.
   function open(t, stream, options = {}, doc = kind.create(), network = { up: true }) {
     const errors = [];
-    const send = (url, init) => (network.up ? fetch(init.method === "POST" ? String(url).replace(server, lossy) : url, init) : Promise.reject(new TypeError("offline")));
-    const provider = kind.connect(doc, new Stream(stream.url, { token, backoff, fetch: send }), { onError: (error) => errors.push(error), ...options });
+    const send = async (url, init) => {
+      if (!network.up) throw new TypeError("offline");
+      if (network.refuses) return new Response(null, { status: 401 });
+      if (init.method === "POST") return fetch(String(url).replace(server, lossy), init);
+      return fetch(url, { ...init, signal: AbortSignal.any([init.signal, network.cut?.signal].filter(Boolean)) });
+    };
+    const provider = kind.connect(doc, new Stream(stream.url, { token, backoff, fetch: send }), { onError: (error) => errors.push(error), snapshotEvery: Infinity, ...options });
     t.after(() => provider.destroy());
     return { doc, provider, errors, network };
   }
@@ -105,6 +110,28 @@ for (const [name, kind] of Object.entries(kinds)) {
       kind.apply(restored, (await stream.bootstrap()).snapshot.data);
       assert.equal([...read(restored)].sort().join(""), "abcxy");
     }
+  });
+
+  test(`${name}: reading resumes after a refused credential, and stops at a deletion`, async (t) => {
+    const [stream, network] = [bucket.stream(fresh()), { up: true, cut: new AbortController() }];
+    await assert.rejects(open(t, stream, { create: false }).provider.loaded, { status: 404 });
+    const [reader, writer] = [open(t, stream, {}, undefined, network), open(t, stream, { snapshotEvery: 200 })];
+    await reader.provider.loaded;
+    const { cut } = network;
+    Object.assign(network, { refuses: true, cut: undefined });
+    cut.abort();
+    await until(() => reader.provider.status.error?.status === 401);
+    writer.doc.getText("t").insert(0, "a"); // not committed
+    await writer.provider.flush();
+    network.refuses = false;
+    await until(() => read(reader.doc) === "a");
+    assert.equal(reader.provider.status.error, undefined);
+    await until(async () => (await stream.head()).snapshotOffset); // the first one, which stops a bucket's retention
+
+    await stream.handle().delete();
+    await until(() => reader.provider.status.error);
+    kind.type(reader.doc, "b");
+    await assert.rejects(reader.provider.flush(), { status: 404 });
   });
 
   test(`${name}: a stream that has lost updates gets them again`, async (t) => {
