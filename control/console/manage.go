@@ -48,6 +48,10 @@ func (d *described) actions() g.Node {
 
 func (c *Console) create(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+	if err := r.ParseForm(); err != nil {
+		c.say(w, r, http.StatusBadRequest, "No stream was created", h.P(g.Text("The form is invalid, or larger than 16 KiB.")))
+		return
+	}
 	header := http.Header{"Content-Type": {r.PostFormValue("type")}, "If-None-Match": {"*"}}
 	if title := r.PostFormValue("title"); title != "" {
 		header.Set("Stream-Attrs", titleAttributes(title))

@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -50,6 +51,38 @@ func (s *Stream) AppendIf(ctx context.Context, body []byte, c Condition) (o Outc
 	}
 	err = s.again(ctx, try)
 	return o, err
+}
+
+// MaxBatchAppends is the largest number of appends in AppendBatchIf.
+const MaxBatchAppends = 512
+
+// AppendBatchIf makes several appends in one request, if the stream has an ETag. It retries after temporary failures, so
+// ErrPrecondition may also mean that an earlier attempt has succeeded. In a JSON stream, the server skips invalid appends
+// and stores the others; the error then names the first one.
+func (s *Stream) AppendBatchIf(ctx context.Context, appends [][]byte, contentType, etag string) (o Outcome, err error) {
+	if etag == "" {
+		return o, errors.New("append: the condition has no ETag")
+	}
+	var body []byte
+	for _, data := range appends {
+		body = append(binary.BigEndian.AppendUint32(body, uint32(len(data))), data...)
+	}
+	r := request{op: "append", method: http.MethodPost, header: http.Header{headerContentType: {contentType}, "If-Match": {etag}}}
+	var results []struct {
+		Next  Offset `json:"stream_next_offset"`
+		Error string `json:"error"`
+	}
+	header, err := s.part("append-batch", "").askWithHeader(ctx, r, body, &results)
+	if err != nil {
+		return o, err
+	}
+	for i, result := range results {
+		if result.Error != "" {
+			return Outcome{}, fmt.Errorf("append %d of the batch: %s", i, result.Error)
+		}
+		o = Outcome{Next: result.Next, ETag: header.Get(headerETag)}
+	}
+	return o, nil
 }
 
 // Operation is one append of a transaction. The ETag of its Condition is optional, and its Sequence is no range.

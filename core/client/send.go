@@ -101,7 +101,13 @@ func (s *Stream) roundTrip(ctx context.Context, r request) (http.Header, int, er
 
 // ask sends r with a body, again after a failure, and decodes the JSON document in the answer.
 func (s *Stream) ask(ctx context.Context, r request, body []byte, answer any) error {
-	return s.again(ctx, func() error {
+	_, err := s.askWithHeader(ctx, r, body, answer)
+	return err
+}
+
+// askWithHeader is ask, and returns the header of the answer.
+func (s *Stream) askWithHeader(ctx context.Context, r request, body []byte, answer any) (header http.Header, err error) {
+	err = s.again(ctx, func() error {
 		r.body = bytes.NewReader(body)
 		resp, err := s.send(ctx, r)
 		if err != nil {
@@ -115,8 +121,10 @@ func (s *Stream) ask(ctx context.Context, r request, body []byte, answer any) er
 		if err := json.Unmarshal(text, answer); err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrProtocol, r.op, err)
 		}
+		header = resp.Header
 		return nil
 	})
+	return header, err
 }
 
 // Retry says how often and how slowly failures that may pass are tried again.

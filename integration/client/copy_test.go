@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httputil"
@@ -12,11 +13,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"ursula/core/client"
 	"ursula/integration/flaky"
 	"ursula/integration/harness"
 	"ursula/integration/wire"
@@ -136,7 +139,7 @@ func TestCopyFromTheReferenceServer(t *testing.T) {
 
 	old.do("POST", "app/a%20b/text", asText, "\nthree")
 	list := filepath.Join(t.TempDir(), "names")
-	if err := os.WriteFile(list, []byte("\ufeffa b/text\r\n\r\njson\r\nmissing\r\n"), 0o600); err != nil {
+	if err := os.WriteFile(list, []byte("\ufeffa b/text\r\n\r\n"+old.stream("app/json")+"\r\nmissing\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	mustRefuse(t, "2 copied and verified, 1 failed; 200.0 kB read, 6 B appended", "--list", list, old.stream("app/"), ours.stream("new/"))
@@ -155,7 +158,21 @@ func TestCopyFromTheReferenceServer(t *testing.T) {
 	ours.do("PUT", "closed", asText, "", wire.Closing())
 	mustRefuse(t, "closed", old.stream("other"), ours.stream("closed"))
 	mustRefuse(t, "no stream to copy", "--prefix", old.stream("none/"), ours.stream("new/"))
-	mustRefuse(t, "copied again", "--prefix", ours.stream("new/"), ours.stream("new/new/"))
+	mustRefuse(t, "copied again", "--prefix", ours.stream("new/"), strings.Replace(ours.stream("new/new/"), "127.0.0.1", "localhost", 1))
+	mustRefuse(t, "--prefix or --list", old.stream("app/"), ours.stream("new/"))
+	mustRefuse(t, "control character", old.stream("other"), ours.stream("tab%09"))
+
+	old.do("PUT", "odd/u%40x,y", asText, "odd")
+	if err := os.WriteFile(list, []byte("/v1/stream/odd/u%40x,y\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if mustCopy(t, "1 copied", "--list", list, old.stream("odd/"), ours.stream("odd/")); ours.read("odd/u@x,y") != "odd" {
+		t.Error("a path of the list was not copied")
+	}
+	ours.do("PUT", "__ds/snapshot/other?offset="+ours.do("PUT", "other", asText, "x", wire.Closing()).Next(), asText, "state")
+	if mustCopy(t, "the snapshot was not copied", ours.stream("other"), old.stream("plain")); !old.do("HEAD", "plain", "", "").Closed() {
+		t.Error("the copy is open")
+	}
 }
 
 func TestAKilledCopyResumes(t *testing.T) {
@@ -257,5 +274,82 @@ func TestCopyCarriesSnapshotsAndAttributes(t *testing.T) {
 		if want := c.want + `state3{"title":"T"}`; got != want {
 			t.Errorf("%+v: %s", c, got)
 		}
+	}
+}
+
+func TestCopyKeepsTheAppendsOfABinaryDocument(t *testing.T) {
+	harness.Parallel(t)
+	s := site{t, harness.Start(t, harness.Config{}).URL()}
+	target, _ := url.Parse(s.url)
+	lossy := site{t, serve(t, flaky.New(target, loseEvery))}
+	offsets := []string{s.do("PUT", "doc", asBytes, "first").Next()}
+	for i := range 600 {
+		offsets = append(offsets, s.do("POST", "doc", asBytes, fmt.Sprint(i)).Next())
+	}
+	for _, size := range []int{3 << 20, 3 << 20, 1} { // larger than a batch, and across the end of a page
+		s.do("POST", "doc", asBytes, noise(size))
+	}
+	parts := func(name string) [][]byte {
+		opened, _ := client.Open(s.stream(name), client.Options{})
+		document, err := opened.Bootstrap(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return document.Updates
+	}
+	for _, snapshot := range []string{"", offsets[7], offsets[590]} { // published after its data was copied
+		if snapshot != "" {
+			s.do("PUT", "__ds/snapshot/doc?offset="+snapshot, asText, "state")
+			s.do("POST", "doc", asBytes, "more")
+		}
+		mustCopy(t, "1 copied", s.stream("doc"), lossy.stream("copy"))
+		if got, want := parts("copy"), parts("doc"); !slices.EqualFunc(got, want, bytes.Equal) {
+			t.Fatalf("snapshot %q: the copy has %d parts, and the source %d", snapshot, len(got), len(want))
+		}
+	}
+}
+
+func TestTheLastPassOfACopyLooksAtEveryStream(t *testing.T) {
+	harness.Parallel(t)
+	old, ours := site{t, reference(t)}, site{t, harness.Start(t, harness.Config{}).URL()}
+	for i, c := range []struct {
+		source site
+		closed bool
+		change func(s site, name string)
+		want   string
+	}{
+		{old, false, func(s site, name string) {
+			s.do("DELETE", name, "", "")
+			s.do("PUT", name, asText, "new")
+			s.do("POST", name, asText, "er")
+		}, "other data"},
+		{ours, true, func(s site, name string) {
+			s.do("DELETE", name, "", "")
+			s.do("PUT", name, asText, "new", wire.Closing())
+		}, "1 failed"},
+		{ours, true, func(s site, name string) { s.do("PUT", "__ds/attrs/"+name, asJSON, `{"title":"Solved"}`) }, "1 copied and verified, 0 failed"},
+	} {
+		from, to := fmt.Sprintf("from-%d/", i), fmt.Sprintf("to-%d/", i)
+		if c.source.do("PUT", from+"a", asText, "old"); c.closed {
+			c.source.do("POST", from+"a", asText, "", wire.Closing())
+		}
+		cmd := exec.CommandContext(t.Context(), os.Getenv(harness.BinaryVar), "stream", "copy", "--prefix", "--follow", "--interval", "1h", c.source.stream(from), ours.stream(to))
+		pipe, _ := cmd.StderrPipe()
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		messages := bufio.NewReader(pipe)
+		for line, err := "", error(nil); err == nil && !strings.Contains(line, "caught up"); {
+			line, err = messages.ReadString('\n')
+		}
+		c.change(c.source, from+"a")
+		_ = cmd.Process.Signal(os.Interrupt)
+		rest, _ := io.ReadAll(messages)
+		if err := cmd.Wait(); (err == nil) != (i == 2) || !strings.Contains(string(rest), c.want) {
+			t.Errorf("case %d: %v: %s", i, err, rest)
+		}
+	}
+	if got := ours.read("__ds/attrs/to-2/a"); got != `{"title":"Solved"}` {
+		t.Errorf("attributes: %s", got)
 	}
 }

@@ -77,6 +77,11 @@ func TestContextsAndNames(t *testing.T) {
 	}
 	sh.fails("401", "stream", "read", name, "--server", strings.Replace(server.URL(), "127.0.0.1", "localhost", 1))
 	sh.fails("not with a URL", "stream", "delete", server.URL()+"/docs/a", "--bucket", "other")
+	sh.fails("looks like a URL", "stream", "create", "host:80/x")
+	sh.run("odd", "stream", "create", server.URL()+"/v1/stream/host:80/x")
+	sh.prints("odd", "stream", "read", "host:80/x")
+	sh.fails("without /v1/stream", "context", "set", "z", "--server", server.URL()+"/v1/stream")
+	sh.fails("bucket", "context", "set", "z", "--server", server.URL(), "--bucket", "BAD B")
 	sh.fails("no context", "stream", "ls", "--context", "typo")
 	sh.fails("another server", "context", "set", "prod", "--server", "http://127.0.0.1:1")
 

@@ -103,6 +103,12 @@ func (c Context) with(cmd *cobra.Command, given Context) (Context, error) {
 	if changed("admin") {
 		c.Admin = given.Admin
 	}
+	if strings.Contains(c.Server+"/", "/v1/stream/") {
+		return c, usage.Errorf("--server names the server, without /v1/stream")
+	}
+	if !regexp.MustCompile(`^[a-z0-9_-]*$`).MatchString(c.Bucket) {
+		return c, usage.Errorf("a bucket's name has lower-case letters, digits, _ and -, not %q", c.Bucket)
+	}
 	for i, address := range append([]string{c.Server}, c.Admin...) {
 		flag := map[bool]string{true: "server", false: "admin"}[i == 0]
 		if u, err := url.Parse(address); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -53,7 +54,7 @@ URSULA_SOURCE_TOKEN.`,
 	}
 	c.names.add(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&f.list, "list", "", "`file` with one name per line; - is standard input")
+	flags.StringVar(&f.list, "list", "", "`file` with one name, or URL below SRC, per line; - is standard input")
 	flags.BoolVar(&f.prefix, "prefix", false, "copy all streams whose URLs begin with SRC")
 	flags.BoolVar(&f.follow, "follow", false, "keep copying until all streams are closed; an interrupt ends with a last, verified pass")
 	flags.Var(quantity.DurationFlag(&f.interval, time.Second), "interval", "pause between the passes of --follow")
@@ -68,6 +69,15 @@ type end struct {
 
 // base is the URL without its query and password.
 func (e end) base() string { return e.url.Scheme + "://" + e.url.Host + e.url.EscapedPath() }
+
+// canonical is the same for the usual spellings of one URL.
+func (e end) canonical() string {
+	host := strings.ToLower(e.url.Hostname())
+	if host == "localhost" {
+		host = "127.0.0.1"
+	}
+	return host + ":" + cmp.Or(e.url.Port(), map[string]string{"http": "80", "https": "443"}[e.url.Scheme]) + e.url.Path
+}
 
 // stream opens the stream whose URL has a further, percent-encoded part.
 func (e end) stream(suffix string) (*client.Stream, error) {
@@ -124,10 +134,12 @@ func (f *copyFlags) ends(cmd *cobra.Command, c *connection, args []string) (from
 		err = usage.Errorf("--list and --prefix exclude each other")
 	case f.interval <= 0:
 		err = usage.Errorf("--interval is a positive duration, not %v", f.interval)
-	case from.base() == to.base():
+	case from.canonical() == to.canonical():
 		err = usage.Errorf("SRC and DST are the same")
-	case f.prefix && strings.HasPrefix(to.base(), from.base()):
+	case f.prefix && strings.HasPrefix(to.canonical(), from.canonical()):
 		err = usage.Errorf("DST begins with SRC, so the copies would be copied again")
+	case !f.prefix && !cmd.Flags().Changed("list") && strings.HasSuffix(from.url.Path, "/") && strings.HasSuffix(to.url.Path, "/"):
+		err = usage.Errorf("SRC and DST end with a slash: copy many streams with --prefix or --list")
 	case (f.prefix || f.list != "") && strings.HasSuffix(from.url.Path, "/") != strings.HasSuffix(to.url.Path, "/"):
 		err = usage.Errorf("names are appended to SRC and DST, so end both with a slash, or neither")
 	}
@@ -188,15 +200,35 @@ func (f *copyFlags) sources(cmd *cobra.Command, from end) (sources, error) {
 	seen, number := make(map[string]bool), 0
 	for line := range bytes.Lines(text) {
 		name := string(bytes.TrimRight(line, "\r\n"))
-		if number++; strings.TrimSpace(name) == "" || seen[name] {
+		if number++; strings.TrimSpace(name) == "" {
 			continue
 		}
-		if _, err := stream.MakeName(client.BuiltIn, name); err != nil {
+		suffix, err := from.suffixOf(name)
+		if err != nil {
 			return nil, usage.Errorf("--list, line %d: %w", number, err)
 		}
-		suffixes, seen[name] = append(suffixes, client.EscapeName(name)), true
+		if !seen[suffix] {
+			suffixes, seen[suffix] = append(suffixes, suffix), true
+		}
 	}
 	return fixed(suffixes...), nil
+}
+
+// suffixOf returns the percent-encoded name in a line of a list. A URL or a path keeps its spelling, which matters to the
+// reference server.
+func (e end) suffixOf(line string) (suffix string, err error) {
+	name := line
+	if suffix = client.EscapeName(name); isURL(line) || line[0] == '/' {
+		var below bool
+		if suffix, below = strings.CutPrefix(strings.TrimPrefix(line, e.url.Scheme+"://"+e.url.Host), e.url.EscapedPath()); !below {
+			return "", errors.New("a URL or path must begin with SRC")
+		}
+		if name, err = url.PathUnescape(suffix); err != nil {
+			return "", err
+		}
+	}
+	_, err = stream.MakeName(client.BuiltIn, name)
+	return suffix, err
 }
 
 // prefixed lists the streams whose URLs begin with from's: by Ursula's listing, or else by a subscription.

@@ -42,7 +42,10 @@ func newFork(c *connection) *cobra.Command {
 			return err
 		}
 		f.options.ForkOf = from.EscapedPath()
-		return f.create(cmd, s)
+		if err = f.create(cmd, s); errors.Is(err, client.ErrNotFound) {
+			return fmt.Errorf("fork %s: %w", from.EscapedPath(), err)
+		}
+		return err
 	}
 	c.names.add(cmd)
 	flags := cmd.Flags()

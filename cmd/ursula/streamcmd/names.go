@@ -1,6 +1,7 @@
 package streamcmd
 
 import (
+	"context"
 	"net/url"
 	"regexp"
 	"slices"
@@ -20,10 +21,11 @@ func (c *connection) resolve(cmd *cobra.Command, argument string) (*url.URL, err
 	if isURL(argument) {
 		return applyQuery(cmd, argument)
 	}
-	withoutScheme := regexp.MustCompile(`^[^/]+:\d+/|(^|/)v1/stream/|[?&]token=`).MatchString(argument) && !cmd.Flags().Changed("server")
-	if argument == "" || strings.HasPrefix(argument, "/") || withoutScheme {
-		return nil, usage.Errorf("a stream is an http:// or https:// URL, or a name as 'ursula stream ls' prints it. " +
-			"A name that looks like a URL needs --server")
+	notAName := usage.Errorf("a stream is an http:// or https:// URL, or a name as 'ursula stream ls' prints it. " +
+		"To create a stream whose name looks like a URL, give --server")
+	explicit := cmd.Flags().Changed("server")
+	if argument == "" || strings.HasPrefix(argument, "/") || regexp.MustCompile(`[?&]token=`).MatchString(argument) && !explicit {
+		return nil, notAName
 	}
 	b, err := c.openBucket(c.names)
 	if err != nil {
@@ -33,7 +35,21 @@ func (c *connection) resolve(cmd *cobra.Command, argument string) (*url.URL, err
 	if err != nil {
 		return nil, usage.Wrap(err)
 	}
+	if regexp.MustCompile(`^[^/]+:\d+/|(^|/)v1/stream/`).MatchString(argument) && !explicit && !c.exists(cmd.Context(), s.URL()) {
+		return nil, notAName // it is probably a URL without its scheme
+	}
 	return url.Parse(s.URL())
+}
+
+// exists asks once for a stream.
+func (c *connection) exists(ctx context.Context, rawURL string) bool {
+	ctx, cancel := context.WithTimeout(ctx, reasonTimeout)
+	defer cancel()
+	s, err := client.Open(rawURL, client.Options{Retry: client.Retry{Attempts: 1}, Token: c.options(rawURL).Token})
+	if err == nil {
+		_, err = s.Head(ctx)
+	}
+	return err == nil
 }
 
 func (c *connection) resolveTwo(cmd *cobra.Command, args []string) (from, to *url.URL, err error) {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash"
 	"net/http"
+	"slices"
 
 	"ursula/core/client"
 )
@@ -46,7 +47,8 @@ type mirror struct {
 	stream      *client.Stream
 	contentType string
 	json        bool
-	limit       int // bytes of an append
+	limit       int  // bytes of an append
+	cuts        cuts // where appends have to end
 
 	position uint64 // bytes of content that have been written
 	appended uint64 // those that this process has appended
@@ -77,8 +79,8 @@ func (m *mirror) write(ctx context.Context, data []byte) error {
 			n, err = m.append(ctx, data)
 		} else if !bytes.Equal(data[:n], m.ahead[:n]) {
 			return fmt.Errorf("after %d bytes, %w", m.position, errDiffers)
-		} else {
-			m.ahead = m.ahead[n:]
+		} else if m.ahead = m.ahead[n:]; len(m.ahead) == 0 {
+			m.ahead = nil // frees the page
 		}
 		if refusals++; n > 0 {
 			refusals = 0
@@ -124,10 +126,10 @@ func (m *mirror) look(ctx context.Context) error {
 // append appends the first bytes of data, and returns their number.
 func (m *mirror) append(ctx context.Context, data []byte) (int, error) {
 	for {
-		body, n := m.encode(data)
-		outcome, err := m.send(ctx, body)
+		bodies, n, divisible := m.encode(data)
+		outcome, err := m.send(ctx, bodies)
 		if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status == http.StatusRequestEntityTooLarge && m.limit > 1 {
-			if m.limit = min(m.limit, n) / 2; n > 1 && (!m.json || bytes.IndexByte(data, '\n') < n-1) {
+			if m.limit = min(m.limit, n) / 2; divisible {
 				continue
 			}
 		}
@@ -143,8 +145,11 @@ func (m *mirror) append(ctx context.Context, data []byte) (int, error) {
 	}
 }
 
-func (m *mirror) send(ctx context.Context, body []byte) (client.Outcome, error) {
-	q := client.Sequence{Producer: producer, Epoch: m.position}
+func (m *mirror) send(ctx context.Context, bodies [][]byte) (client.Outcome, error) {
+	if len(bodies) > 1 {
+		return m.stream.AppendBatchIf(ctx, bodies, m.contentType, m.etag)
+	}
+	body, q := bodies[0], client.Sequence{Producer: producer, Epoch: m.position}
 	if m.etag != "" {
 		return m.stream.AppendIf(ctx, body, client.Condition{AppendOptions: client.AppendOptions{ContentType: m.contentType}, ETag: m.etag, Sequence: &q})
 	}
@@ -152,14 +157,22 @@ func (m *mirror) send(ctx context.Context, body []byte) (client.Outcome, error) 
 	return client.Outcome{Next: receipt.Next, Duplicate: receipt.Duplicate}, err
 }
 
-// encode returns the body for the first n bytes of data.
-func (m *mirror) encode(data []byte) (body []byte, n int) {
+// encode returns the appends of one request, with the first n bytes of data. divisible says that a lower limit would shrink it.
+func (m *mirror) encode(data []byte) (bodies [][]byte, n int, divisible bool) {
+	count := client.MaxBatchAppends
+	if m.etag == "" { // a batch has no producer, so only its condition prevents a repeat
+		count = 1
+	}
+	if bodies, n = m.cuts.split(m.position, data, count, m.limit); n > 0 {
+		return bodies, n, len(bodies) > 1 || n > 1 && m.position < m.cuts[0]
+	}
 	n = min(len(data), max(m.limit, 1))
 	if !m.json {
-		return data[:n], n
+		return [][]byte{data[:n]}, n, n > 1
 	}
-	n = max(bytes.LastIndexByte(data[:n], '\n'), bytes.IndexByte(data, '\n')) + 1
-	return bytes.Join([][]byte{{'['}, bytes.ReplaceAll(data[:n-1], []byte{'\n'}, []byte{','}), {']'}}, nil), n
+	first := bytes.IndexByte(data, '\n') + 1
+	n = max(bytes.LastIndexByte(data[:n], '\n')+1, first)
+	return [][]byte{slices.Concat([]byte{'['}, bytes.ReplaceAll(data[:n-1], []byte{'\n'}, []byte{','}), []byte{']'})}, n, n > first
 }
 
 // verify reads back what it has not read before, and fails unless the stream has exactly the content that was written.

@@ -52,7 +52,7 @@ type Job struct {
 	Messages io.Writer // gets progress, warnings and failures
 
 	mu             sync.Mutex
-	open           map[string]*transfer // nil for one that has ended; only with Follow
+	open           map[string]*transfer // nil for one that has failed; only with Follow
 	copied, failed int
 	bytes          uint64 // copied or compared
 	appended       uint64 // by the transfers that have ended
@@ -84,10 +84,10 @@ func (j *Job) Run(ctx context.Context) error {
 	return nil
 }
 
-// follow makes passes until all streams have ended or ctx does. An interrupt lets the pass in progress finish.
+// follow makes passes until all streams are closed or ctx ends. An interrupt lets the pass in progress finish.
 func (j *Job) follow(interrupt context.Context) error {
 	ctx := context.WithoutCancel(interrupt)
-	for first := true; j.Growing || j.copied+j.failed < len(j.open); first = false {
+	for first := true; j.Growing || j.anyOpen(); first = false {
 		if first {
 			j.say("caught up; following. For a cut-over, stop the source's writers, then interrupt this command once")
 		}
@@ -96,7 +96,16 @@ func (j *Job) follow(interrupt context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return j.pass(ctx, true)
+}
+
+func (j *Job) anyOpen() bool {
+	for _, t := range j.open {
+		if t != nil && !t.closed {
+			return true
+		}
+	}
+	return false
 }
 
 // pass brings all streams up to date.
@@ -116,7 +125,7 @@ func (j *Job) pass(ctx context.Context, last bool) error {
 		if t != nil && j.Follow > 0 {
 			listed[t] = true
 		}
-		if t != nil && (last || t.sliding || t.at == "" || pair.Tail != t.at) {
+		if t != nil && (last || t.sliding || t.at == "" || !t.closed && pair.Tail != t.at) {
 			start(t)
 		}
 	}
@@ -133,7 +142,7 @@ func (j *Job) pass(ctx context.Context, last bool) error {
 	return errors.Join(copying.Wait(), ctx.Err())
 }
 
-// transferOf returns the transfer of a pair, or nil if it has ended.
+// transferOf returns the transfer of a pair, or nil if it has failed.
 func (j *Job) transferOf(pair Pair) (*transfer, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -150,16 +159,20 @@ func (j *Job) transferOf(pair Pair) (*transfer, error) {
 	return t, nil
 }
 
-// advance copies what is new in a stream. It verifies the copy after the first time, and at the end.
+// advance copies what is new in a stream. It verifies the copy after the first time, at its closure, and in the last pass.
+// A closed stream stays in the job, because its attributes and snapshot can change, and it can be recreated.
 func (j *Job) advance(ctx context.Context, t *transfer, last bool) {
-	first := t.mirror == nil
+	first, wasClosed := t.mirror == nil, t.closed
+	if last {
+		t.recheck()
+	}
 	err := t.catchUp(ctx)
-	if err == nil && (first || last || t.closed) {
+	if err == nil && (first || last || t.closed != wasClosed) {
 		err = t.settle(ctx)
 	}
 	deleted := !first && errors.Is(err, client.ErrNotFound) && isDeleted(ctx, t.From)
 	switch {
-	case err == nil && !last && !t.closed, ctx.Err() != nil && err != nil:
+	case err == nil && !last, ctx.Err() != nil && err != nil:
 		return
 	case deleted:
 		t.warn("the source was deleted; the copy stays")
@@ -198,7 +211,7 @@ func (j *Job) progress(bytes uint64) {
 	defer j.mu.Unlock()
 	if j.bytes += bytes; bytes > 0 && time.Since(j.reported) >= progressEvery {
 		j.reported = time.Now()
-		fmt.Fprintf(j.Messages, "ursula: %s read, %d copied so far\n", size(j.bytes), j.copied)
+		fmt.Fprintf(j.Messages, "ursula: %s read so far\n", size(j.bytes))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"mime"
+	"net/http"
 	"strconv"
 	"time"
 
@@ -33,16 +34,35 @@ type transfer struct {
 	sliding  bool          // it has a TTL
 
 	first, tail client.Offset // of an Ursula source, when the copy began
-	cut         uint64        // position in the mirror at which an append has to end, for the snapshot
+	joined      bool          // the boundaries of its appends are not kept
+	settled     bool          // the destination has had the source's attributes
+}
+
+// head is Head, with the reason for a refusal. Only the response to a GET has it.
+func head(ctx context.Context, s *client.Stream) (client.Info, error) {
+	info, err := s.Head(ctx)
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status != http.StatusNotFound && refused.Status < http.StatusInternalServerError {
+		_, again := s.Page(ctx, client.Now, 0)
+		if get, ok := errors.AsType[*client.Error](again); ok && get.Status == refused.Status {
+			refused.Detail, refused.Code = get.Detail, get.Code
+		}
+	}
+	return info, err
+}
+
+func snapshotOffset(i client.Info) client.Offset {
+	return client.Offset(i.Header.Get("Stream-Snapshot-Offset"))
 }
 
 // begin creates the destination, or checks the one that an earlier run has left.
 func (t *transfer) begin(ctx context.Context) error {
-	source, err := t.From.Head(ctx)
-	if err != nil {
+	source, err := head(ctx, t.From)
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status == http.StatusUnauthorized {
+		return fmt.Errorf("%w (the source's token is in URSULA_SOURCE_TOKEN)", err)
+	} else if err != nil {
 		return err
 	}
-	target, err := t.To.Head(ctx)
+	target, err := head(ctx, t.To)
 	if errors.Is(err, client.ErrNotFound) {
 		target, err = t.create(ctx, source)
 	}
@@ -60,13 +80,9 @@ func (t *transfer) begin(ctx context.Context) error {
 	t.mirror, t.at = newMirror(t.To, target.ContentType), client.Start
 	t.extended, t.sliding = target.Header.Get(hRetained) != "", target.TTL != ""
 	t.first, t.tail = client.Offset(source.Header.Get(hRetained)), source.Next
-	snapshot := client.Offset(source.Header.Get("Stream-Snapshot-Offset"))
-	t.cut, _ = t.distance(snapshot)
+	t.joined = t.mirror.json || t.first == "" || !t.extended
 	if skipped, _ := t.position(t.first); skipped > 0 {
 		t.trimmed(t.first)
-	}
-	if snapshot != "" && !t.mirror.json {
-		t.warn("appends are joined, so a bootstrap of the copy has other parts")
 	}
 	return nil
 }
@@ -143,13 +159,15 @@ func (t *transfer) catchUp(ctx context.Context) error {
 	if t.sliding { // the reads of the source renew its TTL
 		t.mirror.atTail = false
 	}
+	defer func() { t.mirror.cuts = nil }()
+	var held []byte // the beginning of an append that continues in the next page
 	for page, err := range t.From.Pages(ctx, t.at) {
 		if refused, ok := errors.AsType[*client.Error](err); ok && errors.Is(err, client.ErrGone) && t.at == client.Start && refused.Next != "" {
 			t.trimmed(refused.Next)
 			return t.catchUp(ctx)
 		}
 		if err == nil {
-			err = t.write(ctx, page.Data)
+			held, err = t.write(ctx, append(held, page.Data...))
 		}
 		if err != nil {
 			return err
@@ -159,18 +177,28 @@ func (t *transfer) catchUp(ctx context.Context) error {
 	return t.mirror.look(ctx)
 }
 
-func (t *transfer) write(ctx context.Context, page []byte) error {
+// write copies whole appends, and returns the rest.
+func (t *transfer) write(ctx context.Context, page []byte) (rest []byte, err error) {
 	m := t.mirror
 	data, err := content(page, m.json)
-	if before := t.cut - m.position; err == nil && !m.json && t.cut > m.position && before < uint64(len(data)) {
-		err, data = m.write(ctx, data[:before]), data[before:]
-		t.progress(before)
+	if err == nil && !t.joined && len(data) > 0 && m.position+uint64(len(data)) > m.cuts.last() {
+		err = t.learnCuts(ctx)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer t.progress(uint64(len(data)))
-	return m.write(ctx, data)
+	n := m.cuts.whole(m.position, len(data))
+	defer t.progress(uint64(n))
+	return data[n:], m.write(ctx, data[:n])
+}
+
+// recheck makes the next catchUp compare everything again, unless the source's offsets show whether it was recreated.
+func (t *transfer) recheck() {
+	if t.first == "" && t.mirror != nil {
+		appended := t.mirror.appended
+		t.mirror, t.at = newMirror(t.To, t.mirror.contentType), client.Start
+		t.mirror.appended = appended
+	}
 }
 
 // settle verifies the copy, and gives it the source's attributes, snapshot and closure.
@@ -183,7 +211,7 @@ func (t *transfer) settle(ctx context.Context) error {
 			return err
 		}
 	}
-	if t.closed {
+	if t.settled = true; t.closed {
 		_, err := t.To.Close(ctx)
 		return err
 	}
@@ -207,8 +235,12 @@ func (t *transfer) copyAttributes(ctx context.Context) error {
 		}
 		return nil
 	}
-	if got, err := t.To.Attributes(ctx); err != nil || bytes.Equal(got, want) {
+	got, err := t.To.Attributes(ctx)
+	if err != nil || bytes.Equal(got, want) {
 		return err
+	}
+	if !t.settled && !bytes.Equal(got, []byte("{}")) {
+		t.warn("the destination's attributes are replaced by the source's; they were %s", got)
 	}
 	return t.To.SetAttributes(ctx, want)
 }
@@ -220,8 +252,14 @@ func (t *transfer) copySnapshot(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
+	if !t.extended {
+		t.warn("the snapshot was not copied: the destination's server has none")
+		return nil
+	}
 	if snapshot.At > t.at { // it was published after the last read
-		t.cut, _ = t.distance(snapshot.At)
+		if cut, known := t.distance(snapshot.At); known && !t.mirror.json {
+			t.mirror.cuts = cuts{cut}
+		}
 		if err := t.catchUp(ctx); err != nil {
 			return err
 		}
@@ -230,12 +268,12 @@ func (t *transfer) copySnapshot(ctx context.Context) error {
 		}
 	}
 	at, placed := t.translate(snapshot.At)
-	if !t.extended || !placed {
+	if !placed {
 		return errors.New("the data was copied, but not the snapshot: that takes Ursula's offsets at both ends")
 	}
 	snapshot.At = at
 	if _, err := t.To.PublishSnapshot(ctx, snapshot, ""); err != nil {
-		return fmt.Errorf("the data was copied, but not the snapshot: %w", err)
+		return fmt.Errorf("the data was copied, but not the snapshot (delete the destination to start again): %w", err)
 	}
 	return nil
 }
