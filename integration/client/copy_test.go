@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"mime"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
@@ -19,7 +20,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ursula/core/client"
 	"ursula/integration/flaky"
 	"ursula/integration/harness"
 	"ursula/integration/wire"
@@ -289,13 +289,10 @@ func TestCopyKeepsTheAppendsOfABinaryDocument(t *testing.T) {
 	for _, size := range []int{3 << 20, 3 << 20, 1} { // larger than a batch, and across the end of a page
 		s.do("POST", "doc", asBytes, noise(size))
 	}
-	parts := func(name string) [][]byte {
-		opened, _ := client.Open(s.stream(name), client.Options{})
-		document, err := opened.Bootstrap(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return document.Updates
+	parts := func(name string) []string {
+		reply := s.do("GET", "__ds/bootstrap/"+name, "", "")
+		_, parameters, _ := mime.ParseMediaType(reply.Header.Get("Content-Type"))
+		return strings.Split(string(reply.Body), parameters["boundary"])
 	}
 	for _, snapshot := range []string{"", offsets[7], offsets[590]} { // published after its data was copied
 		if snapshot != "" {
@@ -303,7 +300,7 @@ func TestCopyKeepsTheAppendsOfABinaryDocument(t *testing.T) {
 			s.do("POST", "doc", asBytes, "more")
 		}
 		mustCopy(t, "1 copied", s.stream("doc"), lossy.stream("copy"))
-		if got, want := parts("copy"), parts("doc"); !slices.EqualFunc(got, want, bytes.Equal) {
+		if got, want := parts("copy"), parts("doc"); !slices.Equal(got, want) {
 			t.Fatalf("snapshot %q: the copy has %d parts, and the source %d", snapshot, len(got), len(want))
 		}
 	}
