@@ -52,8 +52,8 @@ type Options struct {
 	// Token proves to the server who the client is. A signed URL has another one, as the
 	// query parameter "token", which counts more.
 	Token string
-	// Renew returns a new token or signed URL after the server has refused the last one with 401. The request is then
-	// sent again, unless its body is a reader that cannot be rewound. It may be nil.
+	// Renew returns a new token or signed URL if there is none, or the server has refused the last one with 401. That request is
+	// then sent again, unless its body is a reader that cannot be rewound. It may be nil.
 	Renew func(context.Context) (string, error)
 	// PageBytes asks an Ursula server for pages and live batches of at most this size, or one JSON
 	// message; 0 leaves the size to the server.

@@ -52,6 +52,11 @@ func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 
 // do sends a request with the token, and once more with a new one if that has expired. A 401 has changed nothing.
 func (s *Stream) do(req *http.Request) (*http.Response, error) {
+	if s.token.renew != nil && s.token.current() == "" { // a list of streams would get 200, and a refusal for each
+		if err := s.token.replace(req.Context(), ""); err != nil {
+			return nil, fmt.Errorf("get a token: %w", err)
+		}
+	}
 	for first := true; ; first = false {
 		token := s.token.current()
 		if token != "" {

@@ -82,7 +82,7 @@ func (c *credential) current() string {
 	return c.token
 }
 
-// replace renews a token that the server has refused, unless another request has done that already.
+// replace renews a token that is missing or refused, unless another request has done that already.
 func (c *credential) replace(ctx context.Context, refused string) error {
 	select {
 	case c.renewing <- struct{}{}:
@@ -97,8 +97,12 @@ func (c *credential) replace(ctx context.Context, refused string) error {
 	if err != nil {
 		return err
 	}
+	token = strings.TrimSpace(token)
 	if u, err := url.Parse(token); err == nil && strings.Contains(token, "://") {
 		token = u.Query().Get("token")
+	}
+	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return errors.New("it is neither a token nor a signed URL") // no request could be sent with it, so no 401 would replace it
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -106,6 +106,18 @@ func TestTheGoClientFollowsManyStreamsWithRenewedURLs(t *testing.T) {
 	}))(t)
 	log, doomed := createWith(t, writer, "ann/log", inText, "0"), createWith(t, writer, "ann/doomed", inJSON, "1")
 
+	answers := []string{"<html>\r\n502</html>", value(durable.SignToken(secret, permission))(t) + "\n"}
+	newcomer := value(durable.OpenBucket(base, durable.BuiltIn, durable.Options{Renew: func(context.Context) (answer string, _ error) {
+		answer, answers = answers[0], answers[1:]
+		return answer, nil
+	}}))(t)
+	for u, err := range newcomer.Follow(ctx, map[string]durable.Offset{"ann/log": durable.Start}) {
+		if err != nil || string(u.Data) != "0" {
+			t.Errorf("without a first token, and after a failed renewal: %+v, %v", u, err)
+		}
+		break
+	}
+
 	got := map[string]string{}
 	for u, err := range reader.Follow(ctx, map[string]durable.Offset{"ann/log": durable.Start, "ben/log": durable.Now}) {
 		if got[u.Name] += string(value(u.Data, err)(t)); u.Refused != nil {
