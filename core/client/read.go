@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -10,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 )
 
 // Batch is a run of bytes of a stream. A reader that has dealt with Data and wants to
@@ -47,6 +49,24 @@ func (s *Stream) Page(ctx context.Context, from Offset, maxBytes int64) (page Ba
 		return err
 	})
 	return page, err
+}
+
+// reasonTimeout limits the wait of AddReason.
+const reasonTimeout = 5 * time.Second
+
+// AddReason completes a refusal of the stream's Head, whose response has no body, with the reason that the server gives
+// for one GET. It leaves other errors as they are.
+func (s *Stream) AddReason(ctx context.Context, err error) {
+	head, ok := errors.AsType[*Error](err)
+	if !ok || head.Op != "head" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, reasonTimeout)
+	defer cancel()
+	_, err = s.page(ctx, Now, 0)
+	if get, ok := errors.AsType[*Error](err); ok && get.Status == head.Status {
+		head.Detail, head.Code = get.Detail, get.Code
+	}
 }
 
 // page makes one attempt at the page at from.

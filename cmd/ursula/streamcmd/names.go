@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -41,9 +42,11 @@ func (c *connection) resolve(cmd *cobra.Command, argument string) (*url.URL, err
 	return url.Parse(s.URL())
 }
 
+const existsTimeout = 5 * time.Second
+
 // exists asks once for a stream.
 func (c *connection) exists(ctx context.Context, rawURL string) bool {
-	ctx, cancel := context.WithTimeout(ctx, reasonTimeout)
+	ctx, cancel := context.WithTimeout(ctx, existsTimeout)
 	defer cancel()
 	s, err := client.Open(rawURL, client.Options{Retry: client.Retry{Attempts: 1}, Token: c.options(rawURL).Token})
 	if err == nil {

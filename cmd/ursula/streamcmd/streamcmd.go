@@ -6,7 +6,6 @@ package streamcmd
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -108,35 +106,13 @@ func (c *connection) command(name, short string, run func(cmd *cobra.Command, s 
 				return err
 			}
 			err = run(cmd, s)
-			c.addReason(cmd.Context(), u, err)
+			s.AddReason(cmd.Context(), err)
 			return err
 		},
 	}
 	c.names.add(cmd)
 	return cmd
 }
-
-// addReason completes the refusal of a HEAD request, which has no body, with the reason that the
-// server gives for a GET.
-func (c *connection) addReason(ctx context.Context, u *url.URL, err error) {
-	head, ok := errors.AsType[*client.Error](err)
-	if !ok || head.Op != "head" {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, reasonTimeout)
-	defer cancel()
-	s, err := open(u, client.Options{Retry: client.Retry{Attempts: 1}, Token: c.options(u.String()).Token})
-	if err != nil {
-		return
-	}
-	_, err = s.Page(ctx, client.Now, 0)
-	if get, ok := errors.AsType[*client.Error](err); ok && get.Status == head.Status {
-		head.Detail, head.Code = get.Detail, get.Code
-	}
-}
-
-// reasonTimeout limits the wait of addReason.
-const reasonTimeout = 5 * time.Second
 
 // applyQuery handles the query of a stream's URL, and returns the URL to open. A parameter that
 // corresponds to a flag of the command sets it. Other parameters of reads are refused. The token

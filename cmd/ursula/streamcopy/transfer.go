@@ -38,14 +38,11 @@ type transfer struct {
 	settled     bool          // the destination has had the source's attributes
 }
 
-// head is Head, with the reason for a refusal. Only the response to a GET has it.
+// head is Head, with the reason for a refusal other than that of a missing stream.
 func head(ctx context.Context, s *client.Stream) (client.Info, error) {
 	info, err := s.Head(ctx)
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status != http.StatusNotFound && refused.Status < http.StatusInternalServerError {
-		_, again := s.Page(ctx, client.Now, 0)
-		if get, ok := errors.AsType[*client.Error](again); ok && get.Status == refused.Status {
-			refused.Detail, refused.Code = get.Detail, get.Code
-		}
+	if !errors.Is(err, client.ErrNotFound) {
+		s.AddReason(ctx, err)
 	}
 	return info, err
 }
