@@ -72,8 +72,14 @@ func newKeySet(o *Options) *keySet {
 
 // ask fetches the keys for a token whose key is unknown, and returns those that may have signed it.
 func (k *keySet) ask(id, algorithm string) ([]any, error) {
-	f := k.start(context.Background(), k.allowed.Allow)
-	ended := f != nil && f.wait(longestWait)
+	deadline := time.Now().Add(longestWait)
+	f, joined := k.start(context.Background(), k.allowed.Allow)
+	ended := f != nil && f.wait(time.Until(deadline))
+	if joined && ended && f.failure == nil && len(k.current.Load().find(id, algorithm)) == 0 {
+		// That fetch began before the token arrived, and may predate its key. Only a later one shows that the key is absent.
+		f, _ = k.start(context.Background(), k.allowed.Allow)
+		ended = f != nil && f.wait(time.Until(deadline))
+	}
 	now := k.current.Load()
 	if keys := now.find(id, algorithm); len(keys) > 0 {
 		return keys, nil
@@ -151,18 +157,21 @@ func (k *keySet) due() time.Duration {
 
 // refresh returns the running fetch, which it starts if there is none.
 func (k *keySet) refresh(ctx context.Context) *fetch {
-	return k.start(ctx, func() bool { return true })
+	f, _ := k.start(ctx, func() bool { return true })
+	return f
 }
 
-// start is refresh, but returns nil if there is no fetch and a new one is not allowed.
-func (k *keySet) start(ctx context.Context, allowed func() bool) *fetch {
+// start is refresh, but returns nil if there is no fetch and a new one is not allowed. It also reports whether the fetch was
+// already running.
+func (k *keySet) start(ctx context.Context, allowed func() bool) (f *fetch, joined bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.running == nil && allowed() {
+	joined = k.running != nil
+	if !joined && allowed() {
 		k.running = &fetch{began: time.Now().Round(0), done: make(chan struct{})}
 		go k.run(ctx, k.running)
 	}
-	return k.running
+	return k.running, joined
 }
 
 // run carries out a fetch. After a failure the old keys stay.

@@ -115,3 +115,23 @@ func TestClientsAreNotToldTheAddressOfTheKeys(t *testing.T) {
 		t.Errorf("the log has: %s", got)
 	}
 }
+
+func TestAKeyPublishedDuringAFetchIsAccepted(t *testing.T) {
+	p, now := newProvider(t), time.Now()
+	old, fresh := newSigner(t, "old", jose.ES256), newSigner(t, "new", jose.ES256)
+	token := fresh.sign(t, p.claims(now, nil))
+	p.publish(old)
+	read := make(chan struct{}, 2)
+	issuer := p.issuer(func(o *jwt.Options) {
+		o.Changed = func() {
+			read <- struct{}{}
+			time.Sleep(50 * time.Millisecond) // the fetch is still running when the token arrives
+		}
+	})
+	go issuer.Watch(t.Context())
+	<-read
+	p.publish(old, fresh)
+	if who, err := issuer.Verify(token, now); err != nil || who.Subject != "ann" {
+		t.Errorf("%+v, %v", who, err)
+	}
+}
