@@ -66,7 +66,8 @@ var reservedBuckets = []string{reserved, "admin", "console", "health", "healthz"
 var errBucketName = errors.New("no bucket can have this name: streams are at " + Root + "{path} and /{bucket}/{path}, where a " +
 	"bucket's name has 4 to 64 of a-z, 0-9, _ and -, and is not reserved")
 
-func isBucketName(name string) bool {
+// IsBucketName reports whether a client may create a bucket of this name.
+func IsBucketName(name string) bool {
 	return len(name) >= minBucketName && len(name) <= maxBucketName && strings.Trim(name, bucketLetters) == "" &&
 		!slices.Contains(reservedBuckets, name)
 }
@@ -75,7 +76,7 @@ func isBucketName(name string) bool {
 // for those below Root.
 func CutBucket(path string) (below string, found bool) {
 	bucket, below, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
-	return below, isBucketName(bucket)
+	return below, IsBucketName(bucket)
 }
 
 // parseTarget parses the path of a URL.
@@ -142,7 +143,7 @@ func builtInTarget(u *url.URL, path string) (t target, err error) {
 
 // bucketTarget parses the segments below a bucket that a client has made.
 func bucketTarget(bucket string, path []string) (t target, err error) {
-	if !isBucketName(bucket) {
+	if !IsBucketName(bucket) {
 		return t, errBucketName
 	}
 	t = target{bucket: bucket, url: "/" + bucket}

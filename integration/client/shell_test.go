@@ -82,6 +82,8 @@ func TestContextsAndNames(t *testing.T) {
 	sh.prints("odd", "stream", "read", "host:80/x")
 	sh.fails("without /v1/stream", "context", "set", "z", "--server", server.URL()+"/v1/stream")
 	sh.fails("bucket", "context", "set", "z", "--server", server.URL(), "--bucket", "BAD B")
+	sh.fails("4 to 64", "context", "set", "z", "--server", server.URL(), "--bucket", "abc")
+	sh.fails("reserved", "context", "set", "z", "--server", server.URL(), "--bucket", "metrics")
 	sh.fails("no context", "stream", "ls", "--context", "typo")
 	sh.fails("another server", "context", "set", "prod", "--server", "http://127.0.0.1:1")
 

@@ -15,6 +15,8 @@ import (
 	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/textfile"
+	"ursula/core/client"
+	"ursula/core/httpapi"
 )
 
 // New returns `ursula context` with its subcommands.
@@ -106,8 +108,8 @@ func (c Context) with(cmd *cobra.Command, given Context) (Context, error) {
 	if strings.Contains(c.Server+"/", "/v1/stream/") {
 		return c, usage.Errorf("--server names the server, without /v1/stream")
 	}
-	if !regexp.MustCompile(`^[a-z0-9_-]*$`).MatchString(c.Bucket) {
-		return c, usage.Errorf("a bucket's name has lower-case letters, digits, _ and -, not %q", c.Bucket)
+	if c.Bucket != "" && c.Bucket != client.BuiltIn && !httpapi.IsBucketName(c.Bucket) {
+		return c, usage.Errorf("no bucket can be named %q: a name has 4 to 64 of a-z, 0-9, _ and -, and is not reserved", c.Bucket)
 	}
 	for i, address := range append([]string{c.Server}, c.Admin...) {
 		flag := map[bool]string{true: "server", false: "admin"}[i == 0]
