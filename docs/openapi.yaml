@@ -914,7 +914,7 @@ paths:
                         type: string
                       offset:
                         description: An offset of the stream, `-1` or `now`.
-                        type: string
+                        type: [string, "null"]
                         default: "-1"
       responses: &followResponses
         "200":

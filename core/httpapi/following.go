@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -178,19 +177,35 @@ func parseFollowList(body []byte, bucket string) (starts []follow.Start, err err
 	return starts, nil
 }
 
+// member is a string in a JSON object that must not be repeated: encoding/json would keep only the last one.
+type member struct {
+	text string
+	seen bool
+}
+
+// UnmarshalJSON implements json.Unmarshaler. Null leaves the default.
+func (m *member) UnmarshalJSON(text []byte) error {
+	if m.seen {
+		return errors.New("a member is given twice")
+	}
+	m.seen = true
+	return json.Unmarshal(text, &m.text)
+}
+
 func decodeStart(d *json.Decoder, bucket string) (start follow.Start, err error) {
 	var wanted struct {
-		Stream string  `json:"stream_id"`
-		Offset *string `json:"offset"`
+		Stream member `json:"stream_id"`
+		Offset member `json:"offset"`
 	}
+	wanted.Offset.text = "-1"
 	if err := d.Decode(&wanted); err != nil {
 		return start, fmt.Errorf("%.200s", err)
 	}
-	if start.Name, err = stream.MakeName(bucket, wanted.Stream); err != nil {
+	if start.Name, err = stream.MakeName(bucket, wanted.Stream.text); err != nil {
 		return start, err
 	}
 	var q query
-	err = q.setOffset(*cmp.Or(wanted.Offset, new("-1")))
+	err = q.setOffset(wanted.Offset.text)
 	start.From, start.Now, start.Earliest = q.from, q.now, q.earliest()
 	return start, err
 }

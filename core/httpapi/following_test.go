@@ -149,7 +149,8 @@ func TestInvalidListsAreRefused(t *testing.T) {
 		`{"streams":[{"stream_id":"a","ofset":"now"}]}`: "ofset", `{"streams":[{"stream_id":"a","offset":""}]}`: "invalid offset",
 		`{"streams":[{"stream_id":"a"}],"x":1}`: "expected", listOf("a") + "{}": "expected", listOf("a", "b", "a"): "twice",
 		listOf("a", "b@7"): "stream 1", listOf("a/../b"): "segment", `{"streams":[{"stream_id":"a\u0000snapshot"}]}`: "control",
-		listOf(long...): "at most 10000",
+		`{"streams":[{"stream_id":"a","stream_id":"b"}]}`: "twice", `{"streams":[{"stream_id":"a","offset":"now","offset":"-1"}]}`: "twice",
+		`{"streams":[{"stream_id":"a","offset":7}]}`: "number", listOf(long...): "at most 10000",
 	} {
 		if r := s.do("POST", followPath, body); r.status != 400 || !strings.Contains(r.body, "invalid-stream-list") || !strings.Contains(r.body, want) {
 			t.Errorf("%.60s: %d %s", body, r.status, r.body)
