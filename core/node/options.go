@@ -63,7 +63,7 @@ const (
 )
 
 // OpenFiles returns how many file descriptors a node on this machine may need for
-// its data directory. The server, which opens descriptors for clients, keeps that many back.
+// its data directory, besides Node.IndexTables. The server, which opens descriptors for clients, keeps that many back.
 func OpenFiles() int {
 	return segmentsOpen*DefaultShards() + dirstore.DefaultMaxOpen + filesInUse
 }

@@ -3,7 +3,9 @@ package hostile
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -137,4 +139,21 @@ func follow(ctx context.Context, t *testing.T, server *harness.Server, name stri
 		t.Fatal(err)
 	}
 	return tail
+}
+
+// Clients must not get the descriptors that the tables of the stream index hold.
+func TestIndexTablesLowerTheConnectionLimit(t *testing.T) {
+	harness.Parallel(t)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	server := harness.Start(t, harness.Config{Binary: within(t, 4096), Args: []string{"--groups", "8", "--cache-streams", "1"}})
+	before := int(server.Metric("ursula_connections_limit"))
+	client := wire.New(server.URL())
+	for i := range 100 {
+		create(ctx, t, client, fmt.Sprint("idle", i))
+	}
+	harness.Until(t, "the limit is lower by the number of tables", func() bool {
+		tables, err := filepath.Glob(filepath.Join(server.Dir(), "index", "*.sst"))
+		return err == nil && len(tables) >= 4 && int(server.Metric("ursula_connections_limit")) == before-len(tables)
+	})
 }

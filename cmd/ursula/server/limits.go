@@ -24,7 +24,7 @@ func webhooksWithin(descriptors int) int { return min(max(descriptors/32, 4), 19
 // connectionLimit returns how many clients may be connected at a time, by what is
 // configured and by how many files the process may open.
 func connectionLimit(configured, openFiles int, log *slog.Logger) int {
-	most := connectionsWithin(openFiles)
+	most := connectionsWithin(openFiles, 0)
 	if configured == 0 {
 		return min(most, mostConnections)
 	}
@@ -35,14 +35,23 @@ func connectionLimit(configured, openFiles int, log *slog.Logger) int {
 	return min(configured, most)
 }
 
+// maxConnections is the current connection limit. Each table of the stream index holds a descriptor, and their number grows with
+// the groups and their idle streams.
+func (s *Server) maxConnections() int {
+	if s.node == nil {
+		return s.connections
+	}
+	return min(s.connections, connectionsWithin(s.env.OpenFiles, s.node.IndexTables()))
+}
+
 // waiters limits live readers, which hold a connection indefinitely, so that some are left for other clients.
 func waiters(configured, connections int) int { return min(configured, max(connections*7/10, 1)) }
 
-// connectionsWithin returns how many of so many file descriptors clients may take.
+// connectionsWithin returns how many of so many file descriptors clients may take beside so many index tables.
 // Under a very low limit they take a quarter, and the rest has to do for the node.
-func connectionsWithin(descriptors int) int {
+func connectionsWithin(descriptors, tables int) int {
 	webhooks := 2*webhooksWithin(descriptors) + webhook.MaxIdle
-	return max(descriptors-node.OpenFiles()-otherDescriptors-webhooks, descriptors/4, 1)
+	return max(descriptors-node.OpenFiles()-tables-otherDescriptors-webhooks, descriptors/4, 1)
 }
 
 // mostPassed bounds the bodies that one node stores on others. Stored JSON can have half as many bytes again, and an entry of more than

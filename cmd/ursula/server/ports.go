@@ -88,7 +88,7 @@ func (s *Server) openPublic() error {
 	s.handler = httpapi.New(s.protocolOptions())
 	s.public = s.ports().Public(ports.PublicOptions{
 		Handler: trusted.Handler(s.telemetry.Middleware(s.consoles.public.Under(console.Root, s.handler))),
-		TLS:     s.secure, Connections: s.connections, HeaderBytes: int(c.Limits.HeaderBytes), Lean: c.HTTPFront != config.HTTPStandard,
+		TLS:     s.secure, Connections: s.maxConnections, HeaderBytes: int(c.Limits.HeaderBytes), Lean: c.HTTPFront != config.HTTPStandard,
 	})
 
 	url := func(r *http.Request) string { return publicURL(c, r) }

@@ -56,7 +56,7 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 	}
 	if c, open := s.public.Stats(); open {
 		told.Connections = otel.Connections{
-			Open: int64(c.Open), Limit: int64(s.connections), Evicted: c.Evicted, Refused: c.Refused,
+			Open: int64(c.Open), Limit: int64(s.maxConnections()), Evicted: c.Evicted, Refused: c.Refused,
 		}
 	}
 	return told, true

@@ -33,7 +33,7 @@ func TestConnectionsAtWorkAreKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, accepted := accept(t, conns.New(tcp, conns.Options{Max: 1, KeepUsed: 10 * time.Second, Refusal: []byte(refusal)}))
+	l, accepted := accept(t, conns.New(tcp, conns.Options{Max: always(1), KeepUsed: 10 * time.Second, Refusal: []byte(refusal)}))
 	dial(t, l)
 	used := <-accepted
 	used.MarkActive()

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -23,8 +24,10 @@ func serve(t *testing.T, limit int) (*conns.Listener, <-chan *conns.Conn) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return accept(t, conns.New(l, conns.Options{Max: limit, Refusal: []byte(refusal)}))
+	return accept(t, conns.New(l, conns.Options{Max: always(limit), Refusal: []byte(refusal)}))
 }
+
+func always(limit int) func() int { return func() int { return limit } }
 
 func accept(t *testing.T, l *conns.Listener) (*conns.Listener, <-chan *conns.Conn) {
 	accepted := make(chan *conns.Conn, 16)
@@ -84,6 +87,26 @@ func TestIdleConnectionsGiveWay(t *testing.T) {
 		t.Errorf("the active connection: %d, %v", n, err)
 	}
 	if s := l.Stats(); s != (conns.Stats{Open: 3, Evicted: 2}) {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestIdleConnectionsGiveWayToALowerLimit(t *testing.T) {
+	tcp, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var limit atomic.Int64
+	limit.Store(4)
+	l, accepted := accept(t, conns.New(tcp, conns.Options{Max: func() int { return int(limit.Load()) }, Refusal: []byte(refusal)}))
+	for range 4 {
+		dial(t, l)
+		<-accepted
+	}
+	limit.Store(2)
+	dial(t, l)
+	<-accepted
+	if s := l.Stats(); s != (conns.Stats{Open: 2, Evicted: 3}) {
 		t.Errorf("%+v", s)
 	}
 }
@@ -205,7 +228,7 @@ func TestTrackState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	limited := conns.New(l, conns.Options{Max: 1, Refusal: []byte(refusal)})
+	limited := conns.New(l, conns.Options{Max: always(1), Refusal: []byte(refusal)})
 	entered, leave := make(chan bool), make(chan bool)
 	both := new(http.Protocols)
 	both.SetHTTP1(true)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -16,8 +17,9 @@ import (
 
 // Options configure a Listener.
 type Options struct {
-	// Max is the highest number of open connections; 0 means no limit.
-	Max int
+	// Max returns the highest number of open connections; nil means no limit. It is called
+	// for each new connection, and its result may change.
+	Max func() int
 
 	// KeepUsed is how long a connection is not evicted after a request, because its client
 	// may be sending the next one. At most 10 s.
@@ -103,17 +105,23 @@ func (l *Listener) admit(conn net.Conn) net.Conn {
 	boundUnsent(tcp)
 	c := &Conn{TCPConn: tcp, listener: l}
 	c.idleSince(time.Now())
-	if l.add(c) || l.evict() && l.add(c) {
-		return c
+	for !l.add(c) { // more than one must go if the limit has fallen
+		if !l.evict() {
+			l.refuse(tcp)
+			return nil
+		}
 	}
-	l.refuse(tcp)
-	return nil
+	return c
 }
 
 func (l *Listener) add(c *Conn) bool {
+	most := math.MaxInt
+	if l.options.Max != nil {
+		most = l.options.Max()
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.options.Max > 0 && len(l.conns) >= l.options.Max {
+	if len(l.conns) >= most {
 		return false
 	}
 	c.place = len(l.conns)

@@ -71,7 +71,7 @@ func (p Ports) open(purpose, address string, s *http.Server) (*http.Server, erro
 		return nil, fmt.Errorf("listen for %s: %w", purpose, err)
 	}
 	s.IdleTimeout, s.ConnState = idleTimeout, conns.TrackState
-	go p.serve(s, p.limit(l, adminConnections, nil))
+	go p.serve(s, p.limit(l, func() int { return adminConnections }, nil))
 	return s, nil
 }
 
@@ -92,13 +92,13 @@ func (p Ports) serve(s *http.Server, l net.Listener) {
 	}
 }
 
-func (p Ports) limit(l net.Listener, most int, secure *tls.Config) *conns.Listener {
-	return conns.New(l, conns.Options{Max: most, KeepUsed: keepUsed, Refusal: tooManyConnections(most), TLS: secure, Log: p.Log})
+func (p Ports) limit(l net.Listener, most func() int, secure *tls.Config) *conns.Listener {
+	return conns.New(l, conns.Options{Max: most, KeepUsed: keepUsed, Refusal: tooManyConnections(), TLS: secure, Log: p.Log})
 }
 
-func tooManyConnections(most int) []byte {
+func tooManyConnections() []byte {
 	p := problem.Problem{Status: http.StatusServiceUnavailable, Code: "too-many-connections",
-		Detail: fmt.Sprintf("%d connections are open, and none is idle", most)}
+		Detail: "the connection limit is reached, and no connection is idle"}
 	return p.Response(http.Header{"Retry-After": {"1"}, "Access-Control-Allow-Origin": {"*"}})
 }
 
@@ -106,7 +106,7 @@ func tooManyConnections(most int) []byte {
 type PublicOptions struct {
 	Handler     http.Handler
 	TLS         *tls.Config // nil for plain TCP
-	Connections int         // at a time
+	Connections func() int  // the current limit
 	HeaderBytes int
 	Lean        bool // serve small requests with package lean, unless there is TLS
 }
@@ -130,7 +130,7 @@ func (p Ports) Public(o PublicOptions) *Public {
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	// A client that sends its body slowly holds a connection for minutes, so those get a quarter.
-	pacer := pace.New(pace.Default(), max(o.Connections/4, 1))
+	pacer := pace.New(pace.Default(), max(o.Connections()/4, 1))
 	return &Public{ports: p, options: o, pacer: pacer, Server: &http.Server{
 		Handler:           pacer.Handler(o.Handler),
 		Protocols:         protocols,

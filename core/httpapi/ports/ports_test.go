@@ -60,7 +60,7 @@ func TestAStartThatTakesLongSaysSo(t *testing.T) {
 
 // A refusal is a whole response by itself.
 func TestTooManyConnections(t *testing.T) {
-	in := bufio.NewReader(bytes.NewReader(tooManyConnections(7)))
+	in := bufio.NewReader(bytes.NewReader(tooManyConnections()))
 	r, err := http.ReadResponse(in, nil)
 	if err != nil {
 		t.Fatal(err)

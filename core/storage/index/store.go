@@ -263,6 +263,13 @@ func (s *Store) IDs() (ids []uint64) {
 	return ids
 }
 
+// Len returns the number of tables that Has knows.
+func (s *Store) Len() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.files)
+}
+
 // Stats describes a store.
 type Stats struct {
 	Tables int
