@@ -129,6 +129,7 @@ func (l *storeLink) start(t *testing.T, disk *faultfs.FS) *guarded {
 }
 
 func (g *guarded) err() error {
+	synctest.Wait() // a node shuts its gate before it reports the error
 	if err := g.fatal.Load(); err != nil {
 		return *err
 	}
@@ -365,6 +366,7 @@ func guardedTrio(c *trio, s *shared, fatal *fatalErrors) {
 
 func (f *fatalErrors) want(t *testing.T, c *trio, want error) {
 	t.Helper()
+	synctest.Wait() // as in guarded.err
 	for _, p := range c.peers {
 		found, _ := f.Load(p.id)
 		if err, _ := found.(error); !errors.Is(err, want) {
