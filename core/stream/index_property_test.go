@@ -305,6 +305,35 @@ func TestRestock(t *testing.T) {
 	}
 }
 
+func TestRestockFindsDamageInNewerTables(t *testing.T) {
+	m, _ := idleGroup(t, 100)
+	m.Apply(&Command{Op: OpAttributes, Name: numberedName(2)}, nil)
+	spillNow(t, m, SpillOptions{})
+	var entries [][]byte
+	_ = m.Cut(Base{}).Each(func(s Changed) bool { entries = append(entries, s.Entry(nil, nil)); return true })
+	var want, got bytes.Buffer
+	_, _ = m.Freeze().WriteTo(&want)
+	stack := m.streams.disk.stack
+	if len(stack) != 2 {
+		t.Fatalf("%d tables", len(stack))
+	}
+	stack[0].Table.(*memoryTable).damaged = true
+	_ = oldestTable(m).Fail(errDamage)
+
+	r, err := m.Freeze().Restock(func(add func([]byte) error) (err error) {
+		for _, e := range entries {
+			err = errors.Join(err, add(e))
+		}
+		return err
+	})
+	if err != nil || !m.UseRestocked(r) {
+		t.Fatal(err)
+	}
+	if _, err := m.Freeze().WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want.Bytes()) {
+		t.Errorf("the state differs after the repair: %v", err)
+	}
+}
+
 func TestCompactionFindsRestockedStreams(t *testing.T) {
 	m := NewMachine(0)
 	m.UseIndex(newIndex(1))

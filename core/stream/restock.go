@@ -37,8 +37,7 @@ func (s *Snapshot) Restock(each func(add func(entry []byte) error) error) (*Rest
 	if err != nil {
 		return nil, err
 	}
-	damaged := slices.IndexFunc(t.disk.stack, func(in layer) bool { return in.Err() != nil })
-	newer := streamSet{disk: &layers{t.disk.group, t.disk.share, t.disk.stack[:max(damaged, 0)]}}
+	newer := streamSet{disk: t.disk.intact()}
 	newer.ascend("", 0, func(s *state) bool { return set(s) == nil })
 	t.cache.Scan(func(name Name, s *state) bool {
 		return s.generation == 0 || set(&state{name: name, absent: true}) == nil
@@ -56,6 +55,19 @@ func (s *Snapshot) Restock(each func(add func(entry []byte) error) error) (*Rest
 		return nil, fmt.Errorf("%w (group %d)", ErrOtherEntries, t.disk.group)
 	}
 	return &Restocked{t.disk, m.streams.disk}, nil
+}
+
+// intact returns the layers that are newer than all damaged ones. It reads their entries, because damage is unknown until a read
+// meets it.
+func (l *layers) intact() *layers {
+	for {
+		damaged := slices.IndexFunc(l.stack, func(in layer) bool { return in.Err() != nil })
+		l = &layers{l.group, l.share, l.stack[:max(damaged, 0)]}
+		probe := streamSet{disk: l}
+		if probe.ascend("", 0, func(*state) bool { return true }); l.err() == nil {
+			return l
+		}
+	}
 }
 
 // UseRestocked replaces the damaged index, and reports whether it did. The machine must have applied and spilled nothing since the
