@@ -460,12 +460,14 @@ func TestOneChangeIsOneCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
+		synctest.Wait()
+		empty := w.flusher.Stats().Checkpoints // a new flusher publishes the group at once
 		w.create("v1/a", "some bytes")
 		time.Sleep(10 * testInterval)
 		w.append("v1/a", record(1, 100))
 		time.Sleep(10 * testInterval)
 		synctest.Wait()
-		if got := w.flusher.Stats().Checkpoints; got != 2 {
+		if got := w.flusher.Stats().Checkpoints - empty; got != 2 {
 			t.Errorf("%d checkpoints for two changes", got)
 		}
 	})

@@ -50,6 +50,7 @@ func TestLiveReadsEndWithTheCredential(t *testing.T) {
 			start := time.Now()
 			g := &granting{grant: access.Grant{Until: start.Add(left)}}
 			w := g.ask(st, "GET", "s?offset=now&live="+mode)
+			synctest.Wait() // the grant of an SSE read ends after its response
 			if took := time.Since(start); took != left || w.Code != status || g.ended != 1 {
 				t.Errorf("%s: %d after %v, ended %d times", mode, w.Code, took, g.ended)
 			}
@@ -61,7 +62,9 @@ func TestLiveReadsEndWithTheCredential(t *testing.T) {
 }
 
 // TestEveryGrantEnds also sends requests that fail before or after the policy is asked.
-func TestEveryGrantEnds(t *testing.T) {
+func TestEveryGrantEnds(t *testing.T) { synctest.Test(t, everyGrantEnds) }
+
+func everyGrantEnds(t *testing.T) {
 	st := httpapitest.New()
 	g := new(granting)
 	for _, c := range []struct {
@@ -80,6 +83,7 @@ func TestEveryGrantEnds(t *testing.T) {
 	} {
 		before := g.given
 		w := g.ask(st, c.method, c.target, c.headers...)
+		synctest.Wait()
 		if g.given == before || g.ended != g.given {
 			t.Errorf("%s %s %q: %d, %d grants of which %d ended", c.method, c.target, c.headers, w.Code, g.given, g.ended)
 		}
