@@ -96,6 +96,8 @@ func TestGoneStreamsLoseTheLinksOfThePattern(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.webhook("s", "events/*", "manual")
 		w.streams.Write("events/a", "123")
+		w.delivery().Answer(true, nil)
+		synctest.Wait()
 		w.streams.Write("manual", "1")
 		w.delivery().Answer(true, nil)
 		synctest.Wait()
