@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -108,6 +109,21 @@ func TestIdleConnectionsGiveWayToALowerLimit(t *testing.T) {
 	<-accepted
 	if s := l.Stats(); s != (conns.Stats{Open: 2, Evicted: 3}) {
 		t.Errorf("%+v", s)
+	}
+}
+
+func TestTheFirstRefusalLogsTheLimit(t *testing.T) {
+	tcp, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	logged, log := io.Pipe()
+	l, accepted := accept(t, conns.New(tcp, conns.Options{Max: always(1), Log: slog.New(slog.NewTextHandler(log, nil))}))
+	dial(t, l)
+	(<-accepted).MarkActive()
+	dial(t, l)
+	if line, err := bufio.NewReader(logged).ReadString('\n'); !strings.HasSuffix(line, " max=1\n") {
+		t.Errorf("%q, %v", line, err)
 	}
 }
 

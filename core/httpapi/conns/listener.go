@@ -206,7 +206,7 @@ const refusalWait = time.Second
 func (l *Listener) refuse(c *net.TCPConn) {
 	n := l.refusals.Add(1)
 	if n == 1 {
-		l.options.Log.Warn("refusing connections: the limit is reached", "max", l.options.Max)
+		l.options.Log.Warn("refusing connections: the limit is reached", "max", l.options.Max())
 	}
 	oldest := &l.refused[n%MaxRefused]
 	if *oldest != nil {
