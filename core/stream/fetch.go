@@ -34,6 +34,9 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 			f = cmp.Or(f, &Fetch{disk: m.streams.disk})
 			f.all = true
 		}
+		if c.Op == OpBucket && c.Gate == GateShut {
+			m.inhabited(c.Bucket, c.Now) // damage that Apply meets cannot be repaired from a checkpoint; Err reports this
+		}
 		if c.Flush != nil {
 			for i := range c.Flush.Ranges {
 				f = m.fetch(f, c.Flush.Ranges[i].Name)
