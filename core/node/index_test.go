@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -8,12 +9,14 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
 	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
@@ -222,6 +225,57 @@ func TestADamagedIndexIsRepairedFromTheStore(t *testing.T) {
 		if repairs := n.Stats().Repairs; repairs != 4 {
 			t.Errorf("%d repairs", repairs)
 		}
+	})
+}
+
+// hookedStore calls a function before each Read.
+type hookedStore struct {
+	shared
+	hook func()
+}
+
+func (s hookedStore) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
+	s.hook()
+	return s.shared.Read(ctx, key, limit)
+}
+
+func TestASpillThatEndsDuringARepairDoesNotFailIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var pending atomic.Pointer[func()]
+		s := hookedStore{newShared(t, faultfs.New()), func() {
+			if end := pending.Swap(nil); end != nil {
+				(*end)()
+			}
+		}}
+		o := s.in(small(t, faultfs.New(), RaftWAL))
+		o.Groups, o.Objects = 1, func() (Objects, error) { return s, nil }
+		n := open(t, o)
+		defer closeNode(t, n)
+		writeIdle(t, n)
+
+		n.indexer.spilling.Lock()
+		mustCreate(t, n, creation("v1/empty", octets))
+		settled()
+		r, older := n.groups.All()[0].Engine.Replica(), n.indexer.tables.IDs()
+		var spill *stream.Spill
+		r.Maintain(func(m *stream.Machine) { spill = m.BeginSpill(stream.SpillOptions{}) })
+		if err := spill.Write(); err != nil {
+			t.Fatal(err)
+		}
+		ended := false
+		pending.Store(new(func() {
+			defer n.indexer.spilling.Unlock()
+			r.Maintain(func(m *stream.Machine) { ended = m.EndSpill(spill) })
+		}))
+		for _, id := range older {
+			_ = n.indexer.tables.Open(id, 0).Fail(errors.New("damage"))
+		}
+		_ = n.indexer.nudge(t.Context(), n.groups.All()[0]) // the indexer may be waiting to spill
+		settled()
+		if repairs := n.Stats().Repairs; !ended || repairs != 1 {
+			t.Fatalf("%d repairs; the spill has ended: %v", repairs, ended)
+		}
+		checkIdle(t, n)
 	})
 }
 

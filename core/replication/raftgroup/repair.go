@@ -160,7 +160,7 @@ func (e *Engine) StopRepairs() { e.cancel() }
 
 // repairFrom tries each peer, and then the object store. It returns the source that helped.
 func (m *machine) repairFrom(peers []string) (source string, err error) {
-	e, sources := m.engine, &m.engine.options.Repair
+	sources := &m.engine.options.Repair
 	var errs []error
 	for _, peer := range peers {
 		if sources.Peer == nil {
@@ -177,15 +177,29 @@ func (m *machine) repairFrom(peers []string) (source string, err error) {
 	if sources.Checkpoint == nil {
 		return "", errors.Join(append(errs, errors.New("there is no checkpoint in an object store"))...)
 	}
-	restocked, err := e.replica.Freeze().Restock(func(add func([]byte) error) error { return sources.Checkpoint(e.closing, add) })
-	if err == nil {
-		e.replica.Maintain(func(state *stream.Machine) { state.UseRestocked(restocked) })
-		err = e.replica.Err()
+	for range restockAttempts {
+		if err = m.restock(); !errors.Is(err, stream.ErrIndex) {
+			break
+		}
 	}
 	if err != nil {
 		return "", errors.Join(append(errs, fmt.Errorf("the object store: %w", err))...)
 	}
 	return "the object store", nil
+}
+
+// restockAttempts is more than one, because a spill may change the tables during an attempt, or a reader find more damage.
+const restockAttempts = 3
+
+// restock replaces the damaged tables by the entries of the checkpoint.
+func (m *machine) restock() error {
+	e := m.engine
+	restocked, err := e.replica.Freeze().Restock(func(add func([]byte) error) error { return e.options.Repair.Checkpoint(e.closing, add) })
+	if err != nil {
+		return err
+	}
+	e.replica.Maintain(func(state *stream.Machine) { state.UseRestocked(restocked) })
+	return e.replica.Err()
 }
 
 // copyState replaces the state by that of a peer.
