@@ -44,6 +44,7 @@ func TestFilesThatAreReplacedByBrokenOnes(t *testing.T) {
 				two := n.Node(t, "2", secured(ca.issue(t, t.TempDir(), 3)))
 				b.replace(t, ca, files)
 				time.Sleep(time.Minute) // of the bubble: the node has looked often
+				synctest.Wait()         // its last look must not overlap the next replacement
 				if lines := journal.lines(append(b.words, "going on with those read before")...); len(lines) != 1 {
 					t.Errorf("told %d times: %v", len(lines), lines)
 				}
