@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +34,9 @@ type host struct {
 	local        *raftgroup.Engine
 	engine       *forward.Engine
 	notices      *forward.Notices
+
+	// How long the replica pauses before it applies a committed entry, and after it has published the events.
+	beforeApply, afterApply atomic.Int64
 
 	mu    sync.Mutex
 	leads bool
@@ -62,7 +66,8 @@ func (c *cluster) open(id string, founders []string) *host {
 		Verify: func(ctx context.Context, term uint64, others []string, need int) error {
 			return questions.Verify(ctx, 0, term, others, need)
 		},
-		Observer: h, Logger: slog.New(slog.DiscardHandler), OnFatal: func(err error) { c.t.Error(err) },
+		Committed: func() { time.Sleep(time.Duration(h.beforeApply.Load())) },
+		Observer:  h, Logger: slog.New(slog.DiscardHandler), OnFatal: func(err error) { c.t.Error(err) },
 	})
 	if err != nil {
 		c.t.Fatal(err)
@@ -144,6 +149,7 @@ func (h *host) Applied(events []stream.Event, _ int64) {
 	case h.moved <- struct{}{}:
 	default:
 	}
+	time.Sleep(time.Duration(h.afterApply.Load()))
 }
 
 // Restored implements group.Observer.

@@ -61,7 +61,7 @@ func exchange(t *testing.T) string {
 	var said strings.Builder
 	note := func(what string, payload []byte) { said.WriteString(what + "\n" + hex.Dump(payload) + "\n") }
 	e, here, there, calls := pair()
-	there.at = group.Position{Term: 3, Commit: 12, Applied: 11}
+	there.at = group.Position{Term: 3, Commit: 12, ReadIndex: 11}
 	here.term, there.term, there.idle = 3, 3, true
 	server := calls.answer
 	calls.answer = func(ctx context.Context, m message) ([]byte, error) {

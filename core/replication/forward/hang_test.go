@@ -139,7 +139,7 @@ func TestHistoryWaitsOnceForAReplicaThatIsStuck(t *testing.T) {
 		if err := e.Confirm(t.Context()); err != nil { // it learns the leader's clock
 			t.Fatal(err)
 		}
-		here.stuck, there.at.Applied = true, 1
+		here.stuck, there.at.ReadIndex = true, 1
 		began := time.Now()
 		if e.Current(t.Context()) {
 			t.Error("current with a replica that is stuck")

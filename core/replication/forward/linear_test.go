@@ -19,7 +19,7 @@ import (
 
 // history is one producer's appends of a byte each, and what readers see of them.
 // The stream is a register that only grows: a read must not show less than was
-// acknowledged before it began, nor more than was begun before it ended.
+// acknowledged or visible on any node before it began, nor more than was begun before it ended.
 type history struct {
 	*cluster
 	rng *rand.Rand
@@ -47,6 +47,10 @@ func linearizable(t *testing.T, seed uint64) {
 	var clients sync.WaitGroup
 	clients.Go(func() { h.write(ctx, rand.New(rand.NewPCG(seed, 2))) })
 	for _, host := range h.hosts {
+		if seed%2 == 1 {
+			host.beforeApply.Store(h.rng.Int64N(int64(60 * time.Millisecond)))
+			host.afterApply.Store(h.rng.Int64N(int64(60 * time.Millisecond)))
+		}
 		clients.Go(func() { h.read(ctx, host) })
 	}
 	for range 12 {
@@ -117,6 +121,9 @@ func (h *history) write(ctx context.Context, rng *rand.Rand) {
 func (h *history) read(ctx context.Context, at *host) {
 	for ctx.Err() == nil {
 		before := h.acknowledged.Load()
+		for _, other := range h.hosts { // live readers get an entry as soon as a replica applies it
+			before = max(before, other.tail())
+		}
 		attempt, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		err := at.engine.Confirm(attempt)
 		cancel()
@@ -125,7 +132,7 @@ func (h *history) read(ctx context.Context, at *host) {
 		case err != nil:
 			h.t.Errorf("Confirm on %s: %v", at.id, err)
 		case tail < before || tail > h.begun.Load():
-			h.t.Errorf("%v: %s shows %d of %d acknowledged", time.Now().Format("05.000"), at.id, tail, before)
+			h.t.Errorf("%v: %s shows %d of %d acknowledged or visible", time.Now().Format("05.000"), at.id, tail, before)
 		default:
 			h.reads.Add(1)
 		}
@@ -164,4 +171,67 @@ func (h *host) content() string {
 		}
 	})
 	return string(content)
+}
+
+// An entry is visible on some node before the leader has finished applying it. A client that
+// continues from its offset on another node must find it there.
+func TestAReadIncludesWhatAnotherNodeHasShown(t *testing.T) {
+	const pause = 300 * time.Millisecond
+	for what, slowDown := range map[string]func(leader, fast, slow *host) (first, second *host){
+		"the leader, then a follower": func(leader, _, slow *host) (_, _ *host) {
+			leader.afterApply.Store(int64(pause))
+			return leader, slow
+		},
+		"a follower, then the leader": func(leader, fast, _ *host) (_, _ *host) {
+			leader.beforeApply.Store(int64(pause))
+			return fast, leader
+		},
+		"a follower, then the other one": func(leader, fast, slow *host) (_, _ *host) {
+			leader.beforeApply.Store(int64(pause))
+			return fast, slow
+		},
+	} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 1, time.Millisecond)
+				defer c.close()
+				leader, followers := c.leader(), c.followers()
+				leader.mustPropose(t, creation())
+				time.Sleep(time.Second)
+				followers[1].beforeApply.Store(int64(pause))
+				first, second := slowDown(leader, followers[0], followers[1])
+				appended := make(chan error, 1)
+				go func() { appended <- leader.propose(t.Context(), addition("x")) }()
+				time.Sleep(pause / 10)
+				leader.notices.Committed(0)
+				time.Sleep(pause / 10)
+				if first.tail() != 1 || len(appended) > 0 {
+					t.Fatal("the append is not visible before its acknowledgement")
+				}
+				if err := second.engine.Confirm(t.Context()); err != nil || second.tail() != 1 {
+					t.Errorf("the second read has tail %d, want 1: %v", second.tail(), err)
+				}
+				if err := <-appended; err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
+// Reads without a deadline do not wait for a stalled state machine forever.
+func TestALeaderThatCannotApplyRefusesReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, time.Millisecond)
+		defer c.close()
+		leader := c.leader()
+		leader.beforeApply.Store(int64(time.Minute))
+		created := make(chan error)
+		go func() { created <- leader.propose(t.Context(), creation()) }()
+		time.Sleep(time.Second)
+		if err := leader.local.Confirm(t.Context()); !errors.Is(err, group.ErrNoLeader) {
+			t.Errorf("Confirm: %v, want ErrNoLeader", err)
+		}
+		<-created
+	})
 }

@@ -14,7 +14,7 @@ import (
 // leading is a group that this node leads with nothing under way.
 func leading(commit uint64) *fakeLocal {
 	l := newLocal("a", true)
-	l.idle, l.at = true, group.Position{Term: 3, Commit: commit, Applied: commit}
+	l.idle, l.at = true, group.Position{Term: 3, Commit: commit, ReadIndex: commit}
 	return l
 }
 
@@ -44,7 +44,7 @@ func TestNotices(t *testing.T) {
 				t.Errorf("told node %s of groups %v, want %v", m.peer, got, want)
 			}
 			if m.peer == "c" {
-				deliver(t, m.payload, 1, group.Position{Term: 3, Commit: 10, Applied: 10})
+				deliver(t, m.payload, 1, group.Position{Term: 3, Commit: 10, ReadIndex: 10})
 			}
 		}
 	})

@@ -59,7 +59,7 @@ func (e *Engine) confirm(ctx context.Context, leader string) error {
 	return e.Local.Confirm(ctx)
 }
 
-// catchUp returns when this replica has applied everything that was acknowledged before the request.
+// catchUp returns when this replica has applied everything that was committed before the request.
 // It returns group.ErrNoLeader if another node leads.
 func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
 	a, err := p.wait(ctx, e.Local.Succeeded(leader))
@@ -71,10 +71,10 @@ func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
 	}
 	e.learn(skew{leader, a.at.Term, a.clock - e.clock()})
 	e.Local.Advance(leader, a.at)
-	if e.Local.Applied() >= a.at.Applied {
+	if e.Local.Applied() >= a.at.ReadIndex {
 		return nil
 	}
-	return e.awaitApplied(ctx, a.at.Applied)
+	return e.awaitApplied(ctx, a.at.ReadIndex)
 }
 
 const (

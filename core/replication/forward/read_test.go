@@ -17,7 +17,7 @@ import (
 // A read on a follower tells its replica what the leader has committed.
 func TestAFollowersReadAdvancesIt(t *testing.T) {
 	e, here, there, _ := pair()
-	there.at = group.Position{Term: 3, Commit: 12, Applied: 11}
+	there.at = group.Position{Term: 3, Commit: 12, ReadIndex: 11}
 	if err := e.Confirm(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -134,7 +134,7 @@ func decodeRequest(b []byte) request {
 // response is what a node says of a group. The zero response says nothing.
 type response struct {
 	agrees bool // the node knows of no later term than the request's
-	leads  bool // it leads; at covers all that was acknowledged before the request
+	leads  bool // it leads; at covers all that was committed before the request
 	at     group.Position
 	clock  int64 // Unix milliseconds
 }

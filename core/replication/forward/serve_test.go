@@ -102,7 +102,7 @@ func TestACallWaitsForAnElection(t *testing.T) {
 func TestAskIsAnsweredForEachGroup(t *testing.T) {
 	follower, leader, doubted, deposed := newLocal("a", false), newLocal("b", true), newLocal("b", true), newLocal("b", true)
 	for _, l := range []*fakeLocal{follower, leader, doubted, deposed} {
-		l.term, l.at = 5, group.Position{Term: 5, Commit: 9, Applied: 8}
+		l.term, l.at = 5, group.Position{Term: 5, Commit: 9, ReadIndex: 8}
 	}
 	doubted.doubted = true
 	s := forward.NewServer(&fakeNode{clock: 77, groups: map[uint32]*fakeLocal{1: follower, 2: leader, 3: doubted, 4: deposed}})

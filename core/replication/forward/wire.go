@@ -36,7 +36,7 @@ func decodePropose(payload []byte) (p proposal, err error) {
 const positionBytes = 24
 
 func appendPosition(dst []byte, p group.Position) []byte {
-	for _, v := range [...]uint64{p.Term, p.Commit, p.Applied} {
+	for _, v := range [...]uint64{p.Term, p.Commit, p.ReadIndex} {
 		dst = binary.LittleEndian.AppendUint64(dst, v)
 	}
 	return dst
@@ -45,7 +45,7 @@ func appendPosition(dst []byte, p group.Position) []byte {
 func decodePosition(src []byte) group.Position {
 	return group.Position{
 		Term: binary.LittleEndian.Uint64(src), Commit: binary.LittleEndian.Uint64(src[8:]),
-		Applied: binary.LittleEndian.Uint64(src[16:]),
+		ReadIndex: binary.LittleEndian.Uint64(src[16:]),
 	}
 }
 

@@ -47,8 +47,8 @@ type Engine interface {
 	// engine until Propose returns nil, and for good after an error.
 	Propose(ctx context.Context, c *stream.Command) (stream.Result, error)
 	// Confirm returns nil once this node is known to lead and to have applied
-	// everything acknowledged before the call: a read of the Replica that
-	// follows is linearizable. ErrNoLeader otherwise.
+	// everything acknowledged or visible on any replica before the call: a read of the
+	// Replica that follows is linearizable. ErrNoLeader otherwise.
 	Confirm(ctx context.Context) error
 	// Replica is the state of the group on this node.
 	Replica() *Replica
@@ -66,7 +66,7 @@ type Engine interface {
 
 // Position is the progress of a group's leader at one moment.
 type Position struct {
-	Term    uint64
-	Commit  uint64 // index of the last committed entry, which is of this term
-	Applied uint64 // index of the last command applied
+	Term      uint64
+	Commit    uint64 // index of the last committed entry, which is of this term
+	ReadIndex uint64 // index of the last committed entry with commands
 }

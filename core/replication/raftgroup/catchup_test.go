@@ -41,7 +41,7 @@ func TestASnapshotTellsHowFarItIs(t *testing.T) {
 		c.net.Heal()
 		p, _ := leader.Position()
 		e := c.node(away)
-		if err := e.WaitApplied(t.Context(), p.Applied); err != nil {
+		if err := e.WaitApplied(t.Context(), p.ReadIndex); err != nil {
 			t.Fatal(err)
 		}
 		if got := grouptest.Content(t, e, "v1/a"); got != strings.Repeat("x", 50) {
@@ -49,8 +49,8 @@ func TestASnapshotTellsHowFarItIs(t *testing.T) {
 		}
 		c.stop(away)
 		e = c.restart(away)
-		if got := e.View().Applied; got != p.Applied {
-			t.Errorf("applied %d after a restart from the snapshot, want %d", got, p.Applied)
+		if got := e.View().Applied; got != p.ReadIndex {
+			t.Errorf("applied %d after a restart from the snapshot, want %d", got, p.ReadIndex)
 		}
 		c.agree(strings.Repeat("x", 50))
 		c.close()
@@ -72,15 +72,15 @@ func TestPositionsCountCommandsOnly(t *testing.T) {
 		c.compact(id)
 		c.admit("d")
 		p, err := leader.ReadIndex(t.Context(), "", 0)
-		if err != nil || p.Applied == p.Commit {
+		if err != nil || p.ReadIndex == p.Commit {
 			t.Fatalf("position %+v, %v", p, err)
 		}
 		for _, id := range c.running() {
-			if err := c.node(id).WaitApplied(t.Context(), p.Applied); err != nil {
+			if err := c.node(id).WaitApplied(t.Context(), p.ReadIndex); err != nil {
 				t.Errorf("node %s: %v", id, err)
 			}
-			if got := c.node(id).View().Applied; got != p.Applied {
-				t.Errorf("node %s has applied %d, want %d", id, got, p.Applied)
+			if got := c.node(id).View().Applied; got != p.ReadIndex {
+				t.Errorf("node %s has applied %d, want %d", id, got, p.ReadIndex)
 			}
 		}
 		c.close()
@@ -129,7 +129,7 @@ func TestAdvanceTellsWhatIsCommitted(t *testing.T) {
 			t.Fatalf("position %+v, idle %v, %v", p, leader.Idle(p), err)
 		}
 		e := c.node(other)
-		if applied := e.View().Applied; applied >= p.Applied {
+		if applied := e.View().Applied; applied >= p.ReadIndex {
 			t.Fatal("the follower knows already")
 		}
 		began := time.Now()
@@ -157,7 +157,7 @@ func TestAdvanceIsChecked(t *testing.T) {
 		_, next := c.leader(c.others(id)[1:]...)
 		propose(t, next, *appended("v1/a", "1"))
 		p, _ := next.Position()
-		lost := group.Position{Term: before.Term, Commit: before.Commit + 1, Applied: before.Applied + 1}
+		lost := group.Position{Term: before.Term, Commit: before.Commit + 1, ReadIndex: before.ReadIndex + 1}
 		e := c.node(c.others(id)[2])
 		e.Advance(id, lost)                                                               // an earlier term
 		c.node(friend).Advance("next", p)                                                 // more than it has
@@ -177,7 +177,7 @@ func waitApplied(t *testing.T, e *raftgroup.Engine, p group.Position) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := e.WaitApplied(ctx, p.Applied); err != nil {
+	if err := e.WaitApplied(ctx, p.ReadIndex); err != nil {
 		t.Error(err)
 	}
 }

@@ -208,7 +208,7 @@ func (c *cluster) agree(want string) {
 	p, _ := leader.Position()
 	for _, id := range c.running() {
 		e := c.node(id)
-		if err := e.WaitApplied(ctx, p.Applied); err != nil {
+		if err := e.WaitApplied(ctx, p.ReadIndex); err != nil {
 			c.t.Errorf("node %s: %v", id, err)
 		}
 		if got := grouptest.Content(c.t, e, "v1/a"); got != want {

@@ -62,8 +62,8 @@ func TestReplicasHaveEqualDigests(t *testing.T) {
 		c.compact(id)
 		c.net.Heal()
 		p, _ := leader.Position()
-		if all := c.digests(time.Minute, p.Applied); all[0].Applied != p.Applied || !same(all) {
-			t.Errorf("digests at %d: %+v", p.Applied, all)
+		if all := c.digests(time.Minute, p.ReadIndex); all[0].Applied != p.ReadIndex || !same(all) {
+			t.Errorf("digests at %d: %+v", p.ReadIndex, all)
 		}
 		var written sync.WaitGroup
 		written.Go(func() {
@@ -72,12 +72,12 @@ func TestReplicasHaveEqualDigests(t *testing.T) {
 				propose(t, leader, *appended("v1/a", "y"))
 			}
 		})
-		all := c.digests(time.Minute, p.Applied+50)
-		if all[0].Applied < p.Applied+50 || all[0].Bytes == 0 || !same(all) {
-			t.Errorf("digests from %d on: %+v", p.Applied+50, all)
+		all := c.digests(time.Minute, p.ReadIndex+50)
+		if all[0].Applied < p.ReadIndex+50 || all[0].Bytes == 0 || !same(all) {
+			t.Errorf("digests from %d on: %+v", p.ReadIndex+50, all)
 		}
 		written.Wait()
-		if later := c.digests(time.Minute, p.Applied+100); later[0] == all[0] || !same(later) {
+		if later := c.digests(time.Minute, p.ReadIndex+100); later[0] == all[0] || !same(later) {
 			t.Errorf("digests after more writes: %+v", later)
 		}
 		c.close()
@@ -91,7 +91,7 @@ func TestADigestTellsADifference(t *testing.T) {
 		c.create()
 		id, leader := c.leader()
 		p, _ := leader.Position()
-		if all := c.digests(time.Minute, p.Applied); !same(all) {
+		if all := c.digests(time.Minute, p.ReadIndex); !same(all) {
 			t.Errorf("digests before: %+v", all)
 		}
 		odd := c.node(c.others(id)[0])
@@ -99,7 +99,7 @@ func TestADigestTellsADifference(t *testing.T) {
 		if _, err := odd.Replica().ApplyEntry(0, 0, entry, nil); err != nil {
 			t.Fatal(err)
 		}
-		if all := c.digests(time.Minute, p.Applied); same(all) || all[0].Applied != all[1].Applied {
+		if all := c.digests(time.Minute, p.ReadIndex); same(all) || all[0].Applied != all[1].Applied {
 			t.Errorf("digests: %+v", all)
 		}
 		c.close()

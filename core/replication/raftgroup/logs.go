@@ -150,7 +150,7 @@ func (e *Engine) logs(base raft.Log) monotonicLog {
 	e.tail = &tailLog{
 		LogStore: e.options.Logs, snapshots: e.options.Snapshots, correct: e.correct, base: base, correcting: true,
 	}
-	var logs monotonicLog = newcomerLog{e.tail, e}
+	var logs monotonicLog = progressLog{newcomerLog{e.tail, e}, &e.progress}
 	if to, ok := e.options.Transport.(sender); ok {
 		logs = aheadLog{logs, e, to}
 	}
@@ -158,6 +158,24 @@ func (e *Engine) logs(base raft.Log) monotonicLog {
 		logs = tracedLog{logs, e.batcher}
 	}
 	return logs
+}
+
+// progressLog records the last entry with commands before it can be committed. Raft's commit index
+// cannot serve as the read index, because it also counts entries that the state machine never gets.
+type progressLog struct {
+	monotonicLog
+	progress *progress
+}
+
+// StoreLogs implements raft.LogStore.
+func (l progressLog) StoreLogs(entries []*raft.Log) error {
+	for _, e := range slices.Backward(entries) {
+		if e.Type == raft.LogCommand {
+			l.progress.store(End{e.Term, e.Index})
+			break
+		}
+	}
+	return l.monotonicLog.StoreLogs(entries)
 }
 
 // tracedLog records when traced entries are stored. Raft stores all entries that it has at

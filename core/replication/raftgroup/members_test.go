@@ -64,7 +64,7 @@ func (c *cluster) admit(id string) {
 		c.t.Fatalf("add learner %s: %v", id, err)
 	}
 	p, _ := leader.Position()
-	if err := e.WaitApplied(c.t.Context(), p.Applied); err != nil {
+	if err := e.WaitApplied(c.t.Context(), p.ReadIndex); err != nil {
 		c.t.Fatalf("learner %s: %v", id, err)
 	}
 	if err := leader.AddVoter(c.t.Context(), id); err != nil {

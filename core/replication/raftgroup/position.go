@@ -12,7 +12,7 @@ import (
 	"ursula/core/replication/group"
 )
 
-// ReadIndex returns a position that holds everything acknowledged before voter
+// ReadIndex returns a position that holds everything committed before voter
 // said that it knows of no later term than this one. A replica that has applied
 // as much may serve a linearizable read (Raft thesis 6.4). Only the leader
 // answers; group.ErrNoLeader otherwise.
@@ -46,13 +46,19 @@ func (e *Engine) Witnessed(voter string, term uint64) (p group.Position, ok bool
 	return p, need <= 0 || need == 1 && slices.Contains(others, voter)
 }
 
-// Position is how far this node is as a leader. An entry is applied before it is
-// acknowledged, and a leader that serves has committed an entry of its term, so
-// its commit index points at one. That is why the term is compared after the
-// index is read: a later leader's commit index is no position in this term.
+// Position is how far this node is as a leader. A leader that serves has committed
+// an entry of its term, so its commit index points at one. That is why the term is
+// compared after the index is read: a later leader's commit index is no position in this term.
+//
+// The read index includes a committed entry that is not applied here yet, because readers may
+// have seen it already. There is at most one such entry (see Engine.turn).
 func (e *Engine) Position() (p group.Position, leads bool) {
 	p.Term = e.leadership.term()
-	p.Applied, p.Commit = e.progress.get(), e.raft.CommitIndex()
+	applied, stored := e.progress.both()
+	p.ReadIndex, p.Commit = applied, e.raft.CommitIndex()
+	if stored.Term == p.Term && stored.Index <= p.Commit {
+		p.ReadIndex = max(applied, stored.Index)
+	}
 	return p, e.leadsIn(p.Term)
 }
 
@@ -100,9 +106,10 @@ func (e *Engine) WaitApplied(ctx context.Context, index uint64) error {
 type progress struct {
 	begun, restored atomic.Uint64 // see Engine.Published
 
-	mu    sync.Mutex
-	index uint64
-	moved chan struct{} // closed when index grows; nil while nobody waits
+	mu     sync.Mutex
+	index  uint64
+	stored End           // the last entry with commands that was passed to the log; a later leader may have replaced it
+	moved  chan struct{} // closed when index grows; nil while nobody waits
 }
 
 // set notes that index was applied.
@@ -120,6 +127,18 @@ func (p *progress) get() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.index
+}
+
+func (p *progress) store(entry End) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stored = entry
+}
+
+func (p *progress) both() (applied uint64, stored End) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.index, p.stored
 }
 
 // wait returns nil once index is applied, ctx's cause when it ends first, and group.ErrShutdown when closed is closed.
@@ -164,16 +183,22 @@ type Verify func(ctx context.Context, term uint64, others []string, need int) er
 // several, a majority must still be in this node's term: to be elected, a later
 // leader needs a majority that has moved on to its term, and each majority has a
 // member in common with the one that says, after the call, that it has not.
+// The leader also waits for its own read index, because a follower may apply an entry first.
 func (e *Engine) Confirm(ctx context.Context) error {
 	if err := e.leadership.wait(ctx, e.elsewhere); err != nil || e.alone.Load() {
 		return err
 	}
-	term := e.leadership.term()
-	if term == 0 {
+	p, leads := e.Position()
+	if !leads {
 		return group.ErrNoLeader
 	}
 	others, need := e.quorum()
-	return e.confirm(ctx, term, others, need)
+	if err := e.confirm(ctx, p.Term, others, need); err != nil || e.Applied() >= p.ReadIndex {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, e.options.Timers.Lease) // a repair may stall the state machine
+	defer cancel()
+	return e.WaitApplied(ctx, p.ReadIndex)
 }
 
 // confirm shows that so many others agree that this node leads in term.
