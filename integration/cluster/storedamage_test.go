@@ -20,49 +20,69 @@ func overwrite(t *testing.T, file string, content []byte) {
 	}
 }
 
-// TestAStandaloneNodeReportsDamage shows a missing object, a damaged one and a damaged root until
-// each is repaired, also after a restart.
-func TestAStandaloneNodeReportsDamage(t *testing.T) {
-	harness.Parallel(t)
-	store := t.TempDir()
+// startWithVictim starts a healthy standalone node whose store has the stream "victim".
+func startWithVictim(t *testing.T) (node *Node, store string) {
+	t.Helper()
+	store = t.TempDir()
 	c := Start(t, Config{Alone: true, Args: []string{"--cold", "dir:" + store, "--groups", "1", "--cold-interval", "1s", "--cold-compress", "off"}})
-	node := c.Node(1)
+	node = c.Node(1)
 	if reply, err := wire.NewPatient(node.URL()).Create(t.Context(), "victim", []byte("VICTIM")); err != nil || !reply.OK() {
 		t.Fatal(reply, err)
 	}
 	awaitStoreLag(t, c, equals(0))
 	awaitVerdict(t, node, "standalone node 1, 1 groups")
 	awaitVerdict(t, node, `"healthy": true`, "--json")
-	var object string
-	var content []byte
-	files, _ := filepath.Glob(filepath.Join(store, "g00000", "*.cold"))
-	for _, file := range files {
-		if data, _ := os.ReadFile(file); bytes.Contains(data, []byte("VICTIM")) {
-			object, content = file, data
-		}
-	}
+	return node, store
+}
 
-	for _, damage := range []func(){
-		func() { _ = os.Remove(object) },
-		func() { overwrite(t, object, bytes.ReplaceAll(content, []byte("VICTIM"), []byte("victim"))) },
+// TestAStandaloneNodeReportsDamage shows a missing or damaged object until it is repaired, also after
+// a restart. Each case has its own node, because compaction may move the stream out of a repaired object.
+func TestAStandaloneNodeReportsDamage(t *testing.T) {
+	t.Parallel()
+	for name, damage := range map[string]func(object string, content []byte) error{
+		"missing": func(object string, _ []byte) error { return os.Remove(object) },
+		"damaged": func(object string, content []byte) error {
+			return os.WriteFile(object, bytes.ReplaceAll(content, []byte("VICTIM"), []byte("victim")), 0o600)
+		},
 	} {
-		node.Kill()
-		damage()
-		node.Restart()
-		if status, _ := readOnce(t, node, "victim"); status < http.StatusInternalServerError || node.Metric("ursula_cold_damaged_total") == 0 {
-			t.Errorf("the read got %d, and was counted %v times", status, node.Metric("ursula_cold_damaged_total"))
-		}
-		awaitVerdict(t, node, "not healthy: node 1: missing or damaged objects: g00000/"+filepath.Base(object))
-		node.Terminate()
-		<-node.Exited()
-		node.Restart()
-		if n := node.Metric("ursula_store_missing_objects"); n != 1 {
-			t.Errorf("%v missing objects after a restart", n)
-		}
-		overwrite(t, object, content)
-		awaitMetric(t, node, "ursula_store_missing_objects", equals(0))
+		t.Run(name, func(t *testing.T) {
+			harness.Parallel(t)
+			node, store := startWithVictim(t)
+			node.Kill()
+			var object string
+			var content []byte
+			files, _ := filepath.Glob(filepath.Join(store, "g00000", "*.cold"))
+			for _, file := range files {
+				if data, _ := os.ReadFile(file); bytes.Contains(data, []byte("VICTIM")) {
+					object, content = file, data
+				}
+			}
+			if err := damage(object, content); err != nil {
+				t.Fatal(err)
+			}
+			node.Restart()
+			if status, _ := readOnce(t, node, "victim"); status < http.StatusInternalServerError || node.Metric("ursula_cold_damaged_total") == 0 {
+				t.Errorf("the read got %d, and was counted %v times", status, node.Metric("ursula_cold_damaged_total"))
+			}
+			awaitVerdict(t, node, "not healthy: node 1: missing or damaged objects: g00000/"+filepath.Base(object))
+			node.Terminate()
+			<-node.Exited()
+			node.Restart()
+			if n := node.Metric("ursula_store_missing_objects"); n != 1 {
+				t.Errorf("%v missing objects after a restart", n)
+			}
+			overwrite(t, object, content)
+			awaitMetric(t, node, "ursula_store_missing_objects", equals(0))
+			if status, body := readOnce(t, node, "victim"); status != http.StatusOK || string(body) != "VICTIM" {
+				t.Errorf("after the repair: %d %q", status, body)
+			}
+		})
 	}
+}
 
+func TestAStandaloneNodeReportsADamagedRoot(t *testing.T) {
+	harness.Parallel(t)
+	node, store := startWithVictim(t)
 	root := filepath.Join(store, "g00000", "root.json")
 	overwrite(t, root, []byte("{}"))
 	awaitVerdict(t, node, "not healthy: node 1: missing or damaged manifest roots: g00000/root.json")
