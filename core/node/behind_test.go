@@ -128,7 +128,7 @@ func (b *behind) follow(ctx context.Context) {
 		b.append(leader, i, 1, 50)
 		p, _ := leader.group(b.names[i]).Raft.Position()
 		patient, cancel := context.WithTimeout(ctx, time.Minute)
-		err := b.victim.group(b.names[i]).Raft.WaitApplied(patient, p.Applied)
+		err := b.victim.group(b.names[i]).Raft.WaitApplied(patient, p.ReadIndex)
 		cancel()
 		if err != nil && ctx.Err() == nil {
 			b.t.Errorf("%s does not follow: %v", b.names[i], err)
