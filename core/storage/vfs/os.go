@@ -90,7 +90,7 @@ func (OS) Lock(name string) (io.Closer, error) {
 		f.Close()
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
-	return f, nil
+	return lock{f}, nil
 }
 
 // file adds to an *os.File what File asks for beyond it.

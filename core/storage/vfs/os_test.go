@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -79,6 +80,24 @@ func TestOSLockExcludes(t *testing.T) {
 	again, err := vfs.OS{}.Lock(name)
 	must(t, err)
 	must(t, again.Close())
+}
+
+// A child process has a copy of every descriptor between fork and exec.
+func TestOSLockIsReleasedWhileProcessesStart(t *testing.T) {
+	name, done := filepath.Join(t.TempDir(), "LOCK"), make(chan error, 1)
+	go func() {
+		var err error
+		for range 50 {
+			err = errors.Join(err, exec.Command("true").Run())
+		}
+		done <- err
+	}()
+	for len(done) == 0 {
+		held, err := vfs.OS{}.Lock(name)
+		must(t, err)
+		must(t, held.Close())
+	}
+	must(t, <-done)
 }
 
 func must(t *testing.T, err error) {
