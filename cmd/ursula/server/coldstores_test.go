@@ -142,7 +142,7 @@ func TestStoreOfOthersIsRefused(t *testing.T) {
 	all.moveTo(t, ours)
 	ours.Cold.Store = inS3
 	var greeting bytes.Buffer
-	if err := newServer(ours, slog.New(slog.DiscardHandler)).run(t.Context(), &greeting); !errors.Is(err, manifest.ErrForeign) || greeting.Len() > 0 {
+	if err := newTestServer(ours, slog.New(slog.DiscardHandler)).run(t.Context(), &greeting); !errors.Is(err, manifest.ErrForeign) || greeting.Len() > 0 {
 		t.Errorf("the server ends with %v, and said %q before", err, &greeting)
 	}
 	ours.Cold.Store = coldstore.Description{}
@@ -162,7 +162,7 @@ func TestStoreThatLosesRacesIsRefused(t *testing.T) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set("ETag", `"1"`)
 	}})
-	if err := newServer(k, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard); !errors.Is(err, objstore.ErrUnconditional) {
+	if err := newTestServer(k, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard); !errors.Is(err, objstore.ErrUnconditional) {
 		t.Errorf("the server ends with %v", err)
 	}
 	proxy.Set()

@@ -24,7 +24,7 @@ func TestRequestsAreServedDuringTheDrainDelay(t *testing.T) {
 	}
 	client := speaking(t, 1, nil)
 	for _, c := range []config.Config{nodeConfig, edgeConfig} {
-		s := newServer(c, slog.New(slog.DiscardHandler))
+		s := newTestServer(c, slog.New(slog.DiscardHandler))
 		greeted, ended := make(greeting, 1), make(chan error, 1)
 		go func() { ended <- s.run(context.Background(), greeted) }()
 		var url string

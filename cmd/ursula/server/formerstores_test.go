@@ -77,7 +77,7 @@ func purgeFormer(t *testing.T, s running) {
 func refusedStart(t *testing.T, k config.Config) error {
 	t.Helper()
 	var greeting bytes.Buffer
-	err := newServer(k, slog.New(slog.DiscardHandler)).run(t.Context(), &greeting)
+	err := newTestServer(k, slog.New(slog.DiscardHandler)).run(t.Context(), &greeting)
 	if greeting.Len() > 0 {
 		t.Errorf("the server announced itself before it stopped with %v", err)
 	}
@@ -211,7 +211,7 @@ func TestEmptyStoreInThePlaceOfTheUsedOneIsRefused(t *testing.T) {
 	if err := os.Rename(mount, mount+".away"); err != nil {
 		t.Fatal(err)
 	}
-	if err := newServer(k, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard); err == nil || !strings.Contains(err.Error(), "mounted") {
+	if err := newTestServer(k, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard); err == nil || !strings.Contains(err.Error(), "mounted") {
 		t.Errorf("the server stops with %v", err)
 	}
 	if err := errors.Join(os.RemoveAll(mount), os.Rename(mount+".away", mount)); err != nil {

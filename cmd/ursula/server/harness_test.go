@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -71,6 +73,21 @@ func (g greeting) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// newTestServer returns a server that waits for the addresses of its predecessor. While another test
+// starts a process, that process has copies of all listeners, also of those that were just closed.
+func newTestServer(c config.Config, log *slog.Logger) *Server {
+	s := newServer(c, log)
+	listen := s.env.Listen
+	s.env.Listen = func(address string) (net.Listener, error) {
+		for end := time.Now().Add(5 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+			if l, err := listen(address); !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(end) {
+				return l, err
+			}
+		}
+	}
+	return s
+}
+
 // running is a server of this process, in a cluster or for itself.
 type running struct {
 	*Server
@@ -93,7 +110,7 @@ func runTuned(t *testing.T, tune func(i int, s *Server), configs ...config.Confi
 	for i, c := range configs {
 		greeted[i] = make(greeting, 1)
 		ctx, cancel := context.WithCancel(all)
-		s := newServer(c, slog.New(slog.DiscardHandler))
+		s := newTestServer(c, slog.New(slog.DiscardHandler))
 		tune(i, s)
 		var ended sync.WaitGroup
 		ended.Go(func() {

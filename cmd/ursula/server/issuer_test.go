@@ -117,7 +117,7 @@ func BenchmarkAccess(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			c := config.Default()
 			c.Access = settings
-			s := newServer(c, slog.New(slog.DiscardHandler))
+			s := newTestServer(c, slog.New(slog.DiscardHandler))
 			if _, err := s.openAccess(); err != nil {
 				b.Fatal(err)
 			}

@@ -73,7 +73,7 @@ func TestDirectoryOfAnotherNodeIsRefused(t *testing.T) {
 	ours.Cluster.Peers = config.Peers("1=" + ours.Cluster.Listen)
 	ours.Cold.Store.URL = "dir:" + filepath.Join(theirs.Data, "cold")
 	for range 2 {
-		if err := newServer(ours, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard); !errors.Is(err, stores.ErrNotEmpty) {
+		if err := newTestServer(ours, slog.New(slog.DiscardHandler)).run(t.Context(), io.Discard); !errors.Is(err, stores.ErrNotEmpty) {
 			t.Errorf("the server ends with %v", err)
 		}
 	}

@@ -29,7 +29,7 @@ func openServerWith(t *testing.T, policy access.Policy) *Server {
 	t.Helper()
 	c := config.Default()
 	c.AdminListen, c.Data, c.Groups = "127.0.0.1:0", t.TempDir(), 2
-	s := newServer(c, slog.New(slog.DiscardHandler))
+	s := newTestServer(c, slog.New(slog.DiscardHandler))
 	s.access = policy
 	t.Cleanup(func() {
 		if err := s.close(); err != nil {
@@ -150,7 +150,7 @@ func TestTellStore(t *testing.T) {
 
 // TestMetricsBeforeTheNode scrapes a server whose storage is not open yet.
 func TestMetricsBeforeTheNode(t *testing.T) {
-	s := newServer(config.Default(), slog.New(slog.DiscardHandler))
+	s := newTestServer(config.Default(), slog.New(slog.DiscardHandler))
 	s.config.AdminListen = "127.0.0.1:0"
 	telemetry, err := newTelemetry(s)
 	if err != nil {
