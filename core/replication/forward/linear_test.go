@@ -229,7 +229,11 @@ func TestALeaderThatCannotApplyRefusesReads(t *testing.T) {
 		created := make(chan error)
 		go func() { created <- leader.propose(t.Context(), creation()) }()
 		time.Sleep(time.Second)
-		if err := leader.local.Confirm(t.Context()); !errors.Is(err, group.ErrNoLeader) {
+		began := time.Now()
+		if leader.engine.Current(t.Context()) || time.Since(began) != 250*time.Millisecond {
+			t.Errorf("a read below the tail went on after %v, want a refusal after 250 ms", time.Since(began))
+		}
+		if err := leader.engine.Confirm(t.Context()); !errors.Is(err, group.ErrNoLeader) {
 			t.Errorf("Confirm: %v, want ErrNoLeader", err)
 		}
 		<-created

@@ -42,7 +42,7 @@ type Local interface {
 	Hears(within time.Duration) bool
 	// Witnessed is ReadIndex if the voter's vote is enough, which ok reports. It does not wait.
 	Witnessed(voter string, term uint64) (p group.Position, ok bool)
-	// ReadIndex returns a position that covers everything acknowledged before voter confirmed
+	// ReadIndex returns a position that covers everything committed before voter confirmed
 	// that it knows of no later term. It returns an error unless this node leads.
 	ReadIndex(ctx context.Context, voter string, term uint64) (group.Position, error)
 	Progress

@@ -34,6 +34,8 @@ const historyTimeout = 250 * time.Millisecond
 // historyTimeout. It does not wait for an election. It reports whether the replica is current.
 func (e *Engine) Current(ctx context.Context) bool {
 	if e.Local.Leads() {
+		ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+		defer cancel()
 		return e.Local.Confirm(ctx) == nil
 	}
 	began := time.Now()
