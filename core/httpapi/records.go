@@ -186,7 +186,7 @@ func (h *Handler) findRecord(ctx context.Context, name stream.Name, q *query, he
 	if current != nil {
 		info = *current
 	} else {
-		info, err = h.opts.Reader.Head(ctx, name)
+		info, err = h.opts.Present.Head(ctx, name) // a checkpoint may lack records that the client has read
 	}
 	if err == nil && !info.Counted {
 		err = stream.ErrUncounted

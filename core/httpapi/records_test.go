@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
@@ -375,4 +376,21 @@ func TestALargeRecordAsAnEvent(t *testing.T) {
 			t.Errorf("%s: %s", query, response.Status)
 		}
 	}
+}
+
+// emptyCheckpoint describes streams as an edge does from a checkpoint that precedes their first append.
+type emptyCheckpoint struct{ store.Reader }
+
+func (e emptyCheckpoint) Head(ctx context.Context, name stream.Name) (stream.Info, error) {
+	info, err := e.Reader.Head(ctx, name)
+	info.Tail, info.Records = 0, 0
+	return info, err
+}
+
+func TestRecordNumbersAreResolvedInTheCurrentState(t *testing.T) {
+	s := serve(t, func(o *Options) { o.Present, o.Reader = o.Reader, emptyCheckpoint{o.Reader} })
+	s.create("a", jsonBody, `[1,2,3]`)
+	s.expect(s.do("GET", "a?record=2", ""), 200, "Stream-Record-Start", "2")
+	s.expect(s.do("GET", "a?tail_records=1", ""), 200, "Stream-Record-Start", "2")
+	s.expect(s.do("GET", "a?record=4", ""), 400)
 }
