@@ -1,31 +1,129 @@
 package client
 
 import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
+	"ursula/integration/deployment"
 	"ursula/integration/harness"
+	"ursula/integration/manual"
 	"ursula/integration/wire"
 )
 
-// pythonModules is where `make python-modules` installs the client.
-const pythonModules = "python_modules"
+const (
+	// pythonModules is where `make python-modules` installs the client.
+	pythonModules = "python_modules"
+	// recipeDir has the file that docs/python.md shows.
+	recipeDir = "../../docs/examples/python"
+)
 
 func TestPythonReadsAWholeStream(t *testing.T) {
 	harness.ParallelBusy(t)
 	runPython(t, harness.Start(t, harness.Config{}).URL())
 }
 
+func TestPythonClientHasTheDocumentedLimits(t *testing.T) {
+	t.Parallel()
+	flags := []string{"--sse-rotate", "200ms", "--sse-heartbeat", "100ms"}
+	t.Run("node", func(t *testing.T) {
+		harness.Parallel(t)
+		python(t, "limits.py", harness.Start(t, harness.Config{Args: flags}).URL()+wire.Root+"limits")
+	})
+	t.Run("edge", func(t *testing.T) {
+		harness.Parallel(t)
+		python(t, "limits.py", deployment.Edges(t, 1, flags...).URL()+wire.Root+"limits")
+	})
+}
+
+func TestPythonPage(t *testing.T) {
+	harness.Parallel(t)
+	page := manual.Read(t, "docs/python.md")
+	recipe, usage := page.Section("Recipe"), page.Section("Use it")
+	file, err := os.ReadFile(recipeDir + "/streams.py")
+	if err != nil || recipe[0].Text != string(file) {
+		t.Errorf("docs/python.md does not show streams.py as it is (%v)", err)
+	}
+	program := strings.ReplaceAll(usage[0].Text, "http://127.0.0.1:4437", harness.Start(t, harness.Config{}).URL())
+	if output := python(t, "-c", program); output != usage[1].Text {
+		t.Errorf("the example printed %q; the page shows %q", output, usage[1].Text)
+	}
+}
+
+// TestPythonRecipeSurvivesFailures loses the first response to each request. After the fifth append
+// it also kills the server, and the recipe retries while that restarts.
+func TestPythonRecipeSurvivesFailures(t *testing.T) {
+	harness.Parallel(t)
+	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "200ms"}})
+	target, err := url.Parse(server.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var (
+		seen    sync.Map
+		restart sync.WaitGroup
+		killed  atomic.Bool
+		errLost = errors.New("lost")
+	)
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	proxy.ModifyResponse = func(response *http.Response) error {
+		r := response.Request
+		seq := r.Header.Get("Producer-Seq")
+		if _, repeated := seen.LoadOrStore(fmt.Sprint(r.Method, r.URL, r.Header["Producer-Epoch"], seq), true); repeated {
+			return nil
+		}
+		if seq == "4" && !killed.Swap(true) {
+			server.Kill()
+			restart.Go(func() {
+				if err := server.Revive(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		return errLost
+	}
+	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, err error) {
+		if errors.Is(err, errLost) {
+			panic(http.ErrAbortHandler)
+		}
+		w.WriteHeader(http.StatusBadGateway)
+	}
+	front := httptest.NewServer(proxy)
+	defer restart.Wait()
+	defer front.Close()
+	python(t, "recipe.py", front.URL+wire.Root+"recipe")
+	if !killed.Load() {
+		t.Error("the server was not killed")
+	}
+}
+
 // runPython runs the Python client against a server.
 func runPython(t *testing.T, url string) {
+	t.Helper()
+	python(t, "whole.py", url+wire.Root+"python")
+}
+
+// python runs the interpreter with the official client and the recipe on its path, and returns its output.
+func python(t *testing.T, args ...string) string {
 	t.Helper()
 	if _, err := os.Stat(pythonModules); err != nil {
 		t.Fatalf("the Python client is not installed: run `make python-modules`")
 	}
-	cmd := exec.CommandContext(t.Context(), "python3", "whole.py", url+wire.Root+"python")
-	cmd.Env = append(os.Environ(), "PYTHONPATH="+pythonModules)
-	if output, err := cmd.CombinedOutput(); err != nil {
+	cmd := exec.CommandContext(t.Context(), "python3", args...)
+	cmd.Env = append(os.Environ(), "PYTHONPATH="+pythonModules+":"+recipeDir, "PYTHONDONTWRITEBYTECODE=1")
+	cmd.Stderr = t.Output()
+	output, err := cmd.Output()
+	if err != nil {
 		t.Fatalf("%v: %v\n%s", cmd, err, output)
 	}
+	return string(output)
 }
