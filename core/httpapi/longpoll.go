@@ -46,7 +46,7 @@ func (h *Handler) longPoll(w http.ResponseWriter, r *http.Request, name stream.N
 		return err
 	}
 	defer room.release()
-	h.writePoll(w, r, page, &room, q)
+	h.writePoll(w, r, page, &room, q, timeout.C)
 	return nil
 }
 
@@ -121,14 +121,17 @@ func extend(page *store.Page, entries []*feed.Entry) {
 	}
 }
 
-func (h *Handler) writePoll(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, q *query) {
+func (h *Handler) writePoll(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, q *query, timeout <-chan time.Time) {
 	head := w.Header()
 	setPosition(head, page)
 	describeStart(head, &page.Info, q)
-	if !page.Closed() {
-		head[hStreamCursor] = formatCursor(h.nextCursor(q.cursor, page.Next))
-	}
 	head["Cache-Control"] = h.cachings.of(head, q).control(q, page)
+	switch {
+	case !page.Closed():
+		head[hStreamCursor] = formatCursor(h.nextCursor(q.cursor, page.Next))
+	case isOver(page):
+		h.paceEnd(r.Context(), head, q.ends, timeout)
+	}
 	if page.Next == page.From {
 		w.WriteHeader(http.StatusNoContent)
 		return
