@@ -12,6 +12,7 @@ PEER_DIR := integration/peer
 RUST_PEER_VERSION := 0.1.5
 RUST_PEER := $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-streams-server
 PYTHON_DIR := integration/client/python_modules
+PYTHON_LINT_DIR := bin/python-lint
 
 # Packages below integration that start real processes, the slowest first.
 E2E := cluster client crash agent hostile conformance chaos manual lifecycle matrix lambda cdn peers earlier front helm
@@ -169,8 +170,8 @@ helm-tools: ## install the pinned helm, Kubernetes API server and etcd
 	@integration/helm/install.sh bin/kubernetes
 
 .PHONY: lint-new
-lint-new: terraform-tools $(SDK)/dist/index.js ## run shellcheck, tflint, eslint and tsc on the files that are new since 0.2
-	@$(TERRAFORM_TOOLS) integration/lint-new.sh
+lint-new: terraform-tools python-modules $(SDK)/dist/index.js ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are new since 0.2
+	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR) integration/lint-new.sh
 	cd $(SDK) && npm run --silent lint
 	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 
@@ -266,12 +267,18 @@ $(RUST_PEER):
 	cargo install --quiet --locked --root $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION) durable-streams@$(RUST_PEER_VERSION)
 
 .PHONY: python-modules
-python-modules: $(PYTHON_DIR)/.installed ## install the pinned Python packages
+python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed ## install the pinned Python packages
 
 $(PYTHON_DIR)/.installed: integration/client/requirements.txt | system-packages
 	rm -rf $(PYTHON_DIR)
 	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
 	    --require-hashes --only-binary :all: --target $(PYTHON_DIR) -r $<
+	@touch $@
+
+$(PYTHON_LINT_DIR)/.installed: integration/lint-requirements.txt | system-packages
+	rm -rf $(PYTHON_LINT_DIR)
+	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
+	    --no-deps --no-compile --only-binary :all: --target $(PYTHON_LINT_DIR) -r $<
 	@touch $@
 
 .PHONY: system-packages

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Runs shellcheck and tflint, which must be on the PATH, on the files that were added after the
-# release 0.2. Older files are not held to these checks.
+# Runs shellcheck and tflint, which must be on the PATH, and ruff and mypy, which must be on the
+# PYTHONPATH, on the files that were added after the release 0.2. Older files are not held to these checks.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # A file that has moved since the release is still old.
-old=$(git ls-tree -r --name-only 070537e && git diff -l0 --name-only --diff-filter=R 070537e -- '*.sh' '*.tf')
+old=$(git ls-tree -r --name-only 070537e && git diff -l0 --name-only --diff-filter=R 070537e -- '*.sh' '*.tf' '*.py')
 
 # added PATTERN prints the new files that match, committed or not.
 added() { comm -23 <(git ls-files --cached --others --exclude-standard -- "$1" | sort) <(sort <<<"$old"); }
@@ -19,5 +19,10 @@ for source in "${sources[@]}"; do
     tflint --chdir "$(dirname "$source")" --filter "$(basename "$source")" || status=1
 done
 
-echo "checked ${#scripts[@]} shell scripts and ${#sources[@]} Terraform files"
+mapfile -t modules < <(added '*.py')
+python3 -m ruff check --quiet --no-cache "${modules[@]}" || status=1
+python3 -m ruff format --quiet --no-cache --diff "${modules[@]}" || status=1
+python3 -m mypy --strict --no-error-summary --cache-dir bin/mypy-cache "${modules[@]}" || status=1
+
+echo "checked ${#scripts[@]} shell scripts, ${#sources[@]} Terraform files and ${#modules[@]} Python files"
 exit "$status"
