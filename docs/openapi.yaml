@@ -61,11 +61,16 @@ paths:
           in: header
           description: The first attributes of the stream, as JSON.
           schema: { type: string }
+        - name: Stream-Identity
+          in: header
+          description: The identity of the new stream, in place of one that the server chooses. An existing stream must have it.
+          schema: { $ref: "#/components/schemas/identity" }
       requestBody: { $ref: "#/components/requestBodies/data" }
       responses: &createStreamResponses
         "201":
           description: The stream was created.
           headers:
+            Stream-Identity: { $ref: "#/components/headers/identity" }
             Stream-TTL:
               schema: { type: integer }
             Stream-Expires-At:
@@ -83,6 +88,7 @@ paths:
         "200":
           description: The stream was there, with the same settings.
           headers:
+            Stream-Identity: { $ref: "#/components/headers/identity" }
             Stream-TTL:
               schema: { type: integer }
             Stream-Expires-At:
@@ -105,6 +111,7 @@ paths:
       description: An append with producer headers may be repeated. It is written once.
       parameters: &appendToStreamParameters
         - $ref: "#/components/parameters/ifMatch"
+        - $ref: "#/components/parameters/identityMatch"
         - $ref: "#/components/parameters/close"
         - name: Producer-Id
           in: header
@@ -180,7 +187,7 @@ paths:
               schema: { $ref: "#/components/schemas/integer" }
           content: *problem
         "412":
-          description: The stream has another number of messages than `Stream-Record-Match` says, or another ETag than `If-Match`.
+          description: The stream has another number of messages than `Stream-Record-Match` says, another ETag than `If-Match`, or another identity than `Stream-Identity-Match`.
           headers:
             ETag: { $ref: "#/components/headers/etag" }
             Stream-Extensions: { $ref: "#/components/headers/extensions" }
@@ -301,6 +308,8 @@ paths:
         "200":
           description: The stream exists.
           headers:
+            Stream-Identity: { $ref: "#/components/headers/identity" }
+            Stream-Created-At: { $ref: "#/components/headers/createdAt" }
             ETag: { $ref: "#/components/headers/etag" }
             Stream-Next-Offset: { $ref: "#/components/headers/next" }
             Stream-Closed: { $ref: "#/components/headers/closed" }
@@ -332,6 +341,7 @@ paths:
       summary: Delete a stream
       parameters: &deleteStreamParameters
         - $ref: "#/components/parameters/ifMatch"
+        - $ref: "#/components/parameters/identityMatch"
       responses: &deleteStreamResponses
         "204":
           description: The stream is gone.
@@ -351,6 +361,7 @@ paths:
       summary: Append many times with one request
       parameters: &appendBatchParameters
         - $ref: "#/components/parameters/ifMatch"
+        - $ref: "#/components/parameters/identityMatch"
       requestBody: &appendBatchRequestBody
         required: true
         description: The data of up to 512 appends, each behind its length in four bytes, most significant first. `Content-Type` is that of each.
@@ -522,6 +533,8 @@ paths:
         "200":
           description: The first part is the snapshot, or empty. Each other part is a message. Follow the stream from `Stream-Next-Offset`.
           headers:
+            Stream-Identity: { $ref: "#/components/headers/identity" }
+            Stream-Created-At: { $ref: "#/components/headers/createdAt" }
             Stream-Retained-Offset: { $ref: "#/components/headers/retained" }
             Stream-Snapshot-Offset:
               description: Offset of the snapshot; `-1` if there is none.
@@ -873,6 +886,7 @@ paths:
                       required: [stream_id, status, content_type, tail_offset, next_offset, size, created_at_ms, last_write_at_ms]
                       properties:
                         stream_id: { type: string }
+                        identity: { $ref: "#/components/schemas/identity" }
                         status: { type: string, enum: [Open, Closed] }
                         content_type: { type: string }
                         tail_offset:
@@ -1215,6 +1229,7 @@ paths:
                       close_after: { type: boolean }
                       stream_seq: { type: string }
                       if_match: { type: string }
+                      identity_match: { $ref: "#/components/schemas/identity" }
                       record_match: { $ref: "#/components/schemas/integer" }
                       producer:
                         type: object
@@ -1267,6 +1282,11 @@ components:
       in: header
       description: The request gets 412 unless the current ETag is in this list. Weak ETags never match.
       schema: { type: string }
+    identityMatch:
+      name: Stream-Identity-Match
+      in: header
+      description: The request gets 412 with the code `identity-mismatch` unless the stream has this identity.
+      schema: { $ref: "#/components/schemas/identity" }
     ifNoneMatch:
       name: If-None-Match
       in: header
@@ -1339,6 +1359,12 @@ components:
     etag:
       description: The version of the stream, or of its attributes, for `If-Match`.
       schema: { type: string }
+    identity:
+      description: Tells the stream from earlier and later ones of its name. Absent until the cluster has feature version 3.
+      schema: { $ref: "#/components/schemas/identity" }
+    createdAt:
+      description: When the stream was created, with milliseconds. A restore keeps it, and a copy has its own.
+      schema: { type: string, format: date-time }
     ignored:
       description: Headers of the request that have an effect only when a stream is created.
       schema: { type: string }
@@ -1418,6 +1444,7 @@ components:
                 type: boolean
 
   schemas:
+    identity: { type: string, pattern: "^[A-Za-z0-9_-]{1,64}$" }
     offset:
       description: A position in a stream. Compare offsets as text, and send them back as they came.
       type: string

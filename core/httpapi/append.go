@@ -55,7 +55,7 @@ func (h *Handler) precheck(ctx context.Context, c *stream.Command) (tail stream.
 	switch {
 	case errors.Is(err, stream.ErrNotFound), errors.Is(err, stream.ErrGone):
 		return tail, err
-	case err == nil && info.Closed && c.Producer.ID == "":
+	case err == nil && info.Closed && c.Producer.ID == "" && (c.Identity == "" || c.Identity == h.identityOf(&info)):
 		return info.At(info.Tail), stream.ErrClosed
 	}
 	return tail, nil
@@ -70,6 +70,9 @@ func appendHeaders(c *stream.Command, head http.Header) (err error) {
 		return fmt.Errorf("%w: Stream-Seq has 1 to %d bytes", errHeader, maxStreamSeq)
 	}
 	c.Seq = seq
+	if c.Identity, err = parseIdentity(head, hIdentityMatch); err != nil {
+		return err
+	}
 	if c.If, err = ifMatch(head); err != nil {
 		return err
 	}

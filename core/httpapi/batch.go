@@ -49,11 +49,15 @@ func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
 	if err != nil {
 		return nil, err
 	}
+	identity, err := parseIdentity(head, hIdentityMatch)
+	if err != nil {
+		return nil, err
+	}
 	contentType, err := parseContentType(head)
 	if err == nil && contentType == "" {
 		err = fmt.Errorf("%w: Content-Type is missing", errHeader)
 	}
-	return &stream.Command{Op: stream.OpAppend, Name: name, ContentType: contentType, If: condition}, err
+	return &stream.Command{Op: stream.OpAppend, Name: name, ContentType: contentType, If: condition, Identity: identity}, err
 }
 
 // carryOutBatch appends the frames of a body that are valid, and releases the body.
@@ -75,7 +79,7 @@ func (h *Handler) carryOutBatch(w http.ResponseWriter, r *http.Request, b *body,
 		b.release(false)
 		return err
 	}
-	if errors.Is(err, stream.ErrPrecondition) {
+	if errors.Is(err, stream.ErrPrecondition) || errors.Is(err, stream.ErrIdentity) {
 		b.release(false)
 		h.fail(w, r, err, result)
 		return nil

@@ -141,6 +141,7 @@ func (h *Handler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *boot
 	setContentType(head, "multipart/mixed; boundary="+parts.Boundary())
 	setPosition(head, b.updates)
 	setRetained(head, &b.updates.Info)
+	h.describeCreation(head, &b.updates.Info)
 	head["Cache-Control"] = noStore
 	head[hStreamUpToDate] = boolean(b.updates.UpToDate())
 	head[hSnapshotOffset] = []string{"-1"}

@@ -149,9 +149,9 @@ func headStatus(w http.ResponseWriter, r *http.Request, info *stream.Info) (int,
 	return http.StatusOK, nil
 }
 
-// deleteIf serves a DELETE with a condition.
-func (h *Handler) deleteIf(w http.ResponseWriter, r *http.Request, name stream.Name, condition *stream.Condition) {
-	result, err := h.opts.Writer.Change(r.Context(), &stream.Command{Op: stream.OpDelete, Name: name, If: condition})
+// deleteIf serves a DELETE with a condition or an identity.
+func (h *Handler) deleteIf(w http.ResponseWriter, r *http.Request, c *stream.Command) {
+	result, err := h.opts.Writer.Change(r.Context(), c)
 	if err != nil {
 		h.fail(w, r, err, result)
 		return

@@ -52,6 +52,7 @@ func (h *Handler) created(w http.ResponseWriter, r *http.Request, t target, resu
 	setExpiry(head, result.Info.Expiry)
 	setOffset(head, result.Next)
 	setETag(head, resultTag(result))
+	h.setIdentity(head, result.Info)
 	if result.Closed {
 		head[hStreamClosed] = yes
 	}
@@ -86,6 +87,9 @@ func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
 		return nil, err
 	}
 	if c.Fork, err = parseFork(r.Header, t.bucket); err != nil {
+		return nil, err
+	}
+	if c.Identity, err = parseIdentity(r.Header, hIdentity); err != nil {
 		return nil, err
 	}
 	if attributes, found := header(r.Header, hStreamAttributes); found {

@@ -63,6 +63,7 @@ var answers = [...]answer{
 	{stream.ErrForkSize, http.StatusRequestEntityTooLarge, "fork-too-large"},
 	{stream.ErrRecordMatch, http.StatusPreconditionFailed, "record-mismatch"},
 	{stream.ErrPrecondition, http.StatusPreconditionFailed, "precondition-failed"},
+	{stream.ErrIdentity, http.StatusPreconditionFailed, "identity-mismatch"},
 	{stream.ErrUncounted, http.StatusBadRequest, "records-not-numbered"},
 	{errTrimmed, http.StatusGone, "record-gone"},
 	{errBeyondRecord, http.StatusBadRequest, "record-beyond-tail"},

@@ -49,6 +49,9 @@ type Options struct {
 	// readers whom one event has woken can share a read. Default: nothing is known.
 	IsTail func(name stream.Name, at stream.Offset) bool
 
+	// Level returns the cluster's feature version. It must not block. Default: that of this build.
+	Level func() uint64
+
 	// Elsewhere passes requests on to another server: all but reads of streams, and those for which
 	// Reader or Tails return store.ErrElsewhere. After an error it has written nothing. Default: there
 	// is no other server.
@@ -122,6 +125,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Random == nil {
 		o.Random = rand.IntN
+	}
+	if o.Level == nil {
+		o.Level = func() uint64 { return stream.Level }
 	}
 	if o.IsTail == nil {
 		o.IsTail = func(stream.Name, stream.Offset) bool { return false }

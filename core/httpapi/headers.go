@@ -38,6 +38,9 @@ const (
 	hStreamDigest     = "Stream-Digest"
 	hDigestStart      = "Stream-Digest-Start"
 	hDataContentType  = "Stream-Data-Content-Type"
+	hIdentity         = "Stream-Identity"
+	hIdentityMatch    = "Stream-Identity-Match"
+	hCreatedAt        = "Stream-Created-At"
 	hIfMatch          = "If-Match"
 	hIfNoneMatch      = "If-None-Match"
 	hIgnored          = "Stream-Ignored-Headers"
@@ -49,12 +52,14 @@ const (
 
 	requestHeaders = "Content-Type, Authorization, If-Match, If-None-Match, Stream-TTL, Stream-Expires-At, " +
 		"Stream-Seq, Stream-Closed, Stream-Attrs, Stream-Forked-From, Stream-Fork-Offset, Stream-Fork-Sub-Offset, " +
+		"Stream-Identity, Stream-Identity-Match, " +
 		"Stream-Record-Match, Stream-Snapshot-Match, Stream-Snapshot-Digest, Producer-Id, Producer-Epoch, Producer-Seq, Producer-Seq-Range, Traceparent, Tracestate"
 
 	responseHeaders = "Accept-Encoding, Age, Allow, Content-Encoding, Content-Type, Date, ETag, Location, " +
 		"Retry-After, Vary, WWW-Authenticate, Stream-TTL, Stream-Expires-At, Stream-Next-Offset, " +
 		"Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-Extensions, Stream-SSE-Data-Encoding, " +
 		"Stream-Record-First, Stream-Record-Start, Stream-Record-Next, Stream-Digest, Stream-Digest-Start, Stream-Data-Content-Type, " +
+		"Stream-Identity, Stream-Created-At, " +
 		"Link, Stream-Ignored-Headers, Stream-Ignored-Parameters, Stream-Retained-Offset, Stream-Snapshot-Offset, Stream-Snapshot-Digest, " +
 		"Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq"
 )

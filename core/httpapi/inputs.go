@@ -42,6 +42,7 @@ var knownHeaders = [...]input{
 	{hStreamTTL, createStream, handleUses, onCreate},
 	{hStreamExpiresAt, createStream, handleUses, onCreate},
 	{hStreamAttributes, createStream, handleUses, onCreate},
+	{hIdentity, createStream, handleUses, onCreate + "; Stream-Identity-Match makes a write conditional"},
 	{hForkedFrom, createStream, handleUses, onCreate},
 	{hForkOffset, createStream, handleUses, onCreate},
 	{hForkSubOffset, createStream, handleUses, onCreate},
@@ -52,6 +53,10 @@ var knownHeaders = [...]input{
 	{hProducerSeq, appendStream, streamReads, onAppend},
 	{hProducerRange, appendStream, streamReads, onAppend},
 	{hRecordMatch, appendStream, streamReads, onAppend},
+	{
+		hIdentityMatch, appendStream | deleteStream | postBatch, streamReads,
+		"it belongs on an append, batch or delete of a stream; operations of a transaction have identity_match",
+	},
 	{hSnapshotMatch, putSnapshot, 0, onSnapshot},
 	{hSnapshotDigest, putSnapshot, 0, onSnapshot},
 	{

@@ -27,6 +27,7 @@ func (h *Handler) head(w http.ResponseWriter, r *http.Request, t target) error {
 		head[hStreamClosed] = yes
 	}
 	setExpiry(head, info.Expiry)
+	h.describeCreation(head, &info)
 	describeHistory(head, &info)
 	setSnapshot(head, &info)
 	status, err := headStatus(w, r, &info)
@@ -59,8 +60,12 @@ func (h *Handler) delete(w http.ResponseWriter, r *http.Request, t target) error
 	if err != nil {
 		return err
 	}
-	if condition != nil {
-		h.deleteIf(w, r, t.name, condition)
+	identity, err := parseIdentity(r.Header, hIdentityMatch)
+	if err != nil {
+		return err
+	}
+	if condition != nil || identity != "" {
+		h.deleteIf(w, r, &stream.Command{Op: stream.OpDelete, Name: t.name, If: condition, Identity: identity})
 		return nil
 	}
 	if err := h.opts.Writer.Delete(r.Context(), t.name); err != nil {

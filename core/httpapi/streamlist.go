@@ -20,6 +20,7 @@ type streamList struct {
 
 type streamDocument struct {
 	Stream      string `json:"stream_id"`
+	Identity    string `json:"identity,omitempty"`
 	Status      string `json:"status"`
 	ContentType string `json:"content_type"`
 	Tail        uint64 `json:"tail_offset"`
@@ -54,6 +55,7 @@ func (h *Handler) listStreams(w http.ResponseWriter, r *http.Request, t target) 
 	list := streamList{Bucket: t.bucket, Prefix: q.prefix, Count: len(found), Streams: make([]streamDocument, len(found)), More: more}
 	for i := range found {
 		list.Streams[i] = describeStream(&found[i])
+		list.Streams[i].Identity = h.identityOf(&found[i])
 		list.Next = list.Streams[i].Stream
 	}
 	return writeJSON(w, list)

@@ -158,6 +158,7 @@ type transactionAppend struct {
 	Producer    *producer `json:"producer"`
 	Match       *uint64   `json:"record_match"`
 	IfMatch     *string   `json:"if_match"`
+	Identity    *string   `json:"identity_match"`
 }
 
 type producer struct {
@@ -181,6 +182,9 @@ func (o *transactionAppend) command(t target) (c stream.Command, err error) {
 	if o.Producer != nil {
 		c.Producer = stream.Producer(*o.Producer)
 	}
+	if o.Identity != nil {
+		c.Identity = *o.Identity
+	}
 	if o.IfMatch != nil {
 		tags, err := parseTags([]string{*o.IfMatch})
 		if err != nil {
@@ -200,6 +204,8 @@ func (o *transactionAppend) check() error {
 		return fmt.Errorf("%w: content_type %.60q", errTransaction, o.ContentType)
 	case o.Seq != nil && (*o.Seq == "" || len(*o.Seq) > maxStreamSeq):
 		return fmt.Errorf("%w: stream_seq has 1 to %d bytes", errTransaction, maxStreamSeq)
+	case o.Identity != nil && !stream.IsIdentity(*o.Identity):
+		return fmt.Errorf("%w: identity_match %s", errTransaction, identityForm)
 	case p != nil && (p.ID == "" || len(p.ID) > maxProducerID):
 		return fmt.Errorf("%w: producer_id has 1 to %d bytes", errTransaction, maxProducerID)
 	case p != nil && (p.Epoch > maxInteger || p.Seq > maxInteger):

@@ -6,10 +6,13 @@ import (
 )
 
 // append adds data, closes, or does both (PROTOCOL.md 5.2, 5.3). Precedence:
-// missing, duplicate of an accepted append, stale producer, closed, content
+// missing, identity, duplicate of an accepted append, stale producer, closed, content
 // type, producer sequence, Stream-Seq, conditions.
 func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	s, err := m.writable(c.Name, c.Now)
+	if err == nil {
+		err = s.checkIdentity(c)
+	}
 	if err != nil {
 		return Result{Err: err}, events
 	}

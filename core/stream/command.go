@@ -68,6 +68,9 @@ type Command struct {
 
 	If *Condition // OpAppend, OpDelete and OpAttributes; nil if there is none
 
+	// Identity is that of the new stream for OpCreate. For OpAppend and OpDelete the stream must have it. Empty if there is none.
+	Identity string
+
 	// Create only.
 	Expiry  Expiry
 	Past    *Past // incarnations in offsets up to the fork's divergence

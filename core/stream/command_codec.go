@@ -52,6 +52,8 @@ const (
 	tagLevel = 50
 
 	tagSeqSpan = 55
+
+	tagIdentity = 60
 )
 
 // AppendCommand appends the encoding of c to dst.
@@ -138,6 +140,7 @@ func appendRare(dst []byte, c *Command) []byte {
 	if c.If != nil {
 		dst = appendCondition(append(dst, tagCondition), c.If)
 	}
+	dst = appendTagged(dst, tagIdentity, c.Identity)
 	dst = appendTaggedUint(dst, tagSeqSpan, c.SeqSpan)
 	return dst
 }
@@ -242,6 +245,8 @@ func (c *Command) decodeRare(tag uint64, d *Decoder) {
 		c.Bucket = d.string()
 	case tagSeqSpan:
 		c.SeqSpan = d.Uvarint()
+	case tagIdentity:
+		c.Identity = d.string()
 	case tagCondition:
 		c.If = d.condition()
 	case tagGate:

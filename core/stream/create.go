@@ -79,6 +79,7 @@ func (m *Machine) newState(c *Command) *state {
 	s.hot.Reset(s.tail)
 	m.beginHistory(s, c)
 	s.keepAttributes(c.Attributes)
+	m.assignIdentity(s, c)
 	return s
 }
 
@@ -94,6 +95,8 @@ func confirm(s *state, c *Command) Result {
 		return Result{Err: ErrPending, Pending: s.fork}
 	case s.deleted, s.lapsed != 0, s.expired(c.Now):
 		return Result{Err: ErrExists}
+	case s.checkIdentity(c) != nil:
+		return Result{Err: fmt.Errorf("%w: its identity is %s, not %s", ErrExists, s.identity(), c.Identity)}
 	case !sameType(s, c):
 		return Result{Err: fmt.Errorf("%w: %s", ErrExists, bothTypes(cmp.Or(c.ContentType, DefaultContentType), s.media.contentType))}
 	case !sameConfiguration(s, c):

@@ -9,6 +9,9 @@ func (m *Machine) delete(c *Command, events []Event) (Result, []Event) {
 	if errors.Is(err, ErrIncompleteFork) {
 		return m.cancelFork(c), events
 	}
+	if err == nil {
+		err = s.checkIdentity(c)
+	}
 	if err != nil {
 		return Result{Err: err}, events
 	}

@@ -55,7 +55,7 @@ func (s *state) footprint() int {
 		n += int(unsafe.Sizeof(*f)) + len(f.Source) + len(f.Ref) + int(f.Depth)*int(unsafe.Sizeof(Past{}))
 	}
 	if r := s.rare; r != nil {
-		n += int(unsafe.Sizeof(*r)) + len(r.attributes) + len(r.refs)*refBytes + len(r.dates)*int(unsafe.Sizeof(Dated{}))
+		n += int(unsafe.Sizeof(*r)) + len(r.identity) + len(r.attributes) + len(r.refs)*refBytes + len(r.dates)*int(unsafe.Sizeof(Dated{}))
 		if p := r.snapshot; p != nil {
 			n += int(unsafe.Sizeof(*p)) + len(p.ContentType) + len(p.Digest)
 		}

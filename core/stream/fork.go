@@ -92,7 +92,7 @@ func (m *Machine) abandon(c *Command) Result {
 // cancelFork answers the deletion of a pending fork. No client has seen the fork, so it is not found, and must then not
 // appear later. Below level 3 it cannot be cancelled, and the client has to repeat the request.
 func (m *Machine) cancelFork(c *Command) Result {
-	if m.level < 3 || c.conditional() {
+	if m.level < 3 || c.conditional() || c.hasIdentity() {
 		return Result{Err: ErrPending}
 	}
 	s, _ := m.streams.Get(c.Name)

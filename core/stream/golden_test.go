@@ -23,6 +23,7 @@ func TestBatchFormatIsPinned(t *testing.T) {
 	golden(t, "testdata/extensions.v2.hex", batchOf(extendedCommands()))
 	golden(t, "testdata/publish.v2.hex", batchOf(publishCommands()))
 	golden(t, "testdata/dates.v2.hex", batchOf(datedCommands()))
+	golden(t, "testdata/identity.v2.hex", batchOf(identityCommands()))
 }
 
 func TestSnapshotFormatIsPinned(t *testing.T) {
@@ -32,6 +33,7 @@ func TestSnapshotFormatIsPinned(t *testing.T) {
 	golden(t, "testdata/published.v5.hex", publishSnapshot(t))
 	golden(t, "testdata/snapshot.v7.hex", snapshotAt(t, 2))
 	golden(t, "testdata/snapshot.v9.hex", snapshotAt(t, 3))
+	golden(t, "testdata/identity.v9.hex", snapshotOf(t, machineOf(t, identityCommands())))
 	golden(t, "testdata/dates.v3.hex", snapshotOf(t, machineOf(t, datedCommands())))
 }
 

@@ -21,6 +21,7 @@ type Machine struct {
 	streams    streamSet
 	pending    btree.Map[Name, struct{}] // forks that wait for their source
 	lastStream uint64                    // the newest incarnation
+	removed    int64                     // the latest creation time of a removed stream with a derived identity; 0 below IdentityLevel
 
 	outbox     btree.Map[uint64, *Fork] // references to give back
 	lastOutbox uint64
@@ -263,6 +264,7 @@ func (m *Machine) add(s *state) {
 
 // remove removes a stream, and all state that only this stream needed.
 func (m *Machine) remove(s *state) {
+	m.retireIdentity(s)
 	m.dropSnapshot(s)
 	m.streams.remove(s, m.generation, m.clock)
 	m.pending.Delete(s.name)
@@ -332,6 +334,9 @@ func (m *Machine) upgrade(c *Command) Result {
 // Level returns the level that a group must have before the command may be proposed. Replicas of earlier
 // builds cannot read such a command.
 func (c *Command) Level() uint64 {
+	if c.hasIdentity() {
+		return IdentityLevel
+	}
 	if c.Op == OpCopy || c.Op == OpDetach || c.SeqSpan > 0 || c.conditional() {
 		return 2
 	}

@@ -56,6 +56,8 @@ type Info struct {
 	Touched     int64      `json:",omitempty"` // Unix milliseconds of the last write, or renewal by a read; only in lists
 	Dates       []Dated    `json:"-"`          // how far it was at some times, not to be modified; only in lists of a replica here
 	Age         int64      `json:"-"`          // seconds since this was certainly so; 0 if it is so now, as nodes say
+
+	StoredIdentity string `json:",omitempty"` // empty for most streams: use Identity
 }
 
 // What a command or a lookup can be refused for. A refusal changes nothing.

@@ -41,6 +41,7 @@ func refusals() []error {
 		ErrTrimmed, ErrRetention, ErrNoSnapshot, ErrSnapshotMatch, ErrSnapshotAhead, ErrSnapshotOld,
 		ErrBucketNotEmpty, ErrStaleBucket, ErrBucketFull,
 		ErrPrecondition,
+		ErrIdentity,
 	}
 }
 
@@ -216,7 +217,8 @@ func appendInfo(dst []byte, i *Info) []byte {
 	dst = appendExpiry(dst, i.Expiry)
 	dst = appendPast(dst, i.Past)
 	dst = append(dst, bit(i.Fork != nil, infoFork)|bit(i.First > 0, infoFirst)|bit(i.Snapshot != nil, infoSnapshot)|
-		bit(i.Counted, infoRecords)|bit(i.Digest != nil, infoDigest)|bit(i.Attributes != "", infoAttributes))
+		bit(i.Counted, infoRecords)|bit(i.Digest != nil, infoDigest)|bit(i.Attributes != "", infoAttributes)|
+		bit(i.StoredIdentity != "", infoIdentity))
 	if i.Fork != nil {
 		dst = appendFork(dst, i.Fork)
 	}
@@ -230,6 +232,9 @@ func appendInfo(dst []byte, i *Info) []byte {
 	if i.Attributes != "" {
 		dst = appendBytes(dst, i.Attributes)
 	}
+	if i.StoredIdentity != "" {
+		dst = appendBytes(dst, i.StoredIdentity)
+	}
 	return dst
 }
 
@@ -241,6 +246,7 @@ const (
 	infoRecords
 	infoDigest
 	infoAttributes
+	infoIdentity
 )
 
 func (d *Decoder) info() *Info {
@@ -259,6 +265,9 @@ func (d *Decoder) info() *Info {
 	}
 	if flags&infoAttributes != 0 {
 		i.Attributes = d.string()
+	}
+	if flags&infoIdentity != 0 {
+		i.StoredIdentity = d.string()
 	}
 	return i
 }

@@ -145,7 +145,7 @@ func (v *Salvage) mayTry(c *Command) bool {
 		return false
 	}
 	_, exists := v.m.streams.Get(c.Name)
-	return c.Op == OpCreate && !exists || c.Op == OpDelete && c.If == nil
+	return c.Op == OpCreate && !exists || c.Op == OpDelete && c.If == nil && c.Identity == ""
 }
 
 // skip freezes the streams of a command, unless their entries in the fallback include it.

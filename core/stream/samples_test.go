@@ -171,7 +171,7 @@ func publishSnapshot(t testing.TB) []byte {
 }
 
 func allCommands() []Command {
-	return slices.Concat(sampleCommands(), splitCommands(), extendedCommands(), publishCommands(), conditionalCommands(), datedCommands())
+	return slices.Concat(sampleCommands(), splitCommands(), extendedCommands(), publishCommands(), conditionalCommands(), identityCommands(), datedCommands())
 }
 
 func snapshotOf(t testing.TB, m *Machine) []byte {

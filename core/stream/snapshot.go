@@ -19,6 +19,7 @@ import (
 type Snapshot struct {
 	counters [5]uint64
 	level    uint64
+	removed  int64
 	slots    *slots // nil for a group that was not split and did not come of a split
 	clock    uint64
 	streams  *streamSet
@@ -47,6 +48,7 @@ func (m *Machine) Freeze() *Snapshot {
 	s := &Snapshot{
 		counters: [5]uint64{m.lastStream, m.lastOutbox, m.lastObject, m.lastVersion, uint64(m.time)},
 		level:    m.level,
+		removed:  m.removed,
 		clock:    m.clock,
 		streams:  m.streams.frozen(),
 		totals:   totals{m.local.expired, m.local.internal, maps.Clone(m.local.overheads)},
@@ -164,6 +166,9 @@ func (s *Snapshot) writeCounters(e *itemWriter) {
 	counters := s.counters[:]
 	if s.level > 0 {
 		counters = append(slices.Clip(counters), s.level)
+	}
+	if s.removed != 0 {
+		counters = append(counters, uint64(s.removed))
 	}
 	e.item(itemCounters, func(b []byte) []byte { return appendUints(b, counters) })
 	if s.slots != nil {
@@ -340,14 +345,17 @@ func (in *restorer) began(s *state) {
 // setCounters reads the counters. Before there were levels, the group's was not among them.
 func (m *Machine) setCounters(d *Decoder) {
 	c := d.uints()
-	if len(c) < 5 || len(c) > 6 {
+	if len(c) < 5 || len(c) > 7 {
 		d.Fail()
 		return
 	}
 	m.lastStream, m.lastOutbox, m.lastObject, m.lastVersion = c[0], c[1], c[2], c[3]
 	m.time, m.lender, m.level = int64(c[4]), m.Group(), 0
-	if len(c) == 6 {
+	if len(c) >= 6 {
 		m.level = c[5]
+	}
+	if len(c) == 7 {
+		m.removed = int64(c[6])
 	}
 }
 

@@ -109,6 +109,7 @@ func (m *Machine) newGroup(group uint32) *Machine {
 		lastStream:  m.lastStream - uint64(m.Group()) + uint64(group),
 		lastVersion: m.lastVersion,
 		time:        m.time,
+		removed:     m.removed,
 		level:       m.level,
 		now:         m.now,
 		clock:       m.clock,

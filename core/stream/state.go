@@ -173,6 +173,7 @@ func (s *state) info() Info {
 		Expiry: s.expiry, Past: s.past, Fork: s.fork,
 		Counted: s.counted, Records: s.records, Digest: s.digest,
 		First: few.first.Position, FirstRecord: few.first.Records, Snapshot: few.snapshot,
+		StoredIdentity: few.identity,
 	}
 }
 
@@ -185,6 +186,7 @@ type rare struct {
 	start    Mark       // what is kept: from first on, or more while forks read the stream
 	snapshot *Published // the newest one; nil if there is none
 
+	identity   string // empty if it is derived
 	attributes string
 	dates      []Dated // ascending; of streams in buckets that keep so many days
 }

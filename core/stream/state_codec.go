@@ -18,6 +18,7 @@ const (
 const (
 	flagAttributes = 512
 	flagDates      = 1024
+	flagIdentity   = 2048
 )
 
 func (s *state) flags() (f uint64) {
@@ -26,7 +27,7 @@ func (s *state) flags() (f uint64) {
 	f |= flagIf(s.counted, flagCounted) | flagIf(s.digest != nil, flagDigest)
 	few := s.few()
 	f |= flagIf(few.first.Position > 0, flagTrimmed) | flagIf(few.snapshot != nil, flagPublished)
-	f |= flagIf(len(few.dates) > 0, flagDates)
+	f |= flagIf(len(few.dates) > 0, flagDates) | flagIf(few.identity != "", flagIdentity)
 	return f | flagIf(s.pending, flagPending) | flagIf(s.fork != nil, flagFork)
 }
 
@@ -67,7 +68,11 @@ func (s *state) append(dst []byte) []byte {
 	if s.attributes() != "" {
 		dst = appendBytes(dst, s.attributes())
 	}
-	return s.appendDates(dst)
+	dst = s.appendDates(dst)
+	if s.storedIdentity() != "" {
+		dst = appendBytes(dst, s.storedIdentity())
+	}
+	return dst
 }
 
 func (s *state) appendLists(dst []byte) []byte {
@@ -153,6 +158,9 @@ func (d *Decoder) state(types *mediaTypes) *state {
 	}
 	if flags&flagDates != 0 {
 		s.decodeDates(d)
+	}
+	if flags&flagIdentity != 0 {
+		s.change().identity = string(d.Bytes())
 	}
 	if !s.sound() {
 		d.Fail()

@@ -48,7 +48,7 @@ func (w writer) Change(ctx context.Context, c *stream.Command) (stream.Result, e
 		defer w.reads.Changed(c.Appends[i].Name, 0)
 	}
 	result, err := w.Writer.Change(ctx, c)
-	if c.Op == stream.OpDelete && !errors.Is(err, stream.ErrPrecondition) {
+	if c.Op == stream.OpDelete && !errors.Is(err, stream.ErrPrecondition) && !errors.Is(err, stream.ErrIdentity) {
 		w.reads.Deleted(c.Name)
 	}
 	return result, err

@@ -106,6 +106,7 @@ var (
 	token       = regexp.MustCompile(`(\d{16})_(\d{16})`)
 	call        = regexp.MustCompile(`(frame|base64)\((.*?)\)`)
 	moment      = regexp.MustCompile(`_at_ms":\d+`)
+	derivedID   = regexp.MustCompile(`"identity":"[0-9a-f]{32}"`)
 	boundary    = regexp.MustCompile(`boundary="?([^"\s]+)"?`)
 )
 
@@ -130,7 +131,8 @@ func (c *caller) told(response *http.Response, body string) string {
 	fmt.Fprintln(&out, response.StatusCode)
 	for _, name := range slices.Sorted(maps.Keys(response.Header)) {
 		about := strings.HasPrefix(name, "Stream-") || strings.HasPrefix(name, "Producer-") || name == "Content-Type" || name == "Location"
-		if about && name != "Stream-Cursor" && !strings.Contains(name, "Digest") && response.StatusCode < 400 || name == "Stream-Record-Next" {
+		varies := name == "Stream-Cursor" || name == "Stream-Identity" || name == "Stream-Created-At" || strings.Contains(name, "Digest")
+		if about && !varies && response.StatusCode < 400 || name == "Stream-Record-Next" {
 			fmt.Fprintf(&out, "%s: %s\n", name, strings.TrimPrefix(response.Header.Get(name), c.url))
 		}
 	}
@@ -147,6 +149,7 @@ func (c *caller) told(response *http.Response, body string) string {
 		}
 	}
 	text := moment.ReplaceAllString(out.String(), `_at_ms":TIME`)
+	text = derivedID.ReplaceAllString(text, `"identity":ID`)
 	if found := boundary.FindStringSubmatch(text); found != nil {
 		text = strings.ReplaceAll(text, found[1], "BOUNDARY")
 	}

@@ -182,7 +182,7 @@ func (b *Batcher) take() []*proposal {
 
 // weight estimates how many bytes of an entry a command takes.
 func weight(c *stream.Command) int {
-	return len(c.Data) + len(c.Attributes) + len(c.Name) + len(c.Producer.ID) + len(c.Seq) + (1+len(c.Appends))*commandOverhead
+	return len(c.Data) + len(c.Attributes) + len(c.Name) + len(c.Producer.ID) + len(c.Seq) + len(c.Identity) + (1+len(c.Appends))*commandOverhead
 }
 
 // commandOverhead is the size of a command without its data and names.

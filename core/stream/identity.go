@@ -1,0 +1,101 @@
+package stream
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// A stream's identity tells it from earlier and later streams of its name. Unlike an incarnation it is not repeated by a
+// rebuilt cluster, and no restore changes it.
+//
+// Most streams store none: theirs is derived from the name and the creation time. The incarnation is no part of it, because
+// a Salvage may have to guess that. A stream stores an identity if its creator gave one, or if an earlier stream of
+// its name may have had the same creation time.
+
+// IdentityLevel is the level from which commands may have an identity.
+const IdentityLevel = 3
+
+// MaxIdentity bounds the length of an identity.
+const MaxIdentity = 64
+
+// ErrIdentity means that a command is for a stream with another identity.
+var ErrIdentity = errors.New("stream has another identity")
+
+// IsIdentity reports whether text has 1 to MaxIdentity characters of A-Z, a-z, 0-9, "_" and "-".
+func IsIdentity(text string) bool {
+	for _, c := range []byte(text) {
+		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '_' && c != '-' {
+			return false
+		}
+	}
+	return text != "" && len(text) <= MaxIdentity
+}
+
+// Identity returns the stream's identity.
+func (i *Info) Identity() string {
+	if i.StoredIdentity != "" {
+		return i.StoredIdentity
+	}
+	return deriveIdentity(i.Name, i.Created, 0)
+}
+
+func (s *state) identity() string {
+	if stored := s.storedIdentity(); stored != "" {
+		return stored
+	}
+	return deriveIdentity(s.name, s.created, 0)
+}
+
+func (s *state) storedIdentity() string {
+	if s.rare == nil {
+		return ""
+	}
+	return s.rare.identity
+}
+
+// deriveIdentity is a rule of the state machine, and clients keep its results: it can never change.
+func deriveIdentity(name Name, created int64, salt uint64) string {
+	input := binary.BigEndian.AppendUint64(make([]byte, 0, 256), uint64(created))
+	input = binary.BigEndian.AppendUint64(input, salt)
+	sum := sha256.Sum256(append(input, name...))
+	return hex.EncodeToString(sum[:16])
+}
+
+// assignIdentity stores the identity of a new stream, unless the derived one will do.
+func (m *Machine) assignIdentity(s *state, c *Command) {
+	switch {
+	case c.Identity != "":
+		s.change().identity = strings.Clone(c.Identity)
+	case m.removed != 0 && s.created <= m.removed: // within a millisecond, or the clock was set back
+		s.change().identity = deriveIdentity(s.name, s.created, s.id)
+	}
+}
+
+// retireIdentity keeps later streams from deriving the identity of one that is removed.
+func (m *Machine) retireIdentity(s *state) {
+	if m.level >= IdentityLevel && s.storedIdentity() == "" && !s.name.IsSnapshot() && !s.name.isForkCopy() {
+		m.removed = max(m.removed, s.created)
+	}
+}
+
+// checkIdentity returns an error that wraps ErrIdentity if the command is for a stream with another identity.
+func (s *state) checkIdentity(c *Command) error {
+	if c.Identity == "" || c.Identity == s.identity() {
+		return nil
+	}
+	return fmt.Errorf("%w: %s, not %s", ErrIdentity, s.identity(), c.Identity)
+}
+
+// hasIdentity reports whether the command, or an append in it, has an identity.
+func (c *Command) hasIdentity() bool {
+	for i := range c.Appends {
+		if c.Appends[i].Identity != "" {
+			return true
+		}
+	}
+	return c.Identity != ""
+}
