@@ -37,7 +37,7 @@ func TestSDK(t *testing.T) {
 	for _, suite := range []struct {
 		name  string
 		tests int
-	}{{"providers", 10}, {"client", 10}, {"browser", 1}} {
+	}{{"providers", 10}, {"appends", 20}, {"client", 10}, {"browser", 1}} {
 		report := runIn(t, project, env, "node", "--test-reporter=tap", suite.name+".test.js")
 		if !strings.Contains(report, fmt.Sprintf("# pass %d\n# fail 0\n", suite.tests)) {
 			t.Fatalf("want %d tests of %s to pass:\n%s", suite.tests, suite.name, report)

@@ -1,6 +1,11 @@
-import { encodeText, fromBase64, toBase64, toBytes } from "./bytes.js";
-import { type Cancel, Connection, type ConnectionOptions, UrsulaError } from "./connection.js";
-import { type Appended, type AppendOptions, type Batch, Stream } from "./stream.js";
+import type { Producer } from "./appender.js";
+import { toBase64, toBytes } from "./bytes.js";
+import { Client } from "./client.js";
+import type { Cancel, Connection, ConnectionOptions, Delivery } from "./connection.js";
+import { hasCode, hasStatus } from "./errors.js";
+import { listRequest, listUpdate, type Update } from "./live.js";
+import { json } from "./media.js";
+import { type Appended, type AppendOptions, type Attrs, Stream } from "./stream.js";
 import { bucketUrls, builtIn, escapeName, withQuery } from "./urls.js";
 
 export interface ListedStream {
@@ -11,12 +16,27 @@ export interface ListedStream {
   size: number;
   closed: boolean;
   createdAtMs: number;
+  /** It also moves when a read renews a TTL. `watch` on a server of release 0.3 may lack it. */
+  lastWriteAtMs?: number;
+  identity?: string;
+  /** With the option `attrs`, if the client may read the stream. */
+  attrs?: Attrs;
 }
 
-/** An event of `follow`: a batch of one stream, or the refusal with which it ends. */
-export type Update<T = unknown> =
-  | ({ type: "batch"; name: string; contentType: string } & Batch<T>)
-  | { type: "error"; name: string; error: UrsulaError; /** Where the stream can be read after a 410. */ offset?: string };
+export interface ListOptions extends Cancel {
+  /** Include each stream's attributes. With a server of release 0.3 this takes a request for each stream, and `watch` misses their changes. */
+  attrs?: boolean;
+}
+
+/** The settings of a bucket, as in docs/extensions.md. */
+export interface BucketSettings {
+  ttlSeconds?: number;
+  keepBytes?: number;
+  keepDays?: number;
+  maxStreams?: number;
+  maxBytes?: number;
+  publicRead?: boolean;
+}
 
 /** An event of `watch`. After `current`, all streams that existed when the client connected have been reported. */
 export type Change = { type: "stream"; stream: ListedStream } | { type: "deleted"; name: string } | { type: "current" };
@@ -34,57 +54,54 @@ interface Entry {
   next_offset: string;
   size: number;
   created_at_ms: number;
+  last_write_at_ms?: number;
+  identity?: string;
+  attrs?: Attrs;
 }
 
-const listed = (e: Entry): ListedStream => ({
-  name: e.stream_id, contentType: e.content_type, offset: e.next_offset, size: e.size, closed: e.status === "Closed", createdAtMs: e.created_at_ms,
-});
+const asJson = { "Content-Type": json };
 
-interface DataEvent<T> {
-  stream_id: string;
-  next_offset: string;
-  content_type?: string;
-  up_to_date?: true;
-  closed?: true;
-  messages?: T[];
-  text?: string;
-  base64?: string;
-}
-
-interface ErrorEvent {
-  stream_id: string;
-  status: number;
-  code: string;
-  detail?: string;
-  next_offset?: string;
-}
-
-const asJson = { "Content-Type": "application/json" };
+const listQuery = (prefix: string, { attrs }: ListOptions): Record<string, string> => (attrs ? { prefix, attrs: "true" } : { prefix });
 
 /** The streams of one bucket on a server. */
 export class Bucket {
   readonly name: string;
   readonly #urls: { root: string; listing: string };
+  readonly #client: Client;
   readonly #connection: Connection;
 
   /** `server` is a URL such as `https://streams.example.com`. The default bucket is the one below `/v1/stream/`. */
   constructor(server: string, options: ConnectionOptions & { bucket?: string } = {}) {
     this.name = options.bucket ?? builtIn;
     this.#urls = bucketUrls(server, this.name);
-    this.#connection = new Connection(options);
+    this.#client = new Client(options, this.#urls);
+    this.#connection = this.#client.connection;
   }
 
-  /** Returns one of the streams. It shares the bucket's credential. */
+  /** Creates the bucket, and reports whether it is new. One that exists keeps its settings. */
+  async create({ signal, ...settings }: BucketSettings & Cancel = {}): Promise<boolean> {
+    if (this.name === builtIn) throw new TypeError("the built-in bucket always exists");
+    const fields = Object.entries(settings).map(([name, value]) => [name.replace(/[A-Z]/g, (c) => `_${c.toLowerCase()}`), value] as const);
+    try {
+      await this.#connection.request(this.#urls.root.slice(0, -1), { method: "PUT", headers: asJson, body: JSON.stringify(Object.fromEntries(fields)), signal });
+      return true;
+    } catch (error) {
+      if (hasCode(error, "bucket-exists")) return false;
+      throw error;
+    }
+  }
+
+  /** Returns one of the streams. It shares the bucket's credential, and its provider shares one live request with the others. */
   stream<T = unknown>(name: string): Stream<T> {
-    return new Stream(this.#urls.root + escapeName(name), this.#connection);
+    return new Stream(this.#urls.root + escapeName(name), this.#client);
   }
 
   /** Lists the streams whose names begin with a prefix, in order. */
-  async *list(prefix = "", { signal }: Cancel = {}): AsyncGenerator<ListedStream> {
+  async *list(prefix = "", options: ListOptions = {}): AsyncGenerator<ListedStream> {
     for (let after = "", more = true; more; ) {
-      const response = await this.#connection.request(withQuery(this.#urls.listing, { prefix, after }), { signal });
+      const response = await this.#connection.request(withQuery(this.#urls.listing, { ...listQuery(prefix, options), after }), { signal: options.signal });
       const page = (await response.json()) as { streams: Entry[]; next_cursor?: string; has_more: boolean };
-      yield* page.streams.map(listed);
+      for (const entry of page.streams) yield await this.#listed(entry, options);
       [after, more] = [page.next_cursor ?? "", page.has_more];
     }
   }
@@ -97,26 +114,13 @@ export class Bucket {
     const offsets = new Map<string, string>(from instanceof Map ? from : Object.entries(from));
     const types = new Map<string, string>();
     if (offsets.size === 0) return;
-    const request = (): [URL, RequestInit] => {
-      const streams = Array.from(offsets, ([name, offset]) => ({ stream_id: name, offset }));
-      return [withQuery(this.#urls.listing, { live: "sse" }), { method: "POST", headers: asJson, body: JSON.stringify({ streams }) }];
-    };
-    for await (const { event, data } of this.#connection.events(request, cancel)) {
-      if (event === "error") {
-        const e = JSON.parse(data) as ErrorEvent;
-        offsets.delete(e.stream_id);
-        yield { type: "error", name: e.stream_id, error: new UrsulaError(e.status, e.code, e.detail ?? ""), offset: e.next_offset };
-      } else if (event === "data") {
-        const e = JSON.parse(data) as DataEvent<T>;
-        if (e.closed) offsets.delete(e.stream_id);
-        else offsets.set(e.stream_id, e.next_offset);
-        if (e.content_type !== undefined) types.set(e.stream_id, e.content_type);
-        yield {
-          type: "batch", name: e.stream_id, contentType: types.get(e.stream_id) ?? "", messages: e.messages ?? [],
-          bytes: e.text === undefined ? fromBase64(e.base64 ?? "") : encodeText(e.text),
-          offset: e.next_offset, upToDate: e.up_to_date ?? false, closed: e.closed ?? false,
-        };
-      }
+    for await (const event of this.#connection.events(() => listRequest(this.#urls.listing, offsets), cancel)) {
+      if (event.event !== "data" && event.event !== "error") continue;
+      const update = listUpdate<T>(event);
+      if (update.type === "error" || update.closed) offsets.delete(update.name);
+      else offsets.set(update.name, update.offset);
+      if (update.type === "batch") types.set(update.name, (update.contentType ||= types.get(update.name) ?? ""));
+      yield update;
       if (offsets.size === 0) return;
     }
   }
@@ -125,10 +129,11 @@ export class Bucket {
    * Reports the streams with a prefix, and then each one that is created, grows, is closed or is deleted, until the signal
    * aborts. Changes may be coalesced, but the final state is reported, also after a lost connection.
    */
-  async *watch(prefix = "", cancel: Cancel = {}): AsyncGenerator<Change> {
+  async *watch(prefix = "", options: ListOptions = {}): AsyncGenerator<Change> {
     const known = new Map<string, string>(); // the last event of each stream
     let unlisted = new Set<string>(); // known, and not yet in the listing in progress
-    for await (const { event, data } of this.#connection.events(() => [withQuery(this.#urls.listing, { prefix, live: "sse" }), {}], cancel)) {
+    const url = withQuery(this.#urls.listing, { ...listQuery(prefix, options), live: "sse" });
+    for await (const { event, data } of this.#connection.events(() => [url, {}], options)) {
       if (event === "listing") {
         unlisted = new Set(known.keys());
       } else if (event === "listed") {
@@ -138,29 +143,53 @@ export class Bucket {
         const name = (JSON.parse(data) as Entry).stream_id;
         if (known.delete(name)) yield { type: "deleted", name };
       } else if (event === "stream") {
-        const stream = listed(JSON.parse(data) as Entry);
-        unlisted.delete(stream.name);
-        if (known.get(stream.name) === data) continue;
-        known.set(stream.name, data);
-        yield { type: "stream", stream };
+        const entry = JSON.parse(data) as Entry;
+        unlisted.delete(entry.stream_id);
+        if (known.get(entry.stream_id) === data) continue;
+        known.set(entry.stream_id, data);
+        yield { type: "stream", stream: await this.#listed(entry, options) };
       }
     }
   }
 
-  /** Appends to streams of one affinity key: to all or none. It is retried only if every operation has a producer. */
+  /** Appends to streams of one affinity key: to all or none, and exactly once as `Stream.append` does. */
   async transact(key: string, operations: readonly Operation[], { signal }: Cancel = {}): Promise<Appended[]> {
     if (this.name === builtIn) throw new TypeError("the built-in bucket has no affinity keys");
     if (operations.some((o) => !Number.isSafeInteger(o.recordMatch ?? 0))) throw new TypeError("recordMatch is an integer");
-    const body = JSON.stringify({
-      operations: operations.map((o) => ({
-        stream: o.stream, content_type: o.contentType, payload_base64: toBase64(toBytes(o.data)),
-        close_after: o.close, if_match: o.ifMatch, record_match: o.recordMatch,
-        producer: o.producer && { producer_id: o.producer.id, producer_epoch: o.producer.epoch, producer_seq: o.producer.seq },
-      })),
+    const base = `${this.#urls.root}${escapeName(key)}/`;
+    const request = (lent: Producer[]): RequestInit => ({
+      method: "POST", headers: asJson,
+      body: JSON.stringify({
+        operations: operations.map((o) => {
+          const producer = o.producer ?? lent.shift();
+          return {
+            stream: o.stream, content_type: o.contentType, payload_base64: toBase64(toBytes(o.data)),
+            close_after: o.close, if_match: o.ifMatch, record_match: o.recordMatch, identity_match: o.identityMatch,
+            producer: producer && { producer_id: producer.id, producer_epoch: producer.epoch, producer_seq: producer.seq },
+          };
+        }),
+      }),
     });
-    const url = `${this.#urls.root}${escapeName(key)}/$transaction`;
-    const response = await this.#connection.request(url, { method: "POST", headers: asJson, body, signal }, operations.every((o) => o.producer));
-    const results = (await response.json()) as { status: number; stream_next_offset: string; etag?: string }[];
+    const parse = (response: Response): Promise<{ status: number; stream_next_offset: string; etag?: string }[]> => response.json();
+    const attempt = (lent: readonly Producer[], stop: AbortSignal, delivery: Delivery): ReturnType<typeof parse> =>
+      this.#connection.once(`${base}$transaction`, { ...request([...lent]), signal: stop }, delivery).then(parse);
+    const urls = operations.flatMap((o) => (o.producer ? [] : [base + encodeURIComponent(o.stream)]));
+    const results = await (urls.length > 0
+      ? this.#client.appender.write(this.#connection, urls, attempt, signal)
+      : this.#connection.request(`${base}$transaction`, { ...request([]), signal }).then(parse));
     return results.map((r, i) => ({ offset: r.stream_next_offset, etag: r.etag, duplicate: r.status === 204 && operations[i]?.producer !== undefined }));
+  }
+
+  async #listed(e: Entry, options: ListOptions): Promise<ListedStream> {
+    const stream: ListedStream = {
+      name: e.stream_id, contentType: e.content_type, offset: e.next_offset, size: e.size, closed: e.status === "Closed", createdAtMs: e.created_at_ms,
+      lastWriteAtMs: e.last_write_at_ms, identity: e.identity,
+    };
+    if (!options.attrs) return stream;
+    stream.attrs = e.attrs ?? (await this.stream(e.stream_id).attrs(options).catch((error: unknown) => {
+      if (hasStatus(error, 403, 404, 410) || options.signal?.aborted) return undefined;
+      throw error;
+    }));
+    return stream;
   }
 }

@@ -13,6 +13,8 @@ export function toBase64(bytes: Uint8Array): string {
   return btoa(text);
 }
 
+export const toBase64Url = (bytes: Uint8Array): string => toBase64(bytes).replace(/=+$/, "").replaceAll("+", "-").replaceAll("/", "_");
+
 export function fromBase64(text: string): Bytes {
   const binary = atob(text);
   const bytes = new Uint8Array(binary.length);

@@ -1,14 +1,17 @@
-import { type BackoffOptions, createFetchWithBackoff, FetchError } from "@durable-streams/client";
+import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
+import { Credential } from "./credential.js";
+import { isTemporary, UrsulaError } from "./errors.js";
+import { Scope, sleep } from "./wait.js";
 
 export interface ConnectionOptions {
   /** A bearer token, or a signed URL. */
   token?: string;
-  /** Returns a new token or signed URL. It is called while there is none, and after a 401. If it fails, the request is retried. */
+  /** Returns a new token or signed URL. It is called while there is none, and after a 401. If it fails or times out, the request is retried. */
   renew?: () => string | Promise<string>;
-  /** How temporary failures are retried. By default forever, after 100 ms to 5 s. */
+  /** How temporary failures are retried. By default after 100 ms to 5 s: appends for a minute, everything else forever. */
   backoff?: Partial<BackoffOptions>;
-  /** How long a server may be silent before a connection counts as lost. The default is 45 s, three heartbeats. */
+  /** How long a server or `renew` may be silent before the attempt fails. The default is 45 s, three heartbeats. */
   timeoutMs?: number;
   fetch?: typeof fetch;
 }
@@ -17,202 +20,156 @@ export interface Cancel {
   signal?: AbortSignal;
 }
 
-/** A refusal by the server. */
-export class UrsulaError extends Error {
-  override readonly name = "UrsulaError";
-
-  constructor(
-    readonly status: number,
-    /** As in docs/protocol-notes.md, such as `precondition-failed`. Empty for a HEAD, and for a proxy's response. */
-    readonly code: string,
-    detail: string,
-    readonly headers = new Headers(),
-  ) {
-    super(`${String(status)} ${code}: ${detail}`);
-  }
-
-  static from(failed: FetchError): UrsulaError {
-    let problem: { code?: string; detail?: string } = {};
-    if (failed.headers["content-type"] === "application/problem+json" && failed.text) problem = JSON.parse(failed.text) as typeof problem;
-    return new UrsulaError(failed.status, problem.code ?? "", problem.detail ?? failed.url, new Headers(failed.headers));
-  }
-}
-
-export const hasStatus = (error: unknown, ...statuses: number[]): error is UrsulaError => error instanceof UrsulaError && statuses.includes(error.status);
-
-/** Returns after `ms`, or when the signal aborts. */
-export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const done = (): void => {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", done);
-      resolve();
-    };
-    const timer = setTimeout(done, signal?.aborted ? 0 : ms);
-    signal?.addEventListener("abort", done);
-  });
-}
-
-function tokenOf(tokenOrUrl: string): string {
-  const text = tokenOrUrl.trim();
-  const token = text.includes("://") ? new URL(text).searchParams.get("token") : text;
-  if (token === null || !/^[!-~]*$/.test(token)) throw new TypeError("the credential is neither a token nor a signed URL");
-  return token;
+/** Tells the sender of a failed request whether the server may have acted on it. */
+export interface Delivery {
+  possible: boolean;
 }
 
 /** The slowest upload that does not time out, in bytes per millisecond. */
 const slowestUpload = 8;
 
-/** One attempt at a request. It aborts with its caller, and when the server is silent for too long. */
-class Attempt {
-  readonly controller = new AbortController();
-  readonly abort = (): void => {
-    this.controller.abort();
-    this.caller?.removeEventListener("abort", this.abort);
-  };
-
-  constructor(private readonly caller?: AbortSignal | null) {
-    caller?.addEventListener("abort", this.abort);
-    if (caller?.aborted) this.abort();
-  }
-
-  async within<T>(ms: number, work: Promise<T>): Promise<T> {
-    const timer = setTimeout(this.abort, ms);
-    try {
-      return await work;
-    } finally {
-      clearTimeout(timer);
-    }
-  }
-
-  async *chunks(response: Response, ms: number): AsyncGenerator<Uint8Array<ArrayBuffer>> {
-    const reader = response.body?.getReader();
-    for (let chunk; reader && !(chunk = await this.within(ms, reader.read())).done; ) yield chunk.value;
-  }
+export function header(response: Response, name: string): string {
+  const value = response.headers.get(name);
+  if (value === null) throw new Error(`the response lacks the header ${name}`);
+  return value;
 }
 
-/** Sends requests with a credential, which it renews, and retries them with the official client's backoff. */
+/** Returns the pause after so many failures in a row, with jitter. It is no shorter than the error's `Retry-After`. */
+export function pauseAfter(failures: number, { initialDelay, multiplier, maxDelay }: BackoffOptions, error?: unknown): number {
+  const asked = error instanceof UrsulaError ? Number(error.headers.get("Retry-After")) : 0;
+  return Math.max(Math.random() * Math.min(initialDelay * multiplier ** failures, maxDelay), Math.min(asked || 0, 3600) * 1000);
+}
+
+/** Sends requests with a credential, which it renews, and retries them. */
 export class Connection {
   readonly backoff: BackoffOptions;
-  readonly #options: ConnectionOptions;
   readonly timeoutMs: number;
-  #token: string;
-  #renewal: Promise<void> | undefined;
+  readonly credential: Credential;
+  readonly #options: ConnectionOptions;
 
-  constructor(options: ConnectionOptions) {
+  constructor(options: ConnectionOptions, credential?: Credential) {
     this.backoff = { initialDelay: 100, maxDelay: 5000, multiplier: 2, ...options.backoff };
     this.#options = options;
     this.timeoutMs = options.timeoutMs ?? 45_000;
-    this.#token = tokenOf(options.token ?? "");
+    this.credential = credential ?? new Credential(options.token ?? "", options.renew, this.timeoutMs);
+  }
+
+  /** Returns a connection with the same credential and another backoff. */
+  with(backoff: Partial<BackoffOptions>): Connection {
+    return new Connection({ ...this.#options, backoff: { ...this.backoff, ...backoff } }, this.credential);
   }
 
   /** `fetch` with the credential. A 401 has changed nothing, so any request whose body is not a stream can be sent again. */
-  readonly fetch: typeof fetch = async (url, init) => {
-    const send = (): Promise<Response> => {
+  readonly fetch = async (url: RequestInfo | URL, init?: RequestInit, delivery: Delivery = { possible: false }): Promise<Response> => {
+    const send = async (token: string): Promise<Response> => {
       const headers = new Headers(init?.headers);
-      if (this.#token) headers.set("Authorization", `Bearer ${this.#token}`);
-      return (this.#options.fetch ?? fetch)(url, { ...init, headers });
+      if (token) headers.set("Authorization", `Bearer ${token}`);
+      delivery.possible = true;
+      const response = await (this.#options.fetch ?? fetch)(url, { ...init, headers });
+      delivery.possible = response.status < 400 || response.status >= 500;
+      return response;
     };
-    const { renew } = this.#options;
-    if (renew && !this.#token) await this.#renew(renew);
-    const used = this.#token;
-    const response = await send();
-    if (response.status !== 401 || !renew) return response;
-    if (this.#token === used) await this.#renew(renew);
-    if (init?.body instanceof ReadableStream) return response;
-    await response.body?.cancel();
-    return send();
+    const used = await this.credential.token(init?.signal);
+    const response = await send(used);
+    if (response.status !== 401 || !this.credential.renewable) return response;
+    const repeatable = !(init?.body instanceof ReadableStream);
+    if (repeatable) await response.body?.cancel();
+    const renewed = await this.credential.token(init?.signal, used);
+    return repeatable ? send(renewed) : response;
   };
 
-  #renew(renew: () => string | Promise<string>): Promise<void> {
-    return (this.#renewal ??= (async () => {
-      this.#token = tokenOf(await renew());
-    })().finally(() => (this.#renewal = undefined)));
+  /** Sends a request once, and returns the whole, successful response. */
+  async once(url: string | URL, init: RequestInit, delivery?: Delivery): Promise<Response> {
+    const scope = new Scope(init.signal);
+    try {
+      return await this.#whole(await this.#begin(url, init, scope, delivery), scope);
+    } finally {
+      scope.abort();
+    }
   }
 
-  /** Returns a whole, successful response. Unless the request is `repeatable`, it is sent once. */
-  request(url: string | URL, init: RequestInit, repeatable = true): Promise<Response> {
-    return this.#retry(url, init, repeatable, async () => {
-      const attempt = new Attempt(init.signal);
-      try {
-        const response = await this.#begin(url, init, attempt);
-        const chunks = [];
-        for await (const chunk of attempt.chunks(response, this.timeoutMs)) chunks.push(chunk);
-        return new Response(chunks.length > 0 ? new Blob(chunks) : null, response);
-      } finally {
-        attempt.abort();
-      }
-    });
+  /** Is `once` with retries. */
+  request(url: string | URL, init: RequestInit): Promise<Response> {
+    return this.#retry(init.signal, () => this.once(url, init));
   }
 
-  /** Yields the events of one SSE connection after the other, and `{event: "open"}` before those of each. It ends when the signal aborts. */
-  async *events(next: () => [URL, RequestInit], { signal }: Cancel): AsyncGenerator<EventSourceMessage> {
-    for (let empty = 0; !signal?.aborted; ) {
-      const [url, init] = next();
-      let attempt = new Attempt();
-      try {
-        const response = await this.#retry(url, { signal }, true, () => {
-          attempt.abort();
-          return this.#begin(url, init, (attempt = new Attempt(signal)));
-        });
-        if (!response.headers.get("Content-Type")?.startsWith("text/event-stream")) throw new Error(`${url.pathname} does not answer with events`);
-        yield { event: "open", data: "" };
-        empty++;
-        for await (const event of this.#parse(response, attempt)) {
-          if (signal?.aborted) return;
-          empty = 0;
+  /** Yields `{event: "open"}` and the events of one SSE response. It throws if the connection breaks. An incomplete event is dropped. */
+  async *response(url: URL, init: RequestInit): AsyncGenerator<EventSourceMessage> {
+    const scope = new Scope(init.signal);
+    try {
+      const response = await this.#begin(url, init, scope);
+      if (!response.headers.get("Content-Type")?.startsWith("text/event-stream")) throw new NoEventsError(`${url.pathname} does not answer with events`);
+      yield { event: "open", data: "" };
+      const events: EventSourceMessage[] = [];
+      const parser = createParser({ onEvent: (event) => events.push(event) });
+      const decoder = new TextDecoder();
+      for await (const chunk of this.#chunks(response, scope)) {
+        parser.feed(decoder.decode(chunk, { stream: true }));
+        for (const event of events.splice(0)) {
+          scope.signal.throwIfAborted();
           yield event;
         }
-        if (empty > (this.backoff.maxRetries ?? Infinity)) throw new Error(`${url.pathname} ends its responses without an event`);
+      }
+    } finally {
+      scope.abort();
+    }
+  }
+
+  /** Yields the events of one `response` after the other. It ends when the signal aborts. */
+  async *events(next: () => [URL, RequestInit], { signal }: Cancel): AsyncGenerator<EventSourceMessage> {
+    for (let failures = 0; !signal?.aborted; failures++) {
+      const [url, init] = next();
+      let failure: unknown = new Error(`${url.pathname} ends its responses without an event`);
+      try {
+        for await (const event of this.response(url, { ...init, signal })) {
+          if (event.event !== "open") failures = -1;
+          yield event;
+        }
       } catch (error) {
-        if (!signal?.aborted) throw error;
-      } finally {
-        attempt.abort();
+        if (signal?.aborted) return;
+        this.backoff.onFailedAttempt?.();
+        if (!isTemporary(error) || error instanceof NoEventsError) throw error;
+        failure = error;
       }
-      await sleep(this.#pause(empty), signal);
+      if (failures >= (this.backoff.maxRetries ?? Infinity)) throw failure;
+      await sleep(pauseAfter(failures + 1, this.backoff, failure), signal);
     }
   }
 
-  /** A broken connection ends the events as its regular end does. The parser drops an incomplete event. */
-  async *#parse(response: Response, attempt: Attempt): AsyncGenerator<EventSourceMessage> {
-    const events: EventSourceMessage[] = [];
-    const parser = createParser({ onEvent: (event) => events.push(event) });
-    const decoder = new TextDecoder();
-    try {
-      for await (const chunk of attempt.chunks(response, this.timeoutMs)) {
-        parser.feed(decoder.decode(chunk, { stream: true }));
-        yield* events.splice(0);
+  async #begin(url: string | URL, init: RequestInit, scope: Scope, delivery?: Delivery): Promise<Response> {
+    scope.signal.throwIfAborted();
+    const { body } = init;
+    const size = typeof body === "string" ? body.length : body instanceof Uint8Array || body instanceof ArrayBuffer ? body.byteLength : 0;
+    const response = await scope.limit(this.timeoutMs + size / slowestUpload, this.fetch(url, { ...init, signal: scope.signal }, delivery));
+    if (response.ok) return response;
+    const text = await this.#whole(response, scope).then((whole) => whole.text(), () => "");
+    throw UrsulaError.from({ status: response.status, headers: response.headers, text, url: String(url) });
+  }
+
+  async #whole(response: Response, scope: Scope): Promise<Response> {
+    const chunks = [];
+    for await (const chunk of this.#chunks(response, scope)) chunks.push(chunk);
+    return new Response(chunks.length > 0 ? new Blob(chunks) : null, response);
+  }
+
+  async *#chunks(response: Response, scope: Scope): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+    const reader = response.body?.getReader();
+    for (let chunk; reader && !(chunk = await scope.limit(this.timeoutMs, reader.read())).done; ) yield chunk.value;
+  }
+
+  async #retry<T>(signal: AbortSignal | null | undefined, attempt: () => Promise<T>): Promise<T> {
+    for (let failures = 0; ; failures++) {
+      try {
+        return await attempt();
+      } catch (error) {
+        signal?.throwIfAborted();
+        this.backoff.onFailedAttempt?.();
+        if (!isTemporary(error) || failures >= (this.backoff.maxRetries ?? Infinity)) throw error;
+        await sleep(pauseAfter(failures, this.backoff, error), signal);
       }
-    } catch {
-      this.backoff.onFailedAttempt?.();
-    }
-  }
-
-  #pause(failures: number): number {
-    const { initialDelay, multiplier, maxDelay } = this.backoff;
-    return Math.random() * Math.min(initialDelay * multiplier ** failures, maxDelay);
-  }
-
-  #begin(url: string | URL, init: RequestInit, attempt: Attempt): Promise<Response> {
-    const size = init.body instanceof Uint8Array || typeof init.body === "string" ? init.body.length : 0;
-    return attempt.within(this.timeoutMs + size / slowestUpload, this.fetch(url, { ...init, signal: attempt.controller.signal }));
-  }
-
-  async #retry(url: string | URL, { signal }: RequestInit, repeatable: boolean, attempt: () => Promise<Response>): Promise<Response> {
-    let full: UrsulaError | undefined;
-    const untilFull = async (): Promise<Response> => { // the official client would retry every 429, but a quota does not pass by itself
-      const response = await attempt();
-      const refusal = response.status === 429 ? UrsulaError.from(await FetchError.fromResponse(response.clone(), String(url))) : undefined;
-      if (refusal?.code !== "bucket-full") return response;
-      full = refusal;
-      return new Response(null, { status: 400 });
-    };
-    try {
-      return await createFetchWithBackoff(untilFull, repeatable ? this.backoff : { ...this.backoff, maxRetries: 0 })(url, { signal });
-    } catch (error) {
-      signal?.throwIfAborted();
-      if (full) throw full;
-      throw error instanceof FetchError ? UrsulaError.from(error) : error;
     }
   }
 }
+
+/** A successful response that is no event stream, as from a wrong URL. */
+class NoEventsError extends Error {}

@@ -1,11 +1,13 @@
+export type { Producer } from "./appender.js";
 export { Bucket } from "./bucket.js";
-export type { Change, ListedStream, Operation, Update } from "./bucket.js";
-export { UrsulaError } from "./connection.js";
+export type { BucketSettings, Change, ListedStream, ListOptions, Operation } from "./bucket.js";
 export type { Cancel, ConnectionOptions } from "./connection.js";
+export { UnknownOutcomeError, UrsulaError } from "./errors.js";
+export type { Batch, Update } from "./live.js";
+export type { Provider, ProviderOptions, Status } from "./provider.js";
 export { signToken, signUrl } from "./sign.js";
 export type { Permission } from "./sign.js";
 export { indexedDbStorage } from "./storage.js";
 export type { Pending, Storage } from "./storage.js";
 export { Stream } from "./stream.js";
-export type { AppendOptions, Appended, Batch, DocumentEvent, Head, Producer, Snapshot } from "./stream.js";
-export type { Provider, ProviderOptions, Status } from "./provider.js";
+export type { AppendOptions, Appended, Attrs, CreateOptions, DocumentEvent, Head, Origin, Snapshot } from "./stream.js";

@@ -1,5 +1,5 @@
 import { toBase64 } from "./bytes.js";
-import { hasStatus } from "./connection.js";
+import { hasStatus } from "./errors.js";
 import type { Pending } from "./storage.js";
 import type { Stream } from "./stream.js";
 

@@ -1,8 +1,9 @@
 import { fromBase64 } from "./bytes.js";
-import { hasStatus, sleep } from "./connection.js";
+import { hasStatus } from "./errors.js";
 import { Outbox } from "./outbox.js";
 import type { Pending, Storage } from "./storage.js";
 import type { DocumentEvent, Stream } from "./stream.js";
+import { sleep } from "./wait.js";
 
 /** A CRDT document. Applying an update twice, or before those that it depends on, does no harm. */
 export interface Replica {

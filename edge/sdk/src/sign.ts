@@ -1,4 +1,4 @@
-import { encodeText, toBase64 } from "./bytes.js";
+import { encodeText, toBase64Url } from "./bytes.js";
 import { bucketUrls, builtIn, escapeName, withQuery } from "./urls.js";
 
 /** What a signed URL grants: one stream, or all whose names begin with a prefix. */
@@ -12,8 +12,6 @@ export type Permission = ({ name: string; prefix?: never } | { prefix: string; n
   subject?: string;
 };
 
-const base64Url = (bytes: Uint8Array): string => toBase64(bytes).replace(/=+$/, "").replaceAll("+", "-").replaceAll("/", "_");
-
 /** Returns the token of a signed URL. `secret` is a line of the server's `--url-key` file, so call it on a backend only. */
 export async function signToken(secret: string, permission: Permission): Promise<string> {
   const { name, prefix, bucket = builtIn, may = ["read"], seconds = 600, subject } = permission;
@@ -22,9 +20,9 @@ export async function signToken(secret: string, permission: Permission): Promise
   if (!name === !prefix || !bucket || !(seconds > 0)) throw new TypeError("a permission has a name or a prefix, a bucket that is not empty, and a positive duration");
   const place = bucket === builtIn ? { stream: name } : { bucket, path: name };
   const claims = { ...place, prefix, may, sub: subject, exp: Math.floor(Date.now() / 1000 + seconds) };
-  const signed = [{ alg: "HS256", typ: "JWT" }, claims].map((part) => base64Url(encodeText(JSON.stringify(part)))).join(".");
+  const signed = [{ alg: "HS256", typ: "JWT" }, claims].map((part) => toBase64Url(encodeText(JSON.stringify(part)))).join(".");
   const key = await crypto.subtle.importKey("raw", secretBytes, { name: "HMAC", hash: "SHA-256" }, false, ["sign"]);
-  return `${signed}.${base64Url(new Uint8Array(await crypto.subtle.sign("HMAC", key, encodeText(signed))))}`;
+  return `${signed}.${toBase64Url(new Uint8Array(await crypto.subtle.sign("HMAC", key, encodeText(signed))))}`;
 }
 
 /** Returns a signed URL on a server: that of the stream, or for a prefix one that an `EventSource` can follow. */

@@ -1,18 +1,14 @@
-import { type BackoffOptions, DurableStream, type DurableStreamOptions } from "@durable-streams/client";
-import { concat, decodeText, fromBase64, toBytes } from "./bytes.js";
-import { type Cancel, Connection, type ConnectionOptions, hasStatus } from "./connection.js";
+import type { BackoffOptions, DurableStream } from "@durable-streams/client";
+import { type Producer, setProducer } from "./appender.js";
+import { concat, decodeText, toBytes } from "./bytes.js";
+import { Client } from "./client.js";
+import { type Cancel, type Connection, type ConnectionOptions, header } from "./connection.js";
+import { hasStatus } from "./errors.js";
+import { Handle, type HandleOptions } from "./handle.js";
+import { type Batch, streamBatches } from "./live.js";
+import { isJson, json } from "./media.js";
 import { parseMultipart } from "./multipart.js";
 import { extensionUrl, withQuery } from "./urls.js";
-
-/** What follows an offset: `messages` in a JSON stream, `bytes` in any other. Both may be empty. */
-export interface Batch<T = unknown> {
-  messages: T[];
-  bytes: Uint8Array;
-  /** After the batch. */
-  offset: string;
-  upToDate: boolean;
-  closed: boolean;
-}
 
 /** An application's state after all messages before an offset. */
 export interface Snapshot {
@@ -30,7 +26,28 @@ export interface DocumentEvent<T = unknown> extends Batch<T> {
   truncated?: boolean;
 }
 
-export interface Head {
+/** What tells a stream from others of its name. A server of release 0.3 reports neither field. */
+export interface Origin {
+  /** Stays the same through a restore and in a copy. A stream that is created again has another. */
+  identity?: string;
+  /** Differs in a copy, whose offsets are its own. */
+  createdAt?: string;
+}
+
+export interface Attrs {
+  title?: string;
+  metadata?: Record<string, unknown>;
+}
+
+export interface CreateOptions {
+  contentType: string;
+  attrs?: Attrs;
+  ttlSeconds?: number;
+  /** Creates a stream again that a restore has lost, so that providers upload their copies of it. */
+  identity?: string;
+}
+
+export interface Head extends Origin {
   contentType: string;
   /** The tail. */
   offset: string;
@@ -39,20 +56,15 @@ export interface Head {
   snapshotOffset?: string;
 }
 
-/** Identifies an append, so that the server stores it once however often it is sent. */
-export interface Producer {
-  id: string;
-  epoch: number;
-  seq: number;
-}
-
 export interface AppendOptions {
   contentType: string;
   /** Append only if the stream has this ETag. Otherwise the error has status 412. */
   ifMatch?: string;
   /** Append only if the JSON stream has this many messages. Otherwise the error has status 412. */
   recordMatch?: number;
-  /** Without it the append is sent once, and a lost response leaves its outcome unknown. */
+  /** Append only if the stream has this identity. Otherwise the error has status 412. */
+  identityMatch?: string;
+  /** The SDK has producers of its own. Yours also makes an append exactly-once across a restart of your program, and is retried without a time limit. */
   producer?: Producer;
   close?: boolean;
 }
@@ -61,31 +73,45 @@ export interface Appended {
   offset: string;
   /** For the next conditional append. A duplicate may have none, and in a transaction only an operation with `ifMatch` has one. */
   etag?: string;
-  /** The server had the producer's append already. */
+  /** The server had the append of your `producer` already. */
   duplicate: boolean;
 }
 
-const isJson = (contentType: string): boolean => /^application\/json\s*(;|$)/i.test(contentType);
+const originOf = ({ headers }: Response): Origin => ({ identity: headers.get("Stream-Identity") ?? undefined, createdAt: headers.get("Stream-Created-At") ?? undefined });
 
-function header(response: Response, name: string): string {
-  const value = response.headers.get(name);
-  if (value === null) throw new Error(`the response lacks the header ${name}`);
-  return value;
+/** Returns JSON in ASCII, which a header can carry. */
+const asciiJson = (value: unknown): string => JSON.stringify(value).replace(/[\u007f-\uffff]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+function headersOf(values: Record<string, string | number | undefined>): Headers {
+  return new Headers(Object.entries(values).flatMap(([name, value]): [string, string][] => (value === undefined ? [] : [[name, String(value)]])));
 }
 
 /** One stream, with Ursula's extensions. `T` is the type of its JSON messages, which is not checked. */
 export class Stream<T = unknown> {
   /** Without a token. */
   readonly url: string;
-  readonly #connection: Connection;
+  /** @internal */
+  readonly client: Client;
+  #connection: Connection;
 
   /** `url` may be a signed URL. */
-  constructor(url: string | URL, options: ConnectionOptions | Connection = {}) {
+  constructor(url: string | URL, options?: ConnectionOptions);
+  /** @internal */
+  constructor(url: string | URL, client: Client);
+  constructor(url: string | URL, options: ConnectionOptions | Client = {}) {
     const parsed = new URL(url);
     const token = parsed.searchParams.get("token");
     parsed.searchParams.delete("token");
     this.url = parsed.href;
-    this.#connection = options instanceof Connection ? options : new Connection({ ...options, token: token ?? options.token });
+    this.client = options instanceof Client ? options : new Client({ ...options, token: token ?? options.token });
+    this.#connection = this.client.connection;
+  }
+
+  /** @internal Returns the same stream, whose requests fail at the first error. */
+  withoutRetries(): Stream<T> {
+    const stream = new Stream<T>(this.url, this.client);
+    stream.#connection = this.#connection.with({ maxRetries: 0 });
+    return stream;
   }
 
   /** How temporary failures are retried. */
@@ -93,9 +119,42 @@ export class Stream<T = unknown> {
     return this.#connection.backoff;
   }
 
-  /** Returns the official client's handle, with this stream's credential: to create, read, close and delete it, and for `IdempotentProducer`. */
-  handle(options: Omit<DurableStreamOptions, "url" | "fetch"> = {}): DurableStream {
-    return new DurableStream({ backoffOptions: this.#connection.backoff, ...options, url: this.url, fetch: this.#connection.fetch });
+  /** Returns the official client's handle, with this stream's credential and exactly-once appends. */
+  handle(options: HandleOptions = {}): DurableStream {
+    return new Handle(this.url, this.client, options);
+  }
+
+  /** Creates the stream. If it exists with other options, the error has status 409. */
+  async create({ contentType, attrs, ttlSeconds, identity, signal }: CreateOptions & Cancel): Promise<void> {
+    const headers = headersOf({ "Content-Type": contentType, "Stream-Attrs": attrs && asciiJson(attrs), "Stream-TTL": ttlSeconds, "Stream-Identity": identity });
+    const response = await this.#connection.request(this.url, { method: "PUT", headers, signal });
+    header(response, "Stream-Next-Offset"); // a proxy's page is no acknowledgement
+    if (identity !== undefined && originOf(response).identity !== identity) throw new Error("the server has ignored the identity: it needs release 0.4");
+  }
+
+  async attrs({ signal }: Cancel = {}): Promise<Attrs> {
+    return (await this.#connection.request(extensionUrl(this.url, "attrs"), { signal })).json() as Promise<Attrs>;
+  }
+
+  /** Replaces all attributes. It takes the `create` permission. */
+  async setAttrs(attrs: Attrs, { signal }: Cancel = {}): Promise<void> {
+    const unknown = Object.keys(attrs).find((key) => key !== "title" && key !== "metadata");
+    if (unknown !== undefined) throw new TypeError(`attributes have a title and metadata; put ${JSON.stringify(unknown)} in the metadata`);
+    await this.#connection.request(extensionUrl(this.url, "attrs"), { method: "PUT", headers: { "Content-Type": json }, body: JSON.stringify(attrs), signal });
+  }
+
+  /** Returns the last `count` messages of a JSON stream, or all that it has. Follow it from the batch's `offset`. */
+  async last(count: number, { signal }: Cancel = {}): Promise<Batch<T>> {
+    if (!Number.isSafeInteger(count) || count < 1) throw new TypeError("the count is a positive integer");
+    let messages: T[] = [];
+    for (let query: Record<string, string> = { tail_records: String(count) }; ; ) {
+      const response = await this.#connection.request(withQuery(this.url, query), { signal });
+      query = { record: header(response, "Stream-Record-Next") };
+      messages = messages.concat((await response.text()).split("\n").filter(Boolean).map((line) => JSON.parse(line) as T));
+      const upToDate = response.headers.has("Stream-Up-To-Date");
+      if (!upToDate && messages.length < count) continue; // a response has at most 1 MiB
+      return { messages: messages.slice(-count), bytes: new Uint8Array(), offset: header(response, "Stream-Next-Offset"), upToDate, closed: response.headers.has("Stream-Closed") };
+    }
   }
 
   async head({ signal }: Cancel = {}): Promise<Head> {
@@ -106,25 +165,23 @@ export class Stream<T = unknown> {
       etag: header(response, "ETag"),
       closed: response.headers.has("Stream-Closed"),
       snapshotOffset: response.headers.get("Stream-Snapshot-Offset") ?? undefined,
+      ...originOf(response),
     };
   }
 
-  /** Appends, and with `ifMatch` or `recordMatch` compares first. With `lastSeq`, the append takes all the producer's numbers up to that one. */
+  /**
+   * Appends exactly once, and with `ifMatch` or `recordMatch` compares first. It throws `UnknownOutcomeError` if a minute of
+   * retries gets no answer. With `lastSeq`, the append takes all the producer's numbers up to that one.
+   */
   async append(data: string | Uint8Array, options: AppendOptions & Cancel & { lastSeq?: number }): Promise<Appended> {
     const { producer, lastSeq, signal } = options;
     if (lastSeq !== undefined && !producer) throw new TypeError("lastSeq needs a producer");
-    const headers = new Headers({ "Content-Type": options.contentType });
-    const set = (name: string, value?: string | number): void => {
-      if (value !== undefined) headers.set(name, String(value));
-    };
-    set("If-Match", options.ifMatch);
-    set("Stream-Record-Match", options.recordMatch);
-    set("Stream-Closed", options.close ? "true" : undefined);
-    set("Producer-Id", producer?.id);
-    set("Producer-Epoch", producer?.epoch);
-    if (lastSeq === undefined) set("Producer-Seq", producer?.seq);
-    else set("Producer-Seq-Range", [producer?.seq, lastSeq].join("-"));
-    const response = await this.#connection.request(this.url, { method: "POST", headers, body: toBytes(data), signal }, producer !== undefined);
+    const headers = headersOf({
+      "Content-Type": options.contentType, "If-Match": options.ifMatch, "Stream-Record-Match": options.recordMatch,
+      "Stream-Identity-Match": options.identityMatch, "Stream-Closed": options.close ? "true" : undefined,
+    });
+    if (producer) setProducer(headers, producer, lastSeq);
+    const response = await this.client.post(this.url, { method: "POST", headers, body: toBytes(data), signal }, data.length > 0, this.#connection);
     return {
       offset: header(response, "Stream-Next-Offset"),
       etag: response.headers.get("ETag") ?? undefined,
@@ -133,21 +190,22 @@ export class Stream<T = unknown> {
   }
 
   /** Reads the snapshot and everything after it in one request. `parts` are the appends of a stream that is not JSON. */
-  async bootstrap({ signal }: Cancel = {}): Promise<Batch<T> & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean }> {
+  async bootstrap({ signal }: Cancel = {}): Promise<Batch<T> & Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean }> {
     const response = await this.#connection.request(extensionUrl(this.url, "bootstrap"), { signal });
     const [first, ...rest] = parseMultipart(header(response, "Content-Type"), new Uint8Array(await response.arrayBuffer()));
     const at = header(response, "Stream-Snapshot-Offset");
-    const json = isJson(rest[0]?.contentType ?? "");
-    const parts = json ? [] : rest.map((part) => part.data);
+    const hasMessages = isJson(rest[0]?.contentType ?? "");
+    const parts = hasMessages ? [] : rest.map((part) => part.data);
     return {
       snapshot: first && at !== "-1" ? { ...first, offset: at, digest: header(response, "Stream-Snapshot-Digest") } : undefined,
-      messages: json ? rest.map((part) => JSON.parse(decodeText(part.data)) as T) : [],
+      messages: hasMessages ? rest.map((part) => JSON.parse(decodeText(part.data)) as T) : [],
       parts,
       truncated: at === "-1" && !/^0+_/.test(header(response, "Stream-Retained-Offset")),
       bytes: concat(parts),
       offset: header(response, "Stream-Next-Offset"),
       upToDate: response.headers.get("Stream-Up-To-Date") === "true",
       closed: response.headers.has("Stream-Closed"),
+      ...originOf(response),
     };
   }
 
@@ -187,23 +245,13 @@ export class Stream<T = unknown> {
     }
   }
 
-  /** Data counts when its control event has arrived, so a connection that breaks between the two loses nothing. */
   async *#tail(from: string, contentType: string, signal?: AbortSignal): AsyncGenerator<Batch<T>> {
-    const json = isJson(contentType);
     let offset = from;
-    let held: string[] = [];
-    for await (const { event, data } of this.#connection.events(() => [withQuery(this.url, { offset, live: "sse" }), {}], { signal })) {
-      if (event === "open") held = [];
-      if (event === "data") held.push(data);
-      if (event !== "control") continue;
-      const control = JSON.parse(data) as { streamNextOffset: string; upToDate?: true; streamClosed?: true };
-      const closed = control.streamClosed ?? false;
-      offset = control.streamNextOffset;
-      if (held.length === 0 && !closed) continue;
-      const texts = held.splice(0);
-      const messages = json ? texts.flatMap((text) => JSON.parse(text) as T[]) : [];
-      yield { messages, bytes: concat(json ? [] : texts.map(fromBase64)), offset, upToDate: control.upToDate ?? false, closed };
-      if (closed) return;
+    const events = this.#connection.events(() => [withQuery(this.url, { offset, live: "sse" }), {}], { signal });
+    for await (const batch of streamBatches<T>(events, isJson(contentType))) {
+      offset = batch.offset;
+      if (batch.messages.length > 0 || batch.bytes.length > 0 || batch.closed) yield batch;
+      if (batch.closed) return;
     }
   }
 

@@ -1,0 +1,103 @@
+import { toBase64Url } from "./bytes.js";
+import { type Connection, type Delivery, pauseAfter } from "./connection.js";
+import { hasCode, hasStatus, isFromServer, isTemporary, UnknownOutcomeError } from "./errors.js";
+import { Scope, sleep, timeoutError } from "./wait.js";
+
+/** Identifies an append, so that the server stores it once however often it is sent. */
+export interface Producer {
+  id: string;
+  epoch: number;
+  seq: number;
+}
+
+/** Returns a random producer id. The server counts ids with this prefix apart from others, and may forget them after two minutes. */
+export const temporaryProducerId = (): string => `__ds-tmp-${toBase64Url(crypto.getRandomValues(new Uint8Array(12)))}`;
+
+/** No retry starts later than this after the first attempt. */
+const retryForMs = 60_000;
+
+/** No retry lasts longer than this after the first attempt, because the server may then have forgotten the producer. */
+const rememberedForMs = 110_000;
+
+/** Producers that wait for another append are dropped beyond this number, and after `retryForMs`. */
+const maxIdle = 1000;
+
+/** Sends one attempt at a write, with a producer for each of its streams or with none. It throws unless the server has acknowledged it. */
+export type Attempt<T> = (producers: readonly Producer[], signal: AbortSignal, delivery: Delivery) => Promise<T>;
+
+/**
+ * Stores writes exactly once. A producer serves one write at a time, so concurrent writes do not depend on each other. It
+ * serves another only if it is certain which number is next, because the server drops different data under a used number.
+ */
+export class Appender {
+  #idle: { url: string; producer: Producer; since: number }[] = [];
+
+  /** `urls` names the stream of each append that needs a producer. With none, the write must be harmless to repeat. */
+  async write<T>(connection: Connection, urls: readonly string[], attempt: Attempt<T>, signal?: AbortSignal | null): Promise<T> {
+    const { backoff } = connection;
+    const began = Date.now();
+    let producers = urls.map((url) => this.#take(url));
+    let repeatable = true;
+    let uncertain = false; // an earlier attempt may have been stored
+    for (let failures = 0; ; ) {
+      const [scope, delivery] = [new Scope(signal), { possible: false }];
+      const timer = uncertain ? setTimeout(() => { scope.abort(timeoutError("the retry")); }, began + rememberedForMs - Date.now()) : undefined;
+      let error: unknown;
+      try {
+        const result = await attempt(producers, scope.signal, delivery);
+        this.#release(urls, producers.map((p) => ({ ...p, seq: p.seq + 1 })));
+        return result;
+      } catch (thrown) {
+        error = thrown;
+      } finally {
+        clearTimeout(timer);
+        scope.abort();
+      }
+      signal?.throwIfAborted();
+      uncertain ||= delivery.possible;
+      if (hasCode(error, "producer-sequence-gap") && producers.some((p) => p.seq > 0)) {
+        // The server has forgotten a producer, or the stream was restored or created again.
+        if (uncertain) throw new UnknownOutcomeError(error);
+        producers = urls.map(newProducer);
+      } else if (hasCode(error, "too-many-producers") && producers.length > 0 && !uncertain) {
+        // A server without temporary producers has no room for this one, so the write gets one attempt.
+        [producers, repeatable] = [[], false];
+      } else if (!isTemporary(error) && !hasStatus(error, 408)) {
+        // The server recognizes a duplicate before it checks conditions. Other refusals say nothing about earlier attempts.
+        const decided = producers.length > 0 && hasStatus(error, 409, 412) && isFromServer(error) && error.code !== "identity-mismatch";
+        if (uncertain && !decided) throw new UnknownOutcomeError(error);
+        if (!uncertain && hasStatus(error, 412, 413)) this.#release(urls, producers);
+        throw error;
+      } else {
+        backoff.onFailedAttempt?.();
+        const pause = pauseAfter(failures, backoff, error);
+        const again = (repeatable || !uncertain) && failures++ < (backoff.maxRetries ?? Infinity) && Date.now() + pause - began < retryForMs;
+        if (again) await sleep(pause, signal);
+        signal?.throwIfAborted();
+        if (!again || Date.now() - began >= retryForMs) throw uncertain ? new UnknownOutcomeError(error) : error; // the device may have slept
+      }
+    }
+  }
+
+  #take(url: string): Producer {
+    const now = Date.now();
+    while (now - (this.#idle[0]?.since ?? now) > retryForMs) this.#idle.shift();
+    const at = this.#idle.findLastIndex((idle) => idle.url === url);
+    return (at < 0 ? undefined : this.#idle.splice(at, 1)[0]?.producer) ?? newProducer();
+  }
+
+  #release(urls: readonly string[], producers: readonly Producer[]): void {
+    const since = Date.now();
+    producers.forEach((producer, i) => this.#idle.push({ url: urls[i] ?? "", producer, since }));
+    this.#idle.splice(0, this.#idle.length - maxIdle);
+  }
+}
+
+const newProducer = (): Producer => ({ id: temporaryProducerId(), epoch: 0, seq: 0 });
+
+export function setProducer(headers: Headers, { id, epoch, seq }: Producer, lastSeq?: number): void {
+  headers.set("Producer-Id", id);
+  headers.set("Producer-Epoch", String(epoch));
+  if (lastSeq === undefined) headers.set("Producer-Seq", String(seq));
+  else headers.set("Producer-Seq-Range", [seq, lastSeq].join("-"));
+}

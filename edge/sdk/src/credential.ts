@@ -1,0 +1,54 @@
+import { abortable, within } from "./wait.js";
+
+export type Renew = () => string | Promise<string>;
+
+/** The least time between two renewals that no 401 asked for. */
+const doubtEveryMs = 10_000;
+
+function tokenOf(tokenOrUrl: string): string {
+  const text = tokenOrUrl.trim();
+  const token = text.includes("://") ? new URL(text).searchParams.get("token") : text;
+  if (token === null || !/^[!-~]*$/.test(token)) throw new TypeError("the credential is neither a token nor a signed URL");
+  return token;
+}
+
+/** A bearer token that concurrent requests renew together. */
+export class Credential {
+  #token: string;
+  #renewal: Promise<void> | undefined;
+  #renewedAt = -Infinity;
+
+  constructor(
+    token: string,
+    private readonly renew: Renew | undefined,
+    private readonly timeoutMs: number,
+  ) {
+    this.#token = tokenOf(token);
+  }
+
+  get renewable(): boolean {
+    return this.renew !== undefined;
+  }
+
+  /** Returns the token, which is empty if there is none. It renews one that is missing or was `refused`. */
+  async token(signal?: AbortSignal | null, refused = ""): Promise<string> {
+    if (this.renew && this.#token === refused) await abortable(this.#renewed(this.renew), signal);
+    return this.#token;
+  }
+
+  /** Renews the token in the background, because a newer one may have a permission that this one lacks. */
+  doubt(): void {
+    if (this.renew && Date.now() - this.#renewedAt >= doubtEveryMs) this.#renewed(this.renew).catch(() => undefined);
+  }
+
+  /** After the timeout the next request calls `renew` again. A token that arrives later is still used. */
+  #renewed(renew: Renew): Promise<void> {
+    const run = async (): Promise<void> => {
+      this.#renewedAt = Date.now();
+      const before = this.#token;
+      const token = tokenOf(await renew());
+      if (this.#token === before) this.#token = token;
+    };
+    return (this.#renewal ??= within(this.timeoutMs, "renew", run()).finally(() => (this.#renewal = undefined)));
+  }
+}

@@ -1,0 +1,109 @@
+import { type AppendOptions, type CloseOptions, type CloseResult, DurableStream, type DurableStreamOptions, FetchError } from "@durable-streams/client";
+import { concat, decodeText, toBytes } from "./bytes.js";
+import type { Client } from "./client.js";
+import { UrsulaError } from "./errors.js";
+import { isJson } from "./media.js";
+import { abortable } from "./wait.js";
+
+export type HandleOptions = Omit<DurableStreamOptions, "url" | "fetch">;
+
+interface Queued {
+  data: Uint8Array | string;
+  options: AppendOptions;
+  resolve: () => void;
+  reject: (error: unknown) => void;
+}
+
+/** The size up to which waiting appends share a request. */
+const batchBytes = 1 << 20;
+
+/**
+ * The official client's handle, whose writes go through the `Client`. It batches appends itself, because the official one
+ * fails all waiting appends together, and retries them without a producer.
+ */
+export class Handle extends DurableStream {
+  readonly #client: Client;
+  readonly #options: HandleOptions;
+  readonly #writer: DurableStream; // builds the requests of writes, and leaves the retries to the client
+  readonly #queue: Queued[] = [];
+  #draining: Promise<void> | undefined;
+
+  constructor(url: string, client: Client, options: HandleOptions) {
+    const { connection } = client;
+    super({ backoffOptions: connection.backoff, ...options, url, fetch: (to, init) => connection.fetch(to, init) });
+    this.#client = client;
+    this.#options = options;
+    const writes = connection.with(options.backoffOptions ?? {});
+    const post = async (to: RequestInfo | URL, init: RequestInit = {}): Promise<Response> => {
+      try {
+        const body = init.body == null ? undefined : new Uint8Array(await new Response(init.body).arrayBuffer());
+        return await client.post(to as string, { ...init, body }, Boolean(body?.length), writes);
+      } catch (error) {
+        if (!(error instanceof UrsulaError)) throw error;
+        const { status, code, detail, headers } = error;
+        return new Response(JSON.stringify({ status, code, detail }), { status, headers });
+      }
+    };
+    const backoffOptions = { initialDelay: 0, maxDelay: 0, multiplier: 1, maxRetries: 0 };
+    this.#writer = new DurableStream({ ...options, url, fetch: post, backoffOptions, batching: false, warnOnHttp: false });
+  }
+
+  override async append(body: Uint8Array | string | Promise<Uint8Array | string>, options: AppendOptions = {}): Promise<void> {
+    const data = typeof body === "string" || body instanceof Uint8Array ? body : await body;
+    if (this.#options.batching === false) return this.#writer.append(data, this.#typed(options));
+    const appended = new Promise<void>((resolve, reject) => this.#queue.push({ data, options: this.#typed(options), resolve, reject }));
+    this.#draining ??= this.#drain();
+    return abortable(appended, options.signal);
+  }
+
+  /** The source is read into memory first, so that the append can be repeated. */
+  override async appendStream(source: Parameters<DurableStream["appendStream"]>[0], options: AppendOptions = {}): Promise<void> {
+    await this.#draining;
+    return abortable(this.#writer.appendStream(source, this.#typed(options)), options.signal);
+  }
+
+  override async close(options: CloseOptions = {}): Promise<CloseResult> {
+    await abortable(this.#draining ?? Promise.resolve(), options.signal);
+    return this.#writer.close(this.#typed(options));
+  }
+
+  /** `IdempotentProducer` and `writable` take the credential from here, because they do not use the handle's `fetch`. */
+  override async resolveHeaders(): Promise<Record<string, string>> {
+    const [headers, token] = await Promise.all([super.resolveHeaders(), this.#client.connection.credential.token(this.#options.signal)]);
+    const own = Object.keys(headers).some((name) => name.toLowerCase() === "authorization");
+    return token && !own ? { ...headers, Authorization: `Bearer ${token}` } : headers;
+  }
+
+  #typed<T extends { contentType?: string }>(options: T): T {
+    return { ...options, contentType: options.contentType ?? this.#options.contentType ?? this.contentType };
+  }
+
+  async #drain(): Promise<void> {
+    for (let first; (first = this.#queue[0]); ) {
+      const { contentType, signal, seq } = first.options;
+      let size = first.data.length;
+      const end = this.#queue.findIndex(({ data, options }, i) =>
+        i > 0 && (options.contentType !== contentType || options.signal !== signal || (options.seq ?? seq) !== undefined || (size += data.length) > batchBytes));
+      await this.#send(this.#queue.splice(0, end < 0 ? Infinity : end), first.options);
+    }
+    this.#draining = undefined;
+  }
+
+  async #send(batch: Queued[], options: AppendOptions): Promise<void> {
+    const parts = batch.map(({ data }) => data);
+    try {
+      const body = isJson(options.contentType ?? "") ? parts.map((part) => (typeof part === "string" ? part : decodeText(part))).join(",") : concat(parts.map(toBytes));
+      await this.#writer.append(body, options);
+      for (const { resolve } of batch) resolve();
+    } catch (error) {
+      // Nothing is stored, and the cause may be one of the appends, or their total size.
+      if (batch.length > 1 && error instanceof FetchError && [400, 413].includes(error.status)) {
+        const half = batch.length >> 1;
+        await this.#send(batch.slice(0, half), options);
+        await this.#send(batch.slice(half), options);
+      } else {
+        for (const { reject } of batch) reject(error);
+      }
+    }
+  }
+}

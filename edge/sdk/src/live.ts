@@ -1,0 +1,68 @@
+// The two event formats of live reads: that of one stream, and that of a list.
+import type { EventSourceMessage } from "eventsource-parser";
+import { concat, encodeText, fromBase64 } from "./bytes.js";
+import { UrsulaError } from "./errors.js";
+import { json } from "./media.js";
+import { withQuery } from "./urls.js";
+
+/** What follows an offset: `messages` in a JSON stream, `bytes` in any other. Both may be empty. */
+export interface Batch<T = unknown> {
+  messages: T[];
+  bytes: Uint8Array;
+  /** After the batch. */
+  offset: string;
+  upToDate: boolean;
+  closed: boolean;
+}
+
+/** An event of `follow`: a batch of one stream, or the refusal with which it ends. */
+export type Update<T = unknown> =
+  | ({ type: "batch"; name: string; contentType: string } & Batch<T>)
+  | { type: "error"; name: string; error: UrsulaError; /** Where the stream can be read after a 410. */ offset?: string };
+
+/** Yields a batch for each control event. Data counts only then, so a connection that breaks between the two loses nothing. */
+export async function* streamBatches<T>(events: AsyncIterable<EventSourceMessage>, isJson: boolean): AsyncGenerator<Batch<T>> {
+  let held: string[] = [];
+  for await (const { event, data } of events) {
+    if (event === "open") held = [];
+    if (event === "data") held.push(data);
+    if (event !== "control") continue;
+    const control = JSON.parse(data) as { streamNextOffset: string; upToDate?: true; streamClosed?: true };
+    const texts = held.splice(0);
+    yield {
+      messages: isJson ? texts.flatMap((text) => JSON.parse(text) as T[]) : [], bytes: concat(isJson ? [] : texts.map(fromBase64)),
+      offset: control.streamNextOffset, upToDate: control.upToDate ?? false, closed: control.streamClosed ?? false,
+    };
+  }
+}
+
+/** Returns the request that follows streams, by name, from their offsets. */
+export function listRequest(listing: string, offsets: Iterable<readonly [string, string]>): [URL, RequestInit] {
+  const streams = Array.from(offsets, ([name, offset]) => ({ stream_id: name, offset }));
+  return [withQuery(listing, { live: "sse" }), { method: "POST", headers: { "Content-Type": json }, body: JSON.stringify({ streams }) }];
+}
+
+interface ListEvent<T> {
+  stream_id: string;
+  next_offset: string;
+  content_type?: string;
+  up_to_date?: true;
+  closed?: true;
+  messages?: T[];
+  text?: string;
+  base64?: string;
+  status: number;
+  code: string;
+  detail?: string;
+}
+
+/** Parses a `data`, `error` or `delayed` event of a list. Only the first batch of a stream has a content type. */
+export function listUpdate<T>({ event, data }: EventSourceMessage): Update<T> {
+  const e = JSON.parse(data) as ListEvent<T>;
+  if (event !== "data") return { type: "error", name: e.stream_id, error: new UrsulaError(e.status, e.code, e.detail ?? ""), offset: e.next_offset };
+  return {
+    type: "batch", name: e.stream_id, contentType: e.content_type ?? "", messages: e.messages ?? [],
+    bytes: e.text === undefined ? fromBase64(e.base64 ?? "") : encodeText(e.text),
+    offset: e.next_offset, upToDate: e.up_to_date ?? false, closed: e.closed ?? false,
+  };
+}

@@ -1,0 +1,151 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Bucket, Stream, UnknownOutcomeError, UrsulaError } from "@ursula/sdk";
+import { backoff, bucket, collect, create, fresh, json, server, token, until } from "./setup.js";
+
+const options = { contentType: json };
+const stored = async (stream) => (await stream.bootstrap()).messages;
+const problem = (status, code) => new Response(JSON.stringify({ code }), { status, headers: { "Content-Type": "application/problem+json" } });
+
+// Faults of the next POSTs. Each gets a function that really sends the request.
+const pass = (send) => send();
+const lose = async (send) => (await send(), Promise.reject(new TypeError("fetch failed")));
+const twice = async (send) => (await send(), send()); // as Chromium does when a reused connection closes
+const answer = (status, code) => () => problem(status, code);
+
+function faulty(faults, more = {}) {
+  const posts = [];
+  const send = (url, init) => {
+    if (init.method !== "POST") return fetch(url, init);
+    posts.push(new Headers(init.headers));
+    return (faults.shift() ?? pass)(() => fetch(url, init));
+  };
+  return Object.assign(new Bucket(server, { token, backoff, fetch: send, ...more }), { posts });
+}
+
+const writers = {
+  append: (stream) => (data) => stream.append(data, options),
+  handle: (stream) => ((handle) => (data) => handle.append(data))(stream.handle(options)),
+  "handle without batching": (stream) => (data) => stream.handle({ ...options, batching: false }).append(data),
+};
+
+for (const [name, writerOf] of Object.entries(writers)) {
+  test(`${name}: lost and repeated requests are stored once`, async () => {
+    const page = () => new Response("<html>", { headers: { "Content-Type": "text/html" } });
+    const stream = await create(fresh(), json, undefined, faulty([lose, lose, pass, twice, page, answer(429, "too-many-requests"), answer(503, "unavailable")]));
+    const write = writerOf(stream);
+    for (const n of [1, 1, 2]) await write(`${n}`);
+    assert.deepEqual(await stored(stream), [1, 1, 2]);
+  });
+
+  test(`${name}: an unknown outcome is reported, and its number is not used again`, async () => {
+    const faults = [lose, lose, lose, answer(403, "not-allowed"), async (send) => (await send(), problem(401, "unauthenticated"))];
+    const stream = await create(fresh(), json, undefined, faulty(faults, { backoff: { ...backoff, maxRetries: 1 } }));
+    const write = writerOf(stream);
+    await assert.rejects(write("1"), UnknownOutcomeError);
+    await assert.rejects(write("2"), { name: "UnknownOutcomeError", status: 403 });
+    await assert.rejects(write("3"), { status: 401 }); // the browser's own repetition was refused
+    await write("4");
+    assert.deepEqual(await stored(stream), [1, 2, 3, 4]);
+  });
+
+  test(`${name}: concurrent calls succeed or fail independently`, async () => {
+    const stream = await create(fresh(), json, undefined, faulty([lose]));
+    const results = await Promise.allSettled(["1", "2", "{", "3", "4"].map(writerOf(stream)));
+    assert.deepEqual(results.map((r) => r.reason?.status), [undefined, undefined, 400, undefined, undefined]);
+    assert.deepEqual(name === "handle" ? await stored(stream) : (await stored(stream)).sort(), [1, 2, 3, 4]);
+  });
+
+  test(`${name}: a stream that has forgotten the producer takes the next append`, async () => {
+    const stream = await create(fresh(), json);
+    const write = writerOf(stream);
+    await write("1");
+    await stream.handle().delete();
+    await stream.create(options);
+    await write("2");
+    assert.deepEqual(await stored(stream), [2]);
+  });
+}
+
+test("a 412 or 413 uses no number, and a caller's producer is left alone", async () => {
+  const client = faulty([pass, pass, answer(413, "body-too-large"), pass, lose]);
+  const stream = await create(fresh(), json, undefined, client);
+  await stream.append("1", options);
+  await assert.rejects(stream.append("0", { ...options, recordMatch: 7 }), { status: 412 });
+  await assert.rejects(stream.append("0", options), { status: 413 });
+  assert.equal((await stream.append("2", options)).duplicate, false);
+  await stream.handle({ ...options, headers: { "Producer-Id": "own", "Producer-Epoch": "3", "Producer-Seq": "0" } }).append("3");
+  assert.deepEqual(client.posts.map((h) => h.get("Producer-Seq")), ["0", "1", "1", "1", "0", "0"]);
+  assert.deepEqual([new Set(client.posts.map((h) => h.get("Producer-Id"))).size, client.posts[5].get("Producer-Id"), await stored(stream)], [2, "own", [1, 2, 3]]);
+});
+
+test("a conditional append whose response is lost reports its success", async () => {
+  const stream = await create(fresh(), json, undefined, faulty([lose]));
+  const { etag } = await stream.append("1", { ...options, ifMatch: (await stream.head()).etag });
+  assert.equal(etag, (await stream.head()).etag);
+});
+
+test("closing, streamed appends and writable() are exactly-once, with the credential", async () => {
+  const stream = await create(fresh(), "text/plain", undefined, faulty([lose, pass, lose, pass, lose]));
+  const handle = stream.handle({ contentType: "text/plain" });
+  await handle.appendStream(new Blob(["a", "b"]).stream());
+  await handle.close({ body: "c" });
+  await handle.close();
+  assert.equal(new TextDecoder().decode((await stream.bootstrap()).bytes), "abc");
+  const other = await create(fresh(), "text/plain");
+  await new Blob(["d"]).stream().pipeTo(other.handle({ contentType: "text/plain" }).writable());
+  assert.equal(new TextDecoder().decode((await other.bootstrap()).bytes), "d");
+});
+
+test("retries end after a minute, also when the device has slept", async (t) => {
+  const stream = await create(fresh(), json, undefined, faulty([lose, (send) => (t.mock.method(Date, "now", () => performance.timeOrigin + performance.now() + 61_000), lose(send))]));
+  await assert.rejects(stream.append("1", options), UnknownOutcomeError);
+});
+
+test("a server without room for the producer gets one attempt without it", async () => {
+  const client = faulty([answer(429, "too-many-producers"), pass, answer(429, "too-many-producers"), lose]);
+  const stream = await create(fresh(), json, undefined, client);
+  await stream.append("1", options);
+  await assert.rejects(stream.append("2", options), UnknownOutcomeError);
+  assert.deepEqual([client.posts.map((h) => h.has("Producer-Id")), await stored(stream)], [[true, false, true, false], [1, 2]]);
+});
+
+test("a transaction is stored once, also beside a caller's producer", async () => {
+  const work = faulty([lose, pass, twice], { bucket: `b${fresh()}` });
+  assert.deepEqual([await work.create({ maxStreams: 5 }), await work.create()], [true, false]);
+  const [a, b] = [await create("k/a", json, undefined, work), await create("k/b", json, undefined, work)];
+  const operation = (stream, data, more) => ({ stream, data, ...options, ...more });
+  await work.transact("k", [operation("a", "1"), operation("a", "2"), operation("b", "3")]);
+  await work.transact("k", [operation("a", "4"), operation("b", "5", { producer: { id: "own", epoch: 0, seq: 0 } })]);
+  await assert.rejects(work.transact("k", [operation("a", "0"), operation("b", "0", { producer: { id: "own", epoch: 0, seq: 5 } })]), { code: "producer-sequence-gap" });
+  assert.deepEqual([await stored(a), await stored(b)], [[1, 2, 4], [3, 5]]);
+});
+
+test("timeouts and signals cover renew, whose failure is no unknown outcome", async () => {
+  const { url } = await create(fresh(), json);
+  const never = () => new Promise(() => {});
+  const answers = [never(), token];
+  await new Stream(url, { backoff, timeoutMs: 1000, renew: () => answers.shift() }).head();
+  const stop = new AbortController();
+  const stream = new Stream(url, { timeoutMs: 1000, renew: () => (stop.abort(), never()) });
+  for (const call of [stream.head(stop), stream.append("1", { ...options, signal: stop.signal }), stream.handle().head(stop)]) await assert.rejects(call, { name: "AbortError" });
+  const signedOut = new Error("signed out");
+  await assert.rejects(new Stream(url, { backoff: { maxRetries: 0 }, renew: () => Promise.reject(signedOut) }).append("1", options), (error) => error === signedOut);
+});
+
+test("attributes, the last messages and the time of the last write", async (t) => {
+  const prefix = `${fresh()}/`;
+  const stream = bucket.stream(`${prefix}a`);
+  await stream.create({ ...options, attrs: { title: "Grüße 😀" } });
+  const changes = collect(t, (cancel) => bucket.watch(prefix, { ...cancel, attrs: true }));
+  await until(() => changes.some((c) => c.stream?.attrs.title === "Grüße 😀"));
+  await stream.setAttrs({ metadata: { n: 1 } });
+  await assert.rejects(stream.setAttrs({ name: "x" }), TypeError);
+  const large = [..."abcd"].map((letter) => letter.repeat(600_000));
+  assert.deepEqual((await stream.last(3)).messages, []);
+  const { offset } = await stream.append(JSON.stringify(large), options);
+  assert.deepEqual([(await stream.last(3)).messages, (await stream.last(9)).messages, (await stream.last(1)).offset], [large.slice(1), large, offset]);
+  const { value: listed } = await bucket.list(prefix, { attrs: true }).next();
+  assert.deepEqual([listed.attrs, await stream.attrs(), listed.lastWriteAtMs >= listed.createdAtMs], [{ metadata: { n: 1 } }, { metadata: { n: 1 } }, true]);
+  await assert.rejects(bucket.stream(fresh()).attrs(), UrsulaError);
+});
