@@ -3,12 +3,11 @@ package client
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 	"time"
 
@@ -34,17 +33,21 @@ func TestSDK(t *testing.T) {
 		harness.URLVar + "=" + server.URL(), "URSULA_TEST_PROXY_URL=" + serve(t, proxy), "URSULA_TEST_CONTROL_URL=" + serve(t, controlOf(server, proxy, c)),
 		"URSULA_TEST_TOKEN=" + c.Token, "URSULA_TEST_SECRET=" + c.Secret(), "URSULA_TEST_SDK=" + sdk, chromiumVar + "=" + chromium(t),
 	}
-	for _, suite := range []struct {
-		name  string
-		tests int
-	}{{"providers", 10}, {"appends", 20}, {"client", 10}, {"browser", 1}} {
-		report := runIn(t, project, env, "node", "--test-reporter=tap", suite.name+".test.js")
-		if !strings.Contains(report, fmt.Sprintf("# pass %d\n# fail 0\n", suite.tests)) {
-			t.Fatalf("want %d tests of %s to pass:\n%s", suite.tests, suite.name, report)
-		}
+	suites, _ := filepath.Glob(filepath.Join(project, "*.test.js"))
+	for _, suite := range suites {
+		runSuite(t, project, env, filepath.Base(suite))
 	}
 	if proxy.Lost() == 0 {
 		t.Error("no response to an upload was lost")
+	}
+}
+
+// runSuite requires that a file has tests, and that all of them pass.
+func runSuite(t *testing.T, project string, env []string, file string) {
+	t.Helper()
+	report := runIn(t, project, env, "node", "--test-reporter=tap", file)
+	if !regexp.MustCompile(`\n# pass [1-9]\d*\n# fail 0\n# cancelled 0\n# skipped 0\n# todo 0\n`).MatchString(report) {
+		t.Fatalf("want all tests of %s to pass:\n%s", file, report)
 	}
 }
 
