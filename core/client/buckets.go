@@ -129,6 +129,7 @@ type Listed struct {
 	Size        int64  `json:"size"` // in bytes
 	Next        Offset `json:"next_offset"`
 	CreatedMS   int64  `json:"created_at_ms"`
+	Identity    string `json:"identity,omitempty"` // as in Info
 }
 
 // Created returns the time at which the stream was made.

@@ -15,6 +15,7 @@ type Info struct {
 	Closed      bool
 	TTL         string      // seconds; empty without
 	ExpiresAt   string      // RFC 3339; empty without
+	Identity    string      // tells the stream from others of its name; empty if the server shows none
 	Header      http.Header // everything else that the server said
 }
 
@@ -25,6 +26,7 @@ func infoOf(h http.Header) Info {
 		Closed:      says(h, headerClosed),
 		TTL:         h.Get(headerTTL),
 		ExpiresAt:   h.Get(headerExpiresAt),
+		Identity:    h.Get(headerIdentity),
 		Header:      h,
 	}
 }
@@ -40,6 +42,9 @@ type CreateOptions struct {
 
 	ForkOf string // URL path of the stream that this one is a fork of; empty: none
 	ForkAt Offset // where the fork diverges; empty: at the source's tail
+
+	// Identity is that of the stream; empty: the server's choice. Servers before release 0.4 ignore it, so check Info.Identity.
+	Identity string
 }
 
 func (o CreateOptions) header() http.Header {
@@ -55,6 +60,9 @@ func (o CreateOptions) header() http.Header {
 	}
 	if o.Closed {
 		h.Set(headerClosed, "true")
+	}
+	if o.Identity != "" {
+		h.Set(headerIdentity, o.Identity)
 	}
 	if o.ForkOf != "" {
 		h.Set("Stream-Forked-From", o.ForkOf)

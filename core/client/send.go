@@ -253,6 +253,7 @@ const (
 	headerCursor         = "Stream-Cursor"
 	headerTTL            = "Stream-Ttl"
 	headerExpiresAt      = "Stream-Expires-At"
+	headerIdentity       = "Stream-Identity"
 	headerSeq            = "Stream-Seq"
 	headerEncoding       = "Stream-Sse-Data-Encoding"
 	headerProducerID     = "Producer-Id"

@@ -48,7 +48,7 @@ func (t *transfer) identify(target state) {
 
 func (t *transfer) forgetDestination() {
 	t.exists, t.createdAt, t.origin, t.attributes, t.renewAt, t.mirror = false, "", origin{}, nil, time.Time{}, nil
-	t.replaced, t.rebuilt, t.targetCreated, t.blocked, t.snapshotRefused = "", false, 0, held{}, held{}
+	t.replaced, t.rebuilt, t.targetCreated, t.blocked, t.snapshotRefused, t.inherited = "", false, 0, held{}, held{}, false
 }
 
 func (t *transfer) create(ctx context.Context, source state) (state, error) {
@@ -79,6 +79,7 @@ func (t *transfer) create(ctx context.Context, source state) (state, error) {
 	target, err := inspect(ctx, t.to)
 	if err == nil {
 		t.identify(target)
+		t.inherited = t.inherited || o.Identity != "" && o.Identity == target.Identity // even if this attempt gets no further
 	}
 	return target, err
 }
@@ -152,7 +153,7 @@ func (t *transfer) attach(ctx context.Context, source, target state) error {
 	if t.origin.shift = shift; source.first > 0 && (shift != 0 || t.origin.floor > 0) {
 		t.noteTrimmed(source.firstAt)
 	}
-	m.source, m.birth, t.identity = source.incarnation, birthOf(t.sourceCreated), source.identity()
+	m.source, m.birth, t.fingerprint = source.incarnation, birthOf(t.sourceCreated), source.fingerprint()
 	t.mirror, t.start, t.at, t.position, t.closed = m, source.firstAt, source.firstAt, source.first, false
 	return nil
 }
@@ -178,6 +179,11 @@ func (t *transfer) checkHistory(ctx context.Context, source, target state) error
 		case source.conditional:
 			t.noteReplaced(restored)
 		}
+	}
+	if t.hasEarlierIdentity(source, target) {
+		t.rebuilt = t.rebuilt || source.incarnation == t.origin.incarnation
+		t.noteReplaced(recreated)
+		return outdatedf("the destination is a copy of an earlier stream of this name")
 	}
 	if t.replaced != recreated || target.ursula && target.tail == 0 && target.snapshotAt == "" && len(t.attributes) == 0 {
 		return nil

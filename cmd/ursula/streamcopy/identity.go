@@ -34,7 +34,7 @@ func (t *transfer) identifySource(ctx context.Context, source, target state) err
 		t.sourceCreated = 0
 		return nil
 	}
-	if source.ursula && t.mirror != nil && t.sourceCreated == 0 && source.identity() == t.identity {
+	if source.ursula && t.mirror != nil && t.sourceCreated == 0 && source.fingerprint() == t.fingerprint {
 		return nil
 	}
 	created, err := t.source.creationTime(ctx, t.name, source)
@@ -69,4 +69,22 @@ func (t *transfer) distinguish(ctx context.Context, source, target state) (err e
 		return errSameStream
 	}
 	return nil
+}
+
+// hasEarlierIdentity reports whether the destination has the identity of a predecessor of the source. Such a copy never continues,
+// even if its data matches: clients of the earlier stream would take the new one for theirs.
+func (t *transfer) hasEarlierIdentity(source, target state) bool {
+	differ := source.Identity != "" && target.Identity != "" && source.Identity != target.Identity
+	return differ && (t.inherited || t.origin.made && t.replaced == recreated)
+}
+
+// warnOfIdentity reports a copy that lacks its source's identity.
+func (t *transfer) warnOfIdentity(source, target state) {
+	switch {
+	case source.Identity == "" || source.Identity == target.Identity:
+	case target.Identity != "":
+		t.warnOnce("the destination has another identity than the source, so clients that remember the source take it for a new stream")
+	case target.ursula:
+		t.warnOnce("the identity was not copied: that takes Ursula 0.4 or later at the destination")
+	}
 }

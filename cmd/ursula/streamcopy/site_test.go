@@ -35,7 +35,7 @@ type release int
 
 const (
 	current   release = iota
-	release03         // refuses the parameter "after" of a bootstrap
+	release03         // has no identities, and refuses the parameter "after" of a bootstrap
 	release02         // has neither ETags in HEAD nor Stream-Retained-Offset
 	other             // shows none of Ursula's extensions but the listing
 )
@@ -163,11 +163,18 @@ func (s *site) RoundTrip(r *http.Request) (*http.Response, error) {
 		w := httptest.NewRecorder()
 		incoming := httptest.NewRequest(r.Method, r.URL.RequestURI(), r.Body)
 		incoming.Header, incoming.ContentLength = r.Header, r.ContentLength
+		if s.release >= release03 {
+			incoming.Header = r.Header.Clone()
+			incoming.Header.Del("Stream-Identity")
+		}
 		s.handler.ServeHTTP(w, incoming)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.requests, s.sent = s.requests+1, s.sent+w.Body.Len()
 		response := w.Result()
+		if s.release >= release03 {
+			response.Header.Del("Stream-Identity")
+		}
 		if s.release >= release02 {
 			response.Header.Del("Stream-Retained-Offset")
 			response.Header.Del("Etag")

@@ -96,14 +96,14 @@ func (s state) offsetAt(ctx context.Context, of *client.Stream, position int64) 
 	return at, nil
 }
 
-// identity differs between streams of one name, as far as their server shows that.
-func (s state) identity() string {
+// fingerprint differs between streams of one name, as far as their server shows that.
+func (s state) fingerprint() string {
 	return fmt.Sprint(s.incarnation, " ", s.ContentType, " ", s.expiry())
 }
 
 // history identifies everything that HEAD shows of a stream, except for appends and the closure.
 func (s state) history() string {
-	return fmt.Sprint(s.identity(), " ", s.firstAt, " ", s.snapshotAt, " ", s.snapshotDigest)
+	return fmt.Sprint(s.fingerprint(), " ", s.firstAt, " ", s.snapshotAt, " ", s.snapshotDigest)
 }
 
 // version changes with everything that HEAD shows of a stream.
@@ -130,9 +130,9 @@ func (s state) expiry() string {
 	return never
 }
 
-// createOptions returns the options for an empty stream with the same content type and expiry.
+// createOptions returns the options for an empty stream with the same identity, content type and expiry.
 func (s state) createOptions() (o client.CreateOptions, err error) {
-	o.ContentType = s.ContentType
+	o.Identity, o.ContentType = s.Identity, s.ContentType
 	if s.ExpiresAt != "" {
 		o.ExpiresAt, err = time.Parse(time.RFC3339, s.ExpiresAt)
 		return o, err

@@ -43,6 +43,7 @@ type transfer struct {
 	incarnation   uint64        // its own
 	createdAt     client.Offset // its first offset, if it was created and has not been seen since
 	targetCreated int64         // its creation time, if that was needed
+	inherited     bool          // it has the identity that the source once had
 	alike         bool          // it may be the source itself
 	era           int           // of the source's bucket, when the destination was created or last matched
 	origin        origin
@@ -50,12 +51,12 @@ type transfer struct {
 	renewAt       time.Time           // when its TTL has to be renewed; zero without one
 
 	// How far the source has been copied. mirror is nil until attach has aligned the streams.
-	mirror    *mirror
-	identity  string        // of the source
-	start, at client.Offset // of the source: the data between them is in the mirror
-	position  int64         // of at
-	closed    bool          // the source ends at at
-	settled   string        // version of the source that the destination was last confirmed to match
+	mirror      *mirror
+	fingerprint string        // of the source
+	start, at   client.Offset // of the source: the data between them is in the mirror
+	position    int64         // of at
+	closed      bool          // the source ends at at
+	settled     string        // version of the source that the destination was last confirmed to match
 
 	sourceCreated   int64 // its creation time; 0 if it is not known
 	rebuilt         bool  // it was recreated by a server that cannot have known its predecessor
@@ -151,7 +152,8 @@ func (t *transfer) step(ctx context.Context, d depth) error {
 
 // update copies what the destination lacks.
 func (t *transfer) update(ctx context.Context, source, target state, d depth) error {
-	if t.mirror != nil && !t.continues(source, target) {
+	t.inherited = t.inherited || source.Identity != "" && source.Identity == target.Identity
+	if t.mirror != nil && (!t.continues(source, target) || t.hasEarlierIdentity(source, target)) {
 		t.mirror = nil
 	}
 	read := t.mirror == nil // the whole source is read in this call
@@ -181,13 +183,14 @@ func (t *transfer) update(ctx context.Context, source, target state, d depth) er
 	if err := t.settle(ctx, source, target, read || d != changes); err != nil {
 		return err
 	}
+	t.warnOfIdentity(source, target)
 	t.settled, t.replaced, t.rebuilt = source.version(), "", false
 	return nil
 }
 
 // continues reports whether both streams still have the offsets at which the copy stands.
 func (t *transfer) continues(source, target state) bool {
-	return source.identity() == t.identity && source.first <= t.position &&
+	return source.fingerprint() == t.fingerprint && source.first <= t.position &&
 		(source.Next == "" || source.Next >= t.at) && target.Next >= t.mirror.at
 }
 
