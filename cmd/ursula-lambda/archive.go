@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
@@ -40,8 +41,8 @@ func openArchive(ctx context.Context, c config.Config) (*lazyArchive, error) {
 type lazyArchive struct {
 	options archive.Options
 
-	mu   sync.Mutex
-	open *archive.Reader
+	mu   sync.Mutex // held while the archive is opened
+	open atomic.Pointer[archive.Reader]
 }
 
 var _ store.Reader = (*lazyArchive)(nil)
@@ -49,12 +50,22 @@ var _ store.Reader = (*lazyArchive)(nil)
 func (a *lazyArchive) reader(ctx context.Context) (r *archive.Reader, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.open == nil {
-		if a.open, err = archive.Open(ctx, a.options); err != nil {
-			err = fmt.Errorf("%w: %w", store.ErrUnavailable, err)
-		}
+	if r = a.open.Load(); r != nil {
+		return r, nil
 	}
-	return a.open, err
+	if r, err = archive.Open(ctx, a.options); err != nil {
+		return nil, fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+	}
+	a.open.Store(r)
+	return r, nil
+}
+
+// level returns the cluster's feature version as far as reads have shown it.
+func (a *lazyArchive) level() uint64 {
+	if r := a.open.Load(); r != nil {
+		return r.Level()
+	}
+	return 0
 }
 
 // Head implements store.Reader.

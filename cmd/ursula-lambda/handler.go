@@ -20,9 +20,9 @@ import (
 const maxStreamed = 190 << 20
 
 // newHandler puts the function together. Without a guard everybody may read.
-func newHandler(c config.Config, g *guard.Guard, archive store.Reader, log *slog.Logger) *lambda.Handler {
+func newHandler(c config.Config, g *guard.Guard, archive store.Reader, level func() uint64, log *slog.Logger) *lambda.Handler {
 	o := c.Responses()
-	o.Access, o.Tails, o.Logger = access.AllowAll{}, lambda.Tails{}, log
+	o.Access, o.Tails, o.Level, o.Logger = access.AllowAll{}, lambda.Tails{}, level, log
 	if g != nil {
 		o.Access = g
 	}

@@ -56,7 +56,7 @@ func testStaleReads(t *testing.T, forward string) {
 	} {
 		settings := config.Default()
 		settings.Stale, settings.Forward = c.stale, forward
-		h := newHandler(settings, nil, old{streams}, slog.New(slog.DiscardHandler))
+		h := newHandler(settings, nil, old{streams}, nil, slog.New(slog.DiscardHandler))
 		for _, way := range []struct {
 			http.Handler
 			status int
@@ -79,7 +79,7 @@ func TestOtherServersSendWhatFits(t *testing.T) {
 	t.Cleanup(node.Close)
 	settings := config.Default()
 	settings.Forward = node.URL
-	h := newHandler(settings, nil, missing{}, slog.New(slog.DiscardHandler))
+	h := newHandler(settings, nil, missing{}, nil, slog.New(slog.DiscardHandler))
 	for _, c := range []struct {
 		http.Handler
 		asked, want string
@@ -111,7 +111,7 @@ func TestLongPages(t *testing.T) {
 	t.Cleanup(node.Close)
 	settings := config.Default()
 	settings.Forward = node.URL
-	h := newHandler(settings, nil, missing{}, slog.New(slog.DiscardHandler))
+	h := newHandler(settings, nil, missing{}, nil, slog.New(slog.DiscardHandler))
 	for query, want := range map[string]string{
 		"offset=-1": "max_bytes=199229440&offset=-1", "offset=" + stream.Offset{Position: 1}.String(): "offset=" + stream.Offset{Position: 1}.String(),
 	} {
@@ -143,7 +143,7 @@ func TestOtherRequestsAreSentOnce(t *testing.T) {
 	t.Cleanup(node.Close)
 	settings := config.Default()
 	settings.Forward = node.URL
-	h := newHandler(settings, nil, missing{}, slog.New(slog.DiscardHandler))
+	h := newHandler(settings, nil, missing{}, nil, slog.New(slog.DiscardHandler))
 	for _, want := range []string{"GET tail_records=9", "GET record=9", "GET live=long-poll&offset=now", "POST "} {
 		method, query, _ := strings.Cut(want, " ")
 		got = nil
@@ -171,7 +171,7 @@ func TestTheWayOnIsInTheBucket(t *testing.T) {
 	if _, err := streams.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: "v1/s", ID: r.Info.ID, At: 4, All: true}); err != nil {
 		t.Fatal(err)
 	}
-	h := newHandler(config.Default(), nil, streams, slog.New(slog.DiscardHandler))
+	h := newHandler(config.Default(), nil, streams, nil, slog.New(slog.DiscardHandler))
 	w := httptest.NewRecorder()
 	h.Balancer.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/v1/stream/s?max_bytes=9&offset="+r.Info.At(0).String(), nil))
 	if w.Code != http.StatusGone || w.Header().Get("Stream-Next-Offset") != r.Info.At(4).String() || w.Header().Get("Link") == "" {
@@ -181,5 +181,21 @@ func TestTheWayOnIsInTheBucket(t *testing.T) {
 	h.Balancer.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/v1/stream/s?max_bytes=9", nil))
 	if w.Code != http.StatusOK || w.Header().Get("Stream-Retained-Offset") != r.Info.At(4).String() || w.Body.String() != "ory" {
 		t.Errorf("from offset -1: %d %v %s", w.Code, w.Header(), w.Body)
+	}
+}
+
+func TestTheIdentityIsShownAfterTheUpgrade(t *testing.T) {
+	streams := httpapitest.New()
+	r, err := streams.Create(t.Context(), &stream.Command{Op: stream.OpCreate, Name: "v1/s", Close: true, Expiry: stream.Forever()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for level, want := range map[uint64]string{0: "", stream.IdentityLevel: r.Info.Identity()} {
+		h := newHandler(config.Default(), nil, streams, func() uint64 { return level }, slog.New(slog.DiscardHandler))
+		w := httptest.NewRecorder()
+		h.Balancer.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "HEAD", "/v1/stream/s", nil))
+		if w.Code != 200 || w.Header().Get("Stream-Identity") != want || w.Header().Get("Stream-Created-At") == "" {
+			t.Errorf("feature version %d: %d %v, want the identity %q", level, w.Code, w.Header(), want)
+		}
 	}
 }

@@ -52,7 +52,7 @@ func open(ctx context.Context) (func(context.Context, json.RawMessage) (any, err
 		return nil, err
 	}
 	f.policy.Follow(ctx, nil)
-	return f.before(newHandler(c, f.policy.Guard, archive, log).Handle), nil
+	return f.before(newHandler(c, f.policy.Guard, archive, archive.level, log).Handle), nil
 }
 
 // files are what the access policy depends on. Requests keep them up to date: nothing runs in the

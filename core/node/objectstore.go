@@ -69,6 +69,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 	s.Identity = &fence.Identity{Record: identity, Groups: s.groups.Map().Initial()}
 	s.Heartbeat = &heartbeat.Reporter{
 		Led: s.leaders, Term: func() uint64 { return s.groups.Term(replica.MetadataGroup) }, Every: o.HeartbeatEvery, Log: o.Logger,
+		Level: s.groups.Level,
 	}
 	flushing := cold.Options{
 		Store: objects, Reader: s.reader, Budget: s.budget, Logger: o.Logger, Compress: s.compression(o),

@@ -55,8 +55,9 @@ type Fence interface {
 // Reporter reports the state of this node's groups, and writes the heartbeat when that is this
 // node's duty. Statuses needs only Led.
 type Reporter struct {
-	Led  func() []Group // the groups that this node leads
-	Term func() uint64  // the term in which this node leads group 0, or 0
+	Led   func() []Group // the groups that this node leads
+	Term  func() uint64  // the term in which this node leads group 0, or 0
+	Level func() uint64  // the cluster's feature version
 
 	// Peers names the other members, and Ask calls Statuses on one. Both are nil on a standalone node.
 	Peers func() []string
@@ -110,6 +111,7 @@ func (r *Reporter) write(ctx context.Context, w *manifest.HeartbeatWriter, term 
 	groups := r.collect(ctx)
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
+	w.Level = r.Level()
 	return w.Write(ctx, term, groups, asked)
 }
 

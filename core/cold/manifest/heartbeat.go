@@ -28,6 +28,8 @@ type Heartbeat struct {
 	Term   uint64        `json:"term"`   // in which the writer leads group 0
 	Nonce  string        `json:"nonce"`  // random: tells a writer its own heartbeat after a lost answer
 	Groups []GroupStatus `json:"groups"` // by number
+
+	Level uint64 `json:"level,omitempty"` // the cluster's feature version; 0 if release 0.3 or earlier wrote the heartbeat
 }
 
 // GroupStatus is what the leader of a group has confirmed.
@@ -86,6 +88,8 @@ func (h *Heartbeat) encode() ([]byte, error) {
 // HeartbeatWriter replaces the heartbeat of a store while its node leads group 0. One goroutine
 // uses it.
 type HeartbeatWriter struct {
+	Level uint64 // the feature version that the next heartbeat names
+
 	objects objstore.Conditional
 	store   Identity
 	term    uint64 // of the last write
@@ -120,7 +124,7 @@ func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []Group
 	}
 	next.encode = func() ([]byte, error) {
 		now = time.Now()
-		h = Heartbeat{Store: w.store.Store, Epoch: w.store.Epoch, Term: term, Nonce: next.nonce, Groups: w.complete(groups, asked, now)}
+		h = Heartbeat{Store: w.store.Store, Epoch: w.store.Epoch, Term: term, Nonce: next.nonce, Level: w.Level, Groups: w.complete(groups, asked, now)}
 		return h.encode()
 	}
 	return next.carryOut()
