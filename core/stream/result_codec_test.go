@@ -21,6 +21,7 @@ func sampleResults() []Result {
 		{Pending: fork},
 		{Err: &MovedError{Group: 9}},
 		{Info: &Info{Attributes: "{}"}},
+		{Info: &Info{Attributes: "{}", StoredIdentity: "doc-1"}},
 		{Parts: []Result{{Next: Offset{4, 1}, Closed: true}, {Duplicate: true, Producer: Producer{ID: "p"}}}},
 		{Next: Offset{7, 1}, Records: Records{From: 3, To: 5, Counted: true}, Info: &Info{
 			Name: "v1/r", ID: 1, ContentType: "application/json", JSON: true, Counted: true, Records: 5, Digest: newDigest(3),

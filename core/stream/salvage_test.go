@@ -169,7 +169,7 @@ func isListed(losses []error, name Name) bool {
 // A table loses some rows, and the log is replayed with no checkpoint, or with one from any moment. Each stream is then as it was,
 // or listed, and no offset names other bytes.
 func TestSalvagedStreamsAreWholeOrListed(t *testing.T) {
-	var whole, all int
+	var whole, renumbered, all int
 	for seed := range uint64(600) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		tables := lossyTables{new(memoryTables), random, seed%2 == 0}
@@ -229,7 +229,12 @@ func TestSalvagedStreamsAreWholeOrListed(t *testing.T) {
 		m.Settle(m.share, nil)
 		for i := range historyNames {
 			name := historyName(i)
-			got, _ := h.read(m, name)
+			got, found := h.read(m, name)
+			if found && got.ID != want[name].ID && got.Created == want[name].Created {
+				if renumbered++; got.Identity() != new(want[name].Info).Identity() {
+					t.Fatalf("seed %d: %s has another identity with the incarnation %d", seed, name, got.ID)
+				}
+			}
 			if all++; reflect.DeepEqual(got, want[name]) {
 				whole++
 			} else if !isListed(out.Losses, name) {
@@ -237,6 +242,9 @@ func TestSalvagedStreamsAreWholeOrListed(t *testing.T) {
 			}
 		}
 		h.checkOffsets(t, seed, m, out)
+	}
+	if renumbered == 0 {
+		t.Error("no stream got another incarnation")
 	}
 	if whole < all*3/4 {
 		t.Errorf("only %d of %d streams are whole after losing up to 4 rows", whole, all)

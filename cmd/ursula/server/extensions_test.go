@@ -106,7 +106,7 @@ var (
 	token       = regexp.MustCompile(`(\d{16})_(\d{16})`)
 	call        = regexp.MustCompile(`(frame|base64)\((.*?)\)`)
 	moment      = regexp.MustCompile(`_at_ms":\d+`)
-	derivedID   = regexp.MustCompile(`"identity":"[0-9a-f]{32}"`)
+	derivedID   = regexp.MustCompile(`"?\b[0-9a-f]{32}\b"?`)
 	boundary    = regexp.MustCompile(`boundary="?([^"\s]+)"?`)
 )
 
@@ -131,7 +131,8 @@ func (c *caller) told(response *http.Response, body string) string {
 	fmt.Fprintln(&out, response.StatusCode)
 	for _, name := range slices.Sorted(maps.Keys(response.Header)) {
 		about := strings.HasPrefix(name, "Stream-") || strings.HasPrefix(name, "Producer-") || name == "Content-Type" || name == "Location"
-		varies := name == "Stream-Cursor" || name == "Stream-Identity" || name == "Stream-Created-At" || strings.Contains(name, "Digest")
+		varies := name == "Stream-Cursor" || name == "Stream-Created-At" || strings.Contains(name, "Digest") ||
+			name == "Stream-Identity" && derivedID.MatchString(response.Header.Get(name))
 		if about && !varies && response.StatusCode < 400 || name == "Stream-Record-Next" {
 			fmt.Fprintf(&out, "%s: %s\n", name, strings.TrimPrefix(response.Header.Get(name), c.url))
 		}
@@ -149,7 +150,7 @@ func (c *caller) told(response *http.Response, body string) string {
 		}
 	}
 	text := moment.ReplaceAllString(out.String(), `_at_ms":TIME`)
-	text = derivedID.ReplaceAllString(text, `"identity":ID`)
+	text = derivedID.ReplaceAllString(text, "ID")
 	if found := boundary.FindStringSubmatch(text); found != nil {
 		text = strings.ReplaceAll(text, found[1], "BOUNDARY")
 	}
