@@ -11,7 +11,7 @@ export interface Producer {
 }
 
 /** Returns a random producer id. The server counts ids with this prefix apart from others, and may forget them after two minutes. */
-export const temporaryProducerId = (): string => `__ds-tmp-${toBase64Url(crypto.getRandomValues(new Uint8Array(12)))}`;
+export const temporaryProducerId = (prefix = ""): string => `__ds-tmp-${prefix}${toBase64Url(crypto.getRandomValues(new Uint8Array(12)))}`;
 
 /** No retry starts later than this after the first attempt. */
 const retryForMs = 60_000;

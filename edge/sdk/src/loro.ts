@@ -1,54 +1,108 @@
-import type { LoroDoc, PeerID } from "loro-crdt";
-import { type Local, type Mirror, Provider, type ProviderOptions } from "./provider.js";
+import type { ImportStatus, LoroDoc, PeerID, VersionVector } from "loro-crdt";
+import type { Contents, Local, Replica } from "./provider/crdt.js";
+import type { ProviderOptions } from "./provider/options.js";
+import { Provider } from "./provider/provider.js";
+import { hull, Ranges } from "./provider/ranges.js";
 import { Stream } from "./stream.js";
+import { unref } from "./wait.js";
 
-/** Keeps a Loro document in a stream, which it creates if there is none. Edits are uploaded when they are committed, which `flush` does, too. */
+/** Loro has no event for an edit that is not committed, or an import without a visible change, so the document is polled. */
+const pollMs = 1000;
+
+/** Keeps a Loro document in a stream, which it creates if there is none. It commits edits that are left open for a second. */
 export function connectLoro(doc: LoroDoc, stream: Stream | string, options: ProviderOptions = {}): Provider {
+  // Loro has one build for each kind of bundler, so the class comes from the application's document.
+  const Doc = doc.constructor as new () => LoroDoc;
   let applying = false;
   const local: Local = {
-    apply(update) {
+    doc,
+    apply(updates) {
       applying = true;
       try {
-        doc.import(update);
+        for (const update of updates) doc.import(update);
       } finally {
         applying = false;
       }
     },
-    encode: () => doc.export({ mode: "snapshot" }),
-    commit: () => { doc.commit(); },
-    mirror: () => mirrorOf(doc),
-    observe(edited, imported) {
+    version() {
+      if (doc.getPendingTxnLength() > 0) doc.commit();
+      return rangesOf(doc.oplogVersion());
+    },
+    export(ranges) {
+      if (doc.isShallow() && ranges.overlaps(rangesOf(doc.shallowSinceVV()))) return doc.export({ mode: "snapshot" });
+      // One span for each peer: Loro 1.8 panics at more.
+      const spans = Array.from(ranges.authors, ([peer, counters]) => ({ id: { peer: peer as PeerID, counter: hull(counters)[0] }, len: hull(counters)[1] - hull(counters)[0] }));
+      return doc.export({ mode: "updates-in-range", spans });
+    },
+    inspect: (update) => inspect(new Doc(), update),
+    uncommitted: () => doc.getPendingTxnLength() > 0,
+    replica: () => replicaOf(new Doc()),
+    observe(edited, changed) {
+      let count = doc.opCount();
+      const poll = unref(setInterval(() => {
+        try {
+          if (count === (count = doc.opCount())) return;
+        } catch {
+          clearInterval(poll); // the application has freed the document
+          return;
+        }
+        changed();
+      }, pollMs));
       const subscriptions = [
         doc.subscribeLocalUpdates(edited),
         doc.subscribe(({ by }) => {
-          if (by === "import" && !applying) imported();
+          if (by === "import" && !applying) queueMicrotask(changed);
         }),
       ];
-      return () => { for (const unsubscribe of subscriptions) unsubscribe(); };
+      return () => {
+        clearInterval(poll);
+        for (const unsubscribe of subscriptions) unsubscribe();
+      };
     },
   };
   return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options);
 }
 
-function mirrorOf(doc: LoroDoc): Mirror {
-  // Loro has one build for each kind of bundler, so the class comes from the application's document.
-  const Doc = doc.constructor as new () => LoroDoc;
-  const mirror = new Doc();
-  const awaited = new Map<PeerID, number>(); // the ends of the updates that wait, which an export would leave out
-  const lacks = (version: Map<PeerID, number>): boolean => {
-    const has = mirror.oplogVersion();
-    return Array.from(version).some(([peer, end]) => (has.get(peer) ?? 0) < end);
-  };
+function rangesOf(version: VersionVector): Ranges {
+  const ranges = new Ranges();
+  for (const [peer, end] of version.toJSON()) ranges.add(peer, 0, end);
+  version.free();
+  return ranges;
+}
+
+function imported(...spans: ImportStatus["pending"][]): Ranges {
+  const ranges = new Ranges();
+  for (const each of spans) for (const [peer, { start, end }] of each ?? []) ranges.add(peer, start, end);
+  return ranges;
+}
+
+function inspect(empty: LoroDoc, update: Uint8Array): Contents {
+  try {
+    const { success, pending } = empty.import(update);
+    const flaw = empty.isShallow() ? new Error("the document comes from a shallow snapshot, and the stream lacks the history before it") : undefined;
+    return { ranges: imported(success, pending), flaw };
+  } finally {
+    empty.free();
+  }
+}
+
+function replicaOf(doc: LoroDoc): Replica {
+  let waiting: { update: Uint8Array; ranges: Ranges }[] = [];
+  const awaited = new Ranges();
   return {
     apply(update) {
-      for (const [peer, { end }] of mirror.import(update).pending ?? []) awaited.set(peer, Math.max(end, awaited.get(peer) ?? 0));
+      const { success, pending } = doc.import(update);
+      const ranges = imported(pending);
+      if (!awaited.covers(ranges)) waiting.push({ update, ranges });
+      awaited.addAll(ranges);
+      return imported(success, pending);
     },
-    encode: () => mirror.export({ mode: "snapshot" }),
-    complete: () => !lacks(awaited),
-    missing(state) {
-      const other = new Doc();
-      other.import(state);
-      return lacks(other.oplogVersion().toJSON()) ? other.export({ mode: "update", from: mirror.oplogVersion() }) : undefined;
+    version: () => rangesOf(doc.oplogVersion()),
+    encode: () => doc.export({ mode: "snapshot" }),
+    waiting() {
+      const version = rangesOf(doc.oplogVersion());
+      waiting = waiting.filter(({ ranges }) => !version.covers(ranges));
+      return waiting.map(({ update }) => update);
     },
   };
 }

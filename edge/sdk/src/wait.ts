@@ -67,8 +67,8 @@ export class Condition {
     for (const wake of [...this.#waiters]) wake();
   }
 
-  /** Returns at the next `notify`, when the signal aborts, or after `ms`. */
-  wait(signal?: AbortSignal, ms?: number): Promise<void> {
+  /** Returns at the next `notify`, when the signal aborts, or after `ms`. With `keepAlive`, that time holds a Node process open. */
+  wait(signal?: AbortSignal, ms?: number, keepAlive = true): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         clearTimeout(timer);
@@ -77,6 +77,7 @@ export class Condition {
         resolve();
       };
       const timer = ms === undefined ? undefined : setTimeout(wake, ms);
+      if (timer !== undefined && !keepAlive) unref(timer);
       this.#waiters.add(wake);
       signal?.addEventListener("abort", wake);
       if (signal?.aborted) wake();

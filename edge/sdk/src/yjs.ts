@@ -1,40 +1,54 @@
 import * as Y from "yjs";
-import { type Local, type Mirror, Provider, type ProviderOptions } from "./provider.js";
+import type { Local, Replica } from "./provider/crdt.js";
+import { hasHadProvider } from "./provider/ledger.js";
+import type { ProviderOptions } from "./provider/options.js";
+import { Provider } from "./provider/provider.js";
 import { Stream } from "./stream.js";
+import { contentsOf, exportRanges, versionOf } from "./yjsranges.js";
 
-/** Keeps a Yjs document in a stream, which it creates if there is none. */
+/** Keeps a Yjs document in a stream, which it creates if there is none. A subdocument needs a provider and a stream of its own. */
 export function connectYjs(doc: Y.Doc, stream: Stream | string, options: ProviderOptions = {}): Provider {
   const origin = Symbol("ursula");
+  const unsynced = new Error("a subdocument has content and no provider: call connectYjs for it, with a stream of its own");
   const local: Local = {
-    apply: (update) => { Y.applyUpdate(doc, update, origin); },
-    encode: () => Y.encodeStateAsUpdate(doc),
-    mirror: () => mirrorOf(doc),
-    observe(edited, imported) {
-      const listener = (update: Uint8Array, from: unknown, _: Y.Doc, transaction: Y.Transaction): void => {
-        if (transaction.local) edited(update);
-        else if (from !== origin) imported();
+    doc,
+    apply(updates) {
+      Y.transact(doc, () => { for (const update of updates) Y.applyUpdate(doc, update, origin); }, origin, false);
+    },
+    version: () => versionOf(doc),
+    export: (ranges) => exportRanges(doc, ranges),
+    inspect: (update) => ({ ranges: contentsOf(update) }),
+    flaw: () => ([...doc.subdocs].some((subdoc) => subdoc.store.clients.size > 0 && !hasHadProvider(subdoc)) ? unsynced : undefined),
+    replica: () => replicaOf(doc),
+    observe(edited, changed) {
+      const onUpdate = (update: Uint8Array, from: unknown): void => {
+        if (from !== origin) edited(update);
       };
-      doc.on("update", listener);
-      return () => { doc.off("update", listener); };
+      const onSubdocs = ({ added }: { added: Set<Y.Doc> }): void => {
+        for (const subdoc of added) subdoc.once("update", () => { queueMicrotask(changed); });
+      };
+      doc.on("update", onUpdate);
+      doc.on("subdocs", onSubdocs);
+      onSubdocs({ added: doc.subdocs });
+      return () => {
+        doc.off("update", onUpdate);
+        doc.off("subdocs", onSubdocs);
+      };
     },
   };
   return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options);
 }
 
-function mirrorOf(doc: Y.Doc): Mirror {
-  const mirror = new Y.Doc({ gc: doc.gc, gcFilter: doc.gcFilter });
+function replicaOf({ gc, gcFilter }: Y.Doc): Replica {
+  const doc = new Y.Doc({ gc, gcFilter });
   return {
-    apply: (update) => { Y.applyUpdate(mirror, update); },
-    encode: () => Y.encodeStateAsUpdate(mirror),
-    complete: () => mirror.store.pendingStructs === null && mirror.store.pendingDs === null,
-    missing(state) {
-      const other = new Y.Doc({ gc: doc.gc, gcFilter: doc.gcFilter });
-      Y.applyUpdate(other, state);
-      // Not by snapshotContainsUpdate: an encoded state includes the updates that wait, which the mirror may have, too.
-      const [has, wants] = [Y.snapshot(mirror), Y.snapshot(other)];
-      const inserted = Array.from(wants.sv).some(([client, clock]) => clock > (has.sv.get(client) ?? 0));
-      const deleted = !Y.equalDeleteSets(has.ds, Y.mergeDeleteSets([Y.snapshot(mirror).ds, wants.ds]));
-      return inserted || deleted ? Y.encodeStateAsUpdate(other, Y.encodeStateVector(mirror)) : undefined;
+    apply(update) {
+      const ranges = contentsOf(update); // Yjs would apply the beginning of a damaged update
+      Y.applyUpdate(doc, update);
+      return ranges;
     },
+    version: () => versionOf(doc),
+    encode: () => Y.encodeStateAsUpdate(doc),
+    waiting: () => [], // an encoded state includes them
   };
 }

@@ -47,6 +47,13 @@ for (const [name, kind] of Object.entries(kinds)) {
     return { doc, provider, errors, network };
   }
 
+  async function readAnew(t, stream) {
+    const { doc, provider } = open(t, stream, { create: false });
+    await provider.loaded;
+    await provider.destroy();
+    return read(doc);
+  }
+
   test(`${name}: offline edits survive a restart, and two pages upload each once`, async (t) => {
     const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
     const first = open(t, stream, { storage });
@@ -90,26 +97,18 @@ for (const [name, kind] of Object.entries(kinds)) {
     assert.deepEqual([writer.errors, late.errors], [[], []]);
   });
 
-  test(`${name}: no snapshot is published before every update has been applied`, async (t) => {
+  test(`${name}: a snapshot skips a stray message, and keeps an update that waits for another`, async (t) => {
     const [author, updates] = [kind.create(), []];
     kind.record(author, (update) => updates.push(update));
     for (const letter of "xy") kind.type(author, letter);
-    for (const obstacle of [base64(updates[1]), '{"no":"update"}']) {
-      const stream = await create(fresh(), json, obstacle);
-      const [writer, witness] = [open(t, stream, { snapshotEvery: 1 }), open(t, stream)];
-      for (const text of ["a", "ab", "abc"]) {
-        kind.type(writer.doc, text.at(-1));
-        await writer.provider.flush();
-        await until(() => read(witness.doc) === text);
-      }
-      assert.equal((await stream.head()).snapshotOffset, undefined);
-      if (obstacle.startsWith("{")) return assert.equal(writer.errors.length, 1);
-      await stream.append(base64(updates[0]), { contentType: json });
-      await until(async () => (await stream.head()).snapshotOffset);
-      const restored = kind.create();
-      kind.apply(restored, (await stream.bootstrap()).snapshot.data);
-      assert.equal([...read(restored)].sort().join(""), "abcxy");
-    }
+    await until(() => updates.length === 2);
+    const stream = await create(fresh(), json, `[${base64(updates[1])},{"no":"update"},"bm9uZQ=="]`);
+    const writer = open(t, stream, { snapshotEvery: 1, trim: true });
+    kind.type(writer.doc, "a");
+    await until(async () => (await fetch(`${stream.url}?offset=-1`, { headers: { Authorization: `Bearer ${token}` } })).status === 410);
+    await writer.provider.destroy();
+    await stream.append(base64(updates[0]), { contentType: json });
+    assert.deepEqual([[...(await readAnew(t, stream))].sort().join(""), writer.errors.length], ["axy", 1]);
   });
 
   test(`${name}: reading resumes after a refused credential, and stops at a deletion`, async (t) => {
@@ -142,8 +141,9 @@ for (const [name, kind] of Object.entries(kinds)) {
     first.network.up = false;
     kind.type(first.doc, "b");
     await first.provider.destroy();
+    const { identity } = await stream.head();
     await stream.handle().delete();
-    await stream.handle().create({ contentType: json });
+    await stream.create({ contentType: json, identity });
     await open(t, stream, { storage }).provider.flush();
     const reader = open(t, stream);
     await reader.provider.loaded;

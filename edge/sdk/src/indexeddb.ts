@@ -1,0 +1,89 @@
+import type { Pending, Storage } from "./storage.js";
+
+// The keys in the store "state". The generation counts the calls of `clear`, and fences the writes of other tabs.
+const [stateKey, generationKey] = [0, 1];
+
+/** Returns a storage in the browser's IndexedDB database of this name. Use one name for each document and user. */
+export function indexedDbStorage(name: string): Required<Storage> {
+  const listeners = new Set<() => void>();
+  let opening: Promise<IDBDatabase> | undefined;
+  let seen: { generation?: number } = {};
+
+  function cleared(generation?: number): void {
+    seen = { generation };
+    for (const listener of [...listeners]) listener();
+  }
+
+  // The version stays 1, because an open tab of release 0.3 would block an upgrade.
+  const open = (): Promise<IDBDatabase> => new Promise((resolve, reject) => {
+    const request = indexedDB.open(name, 1);
+    request.onupgradeneeded = () => {
+      request.result.createObjectStore("state");
+      request.result.createObjectStore("pending", { keyPath: ["producer", "seq"] });
+    };
+    request.onerror = () => { reject(request.error ?? new Error("IndexedDB failed")); };
+    request.onsuccess = () => {
+      const database = request.result;
+      database.onclose = () => (opening = undefined);
+      database.onversionchange = ({ newVersion }) => {
+        database.close();
+        opening = undefined;
+        if (newVersion === null) cleared(); // deleteDatabase
+      };
+      resolve(database);
+    };
+  });
+
+  /** Runs a transaction. Unless it `erases`, it fails if the storage was erased after this object last used it. */
+  async function transact<T>(mode: IDBTransactionMode, work: (state: IDBObjectStore, pending: IDBObjectStore) => T, erases = false): Promise<T> {
+    const expected = seen;
+    let transaction: IDBTransaction;
+    try {
+      transaction = (await (opening ??= open())).transaction(["state", "pending"], mode);
+    } catch (error) {
+      opening = undefined;
+      throw error;
+    }
+    const state = transaction.objectStore("state");
+    const check = state.get(generationKey) as IDBRequest<number | undefined>;
+    const requests = work(state, transaction.objectStore("pending"));
+    return new Promise((resolve, reject) => {
+      check.onsuccess = () => {
+        const generation = check.result ?? 0;
+        if (erases) {
+          state.put((expected.generation = generation + 1), generationKey);
+        } else if ((expected.generation ??= generation) !== generation) {
+          if (seen === expected) cleared(generation);
+          reject(new Error("the local copy was erased"));
+          transaction.abort();
+        }
+      };
+      transaction.oncomplete = () => { resolve(requests); };
+      transaction.onabort = () => { reject(transaction.error ?? new Error("IndexedDB aborted a transaction")); };
+    });
+  }
+
+  return {
+    async load() {
+      const found = await transact("readonly", (state, pending) => ({ state: state.get(stateKey), pending: pending.getAll() }));
+      return { state: found.state.result as Uint8Array | undefined, pending: found.pending.result as Pending[] };
+    },
+    async add(update) {
+      await transact("readwrite", (_, pending) => pending.put(update));
+    },
+    async save(data, uploaded) {
+      await transact("readwrite", (state, pending) => {
+        state.put(data, stateKey);
+        for (const { producer, seq } of uploaded) pending.delete([producer, seq]);
+      });
+    },
+    async clear() {
+      cleared();
+      await transact("readwrite", (state, pending) => [state.delete(stateKey), pending.clear()], true);
+    },
+    onCleared(listener) {
+      listeners.add(listener);
+      return () => listeners.delete(listener);
+    },
+  };
+}

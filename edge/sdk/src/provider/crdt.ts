@@ -1,0 +1,42 @@
+// What the provider needs from a CRDT library. Applying an update twice, or before those that it depends on, does no harm.
+import type { Ranges } from "./ranges.js";
+
+export interface Contents {
+  ranges: Ranges;
+  /** Why the update is of no use to other clients. */
+  flaw?: Error;
+}
+
+/** The application's document. */
+export interface Local {
+  readonly doc: object;
+  apply(updates: readonly Uint8Array[]): void;
+  /** Commits open edits, and returns all operations that the document has applied. */
+  version(): Ranges;
+  /** Returns an update with at least these operations of the document. */
+  export(ranges: Ranges): Uint8Array;
+  /** Throws if the bytes are no update. It does not use the document. */
+  inspect(update: Uint8Array): Contents;
+  /**
+   * Calls `edited` with updates that do not come from `apply`, and `changed` when the document may have changed otherwise.
+   * Both only make the provider act sooner. Returns a function that ends the calls.
+   */
+  observe(edited: (update: Uint8Array) => void, changed: () => void): () => void;
+  /** Reports whether there are edits that `version` would commit. */
+  uncommitted?(): boolean;
+  /** Returns an error if the document has content that is outside its version, and does not sync. */
+  flaw?(): Error | undefined;
+  /** Returns an empty document of the same kind. */
+  replica(): Replica;
+}
+
+/** A document of the provider's own. */
+export interface Replica {
+  /** Returns at least those operations of the update that are new. Throws if the bytes are no update. */
+  apply(update: Uint8Array): Ranges;
+  version(): Ranges;
+  /** Returns the state as an update. */
+  encode(): Uint8Array;
+  /** Returns the updates that `encode` leaves out, because they wait for others. */
+  waiting(): Uint8Array[];
+}

@@ -1,0 +1,56 @@
+import { asError, hasStatus, isTemporary, UrsulaError } from "../errors.js";
+import { Condition } from "../wait.js";
+
+type Kind = "read" | "write" | "content" | "storage" | "connection";
+
+/** Reports whether the server has refused a request, and did not just fail to serve it. */
+export const isRefusal = (error: unknown): error is UrsulaError => !isTemporary(error) && !hasStatus(error, 408);
+
+/** Reports whether a refusal is a proxy's error page, which says nothing about the stream. */
+export const isErrorPage = (error: UrsulaError): boolean => ![401, 403, 413].includes(error.status) && (error.headers.get("Content-Type") ?? "").startsWith("text/html");
+
+/** The current errors of a provider. Its parts also wait on `changed` for any change of its state. */
+export class Faults {
+  readonly changed = new Condition();
+  readonly current: Partial<Record<Kind, Error>> = {};
+  /** The number of failed requests. */
+  failures = 0;
+  /** The last refusal that a retry cannot cure, as a new object each time. */
+  permanent: { error: Error } | undefined;
+
+  constructor(
+    private readonly onError: (error: unknown) => void,
+    private readonly renewable: boolean,
+  ) {}
+
+  readonly report = (error: unknown): void => {
+    try {
+      this.onError(error);
+    } catch (thrown) {
+      console.error(thrown);
+    }
+  };
+
+  /** Sets or clears an error. One that repeats is reported once, and a lost connection not at all. */
+  set(kind: Kind, error: unknown): void {
+    const [before, after] = [this.current[kind], error === undefined ? undefined : asError(error)];
+    if (before?.message === after?.message) return;
+    this.current[kind] = after;
+    if (after && kind !== "connection") this.report(after);
+    this.changed.notify();
+  }
+
+  /** Records a failed request, and reports whether a retry cannot cure it. */
+  failed(kind: "read" | "write", error: unknown): boolean {
+    const permanent = isRefusal(error) && !isErrorPage(error) && !(error.status === 401 && this.renewable);
+    this.failures++;
+    if (permanent) this.permanent = { error };
+    this.set(isRefusal(error) ? kind : "connection", error);
+    if (isRefusal(error)) this.set("connection", undefined);
+    this.changed.notify();
+    return permanent;
+  }
+}
+
+/** Returns a refusal that the provider has concluded from the server's answers. */
+export const refusal = (status: number, code: string, detail: string): UrsulaError => new UrsulaError(status, code, detail);

@@ -1,0 +1,66 @@
+// The requests that come before a live read: find the stream, check that it is the document's, and download it if need be.
+import { header } from "../connection.js";
+import { hasStatus } from "../errors.js";
+import { isJson, json } from "../media.js";
+import type { Head, Origin, Stream } from "../stream.js";
+import { withQuery } from "../urls.js";
+import { type Faults, isErrorPage, refusal } from "./faults.js";
+import type { Ledger } from "./ledger.js";
+import { Mirror } from "./mirror.js";
+
+export const replaced = (): Error => refusal(410, "stream-replaced", "the document was deleted, and another stream has its name");
+
+/** Throws unless the stream is the one that the document's content belongs to. A document that has had none takes this one. */
+export function checkIdentity(ledger: Ledger, { identity }: Origin): void {
+  if (identity !== undefined && !ledger.claim(identity)) throw replaced();
+  if (identity === undefined && ledger.identity !== undefined) throw new Error("the server does not report the stream's identity: upgrade it to release 0.4");
+}
+
+/** Returns the stream's HEAD. With `create`, it creates a missing stream first. */
+export async function find(stream: Stream, create: boolean, signal: AbortSignal): Promise<Head> {
+  const head = await stream.head({ signal }).catch(async (error: unknown) => {
+    if (!create || !hasStatus(error, 404) || isErrorPage(error)) throw error;
+    await stream.create({ contentType: json, signal }).catch((failed: unknown) => {
+      if (!hasStatus(failed, 409)) throw failed;
+    });
+    return stream.head({ signal });
+  });
+  if (!isJson(head.contentType)) throw refusal(409, "content-type-mismatch", `the stream of a document is application/json, not ${head.contentType}`);
+  return head;
+}
+
+/** Reads the stream into a new mirror, and returns that with its updates. */
+export async function download(stream: Stream, ledger: Ledger, faults: Faults, signal: AbortSignal): Promise<[Mirror, Uint8Array[]]> {
+  const start = await stream.bootstrap({ signal });
+  checkIdentity(ledger, start);
+  const { snapshot, messages, offset, createdAt } = start;
+  if (start.truncated) faults.report(new Error("retention has deleted the document's first updates, and it has no snapshot"));
+  let mirror = new Mirror(ledger.local.replica(), offset, createdAt);
+  try {
+    if (snapshot) mirror.apply(snapshot.data);
+  } catch (cause) {
+    // The history makes up for it, or else the copies of clients. Without either, this may be a document of another kind.
+    const history = await readAll(stream, offset, signal).catch((error: unknown) => (hasStatus(error, 410) ? undefined : Promise.reject(error as Error)));
+    mirror = new Mirror(ledger.local.replica(), history?.offset ?? offset, createdAt);
+    mirror.snapshot.offset = snapshot?.offset ?? "";
+    const updates = mirror.applyMessages(history?.messages ?? messages, () => undefined);
+    const recovered = history ? updates.length > 0 : ledger.mirror?.received.empty === false;
+    if (!recovered) throw refusal(409, "snapshot-unreadable", "the stream's snapshot is no document of this kind");
+    faults.report(new Error("skipped the stream's snapshot, which is no document", { cause }));
+    return [mirror, updates];
+  }
+  if (snapshot) mirror.snapshot = { offset: snapshot.offset, size: snapshot.data.length, updates: 0, bytes: 0 };
+  return [mirror, [...(snapshot ? [snapshot.data] : []), ...mirror.applyMessages(messages, faults.report)]];
+}
+
+/** Reads from the beginning to at least `until`, and checks that this is still the stream that had that offset. */
+async function readAll(stream: Stream, until: string, signal: AbortSignal): Promise<{ messages: unknown[]; offset: string }> {
+  const read = (offset: string, more = {}): Promise<Response> => stream.client.connection.once(withQuery(stream.url, { offset, ...more }), { signal, cache: "no-store" });
+  let [messages, offset]: [unknown[], string] = [[], "-1"];
+  for (let upToDate = false; !upToDate; ) {
+    const response = await read(offset);
+    [messages, offset, upToDate] = [messages.concat(await response.json()), header(response, "Stream-Next-Offset"), response.headers.has("Stream-Up-To-Date")];
+  }
+  await read(until, { max_bytes: "1" });
+  return { messages, offset };
+}

@@ -1,0 +1,175 @@
+import { asError } from "../errors.js";
+import { unref } from "../wait.js";
+import type { Local } from "./crdt.js";
+import type { Faults } from "./faults.js";
+import { type Checkpoint, Mirror } from "./mirror.js";
+import type { Entry, Outbox } from "./outbox.js";
+import { Ranges } from "./ranges.js";
+
+/** How long after a change the whole document is compared again. */
+const auditAfterMs = 1000;
+
+/** For each document that has had a provider, the identities of its streams by URL. A document in memory outlives its providers. */
+const identities = new WeakMap<object, Map<string, string>>();
+
+export const hasHadProvider = (doc: object): boolean => identities.has(doc);
+
+/**
+ * Accounts for every operation of the document: after `audit`, each is in the mirror or in the outbox. Events only add to
+ * the outbox sooner. An entry leaves the outbox when the mirror has it, never because of an acknowledgement.
+ */
+export class Ledger {
+  mirror: Mirror | undefined;
+  /** A live read advances the mirror, so nothing else may replace it. */
+  following = false;
+  /** The application has its document back, and the ledger no longer touches it. */
+  detached = false;
+  /** The mirror was replaced without an audit, so the document may have operations that are in neither place. */
+  unaudited = false;
+  /** The stream has updates that the document refuses. */
+  unapplied: Error | undefined;
+  readonly #identities: Map<string, string>;
+  readonly #unobserve: () => void;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(
+    readonly local: Local,
+    readonly outbox: Outbox,
+    private readonly url: string,
+    private readonly faults: Faults,
+  ) {
+    this.#identities = identities.get(local.doc) ?? new Map<string, string>();
+    identities.set(local.doc, this.#identities);
+    this.#unobserve = local.observe((update) => { this.#edited(update); }, this.#auditAndReport);
+  }
+
+  /** Of the stream that the document's content belongs to. Once it is known, it never changes. */
+  get identity(): string | undefined {
+    return this.#identities.get(this.url);
+  }
+
+  /** Takes the identity if none is known, and reports whether the document belongs to it. */
+  claim(identity: string): boolean {
+    if (this.identity === undefined) this.#identities.set(this.url, identity);
+    return this.identity === identity;
+  }
+
+  /** Adds what is unaccounted for to the outbox, and returns the document's version. */
+  audit(): Ranges {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    if (this.detached) return new Ranges();
+    const version = this.local.version();
+    let missing = this.#unaccounted(version);
+    if (!missing.empty) {
+      this.mirror?.refresh();
+      missing = this.#unaccounted(missing);
+    }
+    if (!missing.empty) {
+      const update = this.local.export(missing);
+      const { ranges, flaw } = this.local.inspect(update);
+      const incomplete = ranges.covers(missing) ? undefined : new Error("a part of the document cannot be exported");
+      this.outbox.add(update, { ranges: ranges.addAll(missing), flaw: flaw ?? incomplete }, this.identity);
+    }
+    this.faults.changed.notify();
+    return version;
+  }
+
+  /** Applies messages that follow the mirror's offset. */
+  receive(mirror: Mirror, messages: readonly unknown[], offset: string): void {
+    const updates = mirror.applyMessages(messages, this.faults.report);
+    mirror.offset = offset;
+    if (updates.length === 0) return;
+    this.apply(updates);
+    this.confirm();
+    // An update can also release imported ones that have waited for it, without an event.
+    this.#timer ??= unref(setTimeout(this.#auditAndReport, auditAfterMs));
+  }
+
+  /** Replaces the mirror with one that has these updates. What only the old one had goes to the outbox. */
+  reset(mirror: Mirror, updates: readonly Uint8Array[]): void {
+    this.unaudited ||= this.detached;
+    this.mirror = mirror;
+    mirror.refresh();
+    this.apply(updates);
+    this.confirm();
+    this.audit();
+  }
+
+  /** Replaces the mirror with a stored one. Throws if the state is damaged. */
+  restore(updates: readonly Uint8Array[], { offset, createdAt, snapshot }: Checkpoint): void {
+    const mirror = new Mirror(this.local.replica(), offset, createdAt);
+    for (const update of updates) mirror.apply(update);
+    mirror.snapshot = snapshot;
+    this.reset(mirror, updates);
+  }
+
+  /** Applies valid updates to the document. Exceptions of the application's observers end up here too, and do no harm. */
+  apply(updates: readonly Uint8Array[]): void {
+    if (this.detached) return;
+    try {
+      this.local.apply(updates);
+    } catch {
+      for (const update of updates) {
+        try {
+          this.local.apply([update]);
+        } catch (error) {
+          if (!this.local.version().covers(this.local.inspect(update).ranges)) this.unapplied = asError(error);
+          this.faults.report(error);
+        }
+      }
+    }
+  }
+
+  /** Removes the entries that the mirror has. */
+  confirm(): void {
+    this.outbox.remove((entry) => this.mirror?.received.covers(entry.ranges) ?? false);
+  }
+
+  /** Replaces an entry with what the stream lacks of it, in updates of at most `limit` bytes where that is possible and better. */
+  cut(entry: Entry, limit: number): void {
+    entry.minimal = true;
+    const missing = entry.ranges.minus(this.mirror?.received);
+    if (this.detached || !this.local.version().covers(missing)) return;
+    const divide = (ranges: Ranges): Uint8Array[] => {
+      const update = this.local.export(ranges);
+      return (update.length > limit && !this.local.inspect(update).flaw ? ranges.halves()?.flatMap(divide) : undefined) ?? [update];
+    };
+    const parts = divide(missing).map((update) => ({ update, ...this.local.inspect(update) }));
+    const whole = parts.reduce((all, part) => all.addAll(part.ranges), new Ranges()).covers(missing);
+    const better = entry.flaw !== undefined || parts.every(({ update }) => update.length < entry.update.length);
+    if (!whole || !better || parts.some((part) => part.flaw)) return;
+    for (const { update, ranges } of parts) this.outbox.add(update, { ranges }, this.identity, entry).minimal = update.length > limit;
+    this.outbox.remove((other) => other === entry);
+    this.confirm();
+  }
+
+  /** Audits the document for the last time. */
+  detach(): void {
+    try {
+      this.audit();
+    } finally {
+      this.detached = true;
+      this.#unobserve();
+    }
+  }
+
+  readonly #auditAndReport = (): void => {
+    try {
+      this.audit();
+    } catch (error) {
+      this.faults.report(error);
+    }
+  };
+
+  #unaccounted(ranges: Ranges): Ranges {
+    return ranges.minus(this.mirror?.received).minus(this.outbox.ranges);
+  }
+
+  #edited(update: Uint8Array): void {
+    const contents = this.local.inspect(update);
+    if (this.#unaccounted(contents.ranges).empty) return;
+    this.outbox.add(update, contents, this.identity);
+    this.faults.changed.notify();
+  }
+}

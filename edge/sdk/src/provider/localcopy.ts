@@ -1,0 +1,220 @@
+import type { Pending, Storage } from "../storage.js";
+import { unref, within } from "../wait.js";
+import type { Faults } from "./faults.js";
+import type { Ledger } from "./ledger.js";
+import { type Checkpoint, decodeState, precedes } from "./mirror.js";
+import { type Entry, identityOf, keyOf } from "./outbox.js";
+
+/** How long the storage may lack updates of other clients: 2 s, and 2 s more for each MB of state. */
+const syncAfterMs = (stateBytes: number): number => 2000 + stateBytes / 500;
+
+/** How soon a tab tells the others of a write, and how soon one that is offline then reads it. */
+const shareAfterMs = 100;
+
+/** How long the provider waits for a storage before it goes on without. */
+const patienceMs = 5000;
+
+const bare = ({ producer, seq, update }: Pending): Pending => ({ producer, seq, update });
+
+const nameOf = (at: Omit<Checkpoint, "snapshot" | "waiting">): string => [at.identity, at.createdAt, at.offset].join(" ");
+
+/**
+ * Keeps a ledger in a storage: the mirror as the state, and the outbox as the pending updates. Tabs share the storage, so it
+ * reads and merges before it replaces the state. They tell each other when to read, but never what: users may differ.
+ */
+export class LocalCopy {
+  loaded = false;
+  /** The storage has had a state, which shows that the stream has existed. */
+  hadState = false;
+  readonly #channel: BroadcastChannel | undefined;
+  readonly #unwatch: (() => void) | undefined;
+  readonly #obsolete = new Map<string, Pending>(); // in the storage, and no longer in the outbox
+  readonly #unreadable = new Set<string>();
+  #merged = ""; // the name of the stored state that the document is known to have
+  #saved = ""; // the name of the state that this provider saved last
+  #stateBytes = 0;
+  #running: Promise<void> = Promise.resolve();
+  #queued: Promise<void> | undefined;
+  #stalled = false;
+  #closed = false;
+  #timer: { handle: ReturnType<typeof setTimeout>; due: number } | undefined;
+  #announcement: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(
+    private readonly storage: Storage,
+    private readonly ledger: Ledger,
+    private readonly faults: Faults,
+    url: string,
+  ) {
+    if ("BroadcastChannel" in globalThis) {
+      this.#channel = new BroadcastChannel(`ursula ${url}`);
+      this.#channel.onmessage = () => { this.syncSoon(ledger.following ? undefined : shareAfterMs + this.#stateBytes / 10_000); };
+      unref(this.#channel);
+    }
+    this.#unwatch = storage.onCleared?.(() => {
+      this.close();
+      for (const entry of ledger.outbox.entries) entry.stored = "no";
+      faults.set("storage", new Error("the local copy was erased, and this provider no longer keeps one"));
+    });
+  }
+
+  /** Writes an entry. If that fails, the next sync tries again. */
+  readonly add = async (entry: Entry): Promise<void> => {
+    if (this.#closed) return;
+    entry.stored = "writing";
+    try {
+      await this.storage.add(bare(entry));
+      entry.stored = "yes";
+      this.#announceSoon();
+    } catch (error) {
+      entry.stored = "no";
+      this.#failed(error);
+    }
+    this.faults.changed.notify();
+  };
+
+  /** Deletes entries with the next state. */
+  remove(entries: readonly Pending[]): void {
+    if (!this.#closed) for (const entry of entries) this.#obsolete.set(keyOf(entry), bare(entry));
+    this.syncSoon();
+  }
+
+  syncSoon(ms = syncAfterMs(this.#stateBytes)): void {
+    const due = Date.now() + ms;
+    if (this.#closed || (this.#timer && this.#timer.due <= due)) return;
+    clearTimeout(this.#timer?.handle);
+    const handle = setTimeout(() => { this.#timer = undefined; void this.sync(); }, ms);
+    this.#timer = { handle: this.faults.current.storage ? unref(handle) : handle, due };
+  }
+
+  /** Merges the storage into the ledger, and with `save` the ledger into the storage. It never rejects, and gives up waiting after a while. */
+  async sync(save = true): Promise<void> {
+    const run = (): Promise<void> => this.#sync(save).catch((error: unknown) => { this.#failed(error); }).finally(() => (this.#stalled = false));
+    const done = save
+      ? (this.#queued ??= this.#running = this.#running.then(() => ((this.#queued = undefined), run())))
+      : (this.#running = this.#running.then(run));
+    if (this.#stalled) return;
+    await within(patienceMs + this.#stateBytes / 1000, "the storage", done).catch((error: unknown) => {
+      this.#stalled = true;
+      this.#failed(error);
+    });
+  }
+
+  close(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    clearTimeout(this.#timer?.handle);
+    clearTimeout(this.#announcement);
+    if (this.#announcement !== undefined) this.#channel?.postMessage(null);
+    this.#channel?.close();
+    this.#unwatch?.();
+  }
+
+  async #sync(save: boolean): Promise<void> {
+    const { ledger } = this;
+    if (this.#isClosed()) return;
+    if (save) await this.#addAll(); // also if the storage cannot be read
+    const expected = ledger.outbox.entries.filter((entry) => entry.stored === "yes");
+    const { state, pending } = await this.storage.load();
+    if (this.#isClosed()) return;
+    this.hadState ||= Boolean(state?.length);
+    this.#stateBytes = state?.length ?? 0;
+    const { updates, checkpoint } = state?.length ? decodeState(state) : { updates: [], checkpoint: undefined };
+    if (checkpoint?.identity !== undefined && !ledger.claim(checkpoint.identity)) throw new Error("the storage has the copy of another document");
+    const adopted = this.#adopt(pending);
+    let merged: boolean;
+    try {
+      merged = this.#merge(updates, checkpoint);
+    } finally {
+      if (adopted.length > 0) ledger.apply(adopted.map((entry) => entry.update)); // they depend on the state
+      ledger.confirm();
+      ledger.audit();
+    }
+    const present = new Set(pending.map(keyOf));
+    for (const entry of expected) if (!present.has(keyOf(entry))) entry.stored = "no"; // another tab's save has deleted it
+    this.loaded = true;
+    this.faults.changed.notify();
+    if (!save) return;
+    await this.#addAll();
+    if (merged) await this.#save(checkpoint);
+    if (!this.#isClosed() && ledger.outbox.entries.every((entry) => entry.stored !== "no")) this.faults.set("storage", undefined);
+  }
+
+  /** Gives the document what the stored state has, and reports whether the state may be replaced. Throws if it is damaged. */
+  #merge(updates: Uint8Array[], checkpoint: Checkpoint | undefined): boolean {
+    const { ledger } = this;
+    if (updates.length === 0) return true;
+    if (checkpoint && (nameOf(checkpoint) === this.#merged || (ledger.mirror && precedes(checkpoint, ledger.mirror)))) return true;
+    if (ledger.detached) return false;
+    if (checkpoint && !ledger.following) {
+      ledger.restore(updates, checkpoint);
+    } else {
+      for (const update of updates) ledger.local.inspect(update);
+      ledger.apply(updates);
+    }
+    if (checkpoint) this.#merged = nameOf(checkpoint);
+    return !ledger.unapplied;
+  }
+
+  /** Takes over the pending updates of other providers. */
+  #adopt(pending: readonly Pending[]): Entry[] {
+    const { ledger } = this;
+    const known = new Set(ledger.outbox.entries.map(keyOf));
+    const entries: Entry[] = [];
+    for (const found of pending.map(bare).sort((a, b) => (a.producer === b.producer ? a.seq - b.seq : a.producer < b.producer ? -1 : 1))) {
+      const [key, identity] = [keyOf(found), identityOf(found)];
+      if (known.has(key) || this.#obsolete.has(key) || this.#unreadable.has(key) || (identity !== undefined && !ledger.claim(identity))) continue;
+      try {
+        if (!ledger.detached) entries.push({ ...found, ...ledger.local.inspect(found.update), stored: "yes" });
+      } catch (cause) {
+        this.#unreadable.add(key);
+        this.faults.report(new Error("skipped a damaged update in the storage", { cause }));
+      }
+    }
+    if (entries.length > 0) ledger.outbox.adopt(entries);
+    return entries;
+  }
+
+  async #addAll(): Promise<void> {
+    await Promise.all(this.ledger.outbox.entries.filter((entry) => entry.stored === "no").map(this.add));
+  }
+
+  /** The old state and the obsolete entries may be the only copy of what is in the outbox now, so all of that must be stored first. */
+  async #save(stored: Checkpoint | undefined): Promise<void> {
+    const { mirror, identity, outbox, unaudited } = this.ledger;
+    if (!mirror || unaudited) return;
+    const name = nameOf({ identity, createdAt: mirror.createdAt, offset: mirror.offset });
+    const newer = !stored || (nameOf(stored) !== name && (name !== this.#saved || precedes(stored, mirror)));
+    if (!newer && this.#obsolete.size === 0) return;
+    const [state, obsolete, entries] = [mirror.encode(identity), [...this.#obsolete.values()], [...outbox.entries]];
+    while (entries.some((entry) => entry.stored === "writing")) await this.faults.changed.wait();
+    if (this.#closed || entries.some((entry) => entry.stored === "no")) return;
+    await this.storage.save(state, obsolete);
+    for (const entry of obsolete) this.#obsolete.delete(keyOf(entry));
+    [this.#merged, this.#saved, this.#stateBytes] = [name, name, state.length];
+    this.#announceSoon();
+  }
+
+  #isClosed(): boolean {
+    return this.#closed;
+  }
+
+  #announceSoon(): void {
+    if (this.#closed) return;
+    this.#announcement ??= setTimeout(() => {
+      this.#announcement = undefined;
+      this.#channel?.postMessage(null);
+    }, shareAfterMs);
+  }
+
+  #failed(error: unknown): void {
+    if (this.#closed) return;
+    this.faults.set("storage", error ?? new Error("the storage failed"));
+    this.syncSoon();
+  }
+}
+
+/** Erases a storage, also one without `clear`. */
+export async function erase(storage: Storage): Promise<void> {
+  await (storage.clear ? storage.clear() : storage.save(new Uint8Array(), (await storage.load()).pending));
+}

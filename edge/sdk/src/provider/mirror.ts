@@ -1,0 +1,98 @@
+import { concat, decodeText, encodeText, fromBase64, toBase64 } from "../bytes.js";
+import type { Replica } from "./crdt.js";
+import { Ranges } from "./ranges.js";
+
+/** A position in one stream on one server. */
+export interface Position {
+  offset: string;
+  createdAt?: string;
+}
+
+/** What the storage keeps beside the state. */
+export interface Checkpoint extends Position {
+  identity?: string;
+  snapshot: SnapshotAge;
+  /** `Replica.waiting`, in base64. */
+  waiting: string[];
+}
+
+/** The stream's newest snapshot that is known, and the updates after it. Its size is 0 if there is none that can be read. */
+export interface SnapshotAge {
+  offset: string;
+  size: number;
+  updates: number;
+  bytes: number;
+}
+
+/** The second half of an offset changes when a stream is created again, and after the point to which it was restored. */
+export const sameIncarnation = (a: string, b: string): boolean => a.split("_")[1] === b.split("_")[1];
+
+/** Reports whether the stream up to `b` is known to include the stream up to `a`. */
+export const precedes = (a: Position, b: Position): boolean => a.createdAt === b.createdAt && sameIncarnation(a.offset, b.offset) && a.offset <= b.offset;
+
+/** A document with what the stream has up to an offset, and nothing else. Snapshots and the stored state are made from it. */
+export class Mirror implements Position {
+  /** The operations in the stream, including those that wait for others. */
+  readonly received = new Ranges();
+  snapshot: SnapshotAge = { offset: "", size: 0, updates: 0, bytes: 0 };
+  /** The server no longer has the offset. */
+  stale = false;
+
+  constructor(
+    readonly replica: Replica,
+    public offset: string,
+    readonly createdAt: string | undefined,
+  ) {}
+
+  /** Throws if the bytes are no update. */
+  apply(update: Uint8Array): void {
+    this.received.addAll(this.replica.apply(update));
+  }
+
+  /** Applies messages of the stream, and returns their updates. Every client skips the same ones that are no updates. */
+  applyMessages(messages: readonly unknown[], report: (error: unknown) => void): Uint8Array[] {
+    const [updates, causes]: [Uint8Array[], unknown[]] = [[], []];
+    for (const message of messages) {
+      try {
+        if (typeof message !== "string") throw new TypeError("it is no string");
+        this.snapshot.bytes += message.length;
+        const update = fromBase64(message);
+        this.apply(update);
+        updates.push(update);
+      } catch (cause) {
+        causes.push(cause);
+      }
+    }
+    this.snapshot.updates += messages.length;
+    if (causes.length > 0) report(new TypeError(`skipped ${String(causes.length)} message(s) of the stream that are no updates`, { cause: causes[0] }));
+    return updates;
+  }
+
+  /** Adds the operations that the CRDT derives from others, such as the deletion of a value that lost a conflict. */
+  refresh(): void {
+    this.received.addAll(this.replica.version());
+  }
+
+  /** Returns the state for a storage: the encoded document, a `Checkpoint` in JSON, its length in 4 bytes, big-endian, and the mark. */
+  encode(identity: string | undefined): Uint8Array {
+    const { offset, createdAt, snapshot } = this;
+    const checkpoint: Checkpoint = { identity, createdAt, offset, snapshot, waiting: this.replica.waiting().map(toBase64) };
+    const [text, length] = [encodeText(JSON.stringify(checkpoint)), new Uint8Array(4)];
+    new DataView(length.buffer).setUint32(0, text.length);
+    return concat([this.replica.encode(), text, length, encodeText(mark)]);
+  }
+}
+
+/** Ends a state that has a checkpoint. The last character is the version of the format. */
+const mark = "\0ursula1";
+
+/** Splits a stored state into its updates and its checkpoint. Release 0.3 stored the encoded document alone. */
+export function decodeState(state: Uint8Array): { updates: Uint8Array[]; checkpoint?: Checkpoint } {
+  const found = decodeText(state.subarray(-mark.length));
+  if (!found.startsWith(mark.slice(0, -1))) return { updates: [state] };
+  if (found !== mark) throw new Error("the storage was written by a later release of the SDK");
+  const end = state.length - mark.length - 4;
+  const start = end - new DataView(state.buffer, state.byteOffset).getUint32(end);
+  const checkpoint = JSON.parse(decodeText(state.subarray(start, end))) as Checkpoint;
+  return { updates: [state.subarray(0, start), ...checkpoint.waiting.map(fromBase64)], checkpoint };
+}

@@ -1,0 +1,180 @@
+import type { Cancel } from "../connection.js";
+import type { Stream } from "../stream.js";
+import { Scope } from "../wait.js";
+import type { Local } from "./crdt.js";
+import { Faults } from "./faults.js";
+import { Ledger } from "./ledger.js";
+import { erase, LocalCopy } from "./localcopy.js";
+import type { ProviderOptions, Status } from "./options.js";
+import { Outbox } from "./outbox.js";
+import type { Ranges } from "./ranges.js";
+import { Session } from "./session.js";
+
+/** How long `destroy` uploads. */
+const drainMs = 5000;
+
+const destroyed = (): Error => new DOMException("the provider was destroyed", "AbortError");
+
+/** Keeps a CRDT document in a JSON stream, whose messages are updates in base64. edge/sdk/DESIGN.md has the invariants. */
+export class Provider {
+  readonly #options: ProviderOptions;
+  readonly #faults: Faults;
+  readonly #ledger: Ledger;
+  readonly #copy: LocalCopy | undefined;
+  readonly #session: Session;
+  readonly #listeners = new Scope();
+  #loading: Promise<void> | undefined;
+  #destroying: Promise<void> | undefined;
+
+  /** @internal */
+  constructor(local: Local, stream: Stream, options: ProviderOptions) {
+    if (!((options.snapshotEvery ?? 1) >= 1)) throw new TypeError("snapshotEvery is at least 1");
+    this.#options = options;
+    const report = (error: unknown): void => {
+      if (this.#session.phase !== "stopped") (options.onError ?? console.error)(error);
+    };
+    const faults = (this.#faults = new Faults(report, stream.client.connection.credential.renewable));
+    const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries));
+    const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults));
+    this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url);
+    this.#session = new Session(stream, ledger, this.#copy, faults, options);
+    this.#listen();
+    this.#session.run().catch(faults.report);
+    void this.#publishStatus();
+  }
+
+  /** Resolves when the document has what the stream had. It rejects if the server refuses the stream; read it again after that has changed. */
+  get loaded(): Promise<void> {
+    if (this.#session.loaded) return Promise.resolve();
+    if (!this.#loading) {
+      this.#loading = this.#until(() => this.#session.loaded, () => this.#faults.current.read).finally(() => (this.#loading = undefined));
+      this.#loading.catch(() => undefined); // it has been reported, and callers need not wait for it
+    }
+    return this.#loading;
+  }
+
+  get status(): Status {
+    const { phase, loaded, upToDate, closed, gone } = this.#session;
+    const { outbox, local, detached, unapplied } = this.#ledger;
+    const { read, write, storage, connection } = this.#faults.current;
+    const [unsent, uncommitted] = [outbox.unsent, !detached && local.uncommitted?.() ? 1 : 0];
+    const [readError, writeError] = [read ?? unapplied, write ?? this.#obstacle()];
+    return {
+      connection: phase === "online" ? "online" : phase === "loading" || phase === "connecting" ? "connecting" : "offline",
+      localLoaded: this.#copy?.loaded ?? true,
+      loaded,
+      synced: phase === "online" && upToDate && outbox.entries.length + uncommitted === 0 && !readError && !writeError,
+      pending: unsent.length + uncommitted,
+      unsaved: unsent.filter((entry) => entry.stored !== "yes").length + uncommitted,
+      closed, gone, error: readError ?? writeError, readError, writeError, storageError: storage, connectionError: connection,
+    };
+  }
+
+  /** Returns the updates that the server has not acknowledged. They depend on the rest of the document, which has them too. */
+  unsent(): Uint8Array[] {
+    this.#ledger.audit();
+    return this.#ledger.outbox.unsent.map((entry) => entry.update);
+  }
+
+  /**
+   * Resolves when a new client would see every edit that the document or its storage has now. It waits while the client is offline.
+   * It rejects on a refusal that a retry cannot cure, when the signal aborts, and when the provider is destroyed.
+   */
+  async flush({ signal }: Cancel = {}): Promise<void> {
+    signal?.throwIfAborted();
+    if (this.#destroying) throw destroyed();
+    const [session, { outbox }, faults] = [this.#session, this.#ledger, this.#faults];
+    const [confirmations, earlier] = [session.confirmations, faults.permanent];
+    let wanted: Ranges | undefined;
+    const version = session.phase === "loading" ? undefined : this.#ledger.audit();
+    void (this.#copy?.sync(false) ?? Promise.resolve()).then(() => {
+      wanted = (version ?? this.#ledger.audit()).addAll(outbox.ranges);
+      faults.changed.notify();
+    });
+    session.retry();
+    const uploaded = (): boolean => session.phase === "online" && !outbox.entries.some((entry) => wanted && entry.ranges.overlaps(wanted));
+    let probing: Promise<unknown> | undefined;
+    await this.#until(() => {
+      if (!wanted || !uploaded() || this.#obstacle(wanted) || this.#ledger.unaudited) return false;
+      // A live read that is silent does not show that the stream is still there.
+      if (session.confirmations === confirmations) probing ??= session.probe().finally(() => (probing = undefined));
+      return session.confirmations > confirmations;
+    }, () => (faults.permanent === earlier ? wanted && this.#obstacle(wanted) : faults.permanent?.error), signal);
+  }
+
+  /**
+   * Disconnects from the document at once. Then it stores the last edits, and uploads them for up to 5 s. If some are neither
+   * stored nor uploaded in the end, `onError` gets an error.
+   */
+  destroy(): Promise<void> {
+    return (this.#destroying ??= this.#shutDown());
+  }
+
+  /** Destroys the provider and erases its local copy, with any edits that `destroy` could not upload. */
+  async erase(): Promise<void> {
+    await this.destroy();
+    if (this.#options.storage) await erase(this.#options.storage);
+  }
+
+  async #shutDown(): Promise<void> {
+    const [session, { outbox }, faults] = [this.#session, this.#ledger, this.#faults];
+    try {
+      this.#ledger.detach();
+    } catch (error) {
+      faults.report(error); // the application has freed the document
+    }
+    this.#listeners.abort();
+    const [{ failures }, deadline] = [faults, Date.now() + drainMs];
+    const hopeful = (): boolean => faults.failures === failures && (session.phase !== "offline" || outbox.entries.some((entry) => entry.stored === "no"));
+    const busy = (): boolean => session.publishing || outbox.entries.some((entry) => !entry.flaw && !entry.refusal);
+    if (session.phase === "offline" || faults.current.connection) session.retry();
+    while (busy() && hopeful() && Date.now() < deadline) await faults.changed.wait(undefined, deadline - Date.now());
+    session.stop();
+    await this.#copy?.sync();
+    this.#copy?.close();
+    const { unsaved } = this.status;
+    if (unsaved > 0) (this.#options.onError ?? console.error)(new Error(`the provider was destroyed with ${String(unsaved)} update(s) that are neither uploaded nor stored`));
+  }
+
+  /** Returns why some of the document's content, or of these operations, cannot be uploaded. */
+  #obstacle(ranges?: Ranges): Error | undefined {
+    const { outbox, local, detached } = this.#ledger;
+    // The stream may have what a flawed entry lacks, so it counts only after the uploader has compared them.
+    const stuck = outbox.entries.find((entry) => (entry.refusal ?? (entry.flaw && entry.minimal)) && (!ranges || entry.ranges.overlaps(ranges)));
+    return stuck?.refusal ?? stuck?.flaw ?? (detached ? undefined : local.flaw?.());
+  }
+
+  async #until(done: () => boolean, failure: () => Error | undefined, signal?: AbortSignal): Promise<void> {
+    while (!done()) {
+      signal?.throwIfAborted();
+      const error = failure() ?? (this.#session.phase === "stopped" ? destroyed() : undefined);
+      if (error) throw error;
+      await this.#faults.changed.wait(signal);
+    }
+  }
+
+  /** Calls `onStatus` for each change. Changes within one task are coalesced. */
+  async #publishStatus(): Promise<void> {
+    await Promise.resolve(); // the caller has no provider yet
+    for (let last: Status | undefined; !this.#destroying; ) {
+      const changed = this.#faults.changed.wait(this.#listeners.signal);
+      this.#faults.set("content", this.#obstacle());
+      const { status } = this;
+      try {
+        if (Object.entries(status).some(([key, value]) => last?.[key as keyof Status] !== value)) this.#options.onStatus?.({ ...status });
+      } catch (error) {
+        this.#faults.report(error);
+      }
+      last = status;
+      await changed;
+    }
+  }
+
+  #listen(): void {
+    if (!("addEventListener" in globalThis)) return;
+    const { signal } = this.#listeners;
+    addEventListener("online", () => { this.#session.retry(); }, { signal });
+    addEventListener("offline", () => { this.#session.reconnect(); }, { signal });
+    for (const event of ["pagehide", "visibilitychange"]) addEventListener(event, () => this.#ledger.audit(), { signal });
+  }
+}

@@ -1,0 +1,85 @@
+type Range = readonly [start: number, end: number];
+
+/** Returns the index of the first range that ends at or after `at`. */
+function search(ranges: readonly Range[], at: number): number {
+  let [low, high] = [0, ranges.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if ((ranges[middle]?.[1] ?? 0) < at) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** A set of CRDT operations: for each author, sorted and disjoint ranges of its counters. Versions and updates are compared in this form. */
+export class Ranges {
+  readonly #byAuthor = new Map<string, Range[]>();
+
+  get empty(): boolean {
+    return this.#byAuthor.size === 0;
+  }
+
+  get authors(): ReadonlyMap<string, readonly Range[]> {
+    return this.#byAuthor;
+  }
+
+  add(author: string, start: number, end: number): this {
+    if (start >= end) return this;
+    const ranges = this.#byAuthor.get(author) ?? [];
+    this.#byAuthor.set(author, ranges);
+    const first = search(ranges, start);
+    let last = first;
+    for (let next; (next = ranges[last]) && next[0] <= end; last++) [start, end] = [Math.min(start, next[0]), Math.max(end, next[1])];
+    ranges.splice(first, last - first, [start, end]);
+    return this;
+  }
+
+  addAll(other: Ranges): this {
+    for (const [author, ranges] of other.#byAuthor) for (const [start, end] of ranges) this.add(author, start, end);
+    return this;
+  }
+
+  minus(other: Ranges | undefined): Ranges {
+    const rest = new Ranges();
+    for (const [author, ranges] of this.#byAuthor) {
+      const holes = other?.authors.get(author) ?? [];
+      for (const [start, end] of ranges) {
+        let from = start;
+        for (let at = search(holes, start), hole; (hole = holes[at]) && hole[0] < end; at++) {
+          rest.add(author, from, hole[0]);
+          from = Math.max(from, hole[1]);
+        }
+        rest.add(author, from, end);
+      }
+    }
+    return rest;
+  }
+
+  covers(other: Ranges): boolean {
+    return other.minus(this).empty;
+  }
+
+  overlaps(other: Ranges): boolean {
+    return !this.minus(other).covers(this);
+  }
+
+  /** Divides the operations into two equal parts, unless there is only one. */
+  halves(): [Ranges, Ranges] | undefined {
+    let count = 0;
+    for (const ranges of this.#byAuthor.values()) for (const [start, end] of ranges) count += end - start;
+    if (count < 2) return undefined;
+    const first = new Ranges();
+    let left = Math.floor(count / 2);
+    for (const [author, ranges] of this.#byAuthor) {
+      for (const [start, end] of ranges) {
+        const taken = Math.min(left, end - start);
+        first.add(author, start, start + taken);
+        left -= taken;
+      }
+    }
+    return [first, this.minus(first)];
+  }
+}
+
+/** Returns the range from the first start to the last end. */
+export const hull = (ranges: readonly Range[]): Range => [ranges[0]?.[0] ?? 0, ranges.at(-1)?.[1] ?? 0];

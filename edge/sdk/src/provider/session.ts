@@ -1,0 +1,210 @@
+import { pauseAfter } from "../connection.js";
+import { hasCode, hasStatus } from "../errors.js";
+import type { Batch } from "../live.js";
+import type { Head, Stream } from "../stream.js";
+import { abortable, Condition, Scope } from "../wait.js";
+import { type Faults, isErrorPage, isRefusal } from "./faults.js";
+import { checkIdentity, download, find, replaced } from "./handshake.js";
+import type { Ledger } from "./ledger.js";
+import type { LocalCopy } from "./localcopy.js";
+import { type Mirror, sameIncarnation } from "./mirror.js";
+import type { ProviderOptions } from "./options.js";
+import { Snapshots } from "./snapshots.js";
+import { Uploader } from "./uploader.js";
+
+/**
+ * - `loading`: reads the storage, which knows the document's identity.
+ * - `connecting`: finds and checks the stream, and catches up with it.
+ * - `online`: follows the stream. Only this phase uploads, so every upload is compared with the current stream.
+ * - `offline`: a request has failed or was refused. It lasts until the stream answers again.
+ * - `stopped`: the provider is destroyed.
+ */
+export type Phase = "loading" | "connecting" | "online" | "offline" | "stopped";
+
+const transitions: Readonly<Record<Phase, readonly Phase[]>> = {
+  loading: ["connecting", "stopped"],
+  connecting: ["online", "offline", "stopped"],
+  online: ["connecting", "offline", "stopped"],
+  offline: ["connecting", "stopped"],
+  stopped: [],
+};
+
+/** A closed stream has no live read, so it is checked this often. */
+const checkClosedMs = 30_000;
+
+/** Ends an attempt that should start again, without a failure. */
+class Reconnect extends Error {}
+
+/** The provider's state machine. It connects again after every failure and refusal, until it is stopped. */
+export class Session {
+  phase: Phase = "loading";
+  loaded = false;
+  upToDate = false;
+  closed = false;
+  gone: "missing" | "replaced" | undefined;
+  /** Counts the times that the server has shown that the mirror is a part of the stream. */
+  confirmations = 0;
+  readonly #stream: Stream;
+  readonly #uploader: Uploader;
+  readonly #snapshots: Snapshots;
+  readonly #stop = new Scope();
+  readonly #retry = new Condition();
+  #attempt = new Scope();
+
+  constructor(
+    stream: Stream,
+    private readonly ledger: Ledger,
+    private readonly copy: LocalCopy | undefined,
+    private readonly faults: Faults,
+    private readonly options: ProviderOptions,
+  ) {
+    this.#stream = stream.withoutRetries();
+    this.#snapshots = new Snapshots(this.#stream, options, faults);
+    this.#uploader = new Uploader(this.#stream, ledger, faults, () => {
+      this.#snapshots.wrote();
+      this.#considerSnapshot();
+    });
+  }
+
+  get publishing(): boolean {
+    return this.#snapshots.busy;
+  }
+
+  async run(): Promise<void> {
+    const { signal } = this.#stop;
+    await this.copy?.sync();
+    if (!this.copy?.loaded) this.ledger.audit();
+    this.#enter("connecting");
+    for (let failures = 0; !signal.aborted; failures++) {
+      const [attempt, began] = [(this.#attempt = new Scope(signal)), Date.now()];
+      const error = await this.#serve(attempt.signal).catch((thrown: unknown) => thrown);
+      attempt.abort();
+      this.ledger.following = false;
+      if (this.phase === "online" && Date.now() - began > this.#stream.backoff.maxDelay) failures = 0;
+      await this.#recover(error, failures);
+    }
+  }
+
+  /** Skips the pause after a failure, a refusal or an update that was too large. */
+  retry(): void {
+    this.#retry.notify();
+    this.#uploader.retry();
+  }
+
+  /** Checks the connection by making a new one. */
+  reconnect(): void {
+    this.#attempt.abort(new Reconnect());
+    this.retry();
+  }
+
+  /** Asks the server whether the stream still has the mirror. The answer shows in `confirmations` or as a change of phase. */
+  async probe(): Promise<void> {
+    const attempt = this.#attempt;
+    try {
+      const before = this.ledger.mirror?.offset ?? "";
+      const head = await this.#stream.head({ signal: attempt.signal });
+      checkIdentity(this.ledger, head);
+      const { mirror } = this.ledger;
+      if (!mirror || head.offset < before || head.createdAt !== mirror.createdAt) throw new Reconnect();
+      if (head.offset === mirror.offset || sameIncarnation(head.offset, mirror.offset)) this.confirmations++;
+      else throw new Reconnect();
+      this.faults.changed.notify();
+    } catch (error) {
+      attempt.abort(error);
+    }
+  }
+
+  stop(): void {
+    this.#enter("stopped");
+    this.#stop.abort();
+  }
+
+  #enter(phase: Phase): void {
+    if (phase === this.phase || this.phase === "stopped") return;
+    if (!transitions[this.phase].includes(phase)) throw new Error(`a provider cannot go from ${this.phase} to ${phase}`);
+    this.phase = phase;
+    this.faults.changed.notify();
+  }
+
+  /** One attempt: it connects, and serves until something fails. */
+  async #serve(signal: AbortSignal): Promise<never> {
+    const { ledger, faults } = this;
+    const isNew = ledger.identity === undefined && !ledger.mirror && !this.copy?.hadState;
+    const head = await find(this.#stream, isNew && this.options.create !== false, signal);
+    this.#admit(head);
+    if (this.phase === "offline") this.#enter("connecting");
+    if (!ledger.mirror || ledger.mirror.stale || ledger.mirror.createdAt !== head.createdAt) {
+      const downloaded = await download(this.#stream, ledger, faults, signal);
+      signal.throwIfAborted();
+      ledger.reset(...downloaded);
+    }
+    const { mirror } = ledger;
+    if (!mirror) throw new Reconnect();
+    [ledger.following, this.upToDate] = [true, false];
+    const read = this.#stream.client.follower.follow(this.#stream.url, mirror.offset, (batch) => { this.#receive(mirror, batch); }, signal).catch((error: unknown) => {
+      if (!hasStatus(error, 400, 410) || isErrorPage(error)) throw error;
+      mirror.stale = true; // the stream was trimmed, restored or replaced
+      throw new Reconnect();
+    }).then(() => this.#retry.wait(signal, checkClosedMs, false));
+    await abortable(Promise.race([read, this.#write(mirror, head.identity, signal)]), signal);
+    throw new Reconnect();
+  }
+
+  /** Without identities, a stream that was missing is another one if its offsets are. Any other loss of data counts as a restore. */
+  #admit(head: Head): void {
+    const { identity, mirror } = this.ledger;
+    if (identity === undefined && this.gone && mirror && !sameIncarnation(head.offset, mirror.offset)) throw replaced();
+    checkIdentity(this.ledger, head);
+  }
+
+  #receive(mirror: Mirror, { messages, offset, upToDate, closed }: Batch): void {
+    // The offset before the first byte is valid in every stream, so a read from there may have found another one.
+    if (mirror.received.empty && !sameIncarnation(offset, mirror.offset) && /^0+_/.test(mirror.offset) && !mirror.stale) {
+      mirror.stale = true;
+      throw new Reconnect();
+    }
+    this.ledger.receive(mirror, messages, offset);
+    [this.upToDate, this.closed] = [upToDate || closed, closed];
+    this.confirmations++;
+    if (messages.length > 0) this.copy?.syncSoon();
+    this.#considerSnapshot();
+    this.faults.changed.notify();
+  }
+
+  async #write(mirror: Mirror, identity: string | undefined, signal: AbortSignal): Promise<void> {
+    while (!this.upToDate && !signal.aborted) await this.faults.changed.wait(signal);
+    // The storage must know the identity before the stream has any of its edits. It may also have those of a closed tab.
+    if (!signal.aborted) await this.copy?.sync();
+    signal.throwIfAborted();
+    mirror.refresh();
+    this.ledger.confirm();
+    [this.loaded, this.gone] = [true, undefined];
+    this.faults.set("read", undefined);
+    this.#enter("online");
+    this.#considerSnapshot();
+    await this.#uploader.run(identity, signal).catch((error: unknown) => {
+      throw isRefusal(error) ? new Reconnect() : error;
+    });
+  }
+
+  #considerSnapshot(): void {
+    const { mirror, identity } = this.ledger;
+    if (mirror && this.phase === "online") this.#snapshots.consider(mirror, identity, this.#attempt.signal);
+  }
+
+  async #recover(error: unknown, failures: number): Promise<void> {
+    const { backoff, client } = this.#stream;
+    const { signal } = this.#stop;
+    if (signal.aborted) return;
+    if (error instanceof Reconnect) {
+      if (this.phase === "online") this.#enter("connecting");
+      if (failures > 0) await this.#retry.wait(signal, pauseAfter(failures - 1, backoff), !this.closed);
+      return;
+    }
+    if (hasStatus(error, 404, 410) && !isErrorPage(error)) this.gone = hasCode(error, "stream-replaced") ? "replaced" : "missing";
+    if (hasStatus(error, 403, 404)) client.connection.credential.doubt();
+    this.#enter("offline");
+    const permanent = this.faults.failed("read", error);
+    await this.#retry.wait(signal, isRefusal(error) ? backoff.maxDelay : pauseAfter(failures, backoff, error), !permanent);
+  }
+}

@@ -1,0 +1,161 @@
+import { toBase64 } from "../bytes.js";
+import { pauseAfter } from "../connection.js";
+import { hasCode, hasStatus, UrsulaError } from "../errors.js";
+import { json } from "../media.js";
+import type { Stream } from "../stream.js";
+import { Condition } from "../wait.js";
+import { type Faults, isRefusal } from "./faults.js";
+import type { Ledger } from "./ledger.js";
+import type { Entry } from "./outbox.js";
+
+/** The size of the updates in one request, unless a single one is larger. */
+const batchBytes = 512 << 10;
+
+/** Larger updates are divided. In base64 this fits the server's default limit, and a 413 lowers it. */
+const maxUpdateBytes = 16 << 20;
+
+/** An update of this size is neither divided nor compared with the stream. If the server refuses it as too large, it is retried. */
+const smallBytes = 1 << 10;
+
+/** Failures without a response divide requests down to this size: in a page, a proxy's 413 without CORS headers looks the same. */
+const safeBytes = 256 << 10;
+
+/** How often an update that is too large is cut again, which helps after its content was deleted. */
+const cutAgainMs = 10_000;
+
+const sizeOf = (batch: readonly Entry[]): number => batch.reduce((size, entry) => size + entry.update.length, 0);
+
+/** Uploads the outbox while the provider is online. */
+export class Uploader {
+  readonly #retry = new Condition();
+  readonly #bases = new Map<string, number>(); // for each producer with a gap, the number that is sent as 0
+  #limit = maxUpdateBytes;
+  #failures = 0;
+
+  /** `stream` does not retry. `onWrite` is called after each upload. */
+  constructor(
+    private readonly stream: Stream,
+    private readonly ledger: Ledger,
+    private readonly faults: Faults,
+    private readonly onWrite: () => void,
+  ) {}
+
+  /** Tries again now what has failed or was refused. */
+  retry(): void {
+    for (const entry of this.ledger.outbox.entries) if (entry.refusal) [entry.refusal, entry.minimal] = [undefined, false];
+    this.#retry.notify();
+    this.faults.changed.notify();
+  }
+
+  /** Runs until the signal aborts. It throws if the connection must be checked. */
+  async run(identity: string | undefined, signal: AbortSignal): Promise<void> {
+    const { outbox } = this.ledger;
+    // The stream may have been restored since the last run.
+    for (const entry of outbox.entries) [entry.acknowledged, entry.refusal, entry.minimal] = [undefined, undefined, false];
+    let cutAt = Date.now() + cutAgainMs;
+    while (!signal.aborted) {
+      this.#resendDropped();
+      const batch = this.#next();
+      if (batch.length > 0) {
+        await this.#send(batch, identity, signal).catch((error: unknown) => this.#failed(error, batch, signal));
+        continue;
+      }
+      this.#failures = 0;
+      this.faults.set("write", undefined);
+      this.faults.set("connection", undefined);
+      const refused = outbox.entries.filter((entry) => entry.refusal);
+      if (refused.length > 0 && Date.now() >= cutAt) {
+        cutAt = Date.now() + cutAgainMs;
+        for (const entry of refused) this.ledger.cut(entry, this.#limit);
+      } else {
+        await this.faults.changed.wait(signal, refused.length > 0 ? cutAgainMs : undefined, false);
+      }
+    }
+  }
+
+  /** Returns the first entries that can go in one request: consecutive ones of one producer. */
+  #next(): Entry[] {
+    const batch: Entry[] = [];
+    let size = 0;
+    for (const entry of this.ledger.outbox.entries) {
+      if (entry.acknowledged !== undefined || entry.refusal || (entry.flaw && entry.minimal)) continue;
+      if (this.#shouldCut(entry)) {
+        if (batch.length > 0) break;
+        this.ledger.cut(entry, this.#limit);
+        this.faults.changed.notify();
+        return this.#next();
+      }
+      const last = batch.at(-1);
+      size += entry.update.length;
+      if (last && (entry.producer !== last.producer || entry.seq !== last.seq + 1 || size > Math.min(batchBytes, this.#limit))) break;
+      batch.push(entry);
+    }
+    return batch;
+  }
+
+  #shouldCut({ minimal, flaw, update, ranges }: Entry): boolean {
+    const received = this.ledger.mirror?.received;
+    return !minimal && (flaw !== undefined || update.length > this.#limit || (update.length > smallBytes && received !== undefined && ranges.overlaps(received)));
+  }
+
+  /** A request takes the range of its entries' numbers, so that another tab can continue wherever its batches end. */
+  async #send(batch: Entry[], identityMatch: string | undefined, signal: AbortSignal): Promise<void> {
+    const [first] = batch;
+    if (!first) return;
+    const base = Math.min(this.#bases.get(first.producer) ?? 0, first.seq);
+    const producer = { id: base === 0 ? first.producer : `${first.producer}/${String(base)}`, epoch: 0, seq: first.seq - base };
+    const body = JSON.stringify(batch.map((entry) => toBase64(entry.update)));
+    let [accepted, offset] = [batch.length, ""];
+    try {
+      ({ offset } = await this.stream.append(body, { contentType: json, producer, lastSeq: producer.seq + batch.length - 1, identityMatch, signal }));
+    } catch (error) {
+      if (!hasStatus(error, 409) || error.code !== "producer-sequence-gap") throw error;
+      accepted = Number(error.headers.get("Producer-Expected-Seq")) - producer.seq;
+      if (accepted <= 0 && producer.seq === 0) throw error;
+      // Either the server has the first entries, or it lacks earlier numbers: it has forgotten the producer, or they were left out.
+      if (accepted > 0) ({ offset } = await this.stream.head({ signal }));
+      else this.#bases.set(first.producer, first.seq);
+    }
+    signal.throwIfAborted();
+    for (const entry of batch.slice(0, Math.max(accepted, 0))) entry.acknowledged = offset;
+    this.#failures = 0;
+    this.faults.set("write", undefined);
+    this.faults.set("connection", undefined);
+    this.stream.client.follower.hurry();
+    this.onWrite();
+    this.faults.changed.notify();
+  }
+
+  async #failed(error: unknown, batch: Entry[], signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return;
+    const [size, [first]] = [sizeOf(batch), batch];
+    const indivisible = batch.length === 1 && first?.minimal === true && size > this.#limit;
+    if (hasStatus(error, 413) && first && (size > smallBytes || (batch.length > 1 && size > 64))) {
+      if (indivisible) first.refusal = error;
+      else [this.#limit, first.minimal] = [size >> 1, false];
+      this.faults.changed.notify();
+      return;
+    }
+    // Let the session find out what has become of the stream.
+    if (hasCode(error, "identity-mismatch", "stream-not-found", "stream-gone") && this.#failures++ === 0) throw error;
+    const permanent = this.faults.failed("write", error);
+    if (!(error instanceof UrsulaError) && this.#failures++ > 0) {
+      if (size > safeBytes && first && !indivisible) [this.#limit, first.minimal] = [size >> 1, false];
+      throw error;
+    }
+    const { backoff, client } = this.stream;
+    if (hasStatus(error, 403, 404)) client.connection.credential.doubt();
+    await this.#retry.wait(signal, isRefusal(error) ? backoff.maxDelay : pauseAfter(this.#failures++, backoff, error), !permanent);
+  }
+
+  /** An entry whose offset the mirror has passed is not in the stream, as after a snapshot that left it out. It needs a new number. */
+  #resendDropped(): void {
+    const { outbox, mirror, identity } = this.ledger;
+    const dropped = new Set(outbox.entries.filter(({ acknowledged }) => acknowledged !== undefined && mirror && acknowledged <= mirror.offset));
+    for (const entry of dropped) {
+      const flaw = entry.resent ? new Error("the stream does not show an update that it has acknowledged twice") : undefined;
+      Object.assign(outbox.add(entry.update, { ranges: entry.ranges, flaw }, identity), { resent: true, minimal: entry.resent });
+    }
+    if (dropped.size > 0) outbox.remove((entry) => dropped.has(entry));
+  }
+}
