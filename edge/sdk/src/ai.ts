@@ -1,0 +1,375 @@
+// Resumable answers for the Vercel AI SDK. Each answer is one JSON stream of the AI SDK's UI message chunks. See docs/ai-chat.md.
+//
+// The writer numbers the chunks, adds heartbeats, and marks the last one. So a reader can start over after any failure and skip
+// what it has, and it can tell a complete answer from a cut one.
+import { type Cancel, type Stream, UrsulaError } from "./index.js";
+
+/** The request header that names an answer. Its value is the last segment of the name of the answer's stream. */
+export const answerHeader = "Answer-Id";
+
+/** A UI message chunk of the AI SDK. */
+export interface Chunk {
+  type: string;
+}
+
+/** A chunk in the stream. All have `seq`, except for the last one. */
+interface Stored extends Chunk {
+  seq?: number;
+  last?: true;
+  data?: unknown;
+  transient?: true;
+  errorText?: string;
+}
+
+const contentType = "application/json";
+
+/** The type of the first chunk, of heartbeats and of a regular end. Being transient data, they are no part of the message. */
+const markType = "data-ursula";
+const heartbeatMs = 2000;
+const silenceMs = 3 * heartbeatMs;
+
+/** The writer stops reading from the model while this many characters wait for an append. */
+const maxBatch = 256 * 1024;
+
+/** Pages without HTTPS have no `crypto.randomUUID`. */
+const randomId = (): string => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+
+const timedOut = Symbol("timed out");
+
+/** Waits for `work`, but no longer than `ms`, and throws when the signal aborts. */
+async function within<T>(ms: number, work: Promise<T>, signal?: AbortSignal): Promise<T | typeof timedOut> {
+  let stop = (): void => undefined;
+  const stopped = new Promise<typeof timedOut>((resolve) => (stop = resolve.bind(null, timedOut)));
+  const timer = setTimeout(stop, signal?.aborted ? 0 : ms);
+  signal?.addEventListener("abort", stop);
+  try {
+    const result = await Promise.race([work, stopped]);
+    signal?.throwIfAborted();
+    return result;
+  } finally {
+    clearTimeout(timer);
+    signal?.removeEventListener("abort", stop);
+  }
+}
+
+const pause = (ms: number, signal?: AbortSignal): Promise<unknown> => within(ms, new Promise(() => undefined), signal);
+
+/** Numbers chunks and appends them in order, each once. Those that arrive during an append share the next one. */
+class Writer {
+  readonly #producer = randomId();
+  readonly #failure = new AbortController();
+  #appends = 0;
+  #chunks = 0;
+  #batch: string[] = [];
+  #size = 0;
+  #closing = false;
+  #sending: Promise<void> | undefined;
+
+  /** Aborts with the error of a failed append. */
+  readonly failed = this.#failure.signal;
+
+  constructor(
+    private readonly stream: Stream,
+    private readonly signal?: AbortSignal,
+  ) {}
+
+  get idle(): boolean {
+    return this.#sending === undefined;
+  }
+
+  get full(): boolean {
+    return this.#size >= maxBatch;
+  }
+
+  add(chunk: Stored): void {
+    this.failed.throwIfAborted();
+    const text = JSON.stringify(chunk.last ? chunk : { ...chunk, seq: this.#chunks });
+    this.#chunks++;
+    this.#batch.push(text);
+    this.#size += text.length;
+    this.#closing = chunk.last ?? false;
+    this.#sending ??= this.#send();
+  }
+
+  async flush(): Promise<void> {
+    await this.#sending;
+    this.failed.throwIfAborted();
+  }
+
+  async #send(): Promise<void> {
+    try {
+      while (this.#batch.length > 0) {
+        const seq = this.#appends++;
+        const producer = { id: this.#producer, epoch: 0, seq };
+        const recordMatch = seq === 0 ? 0 : undefined; // refuses a second writer
+        this.#size = 0;
+        await this.stream.append(`[${this.#batch.splice(0).join()}]`, { contentType, producer, recordMatch, close: this.#closing, signal: this.signal });
+      }
+    } catch (error) {
+      this.#failure.abort(error);
+    }
+    this.#sending = undefined;
+  }
+}
+
+/**
+ * Writes an answer, such as `streamText(…).toUIMessageStream()`, to an empty JSON stream, and closes the stream. Each chunk is
+ * stored once, and appends are retried until the signal aborts. If the source throws, readers get an error chunk without the
+ * details, and the promise rejects. If an append is refused, the source is cancelled, and the promise rejects.
+ */
+export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk>, { signal }: Cancel = {}): Promise<void> {
+  const answer = new URL(stream.url).pathname.split("/").at(-1);
+  const mark: Stored = { type: markType, transient: true, data: { answer } };
+  const writer = new Writer(stream, signal);
+  const reader = source.getReader();
+  const cancel = (): void => void reader.cancel().catch(() => undefined);
+  writer.failed.addEventListener("abort", cancel);
+  const heartbeat = setInterval(() => {
+    if (writer.idle && !writer.failed.aborted) writer.add(mark);
+  }, heartbeatMs);
+  try {
+    writer.add(mark);
+    for (let next; !(next = await reader.read()).done; ) {
+      writer.add(next.value);
+      if (writer.full) await writer.flush();
+    }
+    writer.add({ ...mark, last: true });
+  } catch (error) {
+    cancel();
+    writer.add({ type: "error", errorText: "The answer failed.", last: true });
+    throw error;
+  } finally {
+    clearInterval(heartbeat);
+    await writer.flush();
+  }
+}
+
+/**
+ * Closes an answer with an error chunk if its writer stays silent for `seconds`, and returns whether it did. It returns false
+ * as soon as the stream grows or is closed. Time without a response from the server does not count. A writer that was only slow
+ * is refused afterwards, so keep `seconds` above the writer's `timeoutMs` plus `backoff.maxDelay`, as the default of 60 is.
+ */
+export async function closeIfAbandoned(stream: Stream, { seconds = 60, signal }: { seconds?: number } & Cancel = {}): Promise<boolean> {
+  if (!(seconds * 1000 > heartbeatMs)) throw new TypeError("seconds must be more than 2, the interval of heartbeats");
+  const { etag, closed } = await stream.head({ signal });
+  if (closed) return false;
+  for (let silent = 0; silent < seconds; silent++) {
+    await pause(1000, signal);
+    const poll = stream.head({ signal });
+    if ((await within(1000, poll)) === timedOut) silent = -1; // the server was away: the writer needs time to come back, too
+    if ((await poll).etag !== etag) return false;
+  }
+  const chunk: Stored = { type: "error", errorText: "The answer was interrupted.", last: true };
+  try {
+    await stream.append(JSON.stringify(chunk), { contentType, ifMatch: etag, close: true, signal });
+    return true;
+  } catch (error) {
+    if (error instanceof UrsulaError && [409, 412].includes(error.status)) return false;
+    throw error;
+  }
+}
+
+/** What every request of the AI SDK to its transport has. */
+export interface ChatRequest {
+  chatId: string;
+  abortSignal?: AbortSignal;
+  headers?: Record<string, string> | Headers;
+}
+
+/** The AI SDK's `ChatTransport`, without a dependency on its types. */
+export interface Transport<Send extends ChatRequest, C extends Chunk> {
+  readonly resumeStreamIsReplay?: boolean;
+  sendMessages: (request: Send) => Promise<ReadableStream<C>>;
+  reconnectToStream: (request: ChatRequest) => Promise<ReadableStream<C> | null>;
+}
+
+export interface ResumeOptions {
+  /** How long an answer may make no progress, heartbeats included, before it fails. The default is two minutes. */
+  giveUpMs?: number;
+  /** Called with true when the answer is silent for 6 s or reconnecting fails, and with false when that is over. */
+  onStalled?: (stalled: boolean) => void;
+}
+
+/** The header's value, in any spelling of its name. */
+const answerOf = (request: ChatRequest): string | null => new Headers(request.headers).get(answerHeader);
+
+function withAnswer<R extends ChatRequest>(request: R, answer: string): R {
+  return answerOf(request) === null ? { ...request, headers: { ...Object.fromEntries(new Headers(request.headers)), [answerHeader]: answer } } : request;
+}
+
+/** Closes a connection that nobody waits for any more, once it is open. */
+function discard(attempt: Promise<ReadableStream | null>): void {
+  attempt.then((late) => late?.cancel()).catch(() => undefined);
+}
+
+/** Reads one answer over as many connections as it takes. Each connection starts at the first chunk. */
+class Reader<C extends Chunk> {
+  readonly #cancel = new AbortController();
+  readonly #signal = this.#cancel.signal;
+  readonly #giveUpMs: number;
+  #connection: ReadableStreamDefaultReader<C> | undefined;
+  #next = 0;
+  #progressAt = performance.now();
+  #failures = 0;
+  #error: unknown;
+  #stalled = false;
+
+  constructor(
+    private readonly reconnect: (request: ChatRequest) => Promise<ReadableStream<C> | null>,
+    private request: ChatRequest,
+    private readonly options: ResumeOptions,
+  ) {
+    this.#giveUpMs = options.giveUpMs ?? 120_000;
+    const abort = (): void => {
+      this.#end(request.abortSignal?.reason);
+    };
+    request.abortSignal?.addEventListener("abort", abort, { signal: this.#signal });
+    if (request.abortSignal?.aborted) abort();
+  }
+
+  /** Returns the answer, or null if the backend has none. `sent` is the request that starts it. */
+  async open(sent?: Promise<ReadableStream<C>>): Promise<ReadableStream<C> | null> {
+    try {
+      if (sent) await this.#start(sent);
+      if (!this.#connection && !(await this.#connect())) return null;
+    } finally {
+      if (!this.#connection) this.#end();
+    }
+    return new ReadableStream<C>({
+      pull: async (controller) => {
+        try {
+          const { last, ...chunk } = await this.#read();
+          if (chunk.type !== markType) controller.enqueue(chunk as C);
+          if (!last) return;
+          controller.close();
+        } catch (error) {
+          controller.error(error);
+        }
+        this.#end();
+      },
+      cancel: () => {
+        this.#end();
+      },
+    });
+  }
+
+  async #start(sent: Promise<ReadableStream<C>>): Promise<void> {
+    try {
+      if ((await within(silenceMs, sent, this.#signal)) === timedOut) this.#report(true);
+      const stream = await within(this.#timeLeft(), sent, this.#signal);
+      if (stream === timedOut) throw this.#lost();
+      this.#connection = stream.getReader();
+    } catch (error) {
+      discard(sent);
+      // A plain Error is final: the transport reports the backend's refusal so. After a network error the answer may have begun.
+      if ((error instanceof Error && error.name === "Error") || !(await this.#connect())) throw error;
+    }
+  }
+
+  /** Returns the next chunk of the model, or the last chunk of the stream. */
+  async #read(): Promise<Stored> {
+    this.#progressAt = performance.now(); // a slow consumer is no lack of progress
+    for (;;) {
+      if (!this.#connection && !(await this.#connect())) throw new Error("The answer no longer exists.");
+      const stored = await this.#receive();
+      if (!stored) continue;
+      const { seq, ...chunk } = stored;
+      if (chunk.last) return chunk;
+      if (seq === undefined || seq > this.#next) throw new Error("The answer lacks chunks, or writeAnswer did not write it.");
+      if (seq === 0) this.#identify(chunk);
+      if (seq < this.#next) continue;
+      this.#next++;
+      this.#progressAt = performance.now();
+      this.#failures = 0;
+      this.#report(false);
+      if (chunk.type !== markType) return chunk;
+    }
+  }
+
+  /** Makes later connections ask for the same answer, and checks that they got it. */
+  #identify(first: Stored): void {
+    const { answer } = first.data as { answer: string };
+    this.request = withAnswer(this.request, answer);
+    if (answerOf(this.request) !== answer) throw new Error(`The backend returned another answer than the one in ${answerHeader}.`);
+  }
+
+  /** Returns nothing, and disconnects, if the connection fails, ends or falls silent. */
+  async #receive(): Promise<Stored | undefined> {
+    try {
+      const next = this.#connection && (await within(silenceMs, this.#connection.read(), this.#signal));
+      if (next === timedOut) this.#report(true);
+      else if (next?.value) return next.value;
+    } catch (error) {
+      this.#error = error;
+    }
+    this.#failures++;
+    this.#disconnect();
+    return undefined;
+  }
+
+  /** Asks the backend for a new URL until that works. Returns false if it has no such answer. */
+  async #connect(): Promise<boolean> {
+    for (; ; this.#failures++) {
+      this.#signal.throwIfAborted();
+      if (this.#timeLeft() <= 0 && this.#failures > 1) throw this.#lost(); // a page that has slept gets one attempt
+      if (this.#failures > 1) {
+        this.#report(true);
+        await pause(Math.random() * Math.min(50 * 2 ** this.#failures, 3000), this.#signal);
+      }
+      const attempt = this.reconnect(this.request);
+      try {
+        // The official client retries a server that is down by itself, ever more slowly, and cannot be aborted.
+        const stream = await within(silenceMs * Math.min(this.#failures + 1, 5), attempt, this.#signal);
+        if (stream !== timedOut) {
+          this.#connection = stream?.getReader();
+          return stream !== null;
+        }
+      } catch (error) {
+        this.#error = error;
+      }
+      discard(attempt);
+    }
+  }
+
+  #timeLeft(): number {
+    return this.#progressAt + this.#giveUpMs - performance.now();
+  }
+
+  #lost(): Error {
+    return new Error("The connection is lost, and the answer is incomplete.", { cause: this.#error });
+  }
+
+  #report(stalled: boolean): void {
+    if (this.#stalled !== stalled) this.options.onStalled?.((this.#stalled = stalled));
+  }
+
+  #disconnect(): void {
+    this.#connection?.cancel().catch(() => undefined);
+    this.#connection = undefined;
+  }
+
+  #end(reason?: unknown): void {
+    this.#cancel.abort(reason);
+    this.#disconnect();
+    this.#report(false);
+  }
+}
+
+/**
+ * Wraps the transport of `@durable-streams/aisdk-transport`, for answers that `writeAnswer` writes. When a connection breaks or
+ * falls silent, or its URL expires, it asks the backend for a new URL and continues after the last chunk that it delivered. An
+ * answer ends without an error only if it is complete.
+ *
+ * Requests name their answer in the header `Answer-Id`. A new answer gets a random ID, unless the request has that header.
+ */
+export function resumable<Send extends ChatRequest, C extends Chunk>(transport: Transport<Send, C>, options: ResumeOptions = {}): Transport<Send, C> {
+  const reader = (request: ChatRequest): Reader<C> => new Reader((again) => transport.reconnectToStream(again), request, options);
+  return {
+    resumeStreamIsReplay: true,
+    reconnectToStream: (request) => reader(request).open(),
+    async sendMessages(unnamed) {
+      const request = withAnswer(unnamed, randomId());
+      return (await reader(request).open(transport.sendMessages(request))) as ReadableStream<C>;
+    },
+  };
+}

@@ -1,0 +1,112 @@
+// @ursula/sdk/ai. The chat example's tests run it with the AI SDK and the official transport.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Bucket } from "@ursula/sdk";
+import { answerHeader, closeIfAbandoned, resumable, writeAnswer } from "@ursula/sdk/ai";
+import { backoff, create, fresh, json, lossy, token, until } from "./setup.js";
+
+const delta = (text) => ({ type: "text-delta", id: "t", delta: text });
+const words = ["a", "b", "c", "d"].map(delta);
+
+// Ends with `error`, if there is one.
+function streamOf(chunks, error) {
+  const left = [...chunks];
+  return new ReadableStream({ pull: (to) => (left.length > 0 ? to.enqueue(left.shift()) : error ? to.error(error) : to.close()) }, { highWaterMark: 0 });
+}
+
+async function all(stream) {
+  const chunks = [];
+  for await (const chunk of stream) chunks.push(chunk);
+  return chunks;
+}
+
+const storedIn = async (stream) => (await all(stream.open())).flatMap((batch) => batch.messages);
+
+async function written(source) {
+  const stream = await create(fresh(), json);
+  await writeAnswer(stream, source);
+  return storedIn(stream);
+}
+
+// A transport whose requests get `results` in turn, and then the last one. It records the answers that they name.
+function scripted(...results) {
+  const asked = [];
+  const next = async ({ headers }) => {
+    asked.push(new Headers(headers).get(answerHeader));
+    const result = results.length > 1 ? results.shift() : results[0];
+    if (result instanceof Error) throw result;
+    return result;
+  };
+  return { asked, sendMessages: next, reconnectToStream: next };
+}
+
+const resume = (transport, options) => resumable(transport, options).reconnectToStream({ chatId: "c" });
+
+test("a large answer is stored once, though responses are lost", async () => {
+  const name = fresh();
+  const stream = await create(name, json);
+  const chunks = Array.from({ length: 40 }, (_, n) => delta(String(n).padEnd(100_000)));
+  await writeAnswer(new Bucket(lossy, { token, backoff }).stream(name), streamOf(chunks));
+  assert.deepEqual(await all(await resume(scripted(streamOf(await storedIn(stream))))), chunks);
+});
+
+test("a reader gets each chunk once, wherever its connection breaks, ends or repeats itself", async () => {
+  const stored = await written(streamOf(words));
+  for (let cut = 1; cut < stored.length; cut++) {
+    const part = stored.slice(0, cut);
+    for (const first of [streamOf(part), streamOf(part, new TypeError("network error")), streamOf([...part, ...part.slice(-2)])]) {
+      const transport = scripted(first, new Error("502"), streamOf(stored));
+      assert.deepEqual(await all(await resume(transport)), words);
+      assert.deepEqual(transport.asked, [null, stored[0].data.answer, stored[0].data.answer]);
+    }
+  }
+});
+
+test("a reader fails if it cannot get the whole answer", async () => {
+  const [stored, other] = [await written(streamOf(words)), await written(streamOf(words))];
+  const after = async (result, options) => all(await resume(scripted(streamOf(stored.slice(0, 2)), result), options));
+  await assert.rejects(after(null), /no longer exists/);
+  await assert.rejects(after(streamOf(other)), /another answer/);
+  await assert.rejects(after(streamOf(stored.slice(3))), /lacks chunks/);
+  await assert.rejects(after(streamOf(words)), /writeAnswer did not write it/);
+  await assert.rejects(after(new Error("502"), { giveUpMs: 50 }), /incomplete/);
+  await assert.rejects(resumable(scripted(new Error("502"))).reconnectToStream({ chatId: "c", abortSignal: AbortSignal.timeout(10) }), { name: "TimeoutError" });
+});
+
+test("a refused question fails at once, and one that never arrived keeps its error", async () => {
+  const refusing = scripted(new Error("refused"));
+  await assert.rejects(resumable(refusing).sendMessages({ chatId: "c" }), /refused/);
+  assert.equal(refusing.asked.length, 1);
+  const offline = scripted(new TypeError("offline"), null);
+  await assert.rejects(resumable(offline).sendMessages({ chatId: "c" }), /offline/);
+  assert.match(offline.asked.join(), /^(\w{32}),\1$/);
+});
+
+test("a failing source ends its answer with an error that has no details", async () => {
+  const stream = await create(fresh(), json);
+  await assert.rejects(writeAnswer(stream, streamOf(words, new Error("secret"))), /secret/);
+  assert.deepEqual(await all(await resume(scripted(streamOf(await storedIn(stream))))), [...words, { type: "error", errorText: "The answer failed." }]);
+});
+
+test("a writer that waits for its model keeps its answer, and no second one gets in", async () => {
+  const stream = await create(fresh(), json);
+  let model, cancelled;
+  const writing = writeAnswer(stream, new ReadableStream({ start: (controller) => (model = controller) }));
+  await until(async () => (await stream.bootstrap()).messages.length > 0);
+  await assert.rejects(writeAnswer(stream, new ReadableStream({ cancel: () => (cancelled = true) })), { status: 412 });
+  assert.ok(cancelled);
+  assert.equal(await closeIfAbandoned(stream), false);
+  model.enqueue(words[0]);
+  model.close();
+  await writing;
+  assert.deepEqual(await all(await resume(scripted(streamOf(await storedIn(stream))))), [words[0]]);
+});
+
+test("an abandoned answer is closed once, and refuses a late writer", async () => {
+  const stream = await create(fresh(), json);
+  await assert.rejects(closeIfAbandoned(stream, { seconds: 1 }), TypeError);
+  const closed = await Promise.all([closeIfAbandoned(stream, { seconds: 3 }), closeIfAbandoned(stream, { seconds: 3 })]);
+  assert.deepEqual(closed.sort(), [false, true]);
+  await assert.rejects(writeAnswer(stream, streamOf(words)), { status: 409 });
+  assert.deepEqual(await all(await resume(scripted(streamOf(await storedIn(stream))))), [{ type: "error", errorText: "The answer was interrupted." }]);
+});
