@@ -12,7 +12,18 @@ fi
 export URSULA_DATA=$(mktemp -d)
 # shellcheck source=/dev/null
 [[ ! -e $1/settings.sh ]] || source "$1/settings.sh"
-"${URSULA:-../../bin/ursula}" serve >"$URSULA_DATA.log" 2>&1 &
+
+# serve runs the server, and starts it again after a kill -9, so that users can try one.
+serve() {
+    trap 'jobs -p | xargs kill 2>/dev/null || true; wait; exit' TERM
+    local status=137
+    while ((status == 137)); do
+        "${URSULA:-../../bin/ursula}" serve &
+        echo $! >"$URSULA_DATA/server.pid"
+        wait $! && status=0 || status=$?
+    done
+}
+serve >"$URSULA_DATA.log" 2>&1 &
 server=$!
 trap 'kill $server 2>/dev/null || true; wait; rm -r "$URSULA_DATA" "$URSULA_DATA.log"' EXIT
 until curl --silent --output /dev/null "$SERVER"; do
