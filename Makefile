@@ -71,6 +71,8 @@ cluster: build ## build, then run a cluster of three nodes, or of NODES, and pri
 .PHONY: example-agent example-inbox example-job example-text
 example-agent: build docs/examples/node_modules/.package-lock.json ## watch an agent that is killed and goes on
 	@docs/examples/run.sh agent
+example-chat: build docs/examples/node_modules/.package-lock.json ## chat with a mock model whose answers survive reloads and crashes
+	@docs/examples/run.sh chat
 example-inbox: build docs/examples/node_modules/.package-lock.json ## watch an inbox of agent runs over two requests
 	@docs/examples/run.sh inbox
 example-job: build docs/examples/node_modules/.package-lock.json ## watch a job's progress in a page
@@ -170,10 +172,11 @@ helm-tools: ## install the pinned helm, Kubernetes API server and etcd
 	@integration/helm/install.sh bin/kubernetes
 
 .PHONY: lint-new
-lint-new: terraform-tools python-modules $(SDK)/dist/index.js ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are new since 0.2
+lint-new: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are new since 0.2
 	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR) integration/lint-new.sh
 	cd $(SDK) && npm run --silent lint
 	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
+	cd docs/examples/chat && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js . && ../../../$(SDK)/node_modules/.bin/tsc
 
 CHAOS_TIME ?= 20s
 CHAOS_SEEDS ?= 40

@@ -1,0 +1,28 @@
+// Serves the page, and runs the backend in a process of its own, which it starts again after a kill -9.
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { rmSync, writeFileSync } from "node:fs";
+import { createServer } from "vite";
+
+const { URSULA_DATA: data, PORT: port = 5173 } = process.env;
+const socketPath = `${data}/backend.sock`;
+
+function startBackend() {
+  rmSync(socketPath, { force: true });
+  const backend = fork(`${import.meta.dirname}/backend.js`, [socketPath]);
+  writeFileSync(`${data}/backend.pid`, `${backend.pid}\n`);
+  backend.on("exit", (status, signal) => (signal === "SIGKILL" ? startBackend() : process.exit(status ?? 0)));
+  return once(backend, "message");
+}
+
+const pages = await createServer({
+  root: import.meta.dirname,
+  cacheDir: "../node_modules/.vite-chat",
+  logLevel: "warn",
+  server: { port: Number(port), forwardConsole: false, proxy: { "/api": { target: { socketPath, host: "localhost", port: 80 } } } },
+});
+await Promise.all([pages.listen(), startBackend()]);
+console.log(`Chat: ${pages.resolvedUrls?.local[0]}`);
+console.log("In the middle of an answer, reload the page, or try these. Both programs start again.");
+console.log(`  kill -9 $(cat ${data}/server.pid)    # Ursula: the answer continues`);
+console.log(`  kill -9 $(cat ${data}/backend.pid)   # the backend: the answer is marked as interrupted`);

@@ -1,0 +1,79 @@
+// Draws the chat. All text is set as text, never as HTML.
+
+/**
+ * @typedef {object} View
+ * @property {import("ai").UIMessage[]} messages
+ * @property {Map<string, string>} failures why an answer is incomplete, by the ID of its question
+ * @property {boolean} loaded
+ * @property {number} turns questions whose answers have not ended
+ * @property {boolean} stalled
+ * @property {string} notice
+ */
+
+/** @param {string} id */
+const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+const form = /** @type {HTMLFormElement} */ (byId("composer"));
+const draft = /** @type {HTMLTextAreaElement} */ (byId("draft"));
+const send = /** @type {HTMLButtonElement} */ (byId("send"));
+
+/** Returns the kind and text of each row. @param {View} view */
+function rowsOf({ messages, failures }) {
+  const rows = [];
+  let question = "";
+  for (const [index, { id, role, parts }] of messages.entries()) {
+    if (role === "user") question = id;
+    const text = parts.map((part) => (part.type === "text" ? part.text : "")).join("");
+    if (text) rows.push([role, text]);
+    const failure = failures.get(question);
+    if (failure !== undefined && messages[index + 1]?.role !== "assistant") rows.push(["failure", failure]);
+  }
+  return rows;
+}
+
+/** @param {View} view */
+function statusOf({ loaded, turns, stalled, notice }) {
+  if (!loaded) return notice ? "Unavailable" : "Loading";
+  if (stalled) return "Reconnecting";
+  return turns > 0 ? "Answering" : "Ready";
+}
+
+/** Changes only what differs, which keeps the user's selection. @param {Element} element @param {string} text */
+function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
+}
+
+/** @param {View} view */
+export function draw(view) {
+  const [scroller, list, rows, status] = [byId("scroller"), byId("messages"), rowsOf(view), statusOf(view)];
+  const atEnd = scroller.scrollHeight - scroller.scrollTop - scroller.clientHeight < 60;
+  while (list.children.length > rows.length) list.lastElementChild?.remove();
+  for (const [index, [kind, text]] of rows.entries()) {
+    const row = list.children[index] ?? list.appendChild(document.createElement("p"));
+    row.className = kind;
+    setText(row, text);
+  }
+  list.ariaBusy = String(view.turns > 0);
+  document.body.dataset.status = status;
+  setText(byId("status"), status);
+  setText(byId("notice"), view.notice);
+  byId("welcome").hidden = !view.loaded || rows.length > 0;
+  send.disabled = status !== "Ready";
+  if (atEnd) scroller.scrollTop = scroller.scrollHeight;
+}
+
+/** Calls `ask` with each message. If it returns false, the user gets the text back. @param {(text: string) => Promise<boolean>} ask */
+export function onSubmit(ask) {
+  draft.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
+    event.preventDefault();
+    form.requestSubmit();
+  });
+  form.addEventListener("submit", async (event) => {
+    event.preventDefault();
+    const text = draft.value.trim();
+    if (!text || send.disabled) return;
+    draft.value = "";
+    byId("scroller").scrollTop = byId("scroller").scrollHeight;
+    if (!(await ask(text))) draft.value = `${text}\n${draft.value}`.trim();
+  });
+}

@@ -1,0 +1,213 @@
+// The AI chat of docs/examples in Chromium, under faults. Every test compares the exact text of the page.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer, request } from "node:http";
+import { createInterface } from "node:readline";
+import { buffer } from "node:stream/consumers";
+import { chromium } from "playwright";
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest";
+import { replyTo } from "../../docs/examples/chat/model.js";
+
+const server = `http://${process.env.URSULA_LISTEN}`;
+const pidFiles = {};
+let browser, context, example, address;
+
+// The backend reaches Ursula through this proxy. It passes the requests for answers to `intercept`, which throws to lose one.
+let intercept;
+const proxy = createServer(async (incoming, outgoing) => {
+  const { method, url, headers } = incoming;
+  try {
+    const body = await buffer(incoming);
+    const forward = async () => {
+      const response = await new Promise((resolve, reject) => request(server + url, { method, headers }, resolve).on("error", reject).end(body));
+      return { response, content: await buffer(response) };
+    };
+    const watched = url.includes("/answers/") && ["POST", "HEAD"].includes(method);
+    const { response, content } = await (watched ? intercept({ method, url, headers, body: String(body) }, forward) : forward());
+    outgoing.writeHead(response.statusCode, response.headers).end(content);
+  } catch {
+    outgoing.destroy();
+  }
+});
+const passOn = (_, forward) => forward();
+
+beforeAll(async () => {
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  const env = { ...process.env, PRIVATE_SERVER: `http://127.0.0.1:${proxy.address().port}`, WORD_MS: "4", URL_SECONDS: "3" };
+  browser = await chromium.launch({ executablePath: process.env.URSULA_TEST_CHROMIUM, chromiumSandbox: process.getuid() !== 0, args: ["--disable-gpu"] });
+  example = spawn("../../docs/examples/run.sh", ["chat"], { env, detached: true, stdio: ["ignore", "pipe", "inherit"] });
+  for await (const line of createInterface({ input: example.stdout })) {
+    address ??= line.match(/http\S+/)?.[0];
+    const [file, name] = line.match(/\/\S+\/(\w+)\.pid/) ?? [];
+    if (file) pidFiles[name] = file;
+    if (pidFiles.backend) return;
+  }
+  throw new Error("the example has not started");
+});
+afterAll(async () => {
+  await browser.close();
+  proxy.close().closeAllConnections();
+  if (example.exitCode !== null) return;
+  process.kill(-example.pid, "SIGTERM");
+  await once(example, "exit");
+});
+beforeEach(async () => {
+  intercept = passOn;
+  context = await browser.newContext();
+  context.setDefaultTimeout(0); // waits end with the test
+});
+afterEach(() => context.close());
+
+const kill = (name) => process.kill(Number(readFileSync(pidFiles[name], "utf8")), "SIGKILL");
+const status = (page, text) => page.locator("#status", { hasText: text }).waitFor();
+const rows = (page) => page.locator("#messages p").allTextContents();
+const conversation = (...questions) => questions.flatMap((question, n) => [question, replyTo(questions.slice(0, n + 1))]);
+
+async function visit(url = address) {
+  const page = await context.newPage();
+  await page.goto(url);
+  return page;
+}
+
+async function ask(page, question) {
+  await status(page, "Ready");
+  await page.getByLabel("Message", { exact: true }).fill(question);
+  await page.getByRole("button", { name: "Send" }).click();
+}
+
+// Waits until the page has nothing more to read, and compares all its text.
+async function expectRows(page, want) {
+  const question = want.findLast((row) => row.endsWith("?"));
+  await page.waitForFunction((last) => document.body.dataset.status === "Ready" && [...document.querySelectorAll(".user")].at(-1)?.textContent === last, question);
+  expect(await rows(page)).toEqual(want);
+}
+
+// Asks in a new chat, and stops the answer at the first append that contains `text`: Ursula has stored it, and the page shows it,
+// but the backend never gets the response. The backend's later requests for the answer fail until `release`.
+async function stopAt(text) {
+  for (;;) {
+    const page = await visit();
+    await status(page, "Ready");
+    const chat = new URL(page.url()).searchParams.get("chat");
+    const { headers, body } = await new Promise((resolve, reject) => {
+      intercept = async (append, forward) => {
+        if (!append.url.includes(chat) || !append.body.includes(text)) return forward();
+        intercept = () => Promise.reject(new Error("unreachable"));
+        await forward();
+        resolve(append);
+        throw new Error("lost");
+      };
+      ask(page, "Why?").catch(reject);
+    });
+    const release = () => (intercept = passOn);
+    if (headers["stream-closed"]) { // on a slow machine, one append can have all the rest
+      release();
+      await page.close();
+      continue;
+    }
+    const shown = JSON.parse(body).map((chunk) => chunk.delta ?? "").join("");
+    if (shown) await page.waitForFunction((end) => document.querySelector(".assistant")?.textContent.endsWith(end), shown);
+    return { page, release };
+  }
+}
+const midAnswer = () => stopAt('"delta":"server "');
+
+test("a reload in mid-answer, and one after the last token, show each token once", async () => {
+  const { page, release } = await midAnswer();
+  const before = await rows(page);
+  await page.reload();
+  await expect.poll(() => rows(page), { timeout: 300_000 }).toEqual(before);
+  release();
+  await expectRows(page, conversation("Why?"));
+  await page.reload();
+  await expectRows(page, conversation("Why?"));
+});
+
+test("a reload before the first token gets the answer", async () => {
+  const { page, release } = await stopAt('"seq":0');
+  await page.reload();
+  await page.locator(".user").waitFor();
+  expect(await rows(page)).toEqual(["Why?"]);
+  release();
+  await expectRows(page, conversation("Why?"));
+});
+
+test("an answer survives kill -9 of Ursula between an append and its response", async () => {
+  const { page, release } = await midAnswer();
+  kill("server");
+  release();
+  await expectRows(page, conversation("Why?"));
+});
+
+test("an answer outlives its signed URL, which grants nothing else", async () => {
+  const { page, release } = await midAnswer();
+  await page.waitForResponse((response) => response.url().includes("/answers/") && response.status() === 401);
+  const renewed = new URL((await page.waitForResponse((response) => response.url().includes("/answers/") && response.ok())).url());
+  release();
+  await expectRows(page, conversation("Why?"));
+
+  const stream = renewed.origin + renewed.pathname;
+  const headers = { Authorization: `Bearer ${renewed.searchParams.get("token")}` };
+  expect((await fetch(stream)).status).toBe(401);
+  expect([401, 403]).toContain((await fetch(stream, { method: "DELETE", headers })).status);
+});
+
+test("lost responses to appends, and a repeated question, repeat nothing", async () => {
+  const seen = new Set();
+  intercept = async ({ method, body }, forward) => {
+    const response = await forward();
+    if (method !== "POST" || seen.has(body)) return response;
+    seen.add(body);
+    throw new Error("lost");
+  };
+  const page = await visit();
+  await page.route("**/api/chat", async (route) => {
+    await Promise.all([route.fetch(), route.fetch()]);
+    await route.abort();
+  });
+  await ask(page, "Why?");
+  await expectRows(page, conversation("Why?"));
+  expect(seen.size).toBeGreaterThan(1);
+});
+
+test("after kill -9 of the backend the answer is marked as interrupted, and the chat goes on", async () => {
+  const { page, release } = await midAnswer();
+  const cut = [...(await rows(page)), "The answer was interrupted."];
+  kill("backend");
+  intercept = (request, forward) => (request.body.includes("text-delta") ? Promise.reject(new Error("from the dead backend")) : forward());
+  await expectRows(page, cut);
+  release();
+  await page.reload();
+  await expectRows(page, cut);
+  await ask(page, "And?");
+  await expectRows(page, [...cut, "And?", replyTo(["Why?", "And?"])]);
+});
+
+test("two tabs show the same chat, with its history and with text as text", async () => {
+  const markup = "<img src=x onerror=document.write(1)> <b>é😀</b>\n&amp;?";
+  const { page: first, release } = await midAnswer();
+  const second = await visit(first.url());
+  await second.locator(".assistant").waitFor();
+  release();
+  await ask(second, markup);
+  await expectRows(first, conversation("Why?", markup));
+  await expectRows(second, conversation("Why?", markup));
+  await first.reload();
+  await expectRows(first, conversation("Why?", markup));
+});
+
+test("a tab that asks second gets its text back", async () => {
+  const late = await visit();
+  await status(late, "Ready");
+  const first = await visit(late.url());
+  const sent = new Promise((resolve) => late.route("**/api/chat", resolve, { times: 1 }));
+  await ask(late, "And?");
+  const route = await sent;
+  await ask(first, "Why?");
+  await expectRows(first, conversation("Why?"));
+  await route.continue();
+  await expectRows(late, conversation("Why?"));
+  expect(await late.getByRole("alert").textContent()).toContain("Another tab has asked first.");
+  expect(await late.getByLabel("Message", { exact: true }).inputValue()).toBe("And?");
+});
