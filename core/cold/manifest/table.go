@@ -118,8 +118,11 @@ func (t *Table) check() error {
 	return nil
 }
 
-// BlockSize is how many bytes a block of a table has at least, except for the last one.
+// BlockSize is how many bytes a block of a table has at least, except for the last one and those before a large entry.
 const BlockSize = 64 << 10
+
+// largeEntry is the size above which an entry has a block to itself, so that readers of its neighbours do not fetch it.
+const largeEntry = 4 * BlockSize
 
 // TableWriter packs entries into the blocks of a table. The zero value is ready.
 type TableWriter struct {
@@ -137,7 +140,7 @@ func (w *TableWriter) Add(name string, entry []byte) {
 	if name <= w.last || !utf8.ValidString(name) {
 		panic(fmt.Sprintf("manifest: name %q after %q in a table", name, w.last))
 	}
-	if !w.open {
+	if !w.open || len(entry) > largeEntry {
 		w.table.Blocks = append(w.table.Blocks, Block{First: separator(w.last, name), Offset: w.size})
 		w.blocks = append(w.blocks, make([]byte, 0, BlockSize+BlockSize/16))
 		w.open = true

@@ -124,3 +124,13 @@ func TestLargeEntry(t *testing.T) {
 		t.Errorf("%d entries, the large one has %d bytes: %v", len(got), len(got["v1/b"]), err)
 	}
 }
+
+func TestALargeEntryHasABlockToItself(t *testing.T) {
+	var w manifest.TableWriter
+	w.Add("a", []byte("small"))
+	w.Add("b", make([]byte, 1<<20))
+	w.Add("c", []byte("small"))
+	if _, _, table := w.Finish(); len(table.Blocks) != 3 || table.Blocks[1].First != "b" {
+		t.Fatalf("blocks: %+v", table.Blocks)
+	}
+}
