@@ -115,7 +115,9 @@ paths:
         - $ref: "#/components/parameters/close"
         - name: Producer-Id
           in: header
-          description: Name of the writer. The three headers of a producer go together.
+          description: |
+            Name of the writer. The three headers of a producer go together. One that begins with `__ds-tmp-` is temporary: it is
+            remembered for 2 to 10 minutes after its last use, and has a separate limit (429 `too-many-temporary-producers`).
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: Producer-Epoch
           in: header

@@ -56,6 +56,7 @@ var answers = [...]answer{
 	{stream.ErrStaleEpoch, http.StatusForbidden, "producer-epoch-stale"},
 	{stream.ErrSequenceGap, http.StatusConflict, "producer-sequence-gap"},
 	{stream.ErrEpochStart, http.StatusBadRequest, "producer-epoch-start"},
+	{stream.ErrTooManyTemporaryProducers, http.StatusTooManyRequests, "too-many-temporary-producers"},
 	{stream.ErrTooManyProducers, http.StatusTooManyRequests, "too-many-producers"},
 	{stream.ErrTooManyStreams, http.StatusTooManyRequests, "too-many-streams"},
 	{stream.ErrForkConflict, http.StatusConflict, "fork-source-deleted"},

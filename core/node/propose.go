@@ -216,6 +216,8 @@ func (p *proposer) nameLimit(c *stream.Command, refusal error) error {
 	case refusal == stream.ErrTooManyProducers:
 		return fmt.Errorf("%w: --max-producers is %d, and all %[2]d have written within the last 10 minutes",
 			refusal, cmp.Or(c.Limits.Producers, stream.DefaultMaxProducers))
+	case refusal == stream.ErrTooManyTemporaryProducers:
+		return fmt.Errorf("%w: the limit is %d, and all have written within the last 2 minutes", refusal, c.Limits.TemporaryProducers())
 	}
 	return refusal
 }

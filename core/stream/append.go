@@ -43,6 +43,9 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	if c.Producer.ID != "" {
 		r.Producer = s.producers.accept(p, c.Producer, s.tail, c.Now, p.answersBefore(c).and(r.Records))
 	}
+	if s.writers != nil && m.level >= temporaryLevel {
+		s.producers.expire(c.Now)
+	}
 	return s.versioned(r, len(c.Data) > 0), append(events, Event{
 		Name: s.name, ID: s.present(), From: from, To: s.tail, Data: stored, Closed: s.closed,
 	})
@@ -90,8 +93,10 @@ func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool)
 		return s.conditionFailed(c, unmet), true
 	case s.tail+uint64(len(c.Data)) > MaxOffset:
 		return refuse(ErrFull)
-	case c.Producer.ID != "" && p == nil && !s.producers.makeRoom(c.Limits.Producers, c.Now):
-		return refuse(ErrTooManyProducers)
+	case c.Producer.ID != "" && p == nil:
+		if err := s.producers.makeRoom(c.Producer.ID, c.Limits, c.Now, m.level); err != nil {
+			return refuse(err)
+		}
 	}
 	return Result{}, false
 }

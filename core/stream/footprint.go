@@ -63,7 +63,14 @@ func (s *state) footprint() int {
 	return n
 }
 
-func (t *producers) footprint() (n int) {
+func (t *producers) footprint() int {
+	if t.temporary == nil {
+		return t.ordinary.footprint()
+	}
+	return t.ordinary.footprint() + int(unsafe.Sizeof(*t.temporary)) + t.temporary.footprint()
+}
+
+func (t *producerTable) footprint() (n int) {
 	if t.many != nil {
 		return t.many.bytes + t.len()*slotBytes
 	}

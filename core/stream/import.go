@@ -35,7 +35,7 @@ func (m *Machine) importProducer(c *Command) Result {
 func (t *producers) without(id string) (rest producers) {
 	t.each(func(p *producer) {
 		if p.id != id {
-			rest.put(*p, true)
+			rest.accept(nil, p.tuple(), p.next, p.used, p.answers)
 		}
 	})
 	return rest

@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestProducersBehaveLikeTheirModel compares a table with a plain map, on both sides of
-// the number from which it is a tree. Clones that were left behind must not change.
+// TestProducersBehaveLikeTheirModel compares the tables with a plain map under the rule that counts both kinds together, on
+// both sides of the number from which one is a tree. Clones that were left behind must not change.
 func TestProducersBehaveLikeTheirModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		x := &producersExperiment{model: map[string]producer{}, limit: rapid.IntRange(1, 3*fewProducers).Draw(t, "limit")}
@@ -43,13 +43,13 @@ type producersExperiment struct {
 }
 
 func (x *producersExperiment) append(t *rapid.T) {
-	id := fmt.Sprint("producer-", rapid.IntRange(0, 4*fewProducers).Draw(t, "id"))
+	id := fmt.Sprint(rapid.SampledFrom([]string{"Producer-", TemporaryPrefix, "producer-"}).Draw(t, "kind"), rapid.IntRange(0, 4*fewProducers).Draw(t, "id"))
 	was, known := x.model[id]
 	p := x.table.find(id)
 	if known != (p != nil) || known && *p != was {
 		t.Fatalf("%s is remembered as %+v, want %+v", id, p, was)
 	}
-	if !known && x.table.makeRoom(x.limit, x.now) != x.makeRoom() {
+	if !known && (x.table.makeRoom(id, Limits{x.limit}, x.now, temporaryLevel-1) == nil) != x.makeRoom() {
 		t.Fatalf("room for one more of %d, limit %d, at %d: the model disagrees", len(x.model), x.limit, x.now)
 	}
 	if !known && len(x.model) >= x.limit {
@@ -102,7 +102,7 @@ func BenchmarkProducers(b *testing.B) {
 		use := func(id string) {
 			now += producerRetention
 			known := t.find(id)
-			if known == nil && !t.makeRoom(n, now) {
+			if known == nil && t.makeRoom(id, Limits{n}, now, Level) != nil {
 				b.Fatal("no room")
 			}
 			t.accept(known, Producer{ID: id}, 1, now, nil)

@@ -219,7 +219,7 @@ func (s *state) decodeRecords(d *Decoder) {
 		s.cold[i].records = d.Uvarint()
 	}
 	producers := s.written().producers
-	producers.each(func(p *producer) { p.answers = d.answers() })
+	producers.each(func(p *producer) { producers.setAnswers(p, d.answers()) })
 	if !s.ascends(s.begin().Records) {
 		d.Fail()
 	}

@@ -60,6 +60,10 @@ type Info struct {
 	StoredIdentity string `json:",omitempty"` // empty for most streams: use Identity
 }
 
+// ErrTooManyTemporaryProducers wraps ErrTooManyProducers, which is what edges of release 0.3 decode. Later ones
+// recognise its text, which therefore must not change.
+var ErrTooManyTemporaryProducers = fmt.Errorf("too many temporary producers: %w", ErrTooManyProducers)
+
 // What a command or a lookup can be refused for. A refusal changes nothing.
 var (
 	ErrNotFound         = errors.New("stream not found")

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // A result travels from the leader to the node that forwarded the command
@@ -192,6 +193,10 @@ func (d *Decoder) refusal() error {
 		return known[code]
 	case text == ErrIncompleteFork.Error():
 		return ErrIncompleteFork
+	case text == ErrTooManyTemporaryProducers.Error():
+		return ErrTooManyTemporaryProducers
+	case known[code] == ErrTooManyProducers && strings.Contains(text, ErrTooManyTemporaryProducers.Error()):
+		return &refusal{ErrTooManyTemporaryProducers, text}
 	}
 	return &refusal{known[code], text}
 }

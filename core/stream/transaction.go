@@ -72,11 +72,11 @@ func (m *Machine) trial(c *Command) *Machine {
 }
 
 func (s *state) trial(generation uint32) *state {
+	if s.writers != nil {
+		s.producers.order()
+	}
 	c := s.clone(generation)
 	c.hot = ring.New(s.tail)
-	if c.writers != nil && c.producers.many != nil {
-		c.producers.many.idle = nil // it belongs to the stream's own table
-	}
 	return c
 }
 

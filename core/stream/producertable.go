@@ -1,0 +1,182 @@
+package stream
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+)
+
+// producerTable holds producers by id. Most streams have one or two, for which
+// a slice takes the least memory.
+type producerTable struct {
+	few  []producer    // sorted; at most fewProducers
+	many *producerTree // replaces few for good when there are more
+}
+
+// fewProducers is the largest number for which a linear search is as fast as a tree.
+const fewProducers = 16
+
+func (t *producerTable) len() int {
+	if t.many != nil {
+		return t.many.byID.Len()
+	}
+	return len(t.few)
+}
+
+// find returns the producer with an id, not to be modified, or nil.
+func (t *producerTable) find(id string) *producer {
+	if t.many != nil {
+		p, _ := t.many.byID.Get(id)
+		return p
+	}
+	for i := range t.few {
+		if t.few[i].id == id {
+			return &t.few[i]
+		}
+	}
+	return nil
+}
+
+// each calls fn with all producers in the order of their ids.
+func (t *producerTable) each(fn func(*producer)) {
+	if t.many != nil {
+		t.many.byID.Scan(func(_ string, p *producer) bool { fn(p); return true })
+		return
+	}
+	for i := range t.few {
+		fn(&t.few[i])
+	}
+}
+
+// accept records the last append of a producer, and returns the recorded tuple. known is the
+// result of find for the producer.
+func (t *producerTable) accept(known *producer, last Producer, next uint64, now int64, a *answers) Producer {
+	if known != nil && t.many == nil {
+		known.accept(last, next, now, a)
+		return known.tuple()
+	}
+	p := producer{id: last.ID, used: now}
+	if known != nil {
+		p = *known
+	} else {
+		p.id = strings.Clone(p.id)
+	}
+	p.accept(last, next, now, a)
+	t.put(p)
+	return p.tuple()
+}
+
+func (t *producerTable) put(p producer) {
+	if t.many == nil && len(t.few) == fewProducers {
+		t.many, t.few = newProducerTree(t.few), nil
+	}
+	if t.many != nil {
+		t.many.put(&p)
+		return
+	}
+	at := 0
+	for at < len(t.few) && t.few[at].id < p.id {
+		at++
+	}
+	t.few = slices.Insert(t.few, at, p)
+}
+
+// oldest returns the producer that was idle longest, or nil.
+func (t *producerTable) oldest() (oldest *producer) {
+	if t.many != nil {
+		oldest, _ = t.many.ordered().Min()
+		return oldest
+	}
+	for i := range t.few {
+		if oldest == nil || t.few[i].idleLonger(oldest) {
+			oldest = &t.few[i]
+		}
+	}
+	return oldest
+}
+
+// lastUse returns the latest time at which a producer was used.
+func (t *producerTable) lastUse() (used int64) {
+	if t.many != nil {
+		if newest, ok := t.many.ordered().Max(); ok {
+			used = newest.used
+		}
+	}
+	for i := range t.few {
+		used = max(used, t.few[i].used)
+	}
+	return used
+}
+
+// forget removes a producer of the table.
+func (t *producerTable) forget(p *producer) {
+	if t.many != nil {
+		t.many.forget(p)
+		return
+	}
+	id := p.id
+	t.few = slices.DeleteFunc(t.few, func(p producer) bool { return p.id == id })
+}
+
+// clone returns an independent copy.
+func (t *producerTable) clone() producerTable {
+	c := producerTable{few: slices.Clone(t.few)}
+	if t.many != nil {
+		c.many = t.many.clone()
+	}
+	return c
+}
+
+// producerTree holds the producers of a table that has many. The cost of a lookup, an
+// update, removing the oldest producer, and cloning hardly depends on their number.
+//
+// Entries never change, a new one replaces the old. So clones can share them.
+type producerTree struct {
+	byID  *btree.Map[string, *producer]
+	byUse *btree.BTreeG[*producer] // the same entries, the longest idle first; nil until it is needed
+	bytes int                      // sum of the producers' footprints
+}
+
+func newProducerTree(few []producer) *producerTree {
+	c := &producerTree{byID: new(btree.Map[string, *producer])}
+	for _, p := range few {
+		c.put(&p)
+	}
+	return c
+}
+
+func (c *producerTree) clone() *producerTree {
+	clone := &producerTree{byID: c.byID.Copy(), bytes: c.bytes}
+	if c.byUse != nil {
+		clone.byUse = c.byUse.Copy()
+	}
+	return clone
+}
+
+func (c *producerTree) put(p *producer) {
+	old, _ := c.byID.Set(p.id, p)
+	c.bytes += p.footprint() - old.footprint()
+	if c.byUse == nil {
+		return
+	}
+	if old != nil {
+		c.byUse.Delete(old)
+	}
+	c.byUse.Set(p)
+}
+
+// ordered returns byUse, and builds it at the first call. Only Apply may call it.
+func (c *producerTree) ordered() *btree.BTreeG[*producer] {
+	if c.byUse == nil {
+		c.byUse = btree.NewBTreeGOptions((*producer).idleLonger, btree.Options{NoLocks: true})
+		c.byID.Scan(func(_ string, p *producer) bool { c.byUse.Set(p); return true })
+	}
+	return c.byUse
+}
+
+func (c *producerTree) forget(p *producer) {
+	c.ordered().Delete(p)
+	c.byID.Delete(p.id)
+	c.bytes -= p.footprint()
+}
