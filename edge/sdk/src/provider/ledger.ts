@@ -88,7 +88,7 @@ export class Ledger {
 
   /** Replaces the mirror with one that has these updates. What only the old one had goes to the outbox. */
   reset(mirror: Mirror, updates: readonly Uint8Array[]): void {
-    this.unaudited ||= this.detached;
+    this.unaudited ||= this.detached && this.mirror !== undefined;
     this.mirror = mirror;
     mirror.refresh();
     this.apply(updates);
