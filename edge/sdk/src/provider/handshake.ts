@@ -16,10 +16,10 @@ export function checkIdentity(ledger: Ledger, { identity }: Origin): void {
   if (identity === undefined && ledger.identity !== undefined) throw new Error("the server does not report the stream's identity: upgrade it to release 0.4");
 }
 
-/** Returns the stream's HEAD. With `create`, it creates a missing stream first. */
-export async function find(stream: Stream, create: boolean, signal: AbortSignal): Promise<Head> {
+/** Returns the stream's HEAD. It creates a missing stream first, if `mayCreate` says so. */
+export async function find(stream: Stream, mayCreate: () => Promise<boolean>, signal: AbortSignal): Promise<Head> {
   const head = await stream.head({ signal }).catch(async (error: unknown) => {
-    if (!create || !hasStatus(error, 404) || isErrorPage(error)) throw error;
+    if (!hasStatus(error, 404) || isErrorPage(error) || !(await mayCreate())) throw error;
     await stream.create({ contentType: json, signal }).catch((failed: unknown) => {
       if (!hasStatus(failed, 409)) throw failed;
     });

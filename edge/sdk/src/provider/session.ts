@@ -129,8 +129,9 @@ export class Session {
   /** One attempt: it connects, and serves until something fails. */
   async #serve(signal: AbortSignal): Promise<never> {
     const { ledger, faults } = this;
-    const isNew = ledger.identity === undefined && !ledger.mirror && !this.copy?.hadState;
-    const head = await find(this.#stream, isNew && this.options.create !== false, signal);
+    const head = await find(this.#stream, async () => this.options.create !== false && (await this.#unbound()) && !ledger.mirror && !this.copy?.hadState, signal);
+    await this.#unbound();
+    signal.throwIfAborted();
     this.#admit(head);
     if (this.phase === "offline") this.#enter("connecting");
     if (!ledger.mirror || ledger.mirror.stale || ledger.mirror.createdAt !== head.createdAt) {
@@ -148,6 +149,12 @@ export class Session {
     }).then(() => this.#retry.wait(signal, checkClosedMs, false));
     await abortable(Promise.race([read, this.#write(mirror, head.identity, signal)]), signal);
     throw new Reconnect();
+  }
+
+  /** Reports whether the document has no identity yet. Another tab may have stored one, and uploaded this one's edits, since the last read. */
+  async #unbound(): Promise<boolean> {
+    if (this.ledger.identity === undefined) await this.copy?.sync(false);
+    return this.ledger.identity === undefined;
   }
 
   /** Without identities, a stream that was missing is another one if its offsets are. Any other loss of data counts as a restore. */
