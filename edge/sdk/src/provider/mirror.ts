@@ -25,7 +25,12 @@ export interface SnapshotAge {
 }
 
 /** The second half of an offset changes when a stream is created again, and after the point to which it was restored. */
-export const sameIncarnation = (a: string, b: string): boolean => a.split("_")[1] === b.split("_")[1];
+const incarnationOf = (offset: string): string => offset.split("_")[1] ?? "";
+
+export const sameIncarnation = (a: string, b: string): boolean => incarnationOf(a) === incarnationOf(b);
+
+/** Reports whether a reader at `at` has passed an offset. One from after a restore is ahead of it, although its position may be lower. */
+export const hasPassed = (at: string, offset: string): boolean => offset <= at && incarnationOf(offset) <= incarnationOf(at);
 
 /** Reports whether the stream up to `b` is known to include the stream up to `a`. */
 export const precedes = (a: Position, b: Position): boolean => a.createdAt === b.createdAt && sameIncarnation(a.offset, b.offset) && a.offset <= b.offset;

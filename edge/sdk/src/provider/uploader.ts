@@ -6,6 +6,7 @@ import type { Stream } from "../stream.js";
 import { Condition } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import type { Ledger } from "./ledger.js";
+import { hasPassed } from "./mirror.js";
 import type { Entry } from "./outbox.js";
 
 /** The size of the updates in one request, unless a single one is larger. */
@@ -151,7 +152,7 @@ export class Uploader {
   /** An entry whose offset the mirror has passed is not in the stream, as after a snapshot that left it out. It needs a new number. */
   #resendDropped(): void {
     const { outbox, mirror, identity } = this.ledger;
-    const dropped = new Set(outbox.entries.filter(({ acknowledged }) => acknowledged !== undefined && mirror && acknowledged <= mirror.offset));
+    const dropped = new Set(outbox.entries.filter(({ acknowledged }) => acknowledged !== undefined && mirror && hasPassed(mirror.offset, acknowledged)));
     for (const entry of dropped) {
       const flaw = entry.resent ? new Error("the stream does not show an update that it has acknowledged twice") : undefined;
       Object.assign(outbox.add(entry.update, { ranges: entry.ranges, flaw }, identity), { resent: true, minimal: entry.resent });
