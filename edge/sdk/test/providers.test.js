@@ -1,36 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Stream } from "@ursula/sdk";
-import { connectLoro } from "@ursula/sdk/loro";
-import { connectYjs } from "@ursula/sdk/yjs";
-import { LoroDoc } from "loro-crdt";
-import * as Y from "yjs";
+import { base64, kinds, memoryStorage, read, readAnew } from "./documents.js";
 import { backoff, bucket, create, fresh, json, lossy, server, token, until } from "./setup.js";
-
-const kinds = {
-  yjs: {
-    create: () => new Y.Doc(), connect: connectYjs, apply: Y.applyUpdate, record: (doc, take) => doc.on("update", take),
-    type: (doc, text) => doc.getText("t").insert(doc.getText("t").length, text),
-  },
-  loro: {
-    create: () => new LoroDoc(), connect: connectLoro, apply: (doc, update) => doc.import(update), record: (doc, take) => doc.subscribeLocalUpdates(take),
-    type: (doc, text) => (doc.getText("t").push(text), doc.commit()),
-  },
-};
-
-const read = (doc) => doc.getText("t").toString();
-const base64 = (update) => JSON.stringify(Buffer.from(update).toString("base64"));
-
-function memoryStorage() {
-  let state;
-  const pending = new Map();
-  const key = (p) => `${p.producer} ${p.seq}`;
-  return {
-    load: async () => ({ state, pending: [...pending.values()] }),
-    add: async (p) => void pending.set(key(p), p),
-    save: async (newer, uploaded) => ((state = newer), uploaded.forEach((p) => pending.delete(key(p)))),
-  };
-}
 
 for (const [name, kind] of Object.entries(kinds)) {
   // A client whose network can be switched off, and which loses every third response to an append.
@@ -45,13 +17,6 @@ for (const [name, kind] of Object.entries(kinds)) {
     const provider = kind.connect(doc, new Stream(stream.url, { token, backoff, fetch: send }), { onError: (error) => errors.push(error), snapshotEvery: Infinity, ...options });
     t.after(() => provider.destroy());
     return { doc, provider, errors, network };
-  }
-
-  async function readAnew(t, stream) {
-    const { doc, provider } = open(t, stream, { create: false });
-    await provider.loaded;
-    await provider.destroy();
-    return read(doc);
   }
 
   test(`${name}: offline edits survive a restart, and two pages upload each once`, async (t) => {
@@ -108,7 +73,7 @@ for (const [name, kind] of Object.entries(kinds)) {
     await until(async () => (await fetch(`${stream.url}?offset=-1`, { headers: { Authorization: `Bearer ${token}` } })).status === 410);
     await writer.provider.destroy();
     await stream.append(base64(updates[0]), { contentType: json });
-    assert.deepEqual([[...(await readAnew(t, stream))].sort().join(""), writer.errors.length], ["axy", 1]);
+    assert.deepEqual([[...(await readAnew(t, kind, stream))].sort().join(""), writer.errors.length], ["axy", 1]);
   });
 
   test(`${name}: reading resumes after a refused credential, and stops at a deletion`, async (t) => {

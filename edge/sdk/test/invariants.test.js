@@ -1,0 +1,213 @@
+// The cases that the model does not reach: sizes, traffic, and what only one of the CRDTs has.
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { test } from "node:test";
+import { Bucket, signUrl } from "@ursula/sdk";
+import { LoroDoc } from "loro-crdt";
+import * as Y from "yjs";
+import { kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
+import { backoff, bucket, fresh, secret, server, token, until } from "./setup.js";
+
+const noise = (length) => randomBytes(length / 2).toString("hex");
+const limitTo = (bytes) => (_, init) => (init.method === "POST" && init.body.length > bytes ? new Response("<html>", { status: 413 }) : undefined);
+const offline = () => Promise.reject(new TypeError("offline"));
+
+for (const [name, kind] of Object.entries(kinds)) {
+  const open = (t, stream, options) => openDocument(t, kind, stream, options);
+
+  test(`${name}: keystrokes in a large document upload no snapshot, and reopening downloads only what is new`, async (t) => {
+    const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+    const writer = open(t, stream, { storage });
+    kind.type(writer.doc, noise(400_000));
+    await until(async () => (await writer.provider.flush(), (await stream.head()).snapshotOffset));
+    const before = writer.traffic.sent;
+    for (let n = 0; n < 620; n++) {
+      kind.type(writer.doc, "x");
+      if (n % 50 === 0) await writer.provider.flush();
+    }
+    await writer.provider.destroy();
+    assert.ok(writer.traffic.sent - before < 100_000, `${writer.traffic.sent - before} bytes`);
+
+    const other = open(t, stream);
+    await other.provider.loaded;
+    kind.type(other.doc, "new");
+    await other.provider.flush();
+    const again = open(t, stream, { storage });
+    await again.provider.flush();
+    assert.deepEqual([read(again.doc) === read(other.doc), again.traffic.sent, again.traffic.received < 2000], [true, 0, true]);
+
+    const { snapshotOffset } = await stream.head();
+    kind.type(again.doc, noise(1_000_000));
+    await until(async () => (await stream.head()).snapshotOffset !== snapshotOffset);
+  });
+
+  test(`${name}: of a document that was filled elsewhere, only what the stream lacks is uploaded`, async (t) => {
+    const [stream, copy] = [bucket.stream(fresh()), kind.create()];
+    const first = open(t, stream);
+    kind.type(first.doc, noise(100_000));
+    await first.provider.flush();
+    kind.apply(copy, kind.encode(first.doc));
+    kind.type(copy, "more");
+    const second = open(t, stream, { doc: copy, snapshotEvery: Infinity });
+    await second.provider.flush();
+    assert.deepEqual([second.traffic.sent < 1000, (await readAnew(t, kind, stream)) === read(copy)], [true, true]);
+  });
+
+  test(`${name}: an update that is too large is divided between characters`, async (t) => {
+    const stream = bucket.stream(fresh());
+    const { doc, provider, errors } = open(t, stream, { intercept: limitTo(20_000) });
+    const text = `a${"😀".repeat(30_000)}`;
+    for (const part of [text, "!"]) kind.type(doc, part);
+    await provider.flush();
+    assert.deepEqual([(await readAnew(t, kind, stream)) === `${text}!`, errors], [true, []]);
+  });
+
+  test(`${name}: a value that is too large is an error, and blocks no other client`, async (t) => {
+    const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+    const { doc, provider, errors } = open(t, stream, { intercept: limitTo(20_000), storage });
+    doc.getMap("m").set("file", new Uint8Array(randomBytes(50_000)));
+    kind.type(doc, "later");
+    await assert.rejects(provider.flush(), { status: 413 });
+    assert.deepEqual([provider.status.writeError.status, provider.status.synced, errors.map((e) => e.status)], [413, false, [413]]);
+    const other = open(t, stream, { trim: true });
+    kind.type(other.doc, "other");
+    await other.provider.flush();
+    await other.provider.destroy();
+    if (name === "yjs") {
+      doc.getMap("m").delete("file");
+      await provider.flush();
+    } else {
+      await provider.destroy();
+      await open(t, stream, { storage }).provider.flush(); // without the limit
+    }
+    assert.match(await readAnew(t, kind, stream), /^(laterother|otherlater)$/);
+  });
+
+  test(`${name}: a snapshot that is no document is replaced`, async (t) => {
+    for (const trimmed of [false, true]) {
+      const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+      const first = open(t, stream, { storage, snapshotEvery: Infinity });
+      kind.type(first.doc, "a");
+      await first.provider.flush();
+      await first.provider.destroy();
+      const { offset } = await stream.append('"x"', { contentType: "application/json" });
+      await stream.publishSnapshot(offset, "junk");
+      if (trimmed) await stream.trim(offset);
+      if (trimmed) await assert.rejects(readAnew(t, kind, stream), { code: "snapshot-unreadable" });
+      const second = open(t, stream, trimmed ? { storage } : {});
+      await second.provider.loaded;
+      kind.type(second.doc, "b");
+      await second.provider.flush();
+      await until(async () => (await stream.head()).snapshotOffset > offset);
+      assert.equal(await readAnew(t, kind, stream), "ab");
+    }
+  });
+
+  test(`${name}: a document of the other kind is left alone`, async (t) => {
+    const [stream, other] = [bucket.stream(fresh()), kinds[name === "yjs" ? "loro" : "yjs"]];
+    const owner = openDocument(t, other, stream);
+    other.type(owner.doc, "a");
+    await owner.provider.destroy();
+    const { etag } = await stream.head();
+    const { doc, provider } = open(t, stream, { trim: true });
+    kind.type(doc, "b");
+    await assert.rejects(provider.flush(), { code: "snapshot-unreadable" });
+    assert.equal((await stream.head()).etag, etag);
+  });
+
+  test(`${name}: the documents of a bucket share one live request, and a signed URL has its own`, async (t) => {
+    const live = new Set();
+    const send = (url, init) => {
+      if (String(url).includes("live=sse")) init.signal.addEventListener("abort", () => live.delete(init));
+      if (String(url).includes("live=sse")) live.add(init);
+      return fetch(url, init);
+    };
+    const [shared, names] = [new Bucket(server, { token, backoff, fetch: send }), Array.from({ length: 12 }, () => `${fresh()}/a b%`)];
+    const docs = names.map(() => kind.create());
+    const providers = docs.map((doc, i) => kind.connect(doc, shared.stream(names[i]), { onError() {} }));
+    t.after(() => Promise.all(providers.map((provider) => provider.destroy())));
+    await Promise.all(providers.map((provider) => provider.loaded));
+    await bucket.stream(names[0]).handle().delete();
+    const doc = kind.create();
+    const single = kind.connect(doc, await signUrl(server, secret, { name: names[1], may: ["read", "append"] }));
+    providers.push(single);
+    kind.type(doc, "a");
+    await until(() => read(docs[1]) === "a" && providers[0].status.gone === "missing" && providers.slice(1).every((p) => p.status.synced));
+    assert.ok(live.size <= 1, `${live.size} live requests`);
+  });
+
+  test(`${name}: a document in memory does not flow into its successor, which opens after erase`, async (t) => {
+    const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+    const first = open(t, stream, { storage });
+    kind.type(first.doc, "old");
+    await first.provider.flush();
+    await first.provider.destroy();
+    await stream.handle().delete();
+    await stream.create({ contentType: "application/json" });
+    for (const options of [{ doc: first.doc }, { storage }]) {
+      const { doc, provider } = open(t, stream, options);
+      kind.type(doc, "!");
+      await assert.rejects(provider.flush(), { code: "stream-replaced" });
+      assert.deepEqual([provider.status.gone, read(doc).includes("old"), provider.unsent().length > 0], ["replaced", true, true]);
+      await provider.erase();
+    }
+    const next = open(t, stream, { storage });
+    await next.provider.flush();
+    assert.deepEqual([read(next.doc), await readAnew(t, kind, stream)], ["", ""]);
+  });
+
+  test(`${name}: destroy reports edits that it can neither store nor upload`, async (t) => {
+    const { doc, provider, errors } = open(t, bucket.stream(fresh()), { intercept: offline });
+    kind.type(doc, "a");
+    const flushed = assert.rejects(provider.flush(), { name: "AbortError" });
+    await assert.rejects(provider.flush({ signal: AbortSignal.timeout(1) }), { name: "TimeoutError" });
+    await provider.destroy();
+    await flushed;
+    assert.match(errors[0].message, /1 update.* neither uploaded nor stored/);
+  });
+}
+
+test("yjs: a subdocument is an error until it has a provider", async (t) => {
+  const { doc, provider } = openDocument(t, kinds.yjs, bucket.stream(fresh()));
+  const subdoc = doc.getMap("m").set("sub", new Y.Doc());
+  await provider.flush();
+  kinds.yjs.type(subdoc, "a");
+  await assert.rejects(provider.flush(), /subdocument/);
+  assert.match(provider.status.writeError.message, /subdocument/);
+  openDocument(t, kinds.yjs, bucket.stream(fresh()), { doc: subdoc });
+  await provider.flush();
+});
+
+test("loro: a shallow snapshot is an error unless the stream has its history", async (t) => {
+  const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+  const full = openDocument(t, kinds.loro, stream);
+  for (const word of ["one ", "two "]) kinds.loro.type(full.doc, word);
+  await full.provider.flush();
+  const shallow = () => {
+    const doc = LoroDoc.fromSnapshot(full.doc.export({ mode: "shallow-snapshot", frontiers: full.doc.oplogFrontiers() }));
+    kinds.loro.type(doc, "three");
+    return doc;
+  };
+  const empty = bucket.stream(fresh());
+  const alone = openDocument(t, kinds.loro, empty, { doc: shallow(), storage });
+  await assert.rejects(alone.provider.flush(), /shallow/);
+  await alone.provider.destroy();
+  const reopened = openDocument(t, kinds.loro, empty, { storage });
+  await assert.rejects(reopened.provider.flush(), /shallow/);
+  assert.equal(read(reopened.doc), "one two three");
+  await openDocument(t, kinds.loro, stream, { doc: shallow() }).provider.flush();
+  assert.equal(await readAnew(t, kinds.loro, stream), "one two three");
+});
+
+test("loro: an uncommitted edit and an import without a visible change are uploaded without a flush", async (t) => {
+  const [stream, author] = [bucket.stream(fresh()), new LoroDoc()];
+  const [writer, reader] = [openDocument(t, kinds.loro, stream), openDocument(t, kinds.loro, stream)];
+  await writer.provider.flush();
+  kinds.loro.type(author, "gone");
+  author.getText("t").delete(0, 4);
+  writer.doc.import(author.export({ mode: "update" }));
+  await until(() => reader.doc.opCount() === author.opCount());
+  writer.doc.getText("t").push("a");
+  assert.equal(writer.provider.status.synced, false);
+  await until(() => read(reader.doc) === "a");
+});

@@ -1,0 +1,22 @@
+// The page of tabs.test.js.
+import { Bucket, indexedDbStorage, Stream } from "@ursula/sdk";
+import { connectLoro } from "@ursula/sdk/loro";
+import { connectYjs } from "@ursula/sdk/yjs";
+import { LoroDoc } from "loro-crdt/base64";
+import * as Y from "yjs";
+
+const { server, token } = Object.fromEntries(new URLSearchParams(location.search));
+const options = { token, backoff: { maxDelay: 200 } };
+const bucket = new Bucket(server, options);
+
+function open(kind, name, { initial, alone } = {}) {
+  const doc = kind === "yjs" ? new Y.Doc() : new LoroDoc();
+  const text = doc.getText("t");
+  const type = (words) => (text.insert(text.length, words), doc.commit?.());
+  if (initial) type(initial);
+  const stream = alone ? new Stream(bucket.stream(name).url, options) : bucket.stream(name);
+  const provider = (kind === "yjs" ? connectYjs : connectLoro)(doc, stream, { storage: indexedDbStorage(name), onError() {} });
+  return (window.doc = { provider, type, read: () => text.toString() });
+}
+
+Object.assign(window, { open, Stream, indexedDbStorage });

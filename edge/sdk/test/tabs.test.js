@@ -1,0 +1,142 @@
+// The provider in Chromium, with IndexedDB and HTTP/1.1.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { createRequire } from "node:module";
+import net from "node:net";
+import { after, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { kinds, readAnew } from "./documents.js";
+import { bucket, create, fresh, json, server, token } from "./setup.js";
+
+// The tools are not dependencies of the package, so they come from the checkout.
+const tool = createRequire(`${process.env.URSULA_TEST_SDK}/`);
+const entryPoints = [fileURLToPath(new URL("tabs.page.js", import.meta.url))];
+const { outputFiles } = await tool("esbuild").build({ entryPoints, bundle: true, format: "esm", write: false, external: ["fs", "node:*"] });
+const site = createServer((request, response) => {
+  if (request.url === "/page.js") response.setHeader("Content-Type", "text/javascript").end(outputFiles[0].contents);
+  else response.setHeader("Content-Type", "text/html").end('<!doctype html><script type="module" src="/page.js"></script>');
+}).listen(0, "127.0.0.1").unref();
+await once(site, "listening");
+const browser = await tool("playwright-core").chromium.launch({
+  executablePath: process.env.URSULA_TEST_CHROMIUM, chromiumSandbox: process.getuid() !== 0, args: ["--disable-gpu"], timeout: 0,
+});
+after(() => browser.close());
+
+// A browser profile behind a relay, which can cut the server off and close a connection in the place of a POST's response.
+async function device(t) {
+  const [sockets, { hostname, port }] = [new Set(), new URL(server)];
+  const self = { online: true, dropPosts: 0 };
+  const relay = net.createServer((client) => {
+    if (!self.online) return client.destroy();
+    const node = net.connect(port, hostname);
+    let drop = false;
+    sockets.add(client);
+    client.on("data", (data) => ((drop ||= data.toString().startsWith("POST") && self.dropPosts-- > 0), node.write(data)));
+    node.on("data", (data) => (drop ? client.destroy() : client.write(data)));
+    for (const socket of [client, node]) socket.on("error", () => {}).on("close", () => (client.end(), node.destroy()));
+  }).listen(0, "127.0.0.1").unref();
+  await once(relay, "listening");
+  const context = await browser.newContext();
+  context.setDefaultTimeout(0);
+  t.after(() => context.close());
+  return Object.assign(self, {
+    url: `http://127.0.0.1:${relay.address().port}`,
+    disconnect: () => ((self.online = false), sockets.forEach((socket) => socket.destroy())),
+    async tab(...document) {
+      const page = await context.newPage();
+      await page.goto(`http://127.0.0.1:${site.address().port}/?${new URLSearchParams({ server: self.url, token })}`);
+      await page.waitForFunction(() => window.Stream);
+      if (document.length > 0) await page.evaluate((args) => void window.open(...args), document);
+      return page;
+    },
+  });
+}
+
+const has = (page, status) => page.waitForFunction((want) => Object.entries(want).every(([key, value]) => window.doc.provider.status[key] === value), status, { polling: 20 });
+const shows = (page, text) => page.waitForFunction((want) => window.doc.read() === want, text, { polling: 20 });
+const type = async (page, words) => (await page.evaluate((text) => void window.doc.type(text), words), has(page, { unsaved: 0 }));
+const flush = (page) => page.evaluate(() => window.doc.provider.flush().then(() => "resolved", (error) => error.code));
+
+for (const [name, kind] of Object.entries(kinds)) {
+  test(`${name}: initial content and offline edits survive a closed tab, and tabs share them`, async (t) => {
+    const [laptop, document] = [await device(t), fresh()];
+    laptop.disconnect();
+    const first = await laptop.tab(name, document, { initial: "# Title " });
+    await has(first, { connection: "offline", localLoaded: true, loaded: false });
+    await type(first, "one ");
+    await first.close();
+    const [stays, closes] = [await laptop.tab(name, document), await laptop.tab(name, document)];
+    await shows(closes, "# Title one ");
+    await type(closes, "two");
+    await shows(stays, "# Title one two");
+    await closes.close();
+    laptop.online = true;
+    await has(stays, { synced: true, pending: 0 });
+    assert.equal(await readAnew(t, kind, bucket.stream(document)), "# Title one two");
+    assert.equal((await fetch(`${bucket.stream(document).url}?offset=-1`, { headers: { Authorization: `Bearer ${token}` } }).then((r) => r.json())).length, 3);
+  });
+
+  test(`${name}: a deleted document keeps its text locally until it is erased, in all tabs`, async (t) => {
+    const [laptop, document] = [await device(t), fresh()];
+    const first = await laptop.tab(name, document);
+    await type(first, "secret");
+    assert.equal(await flush(first), "resolved");
+    await bucket.stream(document).handle().delete();
+    await has(first, { gone: "missing" });
+    await type(first, " unsent");
+    await create(document, json);
+    const second = await laptop.tab(name, document);
+    await has(second, { gone: "replaced" });
+    await shows(second, "secret unsent");
+    assert.deepEqual([await flush(second), await readAnew(t, kind, bucket.stream(document))], ["stream-replaced", ""]);
+
+    await second.evaluate(() => window.doc.provider.erase());
+    await first.evaluate(() => void window.doc.type(" more"));
+    await first.waitForFunction(() => window.doc.provider.status.storageError, undefined, { polling: 20 });
+    await first.evaluate(() => window.doc.provider.destroy());
+    assert.deepEqual(await second.evaluate((db) => window.indexedDbStorage(db).load(), document), { state: undefined, pending: [] });
+    await second.evaluate((args) => void window.open(...args), [name, document]);
+    assert.deepEqual([await flush(second), await second.evaluate(() => window.doc.read())], ["resolved", ""]);
+  });
+}
+
+test("fifty documents of a bucket, and eight with connections of their own in two tabs, stay writable", async (t) => {
+  const laptop = await device(t);
+  const tabs = [await laptop.tab(), await laptop.tab()];
+  const openAll = (page, count, alone) => page.evaluate(async ([names, alone]) => {
+    const docs = names.map((name) => window.open("yjs", name, { alone }));
+    await Promise.all(docs.map((doc) => doc.provider.loaded));
+    window.docs = [...(window.docs ?? []), ...docs];
+  }, [Array.from({ length: count }, fresh), alone]);
+  await openAll(tabs[0], 50, false);
+  for (const page of tabs) await openAll(page, 4, true);
+  for (const page of tabs) {
+    const synced = await page.evaluate(() => Promise.all(window.docs.map(async ({ type, provider }) => (type("a"), await provider.flush(), provider.status.pending === 0))));
+    assert.ok(synced.every(Boolean));
+  }
+});
+
+test("an open tab of release 0.3 blocks neither opening nor erasing", async (t) => {
+  const [laptop, document] = [await device(t), fresh()];
+  await (await laptop.tab()).evaluate((db) => new Promise((resolve) => {
+    const request = (window.kept = indexedDB.open(db, 1));
+    request.onupgradeneeded = () => (request.result.createObjectStore("state"), request.result.createObjectStore("pending", { keyPath: ["producer", "seq"] }));
+    request.onsuccess = () => resolve();
+  }), document);
+  const page = await laptop.tab("yjs", document, { initial: "a" });
+  await has(page, { localLoaded: true, synced: true });
+  assert.deepEqual(await page.evaluate((db) => window.doc.provider.erase().then(() => window.indexedDbStorage(db).load()), document), { state: undefined, pending: [] });
+});
+
+test("an append that the browser repeats is stored once", async (t) => {
+  const [laptop, stream] = [await device(t), await create(fresh(), json)];
+  const page = await laptop.tab();
+  laptop.dropPosts = 1;
+  await page.evaluate(async ([url, token]) => {
+    const payments = new window.Stream(url, { token });
+    await payments.head(); // the POST reuses this connection
+    await payments.append('"pay"', { contentType: "application/json" });
+  }, [stream.url.replace(server, laptop.url), token]);
+  assert.deepEqual([(await stream.bootstrap()).messages, laptop.dropPosts < 0], [["pay"], true]);
+});
