@@ -167,6 +167,14 @@ for (const [name, kind] of Object.entries(kinds)) {
   });
 }
 
+test("a storage that hangs stops no upload", async (t) => {
+  const [stream, never] = [bucket.stream(fresh()), () => new Promise(() => {})];
+  const { doc, provider } = openDocument(t, kinds.yjs, stream, { storage: { load: never, add: never, save: never } });
+  kinds.yjs.type(doc, "a");
+  await provider.flush();
+  assert.deepEqual([await readAnew(t, kinds.yjs, stream), provider.status.localLoaded, provider.status.storageError.name], ["a", false, "TimeoutError"]);
+});
+
 test("yjs: a subdocument is an error until it has a provider", async (t) => {
   const { doc, provider } = openDocument(t, kinds.yjs, bucket.stream(fresh()));
   const subdoc = doc.getMap("m").set("sub", new Y.Doc());

@@ -1,5 +1,5 @@
 import type { Pending, Storage } from "../storage.js";
-import { unref, within } from "../wait.js";
+import { timeoutError, unref, within } from "../wait.js";
 import type { Faults } from "./faults.js";
 import type { Ledger } from "./ledger.js";
 import { type Checkpoint, decodeState, precedes } from "./mirror.js";
@@ -11,8 +11,11 @@ const syncAfterMs = (stateBytes: number): number => 2000 + stateBytes / 500;
 /** How soon a tab tells the others of a write, and how soon one that is offline then reads it. */
 const shareAfterMs = 100;
 
-/** How long the provider waits for a storage before it goes on without. */
+/** How long the provider waits for a silent storage before it goes on without. */
 const patienceMs = 5000;
+
+/** A storage that is slow but answers gets that time up to this often. */
+const maxRounds = 6;
 
 const bare = ({ producer, seq, update }: Pending): Pending => ({ producer, seq, update });
 
@@ -33,6 +36,8 @@ export class LocalCopy {
   #merged = ""; // the name of the stored state that the document is known to have
   #saved = ""; // the name of the state that this provider saved last
   #stateBytes = 0;
+  #writing = 0;
+  #progress = 0; // counts the storage's answers
   #running: Promise<void> = Promise.resolve();
   #queued: Promise<void> | undefined;
   #stalled = false;
@@ -62,15 +67,17 @@ export class LocalCopy {
   readonly add = async (entry: Entry): Promise<void> => {
     if (this.#closed) return;
     entry.stored = "writing";
+    this.#writing++;
     try {
       await this.storage.add(bare(entry));
       entry.stored = "yes";
+      this.#progress++;
       this.#announceSoon();
     } catch (error) {
       entry.stored = "no";
       this.#failed(error);
     }
-    this.faults.changed.notify();
+    if (--this.#writing === 0) this.faults.changed.notify(); // in a burst, the announcements do
   };
 
   /** Deletes entries with the next state. */
@@ -87,17 +94,18 @@ export class LocalCopy {
     this.#timer = { handle: this.faults.current.storage ? unref(handle) : handle, due };
   }
 
-  /** Merges the storage into the ledger, and with `save` the ledger into the storage. It never rejects, and gives up waiting after a while. */
+  /** Merges the storage into the ledger, and with `save` the ledger into the storage. It never rejects, and does not wait for a storage that hangs. */
   async sync(save = true): Promise<void> {
     const run = (): Promise<void> => this.#sync(save).catch((error: unknown) => { this.#failed(error); }).finally(() => (this.#stalled = false));
     const done = save
       ? (this.#queued ??= this.#running = this.#running.then(() => ((this.#queued = undefined), run())))
       : (this.#running = this.#running.then(run));
-    if (this.#stalled) return;
-    await within(patienceMs + this.#stateBytes / 1000, "the storage", done).catch((error: unknown) => {
-      this.#stalled = true;
-      this.#failed(error);
-    });
+    for (let round = 0, progress; round < maxRounds && !this.#stalled && progress !== this.#progress; round++) {
+      progress = this.#progress;
+      if (await within(patienceMs + this.#stateBytes / 1000, "the storage", done).then(() => true, () => false)) return;
+    }
+    this.#stalled = true;
+    this.#failed(timeoutError("the storage"));
   }
 
   close(): void {
@@ -116,6 +124,7 @@ export class LocalCopy {
     if (save) await this.#addAll(); // also if the storage cannot be read
     const expected = ledger.outbox.entries.filter((entry) => entry.stored === "yes");
     const { state, pending } = await this.storage.load();
+    this.#progress++;
     if (this.#isClosed()) return;
     this.hadState ||= Boolean(state?.length);
     this.#stateBytes = state?.length ?? 0;
@@ -204,6 +213,7 @@ export class LocalCopy {
     this.#announcement ??= setTimeout(() => {
       this.#announcement = undefined;
       this.#channel?.postMessage(null);
+      this.faults.changed.notify();
     }, shareAfterMs);
   }
 
