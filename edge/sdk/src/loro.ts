@@ -36,6 +36,7 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Prov
     },
     inspect: (update) => inspect(new Doc(), update),
     uncommitted: () => doc.getPendingTxnLength() > 0,
+    peek: () => rangesOf(doc.oplogVersion()),
     replica: () => replicaOf(new Doc()),
     observe(edited, changed) {
       let count = doc.opCount();

@@ -24,6 +24,8 @@ export interface Local {
   observe(edited: (update: Uint8Array) => void, changed: () => void): () => void;
   /** Reports whether there are edits that `version` would commit. */
   uncommitted?(): boolean;
+  /** Returns the version without committing. Only for a document that can gain operations without an event. */
+  peek?(): Ranges;
   /** Returns an error if the document has content that is outside its version, and does not sync. */
   flaw?(): Error | undefined;
   /** Returns an empty document of the same kind. */

@@ -48,6 +48,12 @@ export class Ledger {
     return this.#identities.get(this.url);
   }
 
+  /** Whether the document has edits that only the next audit will put in the outbox. */
+  get behind(): boolean {
+    const { local } = this;
+    return !this.detached && (local.uncommitted?.() === true || (local.peek !== undefined && !this.#unaccounted(local.peek()).empty));
+  }
+
   /** Takes the identity if none is known, and reports whether the document belongs to it. */
   claim(identity: string): boolean {
     if (this.identity === undefined) this.#identities.set(this.url, identity);

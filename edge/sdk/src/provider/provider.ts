@@ -55,17 +55,17 @@ export class Provider {
 
   get status(): Status {
     const { phase, loaded, upToDate, closed, gone } = this.#session;
-    const { outbox, local, detached, unapplied } = this.#ledger;
+    const { outbox, behind, unapplied } = this.#ledger;
     const { read, write, storage, connection } = this.#faults.current;
-    const [unsent, uncommitted] = [outbox.unsent, !detached && local.uncommitted?.() ? 1 : 0];
+    const [unsent, unseen] = [outbox.unsent, behind ? 1 : 0];
     const [readError, writeError] = [read ?? unapplied, write ?? this.#obstacle()];
     return {
       connection: phase === "online" ? "online" : phase === "loading" || phase === "connecting" ? "connecting" : "offline",
       localLoaded: this.#copy?.loaded ?? true,
       loaded,
-      synced: phase === "online" && upToDate && outbox.entries.length + uncommitted === 0 && !readError && !writeError,
-      pending: unsent.length + uncommitted,
-      unsaved: unsent.filter((entry) => entry.stored !== "yes").length + uncommitted,
+      synced: phase === "online" && upToDate && outbox.entries.length + unseen === 0 && !readError && !writeError,
+      pending: unsent.length + unseen,
+      unsaved: unsent.filter((entry) => entry.stored !== "yes").length + unseen,
       closed, gone, error: readError ?? writeError, readError, writeError, storageError: storage, connectionError: connection,
     };
   }
