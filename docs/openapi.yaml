@@ -848,6 +848,12 @@ paths:
           in: query
           description: Report the streams as events, and then their changes. Not with `after` or `limit`.
           schema: { type: string, enum: [sse] }
+        - name: attrs
+          in: query
+          description: |
+            Include the attributes of the streams that the client may read. A page then ends after 1 MiB of them. With `live`,
+            a change of attributes causes an event.
+          schema: { type: boolean, default: false }
         - &prefixParameter
           name: prefix
           in: query
@@ -868,8 +874,8 @@ paths:
             A page of the list. There are more if `has_more` is true.
 
             With `live=sse`, events whose data is a JSON object. `listing` and `listed` enclose a complete list: a stream that
-            is not in it has been deleted. `stream` has `stream_id`, `status`, `content_type`, `next_offset`, `size` and
-            `created_at_ms` of a stream that is listed or has changed. `deleted` has `stream_id`.
+            is not in it has been deleted. `stream` has `stream_id`, `status`, `content_type`, `next_offset`, `size`,
+            `created_at_ms`, `last_write_at_ms` and, on request, `attrs` of a stream that is listed or has changed. `deleted` has `stream_id`.
           content:
             text/event-stream:
               schema: { type: string }
@@ -898,6 +904,9 @@ paths:
                         size: { type: integer }
                         created_at_ms: { type: integer }
                         last_write_at_ms: { type: integer }
+                        attrs:
+                          description: With `attrs=true`, if the client may read the stream. Empty if it has no attributes.
+                          type: object
                         ttl_seconds: { type: integer }
                         expires_at_ms: { type: integer }
                   next_cursor: { type: string }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -119,6 +120,37 @@ type Bucket struct {
 	root    string // URL below which the streams are
 	options Options
 	listing *Stream
+
+	attributes bool
+}
+
+// WithAttributes returns a client of the same bucket whose Streams and Watch report attributes. Watch then also reports
+// their changes.
+func (b *Bucket) WithAttributes() *Bucket {
+	with := *b
+	with.attributes = true
+	return &with
+}
+
+// listQuery returns the parameters that listings and watches share.
+func (b *Bucket) listQuery(prefix string) url.Values {
+	query := url.Values{"prefix": {prefix}}
+	if b.attributes {
+		query.Set("attrs", "true")
+	}
+	return query
+}
+
+// JSONText is an encoded JSON value. Unlike a json.RawMessage it is comparable.
+type JSONText string
+
+// MarshalJSON implements json.Marshaler.
+func (t JSONText) MarshalJSON() ([]byte, error) { return []byte(cmp.Or(t, "null")), nil }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (t *JSONText) UnmarshalJSON(text []byte) error {
+	*t = JSONText(text)
+	return nil
 }
 
 // Listed is a stream as a listing tells of it, in the form that the server sends.
@@ -130,6 +162,10 @@ type Listed struct {
 	Next        Offset `json:"next_offset"`
 	CreatedMS   int64  `json:"created_at_ms"`
 	Identity    string `json:"identity,omitempty"` // as in Info
+
+	// Attributes is "{}" for a stream without any. It is empty if they are unknown: without Bucket.WithAttributes, without
+	// the permission to read the stream, and from a server before 0.4.
+	Attributes JSONText `json:"attrs,omitempty"`
 }
 
 // Created returns the time at which the stream was made.
@@ -210,7 +246,8 @@ type listed struct {
 }
 
 func (b *Bucket) page(ctx context.Context, prefix, after string) (page listed, err error) {
-	query := url.Values{"prefix": {prefix}, "limit": {strconv.Itoa(perListing)}}
+	query := b.listQuery(prefix)
+	query.Set("limit", strconv.Itoa(perListing))
 	if after != "" {
 		query.Set("after", after)
 	}

@@ -110,7 +110,7 @@ type Change struct {
 func (b *Bucket) Watch(ctx context.Context, prefix string) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		w := &prefixWatcher{known: make(map[string]Listed), yield: yield}
-		ask := func() request { return request{method: http.MethodGet, query: url.Values{"prefix": {prefix}}} }
+		ask := func() request { return request{method: http.MethodGet, query: b.listQuery(prefix)} }
 		if err := b.listing.events(ctx, ask, w.take); err != nil {
 			yield(Change{}, err)
 		}

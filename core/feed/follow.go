@@ -46,6 +46,12 @@ func Prefix(prefix string) Key {
 	return partialKey(prefix[:min(len(prefix), maxPartial)])
 }
 
+// Attributes returns a key for the changes of attributes of the streams that Prefix selects. No other key selects them.
+func Attributes(prefix string) Key { return Prefix(prefix) ^ attributesBit }
+
+// attributesBit is a bit of the hash, so nodes of release 0.3 accept such keys, and never match them.
+const attributesBit Key = 1 << 63
+
 // A partial key is that of a prefix which ends inside a segment. The bits above its kind are the prefix's length.
 const (
 	minPartial = 2 // the lengths 0 and 1 are Deletions and everything
@@ -102,6 +108,9 @@ func (t *table[T]) remove(k Key, who T) {
 // match calls found once for each key that selects e, and each of its followers.
 func (t *table[T]) match(e *stream.Event, found func(T, Key)) {
 	try := func(k Key) {
+		if e.Attributes && k != everything {
+			k ^= attributesBit
+		}
 		for _, who := range t.byKey[k] {
 			found(who, k)
 		}
@@ -322,5 +331,5 @@ func (q *Queue) Unmute() {
 
 // withoutData returns the state in which e leaves its stream.
 func withoutData(e *stream.Event) stream.Event {
-	return stream.Event{Name: e.Name, ID: e.ID, From: e.To, To: e.To, Closed: e.Closed, Gone: e.Gone}
+	return stream.Event{Name: e.Name, ID: e.ID, From: e.To, To: e.To, Closed: e.Closed, Gone: e.Gone, Attributes: e.Attributes}
 }

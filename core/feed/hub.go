@@ -85,7 +85,7 @@ func (h *Hub) Publish(events []stream.Event) {
 		return
 	}
 	for i := range events {
-		if t := h.lookup(events[i].Name); t != nil {
+		if t := h.lookup(events[i].Name); t != nil && !events[i].Attributes {
 			t.publish(&events[i])
 		}
 	}

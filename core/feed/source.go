@@ -47,10 +47,11 @@ type session struct {
 	nudged  bool // since the last answer
 }
 
-// changeKey keeps a deletion apart from the creation that follows it, for those who follow Deletions.
+// changeKey keeps a deletion apart from the creation that follows it, for those who follow Deletions. The same goes
+// for a change of attributes.
 type changeKey struct {
-	name stream.Name
-	gone bool
+	name             stream.Name
+	gone, attributes bool
 }
 
 // record notes events in the sessions that follow them. It returns the processes that should sync now.
@@ -64,7 +65,7 @@ func (s *source) record(events []stream.Event) (nudge []string) {
 	for i := range events {
 		e := &events[i]
 		s.table.match(e, func(to *session, by Key) {
-			k := changeKey{e.Name, e.Gone}
+			k := changeKey{e.Name, e.Gone, e.Attributes}
 			switch old, ok := to.changes[k]; {
 			case !ok && (len(to.changes) >= maxSessionChanges || s.changes >= maxChanges):
 				full = append(full, to)

@@ -25,6 +25,10 @@ type answer struct {
 // knowsPartial is the bit of answer.partial.
 const knowsPartial = 1
 
+// attributesShift is the position, in the features of an answer, of the number of changes at its end that are of attributes.
+// Release 0.3 takes them for repeated states.
+const attributesShift = 32
+
 // span says of a group that the node leads: this session has been told of all entries in (After, Through].
 type span struct {
 	Group          uint32
@@ -61,13 +65,20 @@ func decodeRequest(b []byte) (r request, err error) {
 }
 
 func (a *answer) encode() []byte {
-	changes, names := make([]change, len(a.changes)), []byte(nil)
-	for i, e := range a.changes {
-		changes[i], names = change{e.ID, e.To, e.Closed, e.Gone, uint16(len(e.Name))}, append(names, e.Name...)
+	changes, names := make([]change, 0, len(a.changes)), []byte(nil)
+	add := func(attributes bool) (n uint64) {
+		for _, e := range a.changes {
+			if e.Attributes == attributes {
+				changes, names = append(changes, change{e.ID, e.To, e.Closed, e.Gone, uint16(len(e.Name))}), append(names, e.Name...)
+				n++
+			}
+		}
+		return n
 	}
-	h := header{0, a.known, uint32(len(a.spans)), uint32(len(changes))}
+	add(false)
+	h := header{add(true) << attributesShift, a.known, uint32(len(a.spans)), uint32(len(a.changes))}
 	if a.partial {
-		h.Session = knowsPartial
+		h.Session |= knowsPartial
 	}
 	return put(h, a.spans, changes, names)
 }
@@ -75,12 +86,15 @@ func (a *answer) encode() []byte {
 func decodeAnswer(b []byte) (a answer, err error) {
 	var changes []change
 	h, b, err := decodeLists(b, &a.spans, &changes)
-	for _, c := range changes {
+	for i, c := range changes {
 		if int(c.NameBytes) > len(b) {
 			return a, errMessage
 		}
 		name := stream.Name(b[:c.NameBytes])
-		a.changes = append(a.changes, stream.Event{Name: name, ID: c.ID, From: c.To, To: c.To, Closed: c.Closed, Gone: c.Gone})
+		a.changes = append(a.changes, stream.Event{
+			Name: name, ID: c.ID, From: c.To, To: c.To, Closed: c.Closed, Gone: c.Gone,
+			Attributes: uint64(len(changes)-i) <= h.Session>>attributesShift,
+		})
 		b = b[c.NameBytes:]
 	}
 	if err == nil && len(b) > 0 {

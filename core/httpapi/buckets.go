@@ -147,6 +147,7 @@ func (h *Handler) listBuckets(w http.ResponseWriter, r *http.Request, _ target) 
 type listQuery struct {
 	prefix, after string
 	limit         int
+	client        string // as in access.Grant
 }
 
 // mostListed is the greatest number of entries of a list, and the default.
@@ -163,6 +164,7 @@ func (h *Handler) askList(w http.ResponseWriter, r *http.Request, op access.Oper
 		return q, err
 	}
 	grant.End()
+	q.client = grant.Client
 	q.prefix, q.after, q.limit, err = ParseList(r.URL.Query())
 	return q, err
 }
@@ -190,10 +192,14 @@ func writeJSON(w http.ResponseWriter, document any) error {
 	if err != nil {
 		return err
 	}
+	writeJSONText(w, text)
+	return nil
+}
+
+func writeJSONText(w http.ResponseWriter, text []byte) {
 	w.Header()["Content-Type"] = []string{"application/json"}
 	w.Header()["Cache-Control"] = noStore
 	_, _ = w.Write(text) // fails only if the client has left
-	return nil
 }
 
 // maxSettings bounds the bytes of a bucket's settings.

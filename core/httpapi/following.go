@@ -51,6 +51,8 @@ type followRequest struct {
 	refusals share // of a list, until they are sent
 	client   follow.Client
 	list     *follow.List // nil for a prefix
+
+	attributes bool // of a prefix
 }
 
 // followStreams serves a request for a list of streams, or for a prefix. Errors are as in route.
@@ -70,6 +72,9 @@ func (h *Handler) followStreams(w http.ResponseWriter, r *http.Request, t target
 	defer f.refusals.release()
 	if live := r.URL.Query().Get("live"); live != "sse" {
 		return fmt.Errorf("%w: live=%.20q: following many streams takes live=sse", errParameter, live)
+	}
+	if f.attributes, err = wantsAttributes(r.URL.Query()); err != nil {
+		return err
 	}
 	share, err := takeLiveStream(w, r)
 	if err != nil {
@@ -193,7 +198,7 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 	})()
 	f.client.Send, f.client.Load, f.client.Reserve = to.send, f.load, f.reserve
 	if f.list == nil {
-		h.follow.Prefix(ctx, &f.client, prefix)
+		h.follow.Prefix(ctx, &f.client, prefix, f.attributes)
 		return
 	}
 	if f.grant.Notify != nil {

@@ -26,7 +26,8 @@ type input struct {
 const (
 	streamReads  = readStream | headStream
 	streamWrites = createStream | appendStream | deleteStream
-	wholeReads   = getAttributes | getBootstrap | getBucket | getList | getControl
+	lists        = getList | getStreams
+	wholeReads   = getAttributes | getBootstrap | getBucket | lists | getControl
 	handleUses   = streamReads | appendStream | deleteStream
 )
 
@@ -64,7 +65,7 @@ var knownHeaders = [...]input{
 		"it belongs on a read, append, batch or delete of a stream, or on its attributes; operations of a transaction have if_match",
 	},
 	{ // caches add it to any read
-		hIfNoneMatch, streamReads | createStream | getAttributes | putAttributes, getSnapshot | getBootstrap | getBucket | getList | followPrefix | getControl,
+		hIfNoneMatch, streamReads | createStream | getAttributes | putAttributes, getSnapshot | getBootstrap | getBucket | lists | followPrefix | getControl,
 		"it belongs on a read, on the PUT that creates a stream, or on attributes",
 	},
 }
@@ -80,9 +81,10 @@ var knownParameters = [...]input{
 	{"tail_records", readStream, headStream, onRead},
 	{"max_records", readStream, headStream, onRead},
 	{"record_view", readStream, headStream, onRead},
-	{"prefix", getList | followPrefix, 0, onList},
-	{"after", getList | getBootstrap, 0, onList + " that is not live, or on a bootstrap"},
-	{"limit", getList, 0, onList + "; reads have max_bytes and max_records"},
+	{"prefix", lists | followPrefix, 0, onList},
+	{"after", lists | getBootstrap, 0, onList + " that is not live, or on a bootstrap"},
+	{"limit", lists, 0, onList + "; reads have max_bytes and max_records"},
+	{"attrs", getStreams | followPrefix, 0, onList + " of streams, also a live one of a prefix"},
 	{"purge", deleteBucket, 0, "it belongs on the DELETE of a bucket"},
 }
 

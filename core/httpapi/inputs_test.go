@@ -37,7 +37,8 @@ func routeSamples() map[routes]sample {
 		getBucket:       {"GET", "/work", "", ""},
 		changeBucket:    {"PATCH", "/work", `{"max_streams":9}`, json},
 		deleteBucket:    {"DELETE", "/work", "", ""},
-		getList:         {"GET", "/work/streams", "", ""},
+		getList:         {"GET", "/v1/buckets", "", ""},
+		getStreams:      {"GET", "/work/streams", "", ""},
 		followList:      {"POST", "/work/streams?live=sse", `{"streams":[{"stream_id":"k/s"}]}`, json},
 		followPrefix:    {"GET", "/work/streams?live=sse", "", ""},
 		getControl:      {"GET", Root + "__ds/subscriptions/a", "", ""},
@@ -113,7 +114,10 @@ func TestEachInputOnEachRoute(t *testing.T) {
 				s.url = Root + "s"
 				plain = s.send(t, "", nil)
 			}
-			if on == getList && in.name == "live" {
+			if on == getList && in.name == "after" {
+				value = "work"
+			}
+			if on == getStreams && in.name == "live" {
 				s.url = "/v1/buckets" // on a bucket's streams it selects another route
 			}
 			var w *httptest.ResponseRecorder

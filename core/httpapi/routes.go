@@ -28,7 +28,8 @@ const (
 	getBucket
 	changeBucket
 	deleteBucket
-	getList // of buckets, streams or subscriptions
+	getList // of buckets or subscriptions
+	getStreams
 	followList
 	followPrefix
 	getControl
@@ -83,9 +84,9 @@ func resourceOf(u *url.URL, t target) resource {
 		return resource{get: getBootstrap}
 	case partStreams:
 		if u != nil && u.Query().Has("live") {
-			return resource{get: followPrefix, head: getList, post: followList}
+			return resource{get: followPrefix, head: getStreams, post: followList}
 		}
-		return resource{get: getList, head: getList, post: followList}
+		return resource{get: getStreams, head: getStreams, post: followList}
 	case partBuckets:
 		return resource{get: getList, head: getList}
 	case reserved:

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 
 	"ursula/core/httpapi/access"
@@ -30,6 +31,12 @@ type streamDocument struct {
 	Written     int64  `json:"last_write_at_ms"`
 	TTL         *int64 `json:"ttl_seconds,omitempty"`
 	Expires     int64  `json:"expires_at_ms,omitempty"`
+
+	Attributes json.RawMessage `json:"attrs,omitempty"`
+}
+
+func (l *streamList) add(d streamDocument) {
+	l.Streams, l.Count, l.Next = append(l.Streams, d), l.Count+1, d.Stream
 }
 
 // listStreams serves the list of a bucket's streams.
@@ -44,6 +51,10 @@ func (h *Handler) listStreams(w http.ResponseWriter, r *http.Request, t target) 
 	if err != nil {
 		return err
 	}
+	attributes, err := wantsAttributes(r.URL.Query())
+	if err != nil {
+		return err
+	}
 	if err := h.checkBucket(r.Context(), t.bucket); err != nil {
 		return err
 	}
@@ -52,11 +63,12 @@ func (h *Handler) listStreams(w http.ResponseWriter, r *http.Request, t target) 
 	if err != nil {
 		return err
 	}
-	list := streamList{Bucket: t.bucket, Prefix: q.prefix, Count: len(found), Streams: make([]streamDocument, len(found)), More: more}
+	list := &streamList{Bucket: t.bucket, Prefix: q.prefix, Streams: make([]streamDocument, 0, len(found)), More: more}
+	if attributes {
+		return h.listWithAttributes(w, r, q.client, list, found)
+	}
 	for i := range found {
-		list.Streams[i] = describeStream(&found[i])
-		list.Streams[i].Identity = h.identityOf(&found[i])
-		list.Next = list.Streams[i].Stream
+		list.add(h.entryOf(&found[i]))
 	}
 	return writeJSON(w, list)
 }
@@ -70,6 +82,13 @@ func (h *Handler) checkBucket(ctx context.Context, bucket string) (err error) {
 		_, err = h.opts.Buckets.Get(ctx, bucket)
 	}
 	return err
+}
+
+// entryOf returns a stream's entry in a listing.
+func (h *Handler) entryOf(i *stream.Info) streamDocument {
+	d := describeStream(i)
+	d.Identity = h.identityOf(i)
+	return d
 }
 
 func describeStream(i *stream.Info) streamDocument {

@@ -67,8 +67,17 @@ func (o *observer) Applied(events []stream.Event, memory int64) {
 	}
 	o.o.Publish(events)
 	if c := o.o.Cluster; c != nil && o.g.Leads() && o.g.IsOpen() {
-		c.Tails(o.g.ID, o.g.Raft.Term(), events)
+		c.Tails(o.g.ID, o.g.Raft.Term(), forReaders(events))
 	}
+}
+
+// forReaders returns the events that concern live readers.
+func forReaders(events []stream.Event) []stream.Event {
+	other := func(e stream.Event) bool { return e.Attributes }
+	if slices.ContainsFunc(events, other) {
+		return slices.DeleteFunc(slices.Clone(events), other)
+	}
+	return events
 }
 
 // hasNewObject reports whether a member's state refers to a new cold object. The change of memory does not tell: the same

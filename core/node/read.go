@@ -32,7 +32,7 @@ func (r *reader) Head(ctx context.Context, name stream.Name) (stream.Info, error
 
 func (r *reader) head(ctx context.Context, g *replica.Group, name stream.Name) (info stream.Info, err error) {
 	if g.Remote != nil {
-		plan, err := g.Remote.Plan(ctx, &forward.Query{Name: name})
+		plan, err := g.Remote.Plan(ctx, &forward.Query{Name: name, Touched: true})
 		return plan.Info, replica.Unavailable(err)
 	}
 	if err := g.Confirm(ctx); err != nil {
@@ -43,7 +43,11 @@ func (r *reader) head(ctx context.Context, g *replica.Group, name stream.Name) (
 			return err
 		}
 		now := g.Now()
-		g.View(func(m *stream.Machine) { info, err = m.Stat(name, now) })
+		g.View(func(m *stream.Machine) {
+			if info, err = m.Stat(name, now); err == nil {
+				info.Touched = m.Touched(name)
+			}
+		})
 		return err
 	})
 	return info, replica.Unavailable(err)
@@ -215,7 +219,9 @@ func (r *reader) planFor(ctx context.Context, g *replica.Group, q *forward.Query
 	case q.ID != 0:
 		return r.planRange(ctx, g, q)
 	case q.Max == 0:
-		plan.Info, err = r.head(ctx, g, q.Name)
+		if plan.Info, err = r.head(ctx, g, q.Name); !q.Touched {
+			plan.Info.Touched = 0
+		}
 		return plan, err
 	}
 	if err := g.Confirm(ctx); err != nil {

@@ -187,7 +187,7 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	case OpMetadata:
 		return m.setMetadata(c.Metadata), events
 	case OpAttributes:
-		return m.setAttributes(c), events
+		return m.setAttributes(c, events)
 	case OpTransaction:
 		return m.transact(c, events)
 	case OpPublish:

@@ -31,6 +31,8 @@ type Event struct {
 	Data   []byte // [From, To), or nil when it is to be read
 	Closed bool   // the stream is closed and To is its final offset
 	Gone   bool   // the stream was deleted or has expired; told again if its name is taken later
+
+	Attributes bool // only the attributes have changed, which does not concern readers
 }
 
 // Info describes a stream at one moment. It is a value: nothing in it changes.
@@ -53,7 +55,7 @@ type Info struct {
 	Records     uint64     `json:",omitempty"` // of a JSON stream: the number of its messages, and that of the next one
 	Digest      *Digest    `json:"-"`          // up to Tail; nil for a stream of an earlier build that has not grown since
 	Attributes  string     `json:",omitempty"` // if Stat returned this, else empty
-	Touched     int64      `json:",omitempty"` // Unix milliseconds of the last write, or renewal by a read; only in lists
+	Touched     int64      `json:",omitempty"` // Unix milliseconds of the last write, or renewal by a read; only in lists and from a node's Head
 	Dates       []Dated    `json:"-"`          // how far it was at some times, not to be modified; only in lists of a replica here
 	Age         int64      `json:"-"`          // seconds since this was certainly so; 0 if it is so now, as nodes say
 

@@ -223,7 +223,7 @@ func appendInfo(dst []byte, i *Info) []byte {
 	dst = appendPast(dst, i.Past)
 	dst = append(dst, bit(i.Fork != nil, infoFork)|bit(i.First > 0, infoFirst)|bit(i.Snapshot != nil, infoSnapshot)|
 		bit(i.Counted, infoRecords)|bit(i.Digest != nil, infoDigest)|bit(i.Attributes != "", infoAttributes)|
-		bit(i.StoredIdentity != "", infoIdentity))
+		bit(i.StoredIdentity != "", infoIdentity)|bit(i.Touched != 0, infoTouched))
 	if i.Fork != nil {
 		dst = appendFork(dst, i.Fork)
 	}
@@ -240,6 +240,9 @@ func appendInfo(dst []byte, i *Info) []byte {
 	if i.StoredIdentity != "" {
 		dst = appendBytes(dst, i.StoredIdentity)
 	}
+	if i.Touched != 0 {
+		dst = binary.AppendVarint(dst, i.Touched)
+	}
 	return dst
 }
 
@@ -252,6 +255,7 @@ const (
 	infoDigest
 	infoAttributes
 	infoIdentity
+	infoTouched // only on request: release 0.3 cannot read it
 )
 
 func (d *Decoder) info() *Info {
@@ -273,6 +277,9 @@ func (d *Decoder) info() *Info {
 	}
 	if flags&infoIdentity != 0 {
 		i.StoredIdentity = d.string()
+	}
+	if flags&infoTouched != 0 {
+		i.Touched = d.Varint()
 	}
 	return i
 }

@@ -226,18 +226,21 @@ func (s *state) refs() []string { return s.few().refs }
 const MaxAttributes = 16 << 10
 
 // setAttributes carries out OpAttributes, also for a closed stream. It is no use of the stream: its expiry stays.
-func (m *Machine) setAttributes(c *Command) Result {
+func (m *Machine) setAttributes(c *Command, events []Event) (Result, []Event) {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
-		return Result{Err: err}
+		return Result{Err: err}, events
 	}
 	if err := s.checkCondition(c); err != nil {
-		return s.conditionFailed(c, err)
+		return s.conditionFailed(c, err), events
+	}
+	if s.attributes() != string(c.Attributes) {
+		events = append(events, Event{Name: s.name, ID: s.present(), From: s.tail, To: s.tail, Closed: s.closed, Attributes: true})
 	}
 	m.local.overheads.countStream(s, -1)
 	s.keepAttributes(c.Attributes)
 	m.local.overheads.countStream(s, 1)
-	return Result{Next: s.at(s.tail), Closed: s.closed, Info: s.described()}
+	return Result{Next: s.at(s.tail), Closed: s.closed, Info: s.described()}, events
 }
 
 // attributes returns the stream's attributes.

@@ -24,6 +24,14 @@ func (m *Machine) Stat(name Name, now int64) (Info, error) {
 	return info, nil
 }
 
+// Touched returns Info.Touched of a stream that Stat has found.
+func (m *Machine) Touched(name Name) int64 {
+	if s, ok := m.streams.Get(name); ok {
+		return s.touched
+	}
+	return 0
+}
+
 // Newest is the newest incarnation that the group has given to a stream.
 func (m *Machine) Newest() uint64 { return m.lastStream }
 

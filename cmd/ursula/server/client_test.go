@@ -173,3 +173,29 @@ func pipe(ctx context.Context, from iter.Seq2[durable.Change, error], to chan<- 
 		}
 	}
 }
+
+func TestTheGoClientListsAndWatchesAttributes(t *testing.T) {
+	t.Parallel()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	base := strings.TrimSuffix(run(t, plain(t))[0].url, "/v1/stream/")
+	b := value(durable.OpenBucket(base, durable.BuiltIn, durable.Options{}))(t).WithAttributes()
+	s := createWith(t, b, "inbox/a", inText, "")
+	changes := make(chan durable.Change)
+	go pipe(ctx, b.Watch(ctx, "inbox/"), changes)
+	if first, current := <-changes, <-changes; first.Attributes != "{}" || !current.Current {
+		t.Fatalf("%+v, %+v", first, current)
+	}
+	const titled = `{"title":"t"}`
+	value(0, s.SetAttributes(ctx, []byte(titled)))(t)
+	if c := <-changes; c.Attributes != titled {
+		t.Errorf("%+v", c)
+	}
+	var listed []durable.JSONText
+	for l, err := range b.Streams(ctx, "inbox/") {
+		listed = append(listed, value(l, err)(t).Attributes)
+	}
+	if len(listed) != 1 || listed[0] != titled {
+		t.Errorf("%q", listed)
+	}
+}

@@ -43,13 +43,16 @@ func checkNames(names string) error {
 
 func newList(c *connection) *cobra.Command {
 	var from bucketFlags
-	var asJSON bool
+	var asJSON, attributes bool
 	cmd := &cobra.Command{
 		Use:   "ls [PREFIX]",
 		Short: "List the streams of an Ursula server whose names begin with PREFIX",
 		Args:  usage.Args(cobra.MaximumNArgs(1)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if attributes && !asJSON {
+			return usage.Errorf("--attrs needs --json")
+		}
 		b, err := c.openBucket(from)
 		if err != nil {
 			return err
@@ -64,6 +67,9 @@ func newList(c *connection) *cobra.Command {
 		if strings.Contains(prefix, "*") {
 			usage.Warn(cmd, "ls takes a prefix, not a pattern: * matches only itself")
 		}
+		if attributes {
+			b = b.WithAttributes()
+		}
 		write := writeTable
 		if asJSON {
 			write = writeJSON
@@ -72,6 +78,7 @@ func newList(c *connection) *cobra.Command {
 	}
 	from.add(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object for each stream")
+	cmd.Flags().BoolVar(&attributes, "attrs", false, "with --json, include the attributes of each stream")
 	return cmd
 }
 

@@ -2,14 +2,12 @@ package follow
 
 import (
 	"context"
-	"errors"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/dirty"
@@ -37,21 +35,26 @@ type prefix struct {
 	server  *Server
 	changed changedNames
 	conn    *conn
+
+	attributes bool // states have them, and their changes are reported
 }
 
 // Prefix sends the events of "bucket/prefix" until ctx or the connection ends.
-func (s *Server) Prefix(ctx context.Context, client *Client, text string) {
-	p := &prefix{server: s, changed: changedNames{prefix: text, signal: make(chan struct{}, 1), room: s.allowance(client)}}
+func (s *Server) Prefix(ctx context.Context, client *Client, text string, attributes bool) {
+	p := &prefix{server: s, attributes: attributes, changed: changedNames{prefix: text, signal: make(chan struct{}, 1), room: s.allowance(client)}}
 	ctx, p.conn = s.open(ctx, client)
 	defer p.conn.close()
 	p.conn.write("id:listing\n\n") // with an id, the server can tell an EventSource's reconnect from a first request
 	p.conn.flush()
 
-	follower, key := p.server.options.Feed.Follow(&p.changed), feed.Prefix(p.changed.prefix)
-	follower.Add(key)
+	follower, keys := p.server.options.Feed.Follow(&p.changed), []feed.Key{feed.Prefix(text)}
+	if attributes {
+		keys = append(keys, feed.Attributes(text))
+	}
+	follower.Add(keys...)
 	defer p.changed.sent()
 	defer p.changed.take()
-	defer follower.Remove(key)
+	defer follower.Remove(keys...)
 	follower.Await(ctx)
 	p.changed.Gap() // the first listing
 	for {
@@ -100,11 +103,11 @@ func (p *prefix) list(ctx context.Context) {
 	p.conn.event("listing", struct{}{})
 	for after, more := stream.Name(""), true; more; {
 		last, rest, err := p.listPage(ctx, after)
-		switch {
+		switch after = last; {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			after, more = last, rest
+			more = rest
 		case !p.allowed(ctx) || !p.server.options.Explain(stream.Name(p.changed.prefix), err).Temporary:
 			p.conn.end()
 			return
@@ -117,7 +120,7 @@ func (p *prefix) list(ctx context.Context) {
 	p.conn.event("listed", struct{}{})
 }
 
-// listPage reports the next streams after a name, and returns the last one. After an error it has reported none.
+// listPage reports the next streams after a name, and returns the last one, also with an error.
 func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.Name, more bool, err error) {
 	var found []stream.Info
 	err = p.server.inTurn(ctx, p.conn.Client, func() (err error) {
@@ -131,11 +134,15 @@ func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.N
 	for i := range found {
 		bytes += len(found[i].Name) + infoOverhead
 	}
-	release, err := p.conn.Reserve(ctx, int64(bytes))
+	release, err := p.conn.Reserve(ctx, int64(bytes)+p.attributeBytes(len(found)))
 	if err != nil {
 		return after, false, err
 	}
 	defer release()
+	if p.attributes {
+		after, err = p.listAttributes(ctx, after, found)
+		return after, more, err
+	}
 	for i := range found {
 		if after = found[i].Name; !p.send(ctx, after, &found[i]) {
 			break
@@ -144,32 +151,79 @@ func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.N
 	return after, more, nil
 }
 
+// attributeBytes returns the most memory that attributes take while so many streams are reported.
+func (p *prefix) attributeBytes(streams int) int64 {
+	if !p.attributes {
+		return 0
+	}
+	return int64(min(streams, AttributeBatch)) * stream.MaxAttributes
+}
+
+// listAttributes reports listed streams with their attributes. It stops at the first that it cannot look up, and returns
+// the name before that.
+func (p *prefix) listAttributes(ctx context.Context, after stream.Name, listed []stream.Info) (last stream.Name, err error) {
+	for batch := range slices.Chunk(listed, AttributeBatch) {
+		names := make([]stream.Name, len(batch))
+		for i := range batch {
+			names[i] = batch[i].Name
+		}
+		for i, f := range LookUp(ctx, names, p.head) {
+			switch {
+			case f.Deleted():
+			case f.Err != nil:
+				return after, f.Err
+			case !p.send(ctx, names[i], f.Since(&batch[i])):
+				return after, ctx.Err()
+			}
+			after = names[i]
+		}
+	}
+	return after, nil
+}
+
+// head looks up a stream when it is the client's turn.
+func (p *prefix) head(ctx context.Context, name stream.Name) (info stream.Info, err error) {
+	err = p.server.inTurn(ctx, p.conn.Client, func() (err error) {
+		ctx, cancel := context.WithTimeout(ctx, headTimeout)
+		defer cancel()
+		info, err = p.server.options.Present.Head(ctx, name)
+		return err
+	})
+	if !p.attributes {
+		info.Attributes = ""
+	}
+	return info, err
+}
+
 // report looks up streams and sends their states. It returns false if some have to be looked up again.
 func (p *prefix) report(ctx context.Context, names []stream.Name) (complete bool) {
-	infos, errs := make([]stream.Info, len(names)), make([]error, len(names))
-	var heads errgroup.Group
-	heads.SetLimit(maxHeads)
-	for i, name := range names {
-		heads.Go(func() error {
-			errs[i] = p.server.inTurn(ctx, p.conn.Client, func() (err error) {
-				ctx, cancel := context.WithTimeout(ctx, headTimeout)
-				defer cancel()
-				infos[i], err = p.server.options.Present.Head(ctx, name)
-				return err
-			})
-			return nil
-		})
+	if !p.attributes {
+		return p.reportBatch(ctx, names)
 	}
-	_ = heads.Wait() // errs has them
+	release, err := p.conn.Reserve(ctx, p.attributeBytes(len(names)))
+	if err != nil {
+		p.conn.end() // the next connection lists them
+		return true
+	}
+	defer release()
+	complete = true
+	for batch := range slices.Chunk(names, AttributeBatch) {
+		complete = p.reportBatch(ctx, batch) && complete
+	}
+	return complete
+}
+
+func (p *prefix) reportBatch(ctx context.Context, names []stream.Name) (complete bool) {
+	found := LookUp(ctx, names, p.head)
 	complete = true
 	if !p.allowed(ctx) {
 		return complete
 	}
 	for i, name := range names {
-		switch err := errs[i]; {
-		case err == nil:
-			p.send(ctx, name, &infos[i])
-		case errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone):
+		switch f := &found[i]; {
+		case f.Err == nil:
+			p.send(ctx, name, &f.Info)
+		case f.Deleted():
 			p.send(ctx, name, nil)
 		default:
 			p.changed.Changed(&feed.Change{Name: name})
@@ -187,6 +241,9 @@ type state struct {
 	Next        string `json:"next_offset"`
 	Size        uint64 `json:"size"`
 	Created     int64  `json:"created_at_ms"`
+	Written     int64  `json:"last_write_at_ms,omitempty"` // a node of release 0.3 does not tell it in a look-up
+
+	Attributes json.RawMessage `json:"attrs,omitempty"`
 }
 
 // send reports the state of a stream that the client may read; nil means deleted. It returns false if the connection has ended.
@@ -199,11 +256,22 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 	case info == nil:
 		p.conn.event("deleted", map[string]string{"stream_id": name.Path()})
 	default:
-		s := state{name.Path(), "Open", info.ContentType, info.At(info.Tail).String(), info.Tail - max(info.Base, info.First), info.Created}
+		s := state{
+			Stream: name.Path(), Status: "Open", ContentType: info.ContentType, Next: info.At(info.Tail).String(),
+			Size: info.Tail - max(info.Base, info.First), Created: info.Created, Written: info.Touched,
+		}
+		if p.attributes {
+			s.Attributes = AttributesOf(info)
+		}
 		if info.Closed {
 			s.Status = "Closed"
 		}
-		p.conn.event("stream", s)
+		text, err := Marshal(s)
+		if err != nil { // attributes are validated before they are stored
+			p.conn.end()
+			break
+		}
+		p.conn.finish(append(p.conn.begin("stream", len(text)), text...))
 	}
 	return ctx.Err() == nil
 }

@@ -122,7 +122,11 @@ func (s *Store) Head(_ context.Context, name stream.Name) (stream.Info, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.machine.Stat(name, s.now())
+	info, err := s.machine.Stat(name, s.now())
+	if err == nil {
+		info.Touched = s.machine.Touched(name)
+	}
+	return info, err
 }
 
 func (s *Store) before(op string, name stream.Name) error {

@@ -31,6 +31,8 @@ type Query struct {
 	Seek SeekBy
 	// Records asks where the records end that are in memory, too.
 	Records bool
+	// Touched asks for Info.Touched, in a query about the stream alone. Release 0.3 ignores it.
+	Touched bool
 	// Since is as in store.ReadRequest. It is not sent.
 	Since time.Time
 }
@@ -87,13 +89,14 @@ const (
 	querySeek // two bits
 	_
 	queryRecords
+	queryTouched
 )
 
 func (q *Query) encode(group uint32) []byte {
 	b := make([]byte, queryBytes, queryBytes+len(q.Name))
 	binary.LittleEndian.PutUint32(b, group)
 	b[4] = bit(q.Now, queryNow) | bit(q.Renew, queryRenew) | bit(q.RecordEnd, queryRecordEnd) | bit(q.Cold, queryCold) | byte(q.Seek)*querySeek |
-		bit(q.Records, queryRecords)
+		bit(q.Records, queryRecords) | bit(q.Touched, queryTouched)
 	for i, v := range [...]uint64{q.Max, q.From.Position, q.From.Incarnation, q.ID} {
 		binary.LittleEndian.PutUint64(b[5+8*i:], v)
 	}
@@ -125,6 +128,7 @@ func decodeQuery(b []byte) (q groupQuery, err error) {
 		From: stream.Offset{Position: number(1), Incarnation: number(2)}, ID: number(3),
 		Now: b[0]&queryNow != 0, Renew: b[0]&queryRenew != 0, RecordEnd: b[0]&queryRecordEnd != 0,
 		Cold: b[0]&queryCold != 0, Seek: SeekBy(b[0] / querySeek % 4), Records: b[0]&queryRecords != 0,
+		Touched: b[0]&queryTouched != 0,
 	}
 	return q, nil
 }

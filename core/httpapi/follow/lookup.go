@@ -1,0 +1,63 @@
+package follow
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+
+	"golang.org/x/sync/errgroup"
+
+	"ursula/core/stream"
+)
+
+// AttributeBatch is how many streams are looked up together with their attributes, which then take at most 1 MiB. Lists
+// from nodes have no attributes, but every release answers a look-up with them.
+const AttributeBatch = 64
+
+// Found is the outcome of a look-up.
+type Found struct {
+	stream.Info
+	Err error
+}
+
+// Deleted reports whether the stream is known not to exist.
+func (f *Found) Deleted() bool {
+	return errors.Is(f.Err, stream.ErrNotFound) || errors.Is(f.Err, stream.ErrGone)
+}
+
+// Since completes the state with what an earlier listing said: a node of release 0.3 has the time of the last write only there.
+func (f *Found) Since(listed *stream.Info) *stream.Info {
+	f.Touched = cmp.Or(f.Touched, max(listed.Touched, f.Created))
+	return &f.Info
+}
+
+// LookUp calls head for each name, up to maxHeads at once.
+func LookUp(ctx context.Context, names []stream.Name, head func(context.Context, stream.Name) (stream.Info, error)) []Found {
+	found := make([]Found, len(names))
+	var heads errgroup.Group
+	heads.SetLimit(maxHeads)
+	for i, name := range names {
+		heads.Go(func() error {
+			found[i].Info, found[i].Err = head(ctx, name)
+			return nil
+		})
+	}
+	_ = heads.Wait() // found has the errors
+	return found
+}
+
+// AttributesOf returns the JSON object of a stream that was looked up.
+func AttributesOf(info *stream.Info) json.RawMessage {
+	return json.RawMessage(cmp.Or(info.Attributes, "{}"))
+}
+
+// Marshal is json.Marshal without escapes for HTML, which could make attributes six times as long.
+func Marshal(document any) ([]byte, error) {
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false)
+	err := e.Encode(document)
+	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), err
+}

@@ -1,0 +1,97 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/follow"
+	"ursula/core/stream"
+)
+
+// maxListedAttributes bounds the bytes of the attributes in a page of a listing.
+const maxListedAttributes = 1 << 20
+
+// wantsAttributes parses the parameter attrs.
+func wantsAttributes(query url.Values) (bool, error) {
+	value := query.Get("attrs")
+	if query.Has("attrs") && value != "true" && value != "false" {
+		return false, fmt.Errorf("%w: attrs=%.20q is neither true nor false", errParameter, value)
+	}
+	return value == "true", nil
+}
+
+// listWithAttributes responds with as many of the listed streams as fit into a page together with their attributes.
+func (h *Handler) listWithAttributes(w http.ResponseWriter, r *http.Request, client string, list *streamList, listed []stream.Info) error {
+	most := min(int64(len(listed))*stream.MaxAttributes, maxListedAttributes)
+	room := share{memory: h.answers, client: client, long: 2*most > smallBody}
+	defer room.release()
+	if err := room.raise(r.Context(), 2*most); err != nil { // the page, and a batch or the page's encoding
+		return err
+	}
+	if err := h.addWithAttributes(r.Context(), access.Further(r), list, listed); err != nil {
+		return err
+	}
+	text, err := follow.Marshal(list)
+	if err != nil {
+		return err
+	}
+	list.Streams = nil
+	room.advance(interruptFunc(func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) }))
+	writeJSONText(w, text)
+	return nil
+}
+
+// addWithAttributes looks up the streams that the client may read, and adds their current states. It adds the others as they
+// were listed, without attributes.
+func (h *Handler) addWithAttributes(ctx context.Context, r *http.Request, list *streamList, listed []stream.Info) error {
+	bytes := 0
+	for batch := range slices.Chunk(listed, follow.AttributeBatch) {
+		names, err := h.readable(r, batch)
+		if err != nil {
+			return err
+		}
+		found := follow.LookUp(ctx, names, h.opts.Present.Head)
+		for i := range batch {
+			info := &batch[i]
+			if len(names) == 0 || names[0] != info.Name {
+				list.add(h.entryOf(info))
+				continue
+			}
+			f := &found[0]
+			names, found = names[1:], found[1:]
+			switch bytes += len(f.Attributes); {
+			case f.Deleted():
+				list.Next = info.Name.Path()
+			case f.Err != nil:
+				return f.Err
+			case bytes > maxListedAttributes:
+				list.More = true
+				return nil
+			default:
+				d := h.entryOf(f.Since(info))
+				d.Attributes = follow.AttributesOf(&f.Info)
+				list.add(d)
+			}
+		}
+	}
+	return nil
+}
+
+// readable returns the names of those streams that the client may read. It fails if the policy cannot tell.
+func (h *Handler) readable(r *http.Request, streams []stream.Info) (names []stream.Name, err error) {
+	for i := range streams {
+		switch err := h.allowed(r, access.Read, streams[i].Name); {
+		case err == nil:
+			names = append(names, streams[i].Name)
+		case !errors.Is(err, access.ErrDenied) && !errors.Is(err, stream.ErrNotFound) && !errors.Is(err, access.ErrUnauthenticated):
+			return nil, err
+		}
+	}
+	return names, nil
+}
