@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ursula/core/base/trace"
 	"ursula/core/cold"
@@ -33,6 +34,7 @@ type coldGroup struct {
 	lastTerm atomic.Uint64 // the last term in which this process was elected; 0 if none
 	saved    atomic.Uint64 // the log index of the indexer's last snapshot
 	named    atomic.Uint64 // the greatest object number that the cluster was told of
+	flushed  atomic.Int64  // when this node last committed an object, in Unix nanoseconds
 
 	mu       sync.Mutex
 	hot      int64           // bytes that the replica takes from the budget
@@ -103,6 +105,13 @@ func (c *coldGroup) NextObject() uint64 { return c.objects.next() }
 // fewPinned is the number of streams with unflushed bytes up to which their entries do not count.
 const fewPinned = 128
 
+// Entries above hugeEntry bytes are those of streams with many producers. Such a stream is probably written again at once,
+// so a flush frees nothing: their memory causes at most one every hugePause.
+const (
+	hugeEntry = 2 * stream.MaxAttributes
+	hugePause = 10 * time.Second
+)
+
 // Unflushed implements cold.Flushable.
 func (c *coldGroup) Unflushed() (bytes int64) {
 	c.g.View(func(m *stream.Machine) {
@@ -112,7 +121,10 @@ func (c *coldGroup) Unflushed() (bytes int64) {
 		}
 		// A few busy streams with many producers would otherwise be flushed all the time.
 		if cache := c.store.cache; bytes > 0 && cache != nil && cache.Excess().Pinned > c.store.budget.Watermarks().Flush {
-			bytes += m.Excess().Pinned
+			excess := m.Excess().Pinned
+			if excess <= int64(pinned)*hugeEntry || time.Since(time.Unix(0, c.flushed.Load())).Abs() >= hugePause {
+				bytes += excess
+			}
 		}
 	})
 	return bytes
@@ -141,6 +153,7 @@ func (c *coldGroup) Commit(ctx context.Context, f stream.Flush) error {
 	if c.g.Engine.Term() != f.Object>>stream.ObjectTermShift {
 		return errOutdated
 	}
+	c.flushed.Store(time.Now().UnixNano())
 	return c.store.proposer.Do(ctx, c.g.ID, &stream.Command{Op: stream.OpFlush, Flush: &f})
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/cold"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )
@@ -75,6 +76,30 @@ func TestProducersInUseAreKept(t *testing.T) {
 		}
 		for i := range 50 {
 			edit(t, n, i, true)
+		}
+	})
+}
+
+// A flush cannot free the producers of a stream that is being written, so they must not cause one for each append.
+func TestManyProducersDoNotCauseConstantFlushes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := small(t, faultfs.New(), RaftWAL)
+		o.JournalBytes, o.SegmentBytes = 1<<30, 1<<20
+		o.Watermarks = cold.Watermarks{Flush: 64 << 10, Evict: 1 << 20, Reject: 4 << 20}
+		n := open(t, o)
+		defer closeNode(t, n)
+		mustCreate(t, n, creation("v1/doc", octets))
+		objects := make(map[uint64]bool)
+		for i := range 1000 {
+			c := addition("v1/doc", octets, []byte("x"))
+			c.Producer.ID = fmt.Sprintf("%s%0200d", stream.TemporaryPrefix, i)
+			mustAppend(t, n, c)
+			n.indexer.store.flusher.Kick() // on a real node it keeps running, because appends arrive during each flush
+			time.Sleep(20 * time.Millisecond)
+			n.groups.Get(n.groups.GroupOf(c.Name)).View(func(m *stream.Machine) { objects[m.LastObject()] = true })
+		}
+		if delete(objects, 0); len(objects) == 0 || len(objects) > 5 {
+			t.Errorf("%d objects were written in 20 seconds, want 1 to 5", len(objects))
 		}
 	})
 }
