@@ -33,7 +33,7 @@ export class Uploader {
   #limit = maxUpdateBytes;
   #failures = 0;
 
-  /** `stream` does not retry. `onWrite` is called after each upload. */
+  /** `stream` does not retry. `onWrite` is called after each upload that may have been stored. */
   constructor(
     private readonly stream: Stream,
     private readonly ledger: Ledger,
@@ -128,6 +128,7 @@ export class Uploader {
   }
 
   async #failed(error: unknown, batch: Entry[], signal: AbortSignal): Promise<void> {
+    if (!isRefusal(error)) this.onWrite(); // the live read may show that it was stored, and then it is not sent again
     if (signal.aborted) return;
     const [size, [first]] = [sizeOf(batch), batch];
     const indivisible = batch.length === 1 && first?.minimal === true && size > this.#limit;
