@@ -18,7 +18,7 @@ export function versionOf({ store }: Y.Doc): Ranges {
 export function contentsOf(update: Uint8Array): Ranges {
   const { structs, ds } = Y.decodeUpdate(update);
   const ranges = new Ranges();
-  for (const struct of structs) if (!(struct instanceof Y.Skip)) ranges.add(String(struct.id.client), struct.id.clock, struct.id.clock + struct.length);
+  for (const struct of structs) if (struct instanceof Y.Item || struct instanceof Y.GC) ranges.add(String(struct.id.client), struct.id.clock, struct.id.clock + struct.length);
   return addDeletions(ranges, ds);
 }
 
