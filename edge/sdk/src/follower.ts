@@ -19,7 +19,7 @@ const maxList = 10_000;
 /** How long a list waits for more streams before it reconnects. */
 const gatherMs = 20;
 
-/** Without a connection for a live read, a stream is polled this often, and all of a client at most 20 times a second. */
+/** Without a connection for a live read, streams are polled this often, with at most 20 requests a second. */
 const pollMs = 1000;
 const pollMsPerReader = 50;
 
@@ -75,9 +75,9 @@ export class Follower {
       this.#responses.set(group, scope);
       try {
         release ??= await takeSlot(first.url);
-        if (!release) await this.#readByPolls(group, readers, scope.signal);
-        else if (readers.length > 1 && this.bucket) await this.#readList(group, readers, this.bucket, scope.signal);
-        else await this.#readStream(group, first, scope.signal);
+        if (readers.length > 1 && this.bucket) await this.#readList(group, readers, this.bucket, release !== undefined, scope.signal);
+        else if (release) await this.#readStream(group, first, scope.signal);
+        else await this.#readByPolls(group, readers, scope.signal);
       } catch (error) {
         if (!scope.signal.aborted) for (const reader of readers) reader.end(error);
       }
@@ -98,9 +98,11 @@ export class Follower {
     if (silent) throw new Error("a live read has ended without an event");
   }
 
-  async #readList(group: Map<string, Reader>, readers: Reader[], bucket: { root: string; listing: string }, signal: AbortSignal): Promise<void> {
+  /** Unless it is `live`, it is a poll: it disconnects when all streams are up to date. */
+  async #readList(group: Map<string, Reader>, readers: Reader[], bucket: { root: string; listing: string }, live: boolean, signal: AbortSignal): Promise<void> {
     const named = new Map(readers.map((reader) => [decodeURIComponent(reader.url.slice(bucket.root.length)), reader]));
     const [url, init] = listRequest(bucket.listing, Array.from(named, ([name, { offset }]) => [name, offset] as const));
+    const [behind, due] = [new Set(readers), live ? undefined : this.#poll.wait(signal, pollMs)];
     let silent = true;
     try {
       for await (const event of this.connection.response(url, { ...init, signal })) {
@@ -111,6 +113,8 @@ export class Follower {
         if (!reader) continue;
         if (update.type === "batch") deliver(group, reader, update);
         else reader.end(update.error);
+        if (update.type === "error" || update.upToDate || update.closed) behind.delete(reader);
+        if (!live && behind.size === 0) break;
       }
     } catch (error) {
       if (!hasStatus(error, 400, 403, 404, 405, 413)) throw error;
@@ -118,13 +122,14 @@ export class Follower {
       return this.#readByPolls(group, readers, signal);
     }
     if (silent) throw new Error("a live read has ended without an event");
+    await due;
   }
 
   async #readByPolls(group: Map<string, Reader>, readers: Reader[], signal: AbortSignal): Promise<void> {
     const due = this.#poll.wait(signal, Math.max(pollMs, pollMsPerReader * readers.length));
     const current = await Promise.all(readers.map(async (reader) => {
       try {
-        const response = await this.connection.once(withQuery(reader.url, { offset: reader.offset }), { signal, cache: "no-store" });
+        const response = await this.connection.once(withQuery(reader.url, { offset: reader.offset }), { signal });
         const [offset, upToDate, closed] = [header(response, "Stream-Next-Offset"), response.headers.has("Stream-Up-To-Date"), response.headers.has("Stream-Closed")];
         deliver(group, reader, { messages: (await response.json()) as unknown[], bytes: new Uint8Array(), offset, upToDate, closed });
         return upToDate;

@@ -1,7 +1,8 @@
 import type { Pending, Storage } from "./storage.js";
 
-// The keys in the store "state". The generation counts the calls of `clear`, and fences the writes of other tabs.
+// The keys in the store "state". The generation counts the calls of `clear`, and each call leaves a fence for the writes of other tabs.
 const [stateKey, generationKey] = [0, 1];
+const fenceKey = (generation: number): IDBValidKey => [generationKey, generation];
 
 /** Returns a storage in the browser's IndexedDB database of this name. Use one name for each document and user. */
 export function indexedDbStorage(name: string): Required<Storage> {
@@ -46,20 +47,32 @@ export function indexedDbStorage(name: string): Required<Storage> {
     }
     const state = transaction.objectStore("state");
     const check = state.get(generationKey) as IDBRequest<number | undefined>;
+    // The database itself checks the fence, so a write commits even if the page is unloaded before it hears of it again.
+    const fence = mode === "readwrite" && !erases && expected.generation !== undefined ? fenceKey(expected.generation) : undefined;
+    if (fence) state.add(0, fence);
+    if (fence) state.delete(fence);
     const requests = work(state, transaction.objectStore("pending"));
+    if (fence) transaction.commit();
     return new Promise((resolve, reject) => {
+      const erased = (generation?: number): void => {
+        if (seen === expected) cleared(generation);
+        reject(new Error("the local copy was erased"));
+      };
       check.onsuccess = () => {
         const generation = check.result ?? 0;
         if (erases) {
+          state.put(0, fenceKey(generation));
           state.put((expected.generation = generation + 1), generationKey);
         } else if ((expected.generation ??= generation) !== generation) {
-          if (seen === expected) cleared(generation);
-          reject(new Error("the local copy was erased"));
-          transaction.abort();
+          erased(generation);
+          if (!fence) transaction.abort();
         }
       };
       transaction.oncomplete = () => { resolve(requests); };
-      transaction.onabort = () => { reject(transaction.error ?? new Error("IndexedDB aborted a transaction")); };
+      transaction.onabort = () => {
+        if (transaction.error?.name === "ConstraintError") erased();
+        else reject(transaction.error ?? new Error("IndexedDB aborted a transaction"));
+      };
     });
   }
 

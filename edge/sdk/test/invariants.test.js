@@ -156,6 +156,24 @@ for (const [name, kind] of Object.entries(kinds)) {
     assert.deepEqual([read(next.doc), await readAnew(t, kind, stream)], ["", ""]);
   });
 
+  test(`${name}: an edit is stored with the updates of others that it depends on`, async (t) => {
+    for (const count of [1, 300]) {
+      const [stream, inner] = [bucket.stream(fresh()), memoryStorage()];
+      let crashed = false; // the page is closed before it saves another state
+      const storage = { ...inner, save: (...args) => (crashed ? Promise.resolve() : inner.save(...args)) };
+      const [ann, bob] = [open(t, stream, { storage }), open(t, stream)];
+      await ann.provider.loaded;
+      crashed = true;
+      for (let n = 0; n < count; n++) kind.type(bob.doc, "b");
+      await until(() => read(ann.doc).length === count);
+      kind.type(ann.doc, "a");
+      await ann.provider.flush();
+      const reopened = open(t, stream, { storage, intercept: offline });
+      await until(() => reopened.provider.status.localLoaded);
+      assert.deepEqual([read(reopened.doc), reopened.provider.status.pending], [read(ann.doc), 1]);
+    }
+  });
+
   test(`${name}: destroy reports edits that it can neither store nor upload`, async (t) => {
     const { doc, provider, errors } = open(t, bucket.stream(fresh()), { intercept: offline });
     kind.type(doc, "a");

@@ -92,6 +92,7 @@ for (const [name, kind] of Object.entries(kinds)) {
     assert.deepEqual([await flush(second), await readAnew(t, kind, bucket.stream(document))], ["stream-replaced", ""]);
 
     await second.evaluate(() => window.doc.provider.erase());
+    // The first tab learns of it by this write, which must not get through.
     await first.evaluate(() => void window.doc.type(" more"));
     await first.waitForFunction(() => window.doc.provider.status.storageError, undefined, { polling: 20 });
     await first.evaluate(() => window.doc.provider.destroy());
@@ -111,10 +112,21 @@ test("fifty documents of a bucket, and eight with connections of their own in tw
   }, [Array.from({ length: count }, fresh), alone]);
   await openAll(tabs[0], 50, false);
   for (const page of tabs) await openAll(page, 4, true);
+  await openAll(tabs[1], 3, false); // no connection is left for this list
   for (const page of tabs) {
     const synced = await page.evaluate(() => Promise.all(window.docs.map(async ({ type, provider }) => (type("a"), await provider.flush(), provider.status.pending === 0))));
     assert.ok(synced.every(Boolean));
   }
+});
+
+test("a document that is opened right after erase() has a new local copy", async (t) => {
+  const [laptop, document] = [await device(t), fresh()];
+  laptop.disconnect();
+  const page = await laptop.tab("yjs", document, { initial: "old" });
+  await has(page, { localLoaded: true, unsaved: 0 });
+  await page.evaluate((db) => Promise.all([window.doc.provider.erase(), void window.open("yjs", db)]), document);
+  await type(page, "new");
+  await shows(await laptop.tab("yjs", document), "new");
 });
 
 test("an open tab of release 0.3 blocks neither opening nor erasing", async (t) => {

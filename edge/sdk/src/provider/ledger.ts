@@ -37,6 +37,8 @@ export class Ledger {
     readonly outbox: Outbox,
     private readonly url: string,
     private readonly faults: Faults,
+    /** Gets updates of the stream before the document does. */
+    private readonly onReceive: (updates: readonly Uint8Array[] | "all") => void,
   ) {
     this.#identities = identities.get(local.doc) ?? new Map<string, string>();
     identities.set(local.doc, this.#identities);
@@ -86,14 +88,21 @@ export class Ledger {
     const updates = mirror.applyMessages(messages, this.faults.report);
     mirror.offset = offset;
     if (updates.length === 0) return;
+    this.onReceive(updates);
     this.apply(updates);
     this.confirm();
     // An update can also release imported ones that have waited for it, without an event.
     this.#timer ??= unref(setTimeout(this.#auditAndReport, auditAfterMs));
   }
 
-  /** Replaces the mirror with one that has these updates. What only the old one had goes to the outbox. */
+  /** Replaces the mirror with a downloaded one, which has these updates. */
   reset(mirror: Mirror, updates: readonly Uint8Array[]): void {
+    this.onReceive(updates.length > 0 ? "all" : []);
+    this.#replace(mirror, updates);
+  }
+
+  /** What only the old mirror had goes to the outbox. */
+  #replace(mirror: Mirror, updates: readonly Uint8Array[]): void {
     this.unaudited ||= this.detached && this.mirror !== undefined;
     this.mirror = mirror;
     mirror.refresh();
@@ -107,7 +116,7 @@ export class Ledger {
     const mirror = new Mirror(this.local.replica(), offset, createdAt);
     for (const update of updates) mirror.apply(update);
     mirror.snapshot = snapshot;
-    this.reset(mirror, updates);
+    this.#replace(mirror, updates);
   }
 
   /** Applies valid updates to the document. Exceptions of the application's observers end up here too, and do no harm. */

@@ -1,5 +1,6 @@
 import type { Pending, Storage } from "../storage.js";
 import { timeoutError, unref, within } from "../wait.js";
+import { Dependencies, wasReceived } from "./dependencies.js";
 import type { Faults } from "./faults.js";
 import type { Ledger } from "./ledger.js";
 import { type Checkpoint, decodeState, precedes } from "./mirror.js";
@@ -29,6 +30,7 @@ export class LocalCopy {
   loaded = false;
   /** The storage has had a state, which shows that the stream has existed. */
   hadState = false;
+  readonly dependencies: Dependencies;
   readonly #channel: BroadcastChannel | undefined;
   readonly #unwatch: (() => void) | undefined;
   readonly #obsolete = new Map<string, Pending>(); // in the storage, and no longer in the outbox
@@ -51,6 +53,10 @@ export class LocalCopy {
     private readonly faults: Faults,
     url: string,
   ) {
+    this.dependencies = new Dependencies(ledger, async (pending) => {
+      this.remove([pending]);
+      await storage.add(pending);
+    });
     if ("BroadcastChannel" in globalThis) {
       this.#channel = new BroadcastChannel(`ursula ${url}`);
       this.#channel.onmessage = () => { this.syncSoon(ledger.following ? undefined : shareAfterMs + this.#stateBytes / 10_000); };
@@ -69,7 +75,7 @@ export class LocalCopy {
     entry.stored = "writing";
     this.#writing++;
     try {
-      await this.storage.add(bare(entry));
+      await Promise.all([this.dependencies.store(), this.storage.add(bare(entry))]);
       entry.stored = "yes";
       this.#progress++;
       this.#announceSoon();
@@ -174,7 +180,7 @@ export class LocalCopy {
       const [key, identity] = [keyOf(found), identityOf(found)];
       if (known.has(key) || this.#obsolete.has(key) || this.#unreadable.has(key) || (identity !== undefined && !ledger.claim(identity))) continue;
       try {
-        if (!ledger.detached) entries.push({ ...found, ...ledger.local.inspect(found.update), stored: "yes" });
+        if (!ledger.detached) entries.push({ ...found, ...ledger.local.inspect(found.update), stored: "yes", received: wasReceived(found) });
       } catch (cause) {
         this.#unreadable.add(key);
         this.faults.report(new Error("skipped a damaged update in the storage", { cause }));
@@ -194,11 +200,14 @@ export class LocalCopy {
     if (!mirror || unaudited) return;
     const name = nameOf({ identity, createdAt: mirror.createdAt, offset: mirror.offset });
     const newer = !stored || (nameOf(stored) !== name && (name !== this.#saved || precedes(stored, mirror)));
+    const { generation } = this.dependencies;
+    if (stored && nameOf(stored) === name) this.dependencies.saved(generation);
     if (!newer && this.#obsolete.size === 0) return;
     const [state, obsolete, entries] = [mirror.encode(identity), [...this.#obsolete.values()], [...outbox.entries]];
     while (entries.some((entry) => entry.stored === "writing")) await this.faults.changed.wait();
     if (this.#closed || entries.some((entry) => entry.stored === "no")) return;
     await this.storage.save(state, obsolete);
+    this.dependencies.saved(generation);
     for (const entry of obsolete) this.#obsolete.delete(keyOf(entry));
     [this.#merged, this.#saved, this.#stateBytes] = [name, name, state.length];
     this.#announceSoon();

@@ -13,6 +13,8 @@ export interface Status {
   pending: number;
   /** How many of those are not in the storage either, and would be lost with the page. */
   unsaved: number;
+  /** Of the stream that the document belongs to, once that is known. */
+  identity?: string;
   /** The stream is closed, and takes no more edits. */
   closed: boolean;
   /** `missing`: the stream is deleted, or hidden from this client. `replaced`: another stream has its name. */

@@ -12,11 +12,17 @@ export interface Entry extends Pending, Contents {
   refusal?: Error;
   /** It was cut from the document since the last retry, so it cannot get smaller. */
   minimal?: boolean;
+  /** It came from the stream, so it is not unsent unless a restore turns out to have lost it. */
+  received?: boolean;
   /** It replaces an entry that was acknowledged, and yet was not in the stream. */
   resent?: boolean;
 }
 
 export const keyOf = ({ producer, seq }: Pending): string => `${producer} ${String(seq)}`;
+
+/** Producer ids sort by time, so that updates are loaded after those that they depend on, and end in the stream's identity. */
+export const newProducerId = (identity: string | undefined, mark = ""): string =>
+  temporaryProducerId(Date.now().toString(36) + mark) + (identity === undefined ? "" : `.${identity}`);
 
 /** Returns the identity of the stream for which an update was made, if that was known. */
 export const identityOf = ({ producer }: Pending): string | undefined => /^__ds-tmp-[^.]*\.(.+)$/.exec(producer)?.[1];
@@ -41,7 +47,7 @@ export class Outbox {
   }
 
   get unsent(): Entry[] {
-    return this.#entries.filter((entry) => entry.acknowledged === undefined);
+    return this.#entries.filter((entry) => entry.acknowledged === undefined && !entry.received);
   }
 
   /** The operations of all entries. */
@@ -49,11 +55,8 @@ export class Outbox {
     return (this.#ranges ??= this.#entries.reduce((all, entry) => all.addAll(entry.ranges), new Ranges()));
   }
 
-  /** Producer ids sort by time, so that updates are loaded after those that they depend on, and end in the stream's identity. */
   add(update: Uint8Array, contents: Contents, identity: string | undefined, before?: Entry): Entry {
-    if (!this.#next || this.#next.identity !== identity) {
-      this.#next = { identity, producer: temporaryProducerId(Date.now().toString(36)) + (identity === undefined ? "" : `.${identity}`), seq: 0 };
-    }
+    if (!this.#next || this.#next.identity !== identity) this.#next = { identity, producer: newProducerId(identity), seq: 0 };
     const entry: Entry = { producer: this.#next.producer, seq: this.#next.seq++, update, ...contents, stored: "no" };
     this.#entries.splice(before ? this.#entries.indexOf(before) : Infinity, 0, entry);
     this.#ranges?.addAll(entry.ranges);

@@ -25,6 +25,7 @@ export class Provider {
   readonly #listeners = new Scope();
   #loading: Promise<void> | undefined;
   #destroying: Promise<void> | undefined;
+  #erasing = false;
 
   /** @internal */
   constructor(local: Local, stream: Stream, options: ProviderOptions) {
@@ -35,7 +36,7 @@ export class Provider {
     };
     const faults = (this.#faults = new Faults(report, stream.client.connection.credential.renewable));
     const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries));
-    const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults));
+    const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (updates) => this.#copy?.dependencies.received(updates)));
     this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url);
     this.#session = new Session(stream, ledger, this.#copy, faults, options);
     this.#listen();
@@ -66,7 +67,7 @@ export class Provider {
       synced: phase === "online" && upToDate && outbox.entries.length + unseen === 0 && !readError && !writeError,
       pending: unsent.length + unseen,
       unsaved: unsent.filter((entry) => entry.stored !== "yes").length + unseen,
-      closed, gone, error: readError ?? writeError, readError, writeError, storageError: storage, connectionError: connection,
+      identity: this.#ledger.identity, closed, gone, error: readError ?? writeError, readError, writeError, storageError: storage, connectionError: connection,
     };
   }
 
@@ -110,10 +111,11 @@ export class Provider {
     return (this.#destroying ??= this.#shutDown());
   }
 
-  /** Destroys the provider and erases its local copy, with any edits that `destroy` could not upload. */
+  /** Erases the local copy at once, and destroys the provider. Edits that it cannot upload meanwhile are lost. */
   async erase(): Promise<void> {
-    await this.destroy();
-    if (this.#options.storage) await erase(this.#options.storage);
+    this.#erasing = true;
+    this.#copy?.close();
+    await Promise.all([this.destroy(), this.#options.storage && erase(this.#options.storage)]);
   }
 
   async #shutDown(): Promise<void> {
@@ -126,14 +128,14 @@ export class Provider {
     this.#listeners.abort();
     const [{ failures }, deadline] = [faults, Date.now() + drainMs];
     const hopeful = (): boolean => faults.failures === failures && (session.phase !== "offline" || outbox.entries.some((entry) => entry.stored === "no"));
-    const busy = (): boolean => session.publishing || outbox.entries.some((entry) => !entry.flaw && !entry.refusal);
+    const busy = (): boolean => session.writing || outbox.entries.some((entry) => !entry.flaw && !entry.refusal);
     if (session.phase === "offline" || faults.current.connection) session.retry();
     while (busy() && hopeful() && Date.now() < deadline) await faults.changed.wait(undefined, deadline - Date.now());
     session.stop();
     await this.#copy?.sync();
     this.#copy?.close();
     const { unsaved } = this.status;
-    if (unsaved > 0) (this.#options.onError ?? console.error)(new Error(`the provider was destroyed with ${String(unsaved)} update(s) that are neither uploaded nor stored`));
+    if (unsaved > 0 && !this.#erasing) (this.#options.onError ?? console.error)(new Error(`the provider was destroyed with ${String(unsaved)} update(s) that are neither uploaded nor stored`));
   }
 
   /** Returns why some of the document's content, or of these operations, cannot be uploaded. */

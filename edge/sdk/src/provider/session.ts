@@ -66,8 +66,8 @@ export class Session {
     });
   }
 
-  get publishing(): boolean {
-    return this.#snapshots.busy;
+  get writing(): boolean {
+    return this.#uploader.sending || this.#snapshots.busy;
   }
 
   async run(): Promise<void> {
@@ -187,6 +187,7 @@ export class Session {
     this.ledger.confirm();
     [this.loaded, this.gone] = [true, undefined];
     this.faults.set("read", undefined);
+    if (this.ledger.outbox.entries.length === 0) for (const kind of ["write", "connection"] as const) this.faults.set(kind, undefined);
     this.#enter("online");
     this.#considerSnapshot();
     await this.#uploader.run(identity, signal).catch((error: unknown) => {
@@ -208,7 +209,7 @@ export class Session {
       if (failures > 0) await this.#retry.wait(signal, pauseAfter(failures - 1, backoff), !this.closed);
       return;
     }
-    if (hasStatus(error, 404, 410) && !isErrorPage(error)) this.gone = hasCode(error, "stream-replaced") ? "replaced" : "missing";
+    if (hasStatus(error, 404, 410) && !isErrorPage(error)) [this.gone, this.closed] = [hasCode(error, "stream-replaced") ? "replaced" : "missing", false];
     if (hasStatus(error, 403, 404)) client.connection.credential.doubt();
     this.#enter("offline");
     const permanent = this.faults.failed("read", error);

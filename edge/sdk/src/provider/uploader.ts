@@ -28,6 +28,8 @@ const sizeOf = (batch: readonly Entry[]): number => batch.reduce((size, entry) =
 
 /** Uploads the outbox while the provider is online. */
 export class Uploader {
+  /** A request is in progress. Its updates may have been read back already. */
+  sending = false;
   readonly #retry = new Condition();
   readonly #bases = new Map<string, number>(); // for each producer with a gap, the number that is sent as 0
   #limit = maxUpdateBytes;
@@ -52,13 +54,14 @@ export class Uploader {
   async run(identity: string | undefined, signal: AbortSignal): Promise<void> {
     const { outbox } = this.ledger;
     // The stream may have been restored since the last run.
-    for (const entry of outbox.entries) [entry.acknowledged, entry.refusal, entry.minimal] = [undefined, undefined, false];
+    for (const entry of outbox.entries) Object.assign(entry, { acknowledged: undefined, refusal: undefined, minimal: false, received: false });
     let cutAt = Date.now() + cutAgainMs;
     while (!signal.aborted) {
       this.#resendDropped();
       const batch = this.#next();
       if (batch.length > 0) {
-        await this.#send(batch, identity, signal).catch((error: unknown) => this.#failed(error, batch, signal));
+        this.sending = true;
+        await this.#send(batch, identity, signal).finally(() => { this.sending = false; this.faults.changed.notify(); }).catch((error: unknown) => this.#failed(error, batch, signal));
         continue;
       }
       this.#failures = 0;
@@ -124,7 +127,6 @@ export class Uploader {
     this.faults.set("connection", undefined);
     this.stream.client.follower.hurry();
     this.onWrite();
-    this.faults.changed.notify();
   }
 
   async #failed(error: unknown, batch: Entry[], signal: AbortSignal): Promise<void> {
