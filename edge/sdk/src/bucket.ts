@@ -157,13 +157,14 @@ export class Bucket {
     if (this.name === builtIn) throw new TypeError("the built-in bucket has no affinity keys");
     if (operations.some((o) => !Number.isSafeInteger(o.recordMatch ?? 0))) throw new TypeError("recordMatch is an integer");
     const base = `${this.#urls.root}${escapeName(key)}/`;
+    const payloads = operations.map((o) => toBase64(toBytes(o.data)));
     const request = (lent: Producer[]): RequestInit => ({
       method: "POST", headers: asJson,
       body: JSON.stringify({
-        operations: operations.map((o) => {
+        operations: operations.map((o, i) => {
           const producer = o.producer ?? lent.shift();
           return {
-            stream: o.stream, content_type: o.contentType, payload_base64: toBase64(toBytes(o.data)),
+            stream: o.stream, content_type: o.contentType, payload_base64: payloads[i],
             close_after: o.close, if_match: o.ifMatch, record_match: o.recordMatch, identity_match: o.identityMatch,
             producer: producer && { producer_id: producer.id, producer_epoch: producer.epoch, producer_seq: producer.seq },
           };
@@ -186,10 +187,12 @@ export class Bucket {
       lastWriteAtMs: e.last_write_at_ms, identity: e.identity,
     };
     if (!options.attrs) return stream;
-    stream.attrs = e.attrs ?? (await this.stream(e.stream_id).attrs(options).catch((error: unknown) => {
+    // A server that reports identities leaves out only the attributes that the client may not read.
+    if (e.attrs ?? e.identity) return { ...stream, attrs: e.attrs };
+    stream.attrs = await this.stream(e.stream_id).attrs(options).catch((error: unknown) => {
       if (hasStatus(error, 403, 404, 410) || options.signal?.aborted) return undefined;
       throw error;
-    }));
+    });
     return stream;
   }
 }

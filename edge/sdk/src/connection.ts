@@ -34,6 +34,15 @@ export function header(response: Response, name: string): string {
   return value;
 }
 
+/** A successful response that is not the server's, as from a proxy, a captive portal or a wrong URL. */
+class PageError extends Error {}
+
+/** How often a request is repeated after a page, unless it has worked before. A wrong URL should fail. */
+const pageRetries = 5;
+
+const isPage = ({ ok, headers }: Response): boolean =>
+  ok && (headers.get("Content-Type") ?? "").startsWith("text/html") && !headers.has("Stream-Next-Offset") && !headers.has("Stream-Snapshot-Digest");
+
 /** Returns the pause after so many failures in a row, with jitter. It is no shorter than the error's `Retry-After`. */
 export function pauseAfter(failures: number, { initialDelay, multiplier, maxDelay }: BackoffOptions, error?: unknown): number {
   const asked = error instanceof UrsulaError ? Number(error.headers.get("Retry-After")) : 0;
@@ -67,7 +76,9 @@ export class Connection {
       delivery.possible = true;
       const response = await (this.#options.fetch ?? fetch)(url, { ...init, headers });
       delivery.possible = response.status < 400 || response.status >= 500;
-      return response;
+      if (!isPage(response)) return response;
+      await response.body?.cancel();
+      throw new PageError("a web page has answered in the place of the server");
     };
     const used = await this.credential.token(init?.signal);
     const response = await send(used);
@@ -98,7 +109,7 @@ export class Connection {
     const scope = new Scope(init.signal);
     try {
       const response = await this.#begin(url, init, scope);
-      if (!response.headers.get("Content-Type")?.startsWith("text/event-stream")) throw new NoEventsError(`${url.pathname} does not answer with events`);
+      if (!response.headers.get("Content-Type")?.startsWith("text/event-stream")) throw new PageError(`${url.pathname} does not answer with events`);
       yield { event: "open", data: "" };
       const events: EventSourceMessage[] = [];
       const parser = createParser({ onEvent: (event) => events.push(event) });
@@ -117,18 +128,19 @@ export class Connection {
 
   /** Yields the events of one `response` after the other. It ends when the signal aborts. */
   async *events(next: () => [URL, RequestInit], { signal }: Cancel): AsyncGenerator<EventSourceMessage> {
-    for (let failures = 0; !signal?.aborted; failures++) {
+    for (let failures = 0, opened = false; !signal?.aborted; failures++) {
       const [url, init] = next();
       let failure: unknown = new Error(`${url.pathname} ends its responses without an event`);
       try {
         for await (const event of this.response(url, { ...init, signal })) {
-          if (event.event !== "open") failures = -1;
+          if (event.event === "open") opened = true;
+          else failures = -1;
           yield event;
         }
       } catch (error) {
         if (signal?.aborted) return;
         this.backoff.onFailedAttempt?.();
-        if (!isTemporary(error) || error instanceof NoEventsError) throw error;
+        if (!isTemporary(error) || (error instanceof PageError && !opened && failures >= pageRetries)) throw error;
         failure = error;
       }
       if (failures >= (this.backoff.maxRetries ?? Infinity)) throw failure;
@@ -164,12 +176,9 @@ export class Connection {
       } catch (error) {
         signal?.throwIfAborted();
         this.backoff.onFailedAttempt?.();
-        if (!isTemporary(error) || failures >= (this.backoff.maxRetries ?? Infinity)) throw error;
+        if (!isTemporary(error) || failures >= Math.min(this.backoff.maxRetries ?? Infinity, error instanceof PageError ? pageRetries : Infinity)) throw error;
         await sleep(pauseAfter(failures, this.backoff, error), signal);
       }
     }
   }
 }
-
-/** A successful response that is no event stream, as from a wrong URL. */
-class NoEventsError extends Error {}

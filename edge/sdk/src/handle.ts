@@ -49,7 +49,8 @@ export class Handle extends DurableStream {
   }
 
   override async append(body: Uint8Array | string | Promise<Uint8Array | string>, options: AppendOptions = {}): Promise<void> {
-    const data = typeof body === "string" || body instanceof Uint8Array ? body : await body;
+    const given = typeof body === "string" || body instanceof Uint8Array ? body : await body;
+    const data = typeof given === "string" ? given : toBytes(given); // the caller may reuse its buffer
     if (this.#options.batching === false) return this.#writer.append(data, this.#typed(options));
     const appended = new Promise<void>((resolve, reject) => this.#queue.push({ data, options: this.#typed(options), resolve, reject }));
     this.#draining ??= this.#drain();

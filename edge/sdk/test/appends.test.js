@@ -97,6 +97,35 @@ test("closing, streamed appends and writable() are exactly-once, with the creden
   assert.equal(new TextDecoder().decode((await other.bootstrap()).bytes), "d");
 });
 
+test("a buffer can be reused as soon as the call has returned", async () => {
+  const [stream, buffer] = [await create(fresh(), "application/octet-stream"), new Uint8Array(1)];
+  const handle = stream.handle({ contentType: "application/octet-stream" });
+  await Promise.all([1, 2, 3].map((n) => handle.append(buffer.fill(n))));
+  assert.deepEqual([...(await stream.bootstrap()).bytes], [1, 2, 3]);
+});
+
+test("a proxy's page with status 200 is no success, and ends no live read", async (t) => {
+  let pages = Infinity;
+  const cut = new AbortController();
+  const send = (url, init) => {
+    if (pages-- > 0) return new Response("<html>", { headers: { "Content-Type": "text/html" } });
+    return fetch(url, cut.signal.aborted ? init : { ...init, signal: AbortSignal.any([init.signal, cut.signal]) });
+  };
+  const [name, behind] = [fresh(), (more) => new Bucket(server, { token, backoff, fetch: send, ...more })];
+  const { offset } = await (await create(name, json, "1")).head();
+  const stream = behind().stream(name);
+  const calls = [stream.setAttrs({}), stream.trim(offset), stream.create(options), behind({ bucket: "none" }).create(), behind().watch(name).next()];
+  calls.push(stream.handle({ backoffOptions: { ...backoff, maxRetries: 1 } }).delete());
+  await Promise.all(calls.map((call) => assert.rejects(call, /web page/)));
+  pages = 0;
+  const updates = collect(t, (cancel) => behind().follow({ [name]: "-1" }, cancel));
+  await until(() => updates.length > 0);
+  pages = 8;
+  cut.abort();
+  await bucket.stream(name).append("2", options);
+  await until(() => updates.some((update) => update.messages.includes(2)));
+});
+
 test("retries end after a minute, also when the device has slept", async (t) => {
   const stream = await create(fresh(), json, undefined, faulty([lose, (send) => (t.mock.method(Date, "now", () => performance.timeOrigin + performance.now() + 61_000), lose(send))]));
   await assert.rejects(stream.append("1", options), UnknownOutcomeError);
