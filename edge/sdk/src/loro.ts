@@ -19,7 +19,9 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Prov
     apply(updates) {
       applying = true;
       try {
-        for (const update of updates) doc.import(update);
+        // A batch computes the state once. One by one, concurrent changes of a tree take quadratic time.
+        if (updates.length > 1) doc.importBatch([...updates]);
+        else for (const update of updates) doc.import(update);
       } finally {
         applying = false;
       }
@@ -90,6 +92,7 @@ function inspect(empty: LoroDoc, update: Uint8Array): Contents {
 function replicaOf(doc: LoroDoc): Replica {
   let waiting: { update: Uint8Array; ranges: Ranges }[] = [];
   const awaited = new Ranges();
+  doc.detach(); // imports then only extend the history
   return {
     apply(update) {
       const { success, pending } = doc.import(update);

@@ -141,7 +141,9 @@ export class LocalCopy {
     try {
       merged = this.#merge(updates, checkpoint);
     } finally {
-      if (adopted.length > 0) ledger.apply(adopted.map((entry) => entry.update)); // they depend on the state
+      // They depend on the state. A shallow snapshot loads only into an empty document, so it goes first.
+      for (const { update, flaw } of adopted) if (flaw) ledger.apply([update]);
+      if (adopted.length > 0) ledger.apply(adopted.filter(({ flaw }) => !flaw).map(({ update }) => update));
       ledger.confirm();
       ledger.audit();
     }
