@@ -54,6 +54,7 @@ export interface Head extends Origin {
   etag: string;
   closed: boolean;
   snapshotOffset?: string;
+  snapshotDigest?: string;
 }
 
 export interface AppendOptions {
@@ -62,7 +63,7 @@ export interface AppendOptions {
   ifMatch?: string;
   /** Append only if the JSON stream has this many messages. Otherwise the error has status 412. */
   recordMatch?: number;
-  /** Append only if the stream has this identity. Otherwise the error has status 412. */
+  /** Append only if the stream has this identity. Otherwise the error has status 412. A server that reports no identity in `head` ignores it. */
   identityMatch?: string;
   /** The SDK has producers of its own. Yours also makes an append exactly-once across a restart of your program, and is retried without a time limit. */
   producer?: Producer;
@@ -165,6 +166,7 @@ export class Stream<T = unknown> {
       etag: header(response, "ETag"),
       closed: response.headers.has("Stream-Closed"),
       snapshotOffset: response.headers.get("Stream-Snapshot-Offset") ?? undefined,
+      snapshotDigest: response.headers.get("Stream-Snapshot-Digest") ?? undefined,
       ...originOf(response),
     };
   }

@@ -39,6 +39,10 @@ for (const [name, kind] of Object.entries(kinds)) {
     const { snapshotOffset } = await stream.head();
     kind.type(again.doc, noise(1_000_000));
     await until(async () => (await stream.head()).snapshotOffset !== snapshotOffset);
+    await until(() => read(other.doc) === read(again.doc));
+    const received = other.traffic.received;
+    await other.provider.flush();
+    assert.ok(other.traffic.received - received < 2000, "the snapshot of another provider is not downloaded");
   });
 
   test(`${name}: of a document that was filled elsewhere, only what the stream lacks is uploaded`, async (t) => {
@@ -99,6 +103,21 @@ for (const [name, kind] of Object.entries(kinds)) {
       kind.type(second.doc, "b");
       await second.provider.flush();
       await until(async () => (await stream.head()).snapshotOffset > offset);
+      assert.equal(await readAnew(t, kind, stream), "ab");
+    }
+  });
+
+  test(`${name}: flush makes up for a stranger's snapshot that lacks content`, async (t) => {
+    for (const snapshot of ["junk", kind.encode(kind.create())]) {
+      const stream = bucket.stream(fresh());
+      const { doc, provider } = open(t, stream, { snapshotEvery: Infinity });
+      kind.type(doc, "a");
+      await provider.flush();
+      const { offset } = await stream.head();
+      await stream.publishSnapshot(offset, snapshot);
+      await stream.trim(offset);
+      kind.type(doc, "b");
+      await provider.flush();
       assert.equal(await readAnew(t, kind, stream), "ab");
     }
   });
@@ -216,11 +235,12 @@ test("loro: a shallow snapshot is an error unless the stream has its history", a
   };
   const empty = bucket.stream(fresh());
   const alone = openDocument(t, kinds.loro, empty, { doc: shallow(), storage });
+  kinds.loro.type(alone.doc, "!");
   await assert.rejects(alone.provider.flush(), /shallow/);
   await alone.provider.destroy();
   const reopened = openDocument(t, kinds.loro, empty, { storage });
   await assert.rejects(reopened.provider.flush(), /shallow/);
-  assert.equal(read(reopened.doc), "one two three");
+  assert.equal(read(reopened.doc), "one two three!");
   await openDocument(t, kinds.loro, stream, { doc: shallow() }).provider.flush();
   assert.equal(await readAnew(t, kinds.loro, stream), "one two three");
 });

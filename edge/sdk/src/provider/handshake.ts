@@ -42,14 +42,14 @@ export async function download(stream: Stream, ledger: Ledger, faults: Faults, s
     // The history makes up for it, or else the copies of clients. Without either, this may be a document of another kind.
     const history = await readAll(stream, offset, signal).catch((error: unknown) => (hasStatus(error, 410) ? undefined : Promise.reject(error as Error)));
     mirror = new Mirror(ledger.local.replica(), history?.offset ?? offset, createdAt);
-    mirror.snapshot.offset = snapshot?.offset ?? "";
+    mirror.snapshot.digest = snapshot?.digest;
     const updates = mirror.applyMessages(history?.messages ?? messages, () => undefined);
-    const recovered = history ? updates.length > 0 : ledger.mirror?.received.empty === false;
+    const recovered = updates.length > 0 || ledger.mirror?.received.empty === false;
     if (!recovered) throw refusal(409, "snapshot-unreadable", "the stream's snapshot is no document of this kind");
     faults.report(new Error("skipped the stream's snapshot, which is no document", { cause }));
     return [mirror, updates];
   }
-  if (snapshot) mirror.snapshot = { offset: snapshot.offset, size: snapshot.data.length, updates: 0, bytes: 0 };
+  if (snapshot) mirror.snapshot = { digest: snapshot.digest, size: snapshot.data.length, updates: 0, bytes: 0 };
   return [mirror, [...(snapshot ? [snapshot.data] : []), ...mirror.applyMessages(messages, faults.report)]];
 }
 

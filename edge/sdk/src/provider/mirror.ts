@@ -18,7 +18,7 @@ export interface Checkpoint extends Position {
 
 /** The stream's newest snapshot that is known, and the updates after it. Its size is 0 if there is none that can be read. */
 export interface SnapshotAge {
-  offset: string;
+  digest?: string;
   size: number;
   updates: number;
   bytes: number;
@@ -39,7 +39,7 @@ export const precedes = (a: Position, b: Position): boolean => a.createdAt === b
 export class Mirror implements Position {
   /** The operations in the stream, including those that wait for others. */
   readonly received = new Ranges();
-  snapshot: SnapshotAge = { offset: "", size: 0, updates: 0, bytes: 0 };
+  snapshot: SnapshotAge = { size: 0, updates: 0, bytes: 0 };
   /** The server no longer has the offset. */
   stale = false;
 

@@ -85,7 +85,7 @@ export class Provider {
     signal?.throwIfAborted();
     if (this.#destroying) throw destroyed();
     const [session, { outbox }, faults] = [this.#session, this.#ledger, this.#faults];
-    const [confirmations, earlier] = [session.confirmations, faults.permanent];
+    const earlier = faults.permanent;
     let wanted: Ranges | undefined;
     const version = session.phase === "loading" ? undefined : this.#ledger.audit();
     void (this.#copy?.sync(false) ?? Promise.resolve()).then(() => {
@@ -94,12 +94,16 @@ export class Provider {
     });
     session.retry();
     const uploaded = (): boolean => session.phase === "online" && !outbox.entries.some((entry) => wanted && entry.ranges.overlaps(wanted));
-    let probing: Promise<unknown> | undefined;
+    let [probing, probed] = [false, false];
+    const probe = async (): Promise<void> => {
+      probing = true;
+      probed = await session.probe();
+      probing = false;
+      faults.changed.notify();
+    };
     await this.#until(() => {
-      if (!wanted || !uploaded() || this.#obstacle(wanted) || this.#ledger.unaudited) return false;
-      // A live read that is silent does not show that the stream is still there.
-      if (session.confirmations === confirmations) probing ??= session.probe().finally(() => (probing = undefined));
-      return session.confirmations > confirmations;
+      if (session.phase === "online" && !probed && !probing) void probe();
+      return probed && wanted !== undefined && uploaded() && !this.#obstacle(wanted) && !this.#ledger.unaudited;
     }, () => (faults.permanent === earlier ? wanted && this.#obstacle(wanted) : faults.permanent?.error), signal);
   }
 

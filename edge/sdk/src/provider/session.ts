@@ -2,12 +2,12 @@ import { pauseAfter } from "../connection.js";
 import { hasCode, hasStatus } from "../errors.js";
 import type { Batch } from "../live.js";
 import type { Head, Stream } from "../stream.js";
-import { abortable, Condition, Scope } from "../wait.js";
+import { abortable, Condition, Scope, sleep } from "../wait.js";
 import { type Faults, isErrorPage, isRefusal } from "./faults.js";
 import { checkIdentity, download, find, replaced } from "./handshake.js";
 import type { Ledger } from "./ledger.js";
 import type { LocalCopy } from "./localcopy.js";
-import { type Mirror, sameIncarnation } from "./mirror.js";
+import { hasPassed, type Mirror, sameIncarnation } from "./mirror.js";
 import type { ProviderOptions } from "./options.js";
 import { Snapshots } from "./snapshots.js";
 import { Uploader } from "./uploader.js";
@@ -42,8 +42,6 @@ export class Session {
   upToDate = false;
   closed = false;
   gone: "missing" | "replaced" | undefined;
-  /** Counts the times that the server has shown that the mirror is a part of the stream. */
-  confirmations = 0;
   readonly #stream: Stream;
   readonly #uploader: Uploader;
   readonly #snapshots: Snapshots;
@@ -59,7 +57,7 @@ export class Session {
     private readonly options: ProviderOptions,
   ) {
     this.#stream = stream.withoutRetries();
-    this.#snapshots = new Snapshots(this.#stream, options, faults);
+    this.#snapshots = new Snapshots(this.#stream, options, faults, () => { this.reconnect(); });
     this.#uploader = new Uploader(this.#stream, ledger, faults, () => {
       this.#snapshots.wrote();
       this.#considerSnapshot();
@@ -97,21 +95,26 @@ export class Session {
     this.retry();
   }
 
-  /** Asks the server whether the stream still has the mirror. The answer shows in `confirmations` or as a change of phase. */
-  async probe(): Promise<void> {
-    const attempt = this.#attempt;
+  /**
+   * Reports whether a new client would get what the mirror has. A live read shows neither a new snapshot nor, while it is silent,
+   * that the stream is still there. If the answer is no, the session connects again.
+   */
+  async probe(): Promise<boolean> {
+    const [attempt, { mirror }] = [this.#attempt, this.ledger];
     try {
-      const before = this.ledger.mirror?.offset ?? "";
+      const before = mirror?.offset ?? "";
       const head = await this.#stream.head({ signal: attempt.signal });
       checkIdentity(this.ledger, head);
-      const { mirror } = this.ledger;
       if (!mirror || head.offset < before || head.createdAt !== mirror.createdAt) throw new Reconnect();
-      if (head.offset === mirror.offset || sameIncarnation(head.offset, mirror.offset)) this.confirmations++;
-      else throw new Reconnect();
-      this.faults.changed.notify();
+      await this.#snapshots.note(mirror, head, attempt.signal);
+      if (mirror.stale) throw new Reconnect();
+      if (sameIncarnation(head.offset, before) || hasPassed(mirror.offset, head.offset)) return !attempt.signal.aborted;
+      throw new Reconnect(); // the stream was restored or forked after the mirror's offset, or before it
     } catch (error) {
       attempt.abort(error);
+      await sleep(0); // the phase changes meanwhile
     }
+    return false;
   }
 
   stop(): void {
@@ -134,6 +137,7 @@ export class Session {
     signal.throwIfAborted();
     this.#admit(head);
     if (this.phase === "offline") this.#enter("connecting");
+    if (ledger.mirror && ledger.mirror.createdAt === head.createdAt) await this.#snapshots.note(ledger.mirror, head, signal);
     if (!ledger.mirror || ledger.mirror.stale || ledger.mirror.createdAt !== head.createdAt) {
       const downloaded = await download(this.#stream, ledger, faults, signal);
       signal.throwIfAborted();
@@ -172,7 +176,6 @@ export class Session {
     }
     this.ledger.receive(mirror, messages, offset);
     [this.upToDate, this.closed] = [upToDate || closed, closed];
-    this.confirmations++;
     if (messages.length > 0) this.copy?.syncSoon();
     this.#considerSnapshot();
     this.faults.changed.notify();

@@ -1,7 +1,8 @@
 import { toBase64 } from "../bytes.js";
 import { hasStatus } from "../errors.js";
 import { json } from "../media.js";
-import type { Stream } from "../stream.js";
+import type { Head, Stream } from "../stream.js";
+import { extensionUrl } from "../urls.js";
 import { sleep, unref } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import type { Mirror } from "./mirror.js";
@@ -12,6 +13,9 @@ const minBytes = 16 << 10;
 
 /** The pause after a refused snapshot. It doubles with each refusal in a row, up to an hour. */
 const refusedPauseMs = 10_000;
+
+/** Marks a snapshot as made from a mirror, and so as complete. */
+const contentType = "application/octet-stream; mirror=1";
 
 /** Publishes snapshots of the mirror, if this client writes. By default they cost no more bytes than the updates do. */
 export class Snapshots {
@@ -25,6 +29,7 @@ export class Snapshots {
     private readonly stream: Stream,
     private readonly options: ProviderOptions,
     private readonly faults: Faults,
+    private readonly onStale: () => void,
   ) {}
 
   get busy(): boolean {
@@ -35,18 +40,34 @@ export class Snapshots {
     this.#wrote = true;
   }
 
+  /**
+   * Takes note of the stream's snapshot, and reports whether it was known. New clients start from it, so one of unknown origin makes
+   * the mirror stale: the next download shows what it lacks.
+   */
+  async note(mirror: Mirror, { snapshotOffset, snapshotDigest: digest }: Head, signal: AbortSignal): Promise<boolean> {
+    if (snapshotOffset === undefined || digest === undefined || digest === mirror.snapshot.digest) return true;
+    const url = extensionUrl(this.stream.url, "snapshot", snapshotOffset);
+    const response = await this.stream.client.connection.once(url, { method: "HEAD", signal, cache: "no-store" }).catch((error: unknown) => {
+      if (!hasStatus(error, 404, 410)) throw error; // else it has been replaced already
+    });
+    if (response?.headers.get("Content-Type") !== contentType || response.headers.get("Stream-Snapshot-Digest") !== digest) mirror.stale = true;
+    else if (digest !== mirror.snapshot.digest) mirror.snapshot = { digest, size: Number(response.headers.get("Content-Length")) || minBytes, updates: 0, bytes: 0 };
+    return false;
+  }
+
   /** Publishes in the background for as long as a snapshot is due. */
   consider(mirror: Mirror, identity: string | undefined, signal: AbortSignal): void {
     if (this.#busy || signal.aborted || !this.#due(mirror)) return;
     this.#busy = true;
     void this.#publish(mirror, identity, signal).then(() => (this.#refusals = 0), async (error: unknown) => {
+      if (hasStatus(error, 409)) return; // another client was first
       this.#wrote = true;
       if (signal.aborted) return;
       this.faults.failures++;
       this.faults.changed.notify();
       if (!isRefusal(error)) return sleep(this.stream.backoff.maxDelay, signal);
       this.#notBefore = Date.now() + Math.min(refusedPauseMs * 2 ** this.#refusals++, 3_600_000);
-      if (!hasStatus(error, 404, 409, 410)) this.faults.report(error); // else another client was first, or the session reports it
+      if (!hasStatus(error, 404, 410)) this.faults.report(error); // else the session reports it
     }).finally(() => {
       this.#busy = false;
       this.faults.changed.notify();
@@ -63,19 +84,17 @@ export class Snapshots {
 
   async #publish(mirror: Mirror, identityMatch: string | undefined, signal: AbortSignal): Promise<void> {
     this.#wrote = false;
-    const { snapshotOffset = "" } = await this.stream.head({ signal });
-    if (snapshotOffset > mirror.snapshot.offset) { // another client has published one, of about the size of all that this one has read
-      mirror.snapshot = { offset: snapshotOffset, size: mirror.replica.encode().length, updates: 0, bytes: 0 };
+    if (!(await this.note(mirror, await this.stream.head({ signal }), signal))) { // another client was first
+      if (mirror.stale) this.onStale();
       return;
     }
     const [offset, before, state, waiting] = [mirror.offset, { ...mirror.snapshot }, mirror.replica.encode(), mirror.replica.waiting().map(toBase64)];
     // The state lacks these updates, so they must follow it in the stream.
     if (waiting.length > 0) await this.stream.append(JSON.stringify(waiting), { contentType: json, identityMatch, signal });
-    await this.stream.publishSnapshot(offset, state, { signal }).catch((error: unknown) => {
-      if (!hasStatus(error, 409)) throw error; // else another client was first
-    });
+    const digest = await this.stream.publishSnapshot(offset, state, { contentType, signal });
     const size = state.length + 2 * waiting.join("").length;
-    mirror.snapshot = { offset, size, updates: mirror.snapshot.updates - before.updates, bytes: mirror.snapshot.bytes - before.bytes };
+    const { updates, bytes } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
+    mirror.snapshot = { digest, size, updates: updates - before.updates, bytes: bytes - before.bytes };
     if (this.options.trim) await this.stream.trim(offset, { signal }).catch((error: unknown) => { if (!hasStatus(error, 409)) throw error; });
   }
 }
