@@ -239,7 +239,7 @@ paths:
           schema: { type: string, enum: [envelope] }
         - name: cursor
           in: query
-          description: The `Stream-Cursor` of the last response, so that caches tell long-polls apart. At the end of a closed stream it also limits the rate of repeated polls.
+          description: The `Stream-Cursor` of the last response, so that caches tell long-polls apart.
           schema: { type: string }
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatch"

@@ -46,7 +46,7 @@ func (h *Handler) longPoll(w http.ResponseWriter, r *http.Request, name stream.N
 		return err
 	}
 	defer room.release()
-	h.writePoll(w, r, page, &room, q, timeout.C)
+	h.writePoll(w, r, page, &room, q)
 	return nil
 }
 
@@ -121,17 +121,14 @@ func extend(page *store.Page, entries []*feed.Entry) {
 	}
 }
 
-func (h *Handler) writePoll(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, q *query, timeout <-chan time.Time) {
+func (h *Handler) writePoll(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, q *query) {
 	head := w.Header()
 	setPosition(head, page)
 	describeStart(head, &page.Info, q)
-	head["Cache-Control"] = h.cachings.of(head, q).control(q, page)
-	switch {
-	case !page.Closed():
+	if !page.Closed() {
 		head[hStreamCursor] = formatCursor(h.nextCursor(q.cursor, page.Next))
-	case isOver(page):
-		h.paceEnd(r.Context(), head, q.ends, timeout)
 	}
+	head["Cache-Control"] = h.cachings.of(head, q).control(q, page)
 	if page.Next == page.From {
 		w.WriteHeader(http.StatusNoContent)
 		return

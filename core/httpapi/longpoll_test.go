@@ -22,7 +22,7 @@ func TestLongPollAnswersAtOnce(t *testing.T) {
 	s.push("s", "", "", true)
 	for _, at := range []string{offset(5), "now"} {
 		s.expect(s.do("GET", "s?live=long-poll&offset="+at, ""), 204, hStreamClosed, "true",
-			hStreamUpToDate, "true", hStreamNextOffset, offset(5), hStreamCursor, "9000000000000001")
+			hStreamUpToDate, "true", hStreamNextOffset, offset(5), hStreamCursor, "")
 	}
 	s.expect(s.do("GET", "none?live=long-poll&offset=now", ""), 404)
 }

@@ -31,7 +31,6 @@ type query struct {
 	hasOffset bool
 	explicit  bool          // from is an offset that the client sent
 	cursor    uint64        // 0 when absent or not a cursor of ours
-	ends      uint64        // how often the client has been told of the end, by its cursor
 	timeout   time.Duration // timeout_ms; 0 when absent
 	limit     uint64        // max_bytes; 0 when absent
 	records   recordQuery
@@ -76,7 +75,7 @@ func (q *query) set(key, value string) error {
 	case "timeout_ms":
 		return q.setTimeout(value)
 	case "cursor":
-		q.cursor, q.ends = parseCursor(value)
+		q.cursor, _ = parseInteger(value, maxInteger)
 	}
 	return nil
 }

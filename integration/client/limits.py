@@ -18,23 +18,25 @@ with stream(url, client=client, offset="-1", live="sse") as response:
     assert list(response.iter_json()) == [1, 2]
 
 
-class PacedError(Exception):
+class EnoughError(Exception):
     """Ends a loop that would never end."""
 
 
-polls: list[httpx.Response] = []
+POLLS = 20
+statuses: list[int] = []
 
 
 def observe(poll: httpx.Response) -> None:
-    polls.append(poll)
-    assert len(polls) < 10, "the server does not recognize the repeated polls"
-    if poll.status_code == 204 and poll.headers["Cache-Control"] == "no-store":
-        raise PacedError
+    assert poll.headers["Stream-Closed"] == "true", poll.headers
+    statuses.append(poll.status_code)
+    if len(statuses) > POLLS:
+        raise EnoughError
 
 
+# Every response tells of the end, and yet the client polls again.
 client.post(url, headers={"Stream-Closed": "true"}).raise_for_status()
 client.event_hooks = {"response": [observe]}
-with contextlib.suppress(PacedError), stream(url, client=client) as response:
+with contextlib.suppress(EnoughError), stream(url, client=client) as response:
     list(response.iter_json())
     sys.exit("the client stops at the end of a closed stream: update the manual")
-assert [poll.status_code for poll in polls] == [200, 204, 204, 204, 204], polls
+assert statuses == [200] + [204] * POLLS, statuses

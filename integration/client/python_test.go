@@ -48,14 +48,18 @@ func TestPythonClientHasTheDocumentedLimits(t *testing.T) {
 func TestPythonPage(t *testing.T) {
 	harness.Parallel(t)
 	page := manual.Read(t, "docs/python.md")
-	recipe, usage := page.Section("Recipe"), page.Section("Use it")
+	recipe := page.Section("Recipe")
 	file, err := os.ReadFile(recipeDir + "/streams.py")
 	if err != nil || recipe[0].Text != string(file) {
 		t.Errorf("docs/python.md does not show streams.py as it is (%v)", err)
 	}
-	program := strings.ReplaceAll(usage[0].Text, "http://127.0.0.1:4437", harness.Start(t, harness.Config{}).URL())
-	if output := python(t, "-c", program); output != usage[1].Text {
-		t.Errorf("the example printed %q; the page shows %q", output, usage[1].Text)
+	server := harness.Start(t, harness.Config{})
+	for _, heading := range []string{"Use it", "Stop the official client at the end"} { // the second reads what the first wrote
+		example := page.Section(heading)
+		program := strings.ReplaceAll(example[0].Text, "http://127.0.0.1:4437", server.URL())
+		if output := python(t, "-c", program); output != example[1].Text {
+			t.Errorf("%s: the example printed %q; the page shows %q", heading, output, example[1].Text)
+		}
 	}
 }
 
