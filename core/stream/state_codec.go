@@ -68,11 +68,7 @@ func (s *state) append(dst []byte) []byte {
 	if s.attributes() != "" {
 		dst = appendBytes(dst, s.attributes())
 	}
-	dst = s.appendDates(dst)
-	if s.storedIdentity() != "" {
-		dst = appendBytes(dst, s.storedIdentity())
-	}
-	return dst
+	return s.appendDates(dst)
 }
 
 func (s *state) appendLists(dst []byte) []byte {
@@ -82,10 +78,7 @@ func (s *state) appendLists(dst []byte) []byte {
 		dst = appendProducer(dst, p.tuple())
 		dst = binary.AppendVarint(binary.AppendUvarint(dst, p.next), p.used)
 	})
-	dst = binary.AppendUvarint(dst, uint64(len(s.refs())))
-	for _, ref := range s.refs() {
-		dst = appendBytes(dst, ref)
-	}
+	dst = s.appendRefs(dst)
 	dst = binary.AppendUvarint(dst, uint64(len(s.cold)))
 	for _, r := range s.cold {
 		dst = binary.AppendUvarint(dst, r.to)
@@ -93,6 +86,35 @@ func (s *state) appendLists(dst []byte) []byte {
 		dst = binary.AppendUvarint(dst, r.offset)
 	}
 	return dst
+}
+
+// appendRefs writes a stored identity before the references of forks, as one more of them. Edges and Lambda functions
+// of releases up to 0.3 refuse an entry with a further field, but serve it whatever its references are.
+func (s *state) appendRefs(dst []byte) []byte {
+	if identity := s.storedIdentity(); identity != "" {
+		dst = appendBytes(binary.AppendUvarint(dst, uint64(len(s.refs())+1)), identity)
+	} else {
+		dst = binary.AppendUvarint(dst, uint64(len(s.refs())))
+	}
+	for _, ref := range s.refs() {
+		dst = appendBytes(dst, ref)
+	}
+	return dst
+}
+
+func (s *state) decodeRefs(d *Decoder, flags uint64) {
+	n := d.Count(1)
+	if flags&flagIdentity != 0 {
+		if n == 0 {
+			d.Fail()
+			return
+		}
+		s.change().identity = string(d.Bytes())
+		n--
+	}
+	for range n {
+		s.change().refs = append(s.refs(), string(d.Bytes()))
+	}
 }
 
 // hotItemBytes is about how many bytes of stream data one item carries.
@@ -145,7 +167,8 @@ func (d *Decoder) state(types *mediaTypes) *state {
 		s.fork = d.fork().clone()
 	}
 	s.writers = d.writers(seq)
-	s.decodeLists(d)
+	s.decodeRefs(d, flags)
+	s.decodeCold(d)
 	if s.counted = flags&flagCounted != 0; s.counted {
 		s.decodeRecords(d)
 	}
@@ -158,9 +181,6 @@ func (d *Decoder) state(types *mediaTypes) *state {
 	}
 	if flags&flagDates != 0 {
 		s.decodeDates(d)
-	}
-	if flags&flagIdentity != 0 {
-		s.change().identity = string(d.Bytes())
 	}
 	if !s.sound() {
 		d.Fail()
@@ -199,10 +219,7 @@ func (s *state) sound() bool {
 		few.start.Position <= few.first.Position && few.first.Position <= s.tail
 }
 
-func (s *state) decodeLists(d *Decoder) {
-	for range d.Count(1) {
-		s.change().refs = append(s.refs(), string(d.Bytes()))
-	}
+func (s *state) decodeCold(d *Decoder) {
 	for range d.Count(3) {
 		s.cold = append(s.cold, coldRange{to: d.Uvarint(), object: d.Uvarint(), offset: d.Uvarint()})
 	}
