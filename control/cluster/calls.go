@@ -78,8 +78,12 @@ func refuseGroups(mux rpc.Mux) {
 
 // ServeGroups has one server answer the calls of nodes about groups, and another those of edges.
 func ServeGroups(links *transport.Transport, nodes, edges *forward.Server) {
+	earlier := edges.ForEarlierEdges()
 	server := func(from string) *forward.Server {
-		if transport.IsEdge(from) {
+		switch {
+		case transport.IsEarlierEdge(from):
+			return earlier
+		case transport.IsEdge(from):
 			return edges
 		}
 		return nodes

@@ -1,0 +1,60 @@
+package forward
+
+import (
+	"context"
+	"slices"
+
+	"ursula/core/replication/group"
+	"ursula/core/stream"
+)
+
+// ForEarlierEdges returns a server like s for edges of releases 0.2 and 0.3. Feature versions do not wait for edges, and
+// these cannot decode a stream's stored identity, so it is left out of their results and plans.
+func (s *Server) ForEarlierEdges() *Server {
+	return &Server{node: forEarlierEdges{s.node}, tracer: s.tracer}
+}
+
+type forEarlierEdges struct{ Node }
+
+// ProposeHere implements Node.
+func (n forEarlierEdges) ProposeHere(ctx context.Context, id uint32, c *stream.Command) (stream.Result, error) {
+	r, err := n.Node.ProposeHere(ctx, id, c)
+	return withoutIdentities(r), err
+}
+
+// BeginHere implements Node.
+func (n forEarlierEdges) BeginHere(id uint32, c *stream.Command, reply group.Reply) error {
+	return n.Node.BeginHere(id, c, earlierReply{reply})
+}
+
+// DriveHere implements Node.
+func (n forEarlierEdges) DriveHere(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
+	r, err := n.Node.DriveHere(ctx, name, f)
+	return withoutIdentities(r), err
+}
+
+// PlanHere implements Node.
+func (n forEarlierEdges) PlanHere(ctx context.Context, id uint32, q *Query) (stream.Plan, error) {
+	plan, err := n.Node.PlanHere(ctx, id, q)
+	plan.Info.StoredIdentity = ""
+	return plan, err
+}
+
+type earlierReply struct{ group.Reply }
+
+// Outcome implements group.Reply.
+func (e earlierReply) Outcome(r stream.Result, err error) { e.Reply.Outcome(withoutIdentities(r), err) }
+
+// withoutIdentities modifies nothing that r points to, because other callers may share it.
+func withoutIdentities(r stream.Result) stream.Result {
+	if r.Info != nil && r.Info.StoredIdentity != "" {
+		info := *r.Info
+		info.StoredIdentity = ""
+		r.Info = &info
+	}
+	r.Parts = slices.Clone(r.Parts)
+	for i := range r.Parts {
+		r.Parts[i] = withoutIdentities(r.Parts[i])
+	}
+	return r
+}
