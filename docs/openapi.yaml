@@ -5,7 +5,7 @@ info:
   summary: Durable streams over HTTP
   description: |
     A stream is an append-only sequence of bytes or JSON messages with its own URL. PROTOCOL.md of the Durable Streams project
-    specifies the protocol. docs/protocol-notes.md says what this server does where the protocol leaves a choice.
+    specifies the protocol. docs/reference/protocol-notes.md says what this server does where the protocol leaves a choice.
   license:
     name: Apache-2.0
     identifier: Apache-2.0
@@ -1279,7 +1279,7 @@ paths:
 components:
   securitySchemes:
     token:
-      description: With `--auth tokens` or `--auth jwt`. docs/access.md has more.
+      description: With `--auth tokens` or `--auth jwt`. docs/operate/access.md has more.
       type: http
       scheme: bearer
     lease:
@@ -1479,7 +1479,7 @@ components:
           description: A sentence for people. It may change.
           type: string
     bucketSettings:
-      description: What a bucket wants of its streams. `null` removes a setting. docs/extensions.md has their meaning.
+      description: What a bucket wants of its streams. `null` removes a setting. docs/use/extensions.md has their meaning.
       type: object
       additionalProperties: false
       properties:

@@ -1,7 +1,7 @@
 // Command ursula-lambda answers reads of streams as an AWS Lambda function, from the bucket that has
 // the cold objects of a cluster. It passes all other requests on to edges or nodes.
 //
-// Settings are the environment variables of `ursula serve`; docs/lambda.md says which ones count.
+// Settings are the environment variables of `ursula serve`; docs/operate/lambda.md says which ones count.
 package main
 
 import (

@@ -20,7 +20,7 @@ import (
 	"ursula/infra/rpc/transport"
 )
 
-// The calls of this package. docs/formats/forward.md describes them.
+// The calls of this package. docs/internals/formats/forward.md describes them.
 const (
 	transferCall = rpc.JSON[transferRequest, rpc.None](rpc.Transfer)
 	takeOverCall = rpc.JSON[takeOverRequest, rpc.None](rpc.TakeOver)

@@ -19,7 +19,7 @@ import (
 )
 
 // Release 0.2 has no rpc.Sync. It has the same tail events, and three mechanisms beside them, which
-// this file translates to and from the feed (docs/formats/tail-events.md has the messages):
+// this file translates to and from the feed (docs/internals/formats/tail-events.md has the messages):
 //
 //   - a node asks others to report changed paths for its subscriptions (Listen, Changes);
 //   - a new leader tells other nodes that events may be missing (Resync);

@@ -123,7 +123,7 @@ type healthFile struct {
 	failed bool // the last write
 }
 
-// savedHealth is the content of the file (docs/formats/node.md).
+// savedHealth is the content of the file (docs/internals/formats/node.md).
 type savedHealth struct {
 	Groups  map[uint32]group.StorePosition `json:"groups,omitempty"`
 	Objects []cold.Damage                  `json:"objects,omitempty"`

@@ -48,7 +48,7 @@ type Hello struct {
 	Origin Origin `json:"origin,omitzero"`
 }
 
-// Encode returns the hello as JSON (docs/formats/control.md).
+// Encode returns the hello as JSON (docs/internals/formats/control.md).
 func (h Hello) Encode() ([]byte, error) {
 	return encode(struct {
 		Format int `json:"format"`

@@ -186,7 +186,7 @@ const format = 1
 // MaxEncoded is the size in bytes of the largest encoded value of this package.
 const MaxEncoded = 2 << 20
 
-// Encode returns the member list as JSON (docs/formats/control.md).
+// Encode returns the member list as JSON (docs/internals/formats/control.md).
 func (r List) Encode() ([]byte, error) {
 	if err := r.validate(); err != nil {
 		return nil, err

@@ -100,7 +100,7 @@ type encoded struct {
 	Groups  [][]int  `json:"groups,omitempty"`
 }
 
-// Encode returns the placement as JSON (docs/formats/control.md).
+// Encode returns the placement as JSON (docs/internals/formats/control.md).
 func (p Placement) Encode() ([]byte, error) {
 	if p.Groups != nil && len(p.Groups) == 0 {
 		return nil, fmt.Errorf("%w: lists of no groups", ErrInvalid)

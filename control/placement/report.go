@@ -94,7 +94,7 @@ type encodedReport struct {
 	Report
 }
 
-// Encode returns the report as JSON (docs/formats/control.md).
+// Encode returns the report as JSON (docs/internals/formats/control.md).
 func (r Report) Encode() ([]byte, error) {
 	return json.Marshal(encodedReport{reportFormat, r})
 }

@@ -80,7 +80,7 @@ func (p Plan) valid() bool {
 	})
 }
 
-// format is the version of the file (docs/formats/control.md).
+// format is the version of the file (docs/internals/formats/control.md).
 const format = 1
 
 // maxFile is the size in bytes of the largest plan that is read.

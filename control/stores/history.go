@@ -25,7 +25,7 @@ const (
 // ErrDamaged says that the file of a History cannot be trusted.
 var ErrDamaged = errors.New("record of the stores of cold objects is damaged")
 
-// History is what a data directory remembers of its stores (docs/formats/node.md), so that
+// History is what a data directory remembers of its stores (docs/internals/formats/node.md), so that
 // objects are found where they were put. A Location without URL is the directory within
 // the data directory. Methods may be called concurrently.
 type History struct {

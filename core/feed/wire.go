@@ -7,7 +7,7 @@ import (
 	"ursula/core/stream"
 )
 
-// The messages of a sync; docs/formats/tail-events.md has the layout.
+// The messages of a sync; docs/internals/formats/tail-events.md has the layout.
 
 type request struct {
 	session     uint64

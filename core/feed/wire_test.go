@@ -8,7 +8,7 @@ import (
 	"ursula/core/stream"
 )
 
-// Two releases must agree on these bytes; docs/formats/tail-events.md describes them.
+// Two releases must agree on these bytes; docs/internals/formats/tail-events.md describes them.
 const (
 	goldenRequest = "0900000000000000" + "01" + "02000000" + "01000000" + "7deea739936bf1c8" + "22e2c57c9a612b44" + "0300000000000000"
 	goldenAnswer  = "0000000000000000" + "01" + "01000000" + "01000000" + "03000000" + "0400000000000000" + "0500000000000000" +

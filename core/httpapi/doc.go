@@ -2,8 +2,8 @@
 //
 // It has the verbs, headers, query parameters and limits of requests, paging and
 // caching, long-poll and Server-Sent Events, and the one table from errors to status
-// codes (errors.go). PROTOCOL.md is the specification; docs/protocol-notes.md lists the
-// choices that it leaves open. docs/extensions.md has what is served beside it, such as
+// codes (errors.go). PROTOCOL.md is the specification; docs/reference/protocol-notes.md lists the
+// choices that it leaves open. docs/use/extensions.md has what is served beside it, such as
 // buckets, snapshots and transactions.
 //
 // Invariants:

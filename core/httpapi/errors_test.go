@@ -9,7 +9,7 @@ import (
 
 // TestEveryCodeIsInTheDocs compares the table of errors with the one for clients, who may rely on codes and statuses.
 func TestEveryCodeIsInTheDocs(t *testing.T) {
-	notes, err := os.ReadFile("../../docs/protocol-notes.md")
+	notes, err := os.ReadFile("../../docs/reference/protocol-notes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func TestEveryCodeIsInTheDocs(t *testing.T) {
 	}
 	for _, a := range answers {
 		if row := fmt.Sprint(a.status, " ", a.code); !documented[row] {
-			t.Errorf("docs/protocol-notes.md lacks %s", row)
+			t.Errorf("docs/reference/protocol-notes.md lacks %s", row)
 		}
 	}
 }

@@ -17,7 +17,7 @@ var ErrInvalid = errors.New("invalid map of slots")
 
 const mapFormat = 1
 
-// encodedMap is a map as JSON (docs/formats/control.md). A group is root, parts, part, the group that
+// encodedMap is a map as JSON (docs/internals/formats/control.md). A group is root, parts, part, the group that
 // it is about to split into, negative if that gets everything, and the group that it was split from.
 type encodedMap struct {
 	Format  int        `json:"format"`

@@ -10,7 +10,7 @@ import (
 var ErrCodec = errors.New("malformed encoding")
 
 // The codec's primitives: unsigned and zig-zag varints, and byte strings with
-// a varint length. Formats are described in docs/formats/command.md.
+// a varint length. Formats are described in docs/internals/formats/command.md.
 
 func appendBytes[T ~string | ~[]byte](dst []byte, v T) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(v)))

@@ -279,7 +279,7 @@ func appendTaggedUint(dst []byte, tag byte, v uint64) []byte {
 }
 
 // A batch is what one log entry of a group holds: a version byte, then each
-// command with its length in front (docs/formats/command.md).
+// command with its length in front (docs/internals/formats/command.md).
 const batchVersion = 2
 
 // migratedBatchVersion has the same layout. Release 0.2 refuses it, where it would skip the import operations.

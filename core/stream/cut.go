@@ -7,7 +7,7 @@ import (
 )
 
 // Cut is a group's state at one moment, for the manifest in the object store
-// (docs/formats/manifest.md). It never changes and may be read while the machine goes on.
+// (docs/internals/formats/manifest.md). It never changes and may be read while the machine goes on.
 type Cut struct {
 	// Full says that Each visits all streams, and not only those that differ from the base.
 	Full bool

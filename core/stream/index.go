@@ -13,7 +13,7 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// The index holds the entries of idle streams on disk (docs/formats/index.md). It is a stack of immutable tables, so a
+// The index holds the entries of idle streams on disk (docs/internals/formats/index.md). It is a stack of immutable tables, so a
 // Snapshot, and both halves of a split, share it at no cost. It is local to a replica: what is in the index and what
 // is in the cache makes no difference to any result.
 

@@ -36,7 +36,7 @@ type Plan struct {
 // AtTail reports whether the plan reaches the tail.
 func (p *Plan) AtTail() bool { return p.To == p.Info.Tail }
 
-// A plan travels to a node that has no replica of the group (docs/formats/forward.md).
+// A plan travels to a node that has no replica of the group (docs/internals/formats/forward.md).
 const planVersion = 1
 
 // The forms of a span.

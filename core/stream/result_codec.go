@@ -8,7 +8,7 @@ import (
 )
 
 // A result travels from the leader to the node that forwarded the command
-// (docs/formats/forward.md): a version, flags, the error, the numbers, and what
+// (docs/internals/formats/forward.md): a version, flags, the error, the numbers, and what
 // rarely is there.
 const resultVersion = 3
 

@@ -105,7 +105,7 @@ const (
 // Err returns an error that wraps ErrIndex if the index is damaged. Streams may then seem to be missing.
 func (s *Snapshot) Err() error { return s.streams.err() }
 
-// WriteTo writes the snapshot in its portable form (docs/formats/snapshot.md). Integrity of the
+// WriteTo writes the snapshot in its portable form (docs/internals/formats/snapshot.md). Integrity of the
 // whole is up to the code that stores it.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, false) }
 

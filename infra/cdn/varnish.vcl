@@ -1,4 +1,4 @@
-# Varnish before Ursula: equal reads become one. See docs/cdn.md.
+# Varnish before Ursula: equal reads become one. See docs/operate/cdn.md.
 vcl 4.1;
 
 backend ursula {

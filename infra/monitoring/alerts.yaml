@@ -10,14 +10,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} does not answer scrapes."
-          runbook: docs/operations/troubleshooting-cluster.md#a-process-has-stopped
+          runbook: docs/operate/troubleshooting-cluster.md#a-process-has-stopped
       - alert: UrsulaNotReady
         expr: ursula_ready == 0
         for: 10m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} has not been ready for 10 minutes; /readyz says why."
-          runbook: docs/operations/troubleshooting.md#a-server-is-not-ready
+          runbook: docs/operate/troubleshooting.md#a-server-is-not-ready
       - alert: UrsulaErrors
         expr: |
           sum by (cluster, job) (rate(ursula_http_request_duration_seconds_count{status="5xx"}[5m]))
@@ -26,35 +26,35 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value | humanize }} requests per second fail, more than one in a hundred."
-          runbook: docs/operations/troubleshooting.md#requests-fail
+          runbook: docs/operate/troubleshooting.md#requests-fail
       - alert: UrsulaConnectionsNearLimit
         expr: ursula_connections > 0.9 * ursula_connections_limit
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} connections, 90% of what it takes."
-          runbook: docs/operations/troubleshooting.md#too-many-connections
+          runbook: docs/operate/troubleshooting.md#too-many-connections
       - alert: UrsulaDisconnected
         expr: min by (cluster, job, instance, peer) (ursula_peer_up) == 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} is not connected to member {{ $labels.peer }}."
-          runbook: docs/operations/troubleshooting-cluster.md#a-host-is-unreachable
+          runbook: docs/operate/troubleshooting-cluster.md#a-host-is-unreachable
       - alert: UrsulaCertificateExpiring
         expr: ursula_certificate_remaining_seconds and ursula_certificate_expiring == 1
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: "A TLS certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left and was not renewed."
-          runbook: docs/operations/troubleshooting-cluster.md#certificates
+          runbook: docs/operate/troubleshooting-cluster.md#certificates
       - alert: UrsulaCertificateAboutToExpire
         expr: ursula_certificate_remaining_seconds < 86400 and ursula_certificate_expiring == 1
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "A TLS certificate of {{ $labels.instance }} has expired, or will within a day."
-          runbook: docs/operations/troubleshooting-cluster.md#certificates
+          runbook: docs/operate/troubleshooting-cluster.md#certificates
   - name: ursula-nodes
     rules:
       - alert: UrsulaGroupsWithoutLeader
@@ -63,62 +63,62 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} groups have no leader: their streams cannot be written."
-          runbook: docs/operations/troubleshooting-cluster.md#no-majority
+          runbook: docs/operate/troubleshooting-cluster.md#no-majority
       - alert: UrsulaGroupsWeakened
         expr: max by (cluster) (ursula_groups_weakened) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} groups have lacked a replica for half an hour: another failure may stop writes."
-          runbook: docs/operations/troubleshooting-cluster.md#a-host-is-unreachable
+          runbook: docs/operate/troubleshooting-cluster.md#a-host-is-unreachable
       - alert: UrsulaAppendsSoonRefused
         expr: ursula_hot_bytes > 0.9 * ursula_hot_limit_bytes
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "The memory for recent bytes of {{ $labels.instance }} is 90% full; when it is full, appends get 503."
-          runbook: docs/operations/troubleshooting.md#appends-get-503-and-the-disk-has-room
+          runbook: docs/operate/troubleshooting.md#appends-get-503-and-the-disk-has-room
       - alert: UrsulaReplicaLags
         expr: min_over_time(ursula_replica_lag[10m]) > 1000
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} is {{ $value }} log entries behind."
-          runbook: docs/operations/troubleshooting-cluster.md#a-slow-peer
+          runbook: docs/operate/troubleshooting-cluster.md#a-slow-peer
       - alert: UrsulaSyncsSlow
         expr: histogram_quantile(0.99, sum by (cluster, instance, le) (rate(ursula_journal_sync_duration_seconds_bucket[5m]))) > 0.1
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: "One sync in a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}; appends wait for it."
-          runbook: docs/operations/troubleshooting-cluster.md#a-slow-peer
+          runbook: docs/operate/troubleshooting-cluster.md#a-slow-peer
       - alert: UrsulaStreamsNearLimit
         expr: ursula_streams > 0.9 * ursula_streams_limit
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} streams, 90% of --max-streams."
-          runbook: docs/operations/troubleshooting.md#too-many-streams
+          runbook: docs/operate/troubleshooting.md#too-many-streams
       - alert: UrsulaSubscriptionsFailed
         expr: ursula_subscriptions_failed > 0
         for: 30m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} subscriptions on {{ $labels.instance }} cannot wake their workers."
-          runbook: docs/operations/troubleshooting.md#a-subscription-has-failed
+          runbook: docs/operate/troubleshooting.md#a-subscription-has-failed
       - alert: UrsulaClockJumped
         expr: increase(ursula_clock_jumps_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "The clock of {{ $labels.instance }} jumped, or differs from that of another node, by more than a minute."
-          runbook: docs/operations/troubleshooting.md#the-clock-is-wrong
+          runbook: docs/operate/troubleshooting.md#the-clock-is-wrong
       - alert: UrsulaAgentNeedsHelp
         expr: ursula_agent_alarm > 0
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "The agent on {{ $labels.instance }} needs a person; its log says why."
-          runbook: docs/operations/agent.md#alarms
+          runbook: docs/operate/agent.md#alarms
   - name: ursula-cold-objects
     rules:
       - alert: UrsulaColdStoreFails
@@ -127,55 +127,55 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The object store has failed for 15 minutes, as {{ $labels.instance }} sees it. Appends go on until the memory for recent bytes is full."
-          runbook: docs/operations/troubleshooting.md#the-object-store-fails
+          runbook: docs/operate/troubleshooting.md#the-object-store-fails
       - alert: UrsulaStoreUnusable
         expr: ursula_store_failing == 1
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} cannot use the object store; ursula ctl cluster status or its console says why."
-          runbook: docs/operations/troubleshooting.md#the-object-store-fails
+          runbook: docs/operate/troubleshooting.md#the-object-store-fails
       - alert: UrsulaStoreLags
         expr: max by (cluster) (ursula_store_lag_seconds > ursula_store_lag_limit_seconds)
         for: 2m
         labels: {severity: page}
         annotations:
           summary: "A restore from the object store would lose the last {{ $value | humanizeDuration }}."
-          runbook: docs/operations/troubleshooting.md#the-object-store-lags
+          runbook: docs/operate/troubleshooting.md#the-object-store-lags
       - alert: UrsulaObjectsMissing
         expr: max by (cluster) (ursula_store_missing_objects) > 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "At least {{ $value }} cold objects are missing or damaged."
-          runbook: docs/operations/troubleshooting.md#a-cold-object-is-damaged-or-missing
+          runbook: docs/operate/troubleshooting.md#a-cold-object-is-damaged-or-missing
       - alert: UrsulaRootDamaged
         expr: sum by (cluster) (ursula_store_damaged_roots) > 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "The manifest roots of {{ $value }} groups are missing or damaged: these groups cannot be restored."
-          runbook: docs/operations/troubleshooting.md#a-manifest-root-is-damaged-or-missing
+          runbook: docs/operate/troubleshooting.md#a-manifest-root-is-damaged-or-missing
       - alert: UrsulaColdObjectDamaged
         expr: increase(ursula_cold_damaged_total[1h]) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} has found a cold object damaged or missing."
-          runbook: docs/operations/troubleshooting.md#a-cold-object-is-damaged-or-missing
+          runbook: docs/operate/troubleshooting.md#a-cold-object-is-damaged-or-missing
       - alert: UrsulaColdObjectsLost
         expr: max by (cluster) (ursula_mirror_lost) > 0
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "No node has a good copy of {{ $value }} cold objects."
-          runbook: docs/operations/troubleshooting.md#a-cold-object-is-damaged-or-missing
+          runbook: docs/operate/troubleshooting.md#a-cold-object-is-damaged-or-missing
       - alert: UrsulaColdObjectsNotCopied
         expr: min_over_time(ursula_mirror_missing[30m]) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has lacked copies of cold objects for half an hour."
-          runbook: docs/operations/troubleshooting-cluster.md#cold-objects-are-not-fetched
+          runbook: docs/operate/troubleshooting-cluster.md#cold-objects-are-not-fetched
       - alert: UrsulaStoreExpensive
         expr: |
           2592000 * sum by (cluster) (5e-6 * rate(ursula_store_request_duration_seconds_count{operation=~"put|list"}[6h])
@@ -185,7 +185,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Requests to S3 cost ${{ $value | humanize }} a month at the present rate."
-          runbook: docs/operations/troubleshooting.md#requests-to-s3-cost-too-much
+          runbook: docs/operate/troubleshooting.md#requests-to-s3-cost-too-much
   - name: ursula-edges
     rules:
       - alert: UrsulaEdgeAlone
@@ -194,11 +194,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} has reached no member for {{ $value }} s."
-          runbook: docs/operations/troubleshooting-cluster.md#an-edge-reaches-no-member
+          runbook: docs/operate/troubleshooting-cluster.md#an-edge-reaches-no-member
       - alert: UrsulaEdgeDeaf
         expr: ursula_edge_hearing == 0
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} does not hear all tail events: live readers get data late."
-          runbook: docs/operations/troubleshooting-cluster.md#an-edge-reaches-no-member
+          runbook: docs/operate/troubleshooting-cluster.md#an-edge-reaches-no-member

@@ -2,7 +2,7 @@
 // code: Prometheus must be able to read them, each metric and label must be exported, and each
 // alert must name a section of the documentation.
 //
-// What is exported stands in docs/metrics.md, which a test of infra/otel compares with a scrape.
+// What is exported stands in docs/reference/metrics.md, which a test of infra/otel compares with a scrape.
 package monitoring
 
 import (
@@ -42,7 +42,7 @@ func exported(t *testing.T) map[string][]string {
 		series[m[1]] = nil
 	}
 	row := regexp.MustCompile("(?m)^\\| `([a-z0-9_]+)` \\| (counter|gauge|histogram|summary) \\| (.*?) ?\\| ")
-	for _, m := range row.FindAllStringSubmatch(read(t, "../../docs/metrics.md"), -1) {
+	for _, m := range row.FindAllStringSubmatch(read(t, "../../docs/reference/metrics.md"), -1) {
 		var names []string
 		for _, label := range regexp.MustCompile("`(.+?)`").FindAllStringSubmatch(m[3], -1) {
 			names = append(names, label[1])
@@ -55,7 +55,7 @@ func exported(t *testing.T) map[string][]string {
 		series[m[1]+"_bucket"] = append([]string{"le"}, names...)
 	}
 	if len(series) < 100 {
-		t.Fatalf("docs/metrics.md lists %d series", len(series))
+		t.Fatalf("docs/reference/metrics.md lists %d series", len(series))
 	}
 	return series
 }

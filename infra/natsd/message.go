@@ -38,7 +38,7 @@ func subjectOf(name stream.Name) string {
 // errMessage says that a message is not one of ours or was damaged.
 var errMessage = errors.New("natsd: bad message")
 
-// Layout of a message; docs/formats/tail-events.md says what the fields mean.
+// Layout of a message; docs/internals/formats/tail-events.md says what the fields mean.
 const (
 	version = 1
 

@@ -1,9 +1,9 @@
 // Package otel tells the outside how a server fares, through OpenTelemetry.
 //
-// It owns the names, units and meanings of all metrics (docs/metrics.md lists
+// It owns the names, units and meanings of all metrics (docs/reference/metrics.md lists
 // them), what is measured where it happens, and the readers by which metrics
 // leave the process; which requests are traced, the spans of requests, and the
-// queue by which spans leave (docs/tracing.md). It is the only importer of
+// queue by which spans leave (docs/reference/tracing.md). It is the only importer of
 // OpenTelemetry and of the Prometheus libraries.
 //
 // Three kinds of figures meet here, each by the cheapest way that suits it:

@@ -11,13 +11,13 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// documented is a row of docs/metrics.md.
+// documented is a row of docs/reference/metrics.md.
 type documented struct{ kind, labels, help string }
 
 // document reads the tables: | `name` | kind | labels | help |.
 func document(t *testing.T) map[string]documented {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/metrics.md")
+	text, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,14 +25,14 @@ func document(t *testing.T) map[string]documented {
 	rows := map[string]documented{}
 	for _, m := range row.FindAllStringSubmatch(string(text), -1) {
 		if _, twice := rows[m[1]]; twice {
-			t.Errorf("docs/metrics.md lists %s twice", m[1])
+			t.Errorf("docs/reference/metrics.md lists %s twice", m[1])
 		}
 		rows[m[1]] = documented{m[2], strings.ReplaceAll(m[3], "`", ""), m[4]}
 	}
 	return rows
 }
 
-// TestDocumentListsWhatIsExported compares docs/metrics.md with a scrape in both
+// TestDocumentListsWhatIsExported compares docs/reference/metrics.md with a scrape in both
 // directions. What the Go runtime and the system tell is described in words of
 // the document; which of it exists depends on the system, and Linux is written down.
 func TestDocumentListsWhatIsExported(t *testing.T) {
@@ -52,12 +52,12 @@ func TestDocumentListsWhatIsExported(t *testing.T) {
 			exported.help = row.help
 		}
 		if !found || row != exported {
-			t.Errorf("docs/metrics.md says of %s %+v; exported is %+v", name, row, exported)
+			t.Errorf("docs/reference/metrics.md says of %s %+v; exported is %+v", name, row, exported)
 		}
 	}
 	for name := range rows {
 		if families[name] == nil && (ours(name) || runtime.GOOS == "linux") {
-			t.Errorf("docs/metrics.md lists %s, which is not exported", name)
+			t.Errorf("docs/reference/metrics.md lists %s, which is not exported", name)
 		}
 	}
 }

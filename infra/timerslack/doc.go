@@ -6,7 +6,7 @@
 // awake, and each look takes processor time from other threads. How late a sleeping
 // thread may be woken is its timer slack: 50 us by default, for a thread as for its
 // children. With one of four milliseconds the thread looks far less often, and timers end up
-// to so much later. docs/decisions/0024 has figures.
+// to so much later. docs/internals/decisions/0024 has figures.
 //
 // The thread starts before any code of a program's own, and only a privileged process can
 // set the slack of another thread. So the process sets its own, which it keeps when it

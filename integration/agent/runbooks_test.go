@@ -17,10 +17,10 @@ import (
 	"ursula/integration/wire"
 )
 
-// runbook returns the shell blocks of a section of docs/aws-runbooks.md.
+// runbook returns the shell blocks of a section of docs/operate/aws-runbooks.md.
 func runbook(t *testing.T, heading string, blocks int) (scripts []string) {
 	t.Helper()
-	for _, block := range manual.Read(t, "docs/aws-runbooks.md").Section(heading) {
+	for _, block := range manual.Read(t, "docs/operate/aws-runbooks.md").Section(heading) {
 		if block.Shell() {
 			scripts = append(scripts, block.Text)
 		}

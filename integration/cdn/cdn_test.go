@@ -1,6 +1,6 @@
 // Package cdn proves that shared caches before the server collapse equal reads, and never give
 // a client what it may not have: bytes of a stream together with those of its successor, or
-// what another client's credential permits. The caches are Varnish and nginx as docs/cdn.md
+// what another client's credential permits. The caches are Varnish and nginx as docs/operate/cdn.md
 // configures them.
 package cdn
 

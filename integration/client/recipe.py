@@ -1,4 +1,4 @@
-"""Uses the recipe of docs/python.md through a proxy that loses responses.
+"""Uses the recipe of docs/use/python.md through a proxy that loses responses.
 
 The proxy loses the first response to each request, and kills the server once.
 The address of a stream is the only argument.

@@ -20,7 +20,7 @@ func isCompressed(object []byte) bool {
 	return len(object) > 56 && bytes.HasSuffix(object, []byte("ursucold")) && binary.LittleEndian.Uint16(object[4:]) == 3
 }
 
-// decompressed returns the data and the index of a compressed cold object, by docs/formats/cold-object.md.
+// decompressed returns the data and the index of a compressed cold object, by docs/internals/formats/cold-object.md.
 // It returns any other file as it is.
 func decompressed(t *testing.T, file []byte) (plain []byte) {
 	t.Helper()

@@ -156,7 +156,7 @@ func (n *Node) recover() {
 }
 
 // Where a segment's frames begin, how long the headers of frames and records are, and
-// where their lengths stand: docs/formats/journal.md.
+// where their lengths stand: docs/internals/formats/journal.md.
 const (
 	firstFrame   = 64
 	frameHead    = 32

@@ -52,7 +52,7 @@ func TestSuiteBehindALoadBalancer(t *testing.T) {
 	RunQuick(t, front.LoadBalancer(t, balancer, c.Token, secure), "NODE_TLS_REJECT_UNAUTHORIZED=0")
 }
 
-// TestSuiteBehindACache runs the suite through Varnish, as docs/cdn.md configures it.
+// TestSuiteBehindACache runs the suite through Varnish, as docs/operate/cdn.md configures it.
 func TestSuiteBehindACache(t *testing.T) {
 	harness.ParallelBusy(t)
 	cache := harness.Address(t, "127.0.0.1")

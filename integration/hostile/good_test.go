@@ -20,7 +20,7 @@ const (
 	pace = 5 * time.Millisecond
 	// again is the pause before a repetition. It is shorter than what Retry-After asks for.
 	again = 50 * time.Millisecond
-	// keepUsed is how long the server spares a connection after a request (docs/limits.md).
+	// keepUsed is how long the server spares a connection after a request (docs/reference/limits.md).
 	keepUsed = 250 * time.Millisecond
 	// maxEvicted bounds the connections that one writer may lose.
 	maxEvicted = 3

@@ -47,7 +47,7 @@ func (r *requests) forget() []string {
 	return keys
 }
 
-// blockSize is that of cold objects (docs/formats).
+// blockSize is that of cold objects (docs/internals/formats).
 const blockSize = 64 << 10
 
 // rounds is how many steps follow each other. The tables of a manifest are read at the same time, and count as one. A table

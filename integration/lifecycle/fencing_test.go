@@ -36,7 +36,7 @@ func TestAnOldDiskStaysRefused(t *testing.T) {
 	stopCleanly(t, server)
 
 	awaitRefusal(t, harness.Launch(t, harness.Config{Dir: older, Args: args}), "is ahead", "ursula ctl recover")
-	awaitRefusal(t, harness.Launch(t, harness.Config{Dir: older, Args: args}), "refused.json", "docs/recovery.md")
+	awaitRefusal(t, harness.Launch(t, harness.Config{Dir: older, Args: args}), "refused.json", "docs/operate/recovery.md")
 	server.Restart()
 	appendSome(t, wire.New(server.URL()), "newer")
 }

@@ -13,7 +13,7 @@ import (
 	"ursula/integration/wire"
 )
 
-// segmentMagic opens every journal segment; see docs/formats/journal.md.
+// segmentMagic opens every journal segment; see docs/internals/formats/journal.md.
 const segmentMagic = "URSULAJ\n"
 
 const (

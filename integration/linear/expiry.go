@@ -2,7 +2,7 @@ package linear
 
 import "time"
 
-// slackShare is the part of a TTL by which a stream may outlive it: docs/decisions
+// slackShare is the part of a TTL by which a stream may outlive it: docs/internals/decisions
 // 0006.
 const slackShare = 8
 

@@ -19,9 +19,11 @@ import (
 
 // executed reports whether every shell block of a page must be run or marked as not run.
 func executed(page string) bool {
-	return path.Dir(page) == "docs/operations" || path.Dir(page) == "docs/examples" || slices.Contains([]string{
-		"README.md", "docs/quickstart.md", "docs/command-line.md", "docs/configuration.md", "docs/operations.md",
-		"docs/object-stores.md", "docs/recovery.md", "docs/upgrading.md", "docs/fencing.md", "docs/store-health.md", "docs/following.md",
+	if path.Dir(page) == "docs/operate" { // but for the pages whose examples need AWS or other services, or have tests of their own
+		return !slices.Contains([]string{"access.md", "aws.md", "aws-runbooks.md", "cdn.md", "costs.md", "deletion.md", "lambda.md"}, path.Base(page))
+	}
+	return path.Dir(page) == "docs/examples" || slices.Contains([]string{
+		"README.md", "docs/use/quickstart.md", "docs/use/command-line.md", "docs/use/following.md", "docs/reference/configuration.md",
 	}, page)
 }
 

@@ -11,7 +11,7 @@ import (
 	"ursula/integration/harness"
 )
 
-// TestGoProgramOutsideTheCheckout follows docs/go.md in a temporary directory, with only the module cache.
+// TestGoProgramOutsideTheCheckout follows docs/use/go.md in a temporary directory, with only the module cache.
 func TestGoProgramOutsideTheCheckout(t *testing.T) {
 	harness.ParallelBusy(t)
 	server, parent := harness.Start(t, harness.Config{}), t.TempDir()
@@ -35,7 +35,7 @@ func TestGoProgramOutsideTheCheckout(t *testing.T) {
 	}
 
 	var script, output, shown string
-	for _, block := range Read(t, "docs/go.md").Blocks {
+	for _, block := range Read(t, "docs/use/go.md").Blocks {
 		switch block.Language {
 		case "go":
 			if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(block.Text), 0o600); err != nil {
@@ -46,7 +46,7 @@ func TestGoProgramOutsideTheCheckout(t *testing.T) {
 		case "text":
 			shown = block.Text
 		default:
-			t.Fatalf("docs/go.md:%d: this test cannot run a block of %q", block.Line, block.Language)
+			t.Fatalf("docs/use/go.md:%d: this test cannot run a block of %q", block.Line, block.Language)
 		}
 	}
 	if again := shell(script); shown == "" || output != shown || again != shown {
@@ -60,7 +60,7 @@ func TestGoProgramOutsideTheCheckout(t *testing.T) {
 	if replaced := shell(`go -C ../ursula mod edit -print | sed -n /^replace/p`); replaced != "" {
 		t.Errorf("importers do not inherit this from go.mod: %s", replaced)
 	}
-	if version := strings.TrimSpace(shell(`go list -m -f '{{.GoVersion}}' ursula`)); !strings.Contains(Read(t, "docs/go.md").Prose, "Go "+version+" ") {
+	if version := strings.TrimSpace(shell(`go list -m -f '{{.GoVersion}}' ursula`)); !strings.Contains(Read(t, "docs/use/go.md").Prose, "Go "+version+" ") {
 		t.Errorf("the page does not ask for Go %s", version)
 	}
 	// The build must not need the checkout now.

@@ -90,7 +90,7 @@ func TestCommandsAndFlagsExist(t *testing.T) {
 	span := regexp.MustCompile("`([^`]+)`")
 	invocation := regexp.MustCompile(`(?m)(?:^|[$|(] ?|sudo )ursula ([a-z][^|;&#)\n]*)`)
 	for _, name := range files(t, ".md") {
-		if name == "CHANGELOG.md" || name == "docs/upgrading.md" {
+		if name == "CHANGELOG.md" || name == "docs/operate/upgrading.md" {
 			continue // they name deprecated flags, which the help omits
 		}
 		page, code := Read(t, name), ""

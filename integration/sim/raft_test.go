@@ -49,7 +49,7 @@ func watchRaft(c *Cluster) {
 	c.watch = &raftWatch{cluster: c, entries: make(map[entryID]uint32), voters: make(map[*Server]map[uint32]*voter)}
 }
 
-// See docs/formats/journal.md.
+// See docs/internals/formats/journal.md.
 const (
 	frameMagic                = "URJF"
 	frameHeader, recordHeader = 32, 16

@@ -30,18 +30,18 @@ func TestMetricsExist(t *testing.T) {
 	_, list, _ := strings.Cut(read(t, "terraform/modules/telemetry/variables.tf"), `variable "metrics"`)
 	list, _, _ = strings.Cut(list, "]")
 	list += read(t, "terraform/modules/telemetry/health.tf")
-	names, documented := regexp.MustCompile(`"(ursula_\w+)"`).FindAllStringSubmatch(list, -1), read(t, "docs/metrics.md")
+	names, documented := regexp.MustCompile(`"(ursula_\w+)"`).FindAllStringSubmatch(list, -1), read(t, "docs/reference/metrics.md")
 	if len(names) == 0 {
 		t.Fatal("no metrics are listed")
 	}
 	for _, name := range names {
 		if !regexp.MustCompile("\\| `" + name[1] + "` \\| \\w+ \\| \\|").MatchString(documented) {
-			t.Errorf("docs/metrics.md has no %s without labels", name[1])
+			t.Errorf("docs/reference/metrics.md has no %s without labels", name[1])
 		}
 	}
 }
 
-// TestPrices compares the prices of the instance types with those in docs/aws.md.
+// TestPrices compares the prices of the instance types with those in docs/operate/aws.md.
 func TestPrices(t *testing.T) {
 	var prices struct {
 		Date      string             `json:"date"`
@@ -50,13 +50,13 @@ func TestPrices(t *testing.T) {
 	if err := json.Unmarshal([]byte(read(t, "terraform/modules/prices.json")), &prices); err != nil {
 		t.Fatal(err)
 	}
-	page := read(t, "docs/aws.md")
+	page := read(t, "docs/operate/aws.md")
 	if !strings.Contains(page, prices.Date) {
-		t.Errorf("docs/aws.md does not have the date of the prices, %s", prices.Date)
+		t.Errorf("docs/operate/aws.md does not have the date of the prices, %s", prices.Date)
 	}
 	for name := range prices.Instances {
 		if !strings.Contains(page, "| `"+name+"` |") {
-			t.Errorf("docs/aws.md does not have %s", name)
+			t.Errorf("docs/operate/aws.md does not have %s", name)
 		}
 	}
 }

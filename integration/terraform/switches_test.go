@@ -22,8 +22,8 @@ const (
 func testSwitches(t *testing.T, w *workspace) {
 	before := w.price()
 	changes, steps := w.apply("-var", "edges=true", "-var", "lambda=true")
-	if row := fmt.Sprintf("| edges | $%d a month", w.price()-before); !strings.Contains(read(t, "docs/aws.md"), row) {
-		t.Errorf("docs/aws.md does not have %s", row)
+	if row := fmt.Sprintf("| edges | $%d a month", w.price()-before); !strings.Contains(read(t, "docs/operate/aws.md"), row) {
+		t.Errorf("docs/operate/aws.md does not have %s", row)
 	}
 	testOnly(t, changes, "create")
 	testOrder(t, steps, "create_complete "+service, "create_start "+rule)

@@ -5,17 +5,17 @@ import (
 	"testing"
 )
 
-// commands returns the blocks of shell commands in a section of docs/aws.md.
+// commands returns the blocks of shell commands in a section of docs/operate/aws.md.
 func commands(t *testing.T, heading string) (blocks []string) {
 	t.Helper()
-	_, section, _ := strings.Cut(read(t, "docs/aws.md"), "# "+heading+"\n")
+	_, section, _ := strings.Cut(read(t, "docs/operate/aws.md"), "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for _, text := range strings.Split(section, "```sh\n")[1:] {
 		block, _, _ := strings.Cut(text, "```")
 		blocks = append(blocks, block)
 	}
 	if len(blocks) == 0 {
-		t.Fatalf("docs/aws.md has no commands in %q", heading)
+		t.Fatalf("docs/operate/aws.md has no commands in %q", heading)
 	}
 	return blocks
 }
@@ -27,7 +27,7 @@ func takeDown(w *workspace) []string {
 	return steps
 }
 
-// testDestroyKeepsTheData takes a cluster down as docs/aws.md says.
+// testDestroyKeepsTheData takes a cluster down as docs/operate/aws.md says.
 func testDestroyKeepsTheData(t *testing.T, w *workspace) {
 	w.refuses([]string{"-destroy"}, "Instance cannot be destroyed")
 	steps := takeDown(w)
@@ -61,7 +61,7 @@ func testDestroyKeepsTheData(t *testing.T, w *workspace) {
 	}
 }
 
-// testSecondTrial deletes a cluster with its data as docs/aws.md says, and creates its secrets again.
+// testSecondTrial deletes a cluster with its data as docs/operate/aws.md says, and creates its secrets again.
 func testSecondTrial(t *testing.T, w *workspace, aws *account) {
 	createCA := func() { // as the first agent does
 		aws.call("secretsmanager", "/", "secretsmanager.CreateSecret", `{"Name": "ursula/ca", "SecretString": "a CA"}`)

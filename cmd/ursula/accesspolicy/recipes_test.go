@@ -17,7 +17,7 @@ import (
 )
 
 // recipe describes a provider as its own documentation does. The flags and the policy come from
-// docs/access.md.
+// docs/operate/access.md.
 type recipe struct {
 	section   string
 	command   int // which of the section's commands
@@ -172,10 +172,10 @@ func supabase(key signingKey) recipe {
 	}
 }
 
-// blocks returns the code blocks of a language in a section of docs/access.md.
+// blocks returns the code blocks of a language in a section of docs/operate/access.md.
 func blocks(t *testing.T, section, language string) (all []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/access.md")
+	page, err := os.ReadFile("../../../docs/operate/access.md")
 	must(t, err)
 	_, text, _ := strings.Cut(string(page), "\n### "+section+"\n")
 	text, _, _ = strings.Cut(text, "\n##")

@@ -2,7 +2,7 @@
 // from flags, the environment, a TOML file and defaults, in that order of weight.
 //
 // Every key is described once, in the table of keys.go; flags, environment names,
-// file keys, the printed form and docs/configuration.md all follow from it. All
+// file keys, the printed form and docs/reference/configuration.md all follow from it. All
 // four sources speak the same text, so a value is parsed by one parser wherever
 // it was written. A key that the table does not know is refused by its name, and
 // all problems are reported together.

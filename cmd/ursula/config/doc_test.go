@@ -10,12 +10,12 @@ import (
 // TestDocumentListsEveryKey fails when the table in the documentation and the table
 // in the code differ, and shows the table that the document should have.
 func TestDocumentListsEveryKey(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/configuration.md")
+	text, err := os.ReadFile("../../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if want := table(); !strings.Contains(string(text), want) {
-		t.Fatalf("docs/configuration.md does not hold this table:\n%s", want)
+		t.Fatalf("docs/reference/configuration.md does not hold this table:\n%s", want)
 	}
 }
 

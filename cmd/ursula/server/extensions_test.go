@@ -20,7 +20,7 @@ import (
 
 var rewriteScenarios = flag.Bool("rewrite", false, "rewrite the expected text of scenarios; read the diff before you keep it")
 
-// TestScenarios plays testdata/scenarios/*.txt: what clients of the extensions do, and what docs/compatibility.md promises.
+// TestScenarios plays testdata/scenarios/*.txt: what clients of the extensions do, and what docs/reference/compatibility.md promises.
 // A block has one or more requests, each a line "METHOD PATH", its headers, and lines of body that begin with ">". The
 // answer is the status, what headers say of the stream, and the body; of an error only its code.
 //

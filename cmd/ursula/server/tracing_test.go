@@ -225,10 +225,10 @@ func runEdge(t *testing.T, members []config.Config, c config.Config) running {
 	return run(t, c)[0]
 }
 
-// documented expects docs/tracing.md to list what spans are called and made of.
+// documented expects docs/reference/tracing.md to list what spans are called and made of.
 func documented(t *testing.T, spans []oteltest.Span) {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/tracing.md")
+	text, err := os.ReadFile("../../../docs/reference/tracing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,7 +239,7 @@ func documented(t *testing.T, spans []oteltest.Span) {
 		}
 		for _, name := range names {
 			if !strings.Contains(string(text), "`"+name+"`") {
-				t.Errorf("docs/tracing.md does not list %s", name)
+				t.Errorf("docs/reference/tracing.md does not list %s", name)
 			}
 		}
 	}

@@ -111,7 +111,7 @@ func newMint() *cobra.Command {
 		Short: "Print a signed URL, which grants temporary access to one stream",
 		Long: `Print a signed URL of a stream. Until it expires, its holder has the permissions of --may for this stream, and no
 others. The stream is below /v1/stream/ or in a bucket. The token is also valid for the stream's extensions, such as its
-bootstrap, and URL may name one of them. A backend can sign such URLs with any JWT library; see docs/access.md.`,
+bootstrap, and URL may name one of them. A backend can sign such URLs with any JWT library; see docs/operate/access.md.`,
 		Args: usage.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args[0]) },
 	}

@@ -21,7 +21,7 @@ import (
 	"ursula/control/placement"
 )
 
-// file has the newest member list and placement, as JSON (docs/formats/node.md).
+// file has the newest member list and placement, as JSON (docs/internals/formats/node.md).
 const file = "members.json"
 
 // Directory keeps small files. Save is durable when it returns, and Load returns nil

@@ -4,7 +4,7 @@
 // which encodes both ends of a call.
 //
 // The package knows neither what the payloads mean nor how they travel. Package infra/rpc/transport
-// carries them, and docs/formats describes them; a test compares those pages with the tables here.
+// carries them, and docs/internals/formats describes them; a test compares those pages with the tables here.
 //
 // To add a call, declare a Method with an unused number, list it in methods, and document it. Numbers
 // are never reused or changed, because a cluster runs two releases during an upgrade.

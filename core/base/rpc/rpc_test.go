@@ -26,7 +26,7 @@ func (e Entry) columns() string {
 // documented returns the first group of each match in a section of a format page.
 func documented(t *testing.T, page, heading, row string) (rows []string) {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/formats/" + page)
+	text, err := os.ReadFile("../../../docs/internals/formats/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@
 // offset follows from arithmetic. In version 3 blocks are compressed one by one, and a
 // table at the beginning has their places. The index says which range of which stream
 // lies where, and where its records end; a footer of fixed size verifies the index.
-// docs/formats/cold-object.md has the byte tables.
+// docs/internals/formats/cold-object.md has the byte tables.
 //
 // Invariants: an object never changes once it is written; every checksum covers the
 // object's ID, so that bytes of another object never pass for this one's; a read

@@ -12,7 +12,7 @@ import (
 	"ursula/core/stream"
 )
 
-// BenchmarkCompression builds and reads an object of 8 MiB. docs/benchmarks.md has the results.
+// BenchmarkCompression builds and reads an object of 8 MiB. docs/reference/benchmarks.md has the results.
 func BenchmarkCompression(b *testing.B) {
 	tokens := tokens(b)
 	for _, format := range tokenFormats() {

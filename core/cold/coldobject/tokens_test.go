@@ -57,7 +57,7 @@ func tokenFormats() []tokenFormat {
 
 // tokens returns the manual in pieces like a model's tokens: about four bytes each.
 func tokens(t tester) (all []string) {
-	files, _ := filepath.Glob("../../../docs/*.md")
+	files, _ := filepath.Glob("../../../docs/*/*.md")
 	pattern := regexp.MustCompile(` ?(\pL{1,7}|\d{1,3}|[^\s\pL\d]{1,3})|\s{1,4}`)
 	for _, file := range files {
 		text, err := os.ReadFile(file)

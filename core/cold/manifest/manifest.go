@@ -1,6 +1,6 @@
 // Package manifest is what an object store says about its cluster: whose it is, and for each group
 // where the entries of its streams lie. Readers without Raft go by it, and a cluster is
-// rebuilt from it. docs/formats/manifest.md has the formats.
+// rebuilt from it. docs/internals/formats/manifest.md has the formats.
 //
 // The identity names the store. The root of a group describes the group's state at one
 // moment, the cut. It refers to tables, which lie in cold objects: a full table has the

@@ -1,5 +1,5 @@
 // Package follow sends many streams to one SSE client: the bytes of a list of streams (List), or the states of all
-// streams with a prefix (Prefix). docs/following.md describes the events.
+// streams with a prefix (Prefix). docs/use/following.md describes the events.
 //
 // Both add their keys to the change feed, wait until the nodes know them, and read afterwards. So every change shows in
 // a read, is reported, or is followed by a gap, after which everything is read again.

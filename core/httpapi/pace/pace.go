@@ -83,7 +83,7 @@ type Limits struct {
 	Total time.Duration
 }
 
-// Default returns the limits of docs/limits.md.
+// Default returns the limits of docs/reference/limits.md.
 func Default() Limits { return Limits{Step: 1 << 10, Wait: 30 * time.Second, Total: 10 * time.Minute} }
 
 // Dropped returns the limits of a body that the handler did not read: the time for

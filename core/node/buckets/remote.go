@@ -30,7 +30,7 @@ const (
 	streams   operation = "streams"
 )
 
-// request is the payload of a call, in JSON (docs/formats/forward.md).
+// request is the payload of a call, in JSON (docs/internals/formats/forward.md).
 type request struct {
 	Operation operation          `json:"operation"`
 	Bucket    string             `json:"bucket,omitempty"`

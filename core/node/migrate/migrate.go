@@ -179,7 +179,7 @@ func firstVersion(files vfs.FS, dir, ext string, peek func(*bufio.Reader) byte) 
 	return 0, nil
 }
 
-// snapshotVersionIn reads a snapshot file up to the version of its content (docs/formats/snapshot.md).
+// snapshotVersionIn reads a snapshot file up to the version of its content (docs/internals/formats/snapshot.md).
 func snapshotVersionIn(r *bufio.Reader) byte {
 	const header, sum, blockHeader, index = 16, 4, 8, 8
 	head, err := r.Peek(header)
@@ -194,7 +194,7 @@ func snapshotVersionIn(r *bufio.Reader) byte {
 	return content[len(snapshotMagic)]
 }
 
-// batchVersionIn reads a segment up to its first entry with commands (docs/formats/journal.md).
+// batchVersionIn reads a segment up to its first entry with commands (docs/internals/formats/journal.md).
 func batchVersionIn(r *bufio.Reader) byte {
 	const segmentHeader, frameHeader, recordHeader, entryHeader = 64, 32, 16, 32
 	const kindEntry, kindMoved, typeCommand = 1, 2, 0
@@ -229,7 +229,7 @@ func batchVersionIn(r *bufio.Reader) byte {
 }
 
 // convertMetadata returns today's value of a metadata entry. Only the links of subscriptions changed:
-// version 2 adds the incarnation of the cursor (docs/formats/subscription.md).
+// version 2 adds the incarnation of the cursor (docs/internals/formats/subscription.md).
 func convertMetadata(key string, value []byte) []byte {
 	const oldSize, oldVersion, version = 18, 1, 2
 	if !strings.HasPrefix(key, "link/") || len(value) != oldSize || value[0] != oldVersion {

@@ -124,7 +124,7 @@ func retirement(ctx context.Context, b objstore.Conditional) (to string, copied 
 	return r.To, true, nil
 }
 
-// keysOfStore lists up to limit objects of docs/formats/manifest.md. Other objects below the
+// keysOfStore lists up to limit objects of docs/internals/formats/manifest.md. Other objects below the
 // store's prefix, such as those of retired stores, are not included.
 func keysOfStore(ctx context.Context, b objstore.Store, limit int) (keys []string, err error) {
 	for _, prefix := range []string{"backups/", "g", "heartbeat", "identity", "private/"} {

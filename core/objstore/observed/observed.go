@@ -196,7 +196,7 @@ type Calls struct {
 	Failures int64 // calls that the store did not carry out
 }
 
-// The list prices of S3 in dollars for each request (docs/costs.md). Deletions are free.
+// The list prices of S3 in dollars for each request (docs/operate/costs.md). Deletions are free.
 const (
 	writePrice = 5.0 / 1e6 // PUT, POST, LIST
 	readPrice  = 0.4 / 1e6 // GET, HEAD

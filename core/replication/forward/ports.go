@@ -2,7 +2,7 @@
 // node leads, and otherwise in one hop to the node that does.
 //
 // It owns the engine that a node's requests go through, the calls between nodes
-// that this takes, and their encoding (docs/formats/forward.md). A write travels
+// that this takes, and their encoding (docs/internals/formats/forward.md). A write travels
 // as its command; the leader's node stamps its clock, admits and proposes it. A
 // read travels as the question how far the leader is; it is answered from this
 // node's own replica once that is as far. Of a group without a replica here

@@ -76,7 +76,7 @@ func cutParts(payload []byte) (parts [][]byte, err error) {
 }
 
 // travelling lists the errors that keep their identity between nodes. The first byte of an
-// answer is the error's place in this list, 0 for none (docs/formats/forward.md). An error
+// answer is the error's place in this list, 0 for none (docs/internals/formats/forward.md). An error
 // that is several of them travels as the first: a command that may have taken effect must
 // not be sent again, whatever else the error says. All other errors are refusals: they travel
 // in the result, where core/stream has a code for each of its own.

@@ -112,7 +112,7 @@ func (m *machine) repair(cause error, index uint64) bool {
 		m.drop(index)
 		return false
 	}
-	problem, remedy := "is damaged", "ursula ctl recover keeps all intact entries, see docs/recovery.md"
+	problem, remedy := "is damaged", "ursula ctl recover keeps all intact entries, see docs/operate/recovery.md"
 	if errno, ok := errors.AsType[syscall.Errno](cause); ok && !errors.Is(errno, fs.ErrNotExist) {
 		problem, remedy = "cannot be read", "a failed read proves no damage, so check the disk and start the node again"
 	}

@@ -1,5 +1,5 @@
 // Package datadir owns a node's data directory: its lock, its identity file, its layout, and the small files that other
-// packages keep in it (docs/formats/README.md).
+// packages keep in it (docs/internals/formats/README.md).
 //
 // Invariants:
 //   - one process uses a directory at a time;
@@ -305,7 +305,7 @@ type recordedRefusal struct {
 }
 
 const refusalAdvice = "Keep the directory: it may have appends that the object store lacks. " +
-	"\"ursula ctl recover\" creates a new cluster from it, see docs/recovery.md"
+	"\"ursula ctl recover\" creates a new cluster from it, see docs/operate/recovery.md"
 
 // Refuse records why the directory must not serve again, and returns the error for the operator.
 func (d *Directory) Refuse(reason error, now time.Time) error {

@@ -32,7 +32,7 @@ const (
 
 const maxIdentityBytes = 16 << 10
 
-// Identity is the content of node.json (docs/formats/node.md). Each field but Version is set once.
+// Identity is the content of node.json (docs/internals/formats/node.md). Each field but Version is set once.
 type Identity struct {
 	Version  int          `json:"version"`
 	NodeID   string       `json:"node_id"`

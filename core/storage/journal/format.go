@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 )
 
-// Sizes of docs/formats/journal.md, in bytes.
+// Sizes of docs/internals/formats/journal.md, in bytes.
 const (
 	headerSize       = 64 // of a segment
 	frameHeaderSize  = 32

@@ -24,7 +24,7 @@
 //
 // What the records mean is the caller's: the journal knows neither logs nor
 // streams. DESIGN.md beside this file says what it assumes of disks and which
-// designs were refused; docs/formats/journal.md has the bytes.
+// designs were refused; docs/internals/formats/journal.md has the bytes.
 package journal
 
 import (

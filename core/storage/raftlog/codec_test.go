@@ -10,7 +10,7 @@ import (
 	"ursula/core/storage/journal"
 )
 
-// TestEntryEncoding pins the layout of a raft entry in docs/formats/journal.md.
+// TestEntryEncoding pins the layout of a raft entry in docs/internals/formats/journal.md.
 func TestEntryEncoding(t *testing.T) {
 	e := raft.Log{Index: 0x0102, Term: 3, Type: raft.LogConfiguration, Data: []byte("data"),
 		Extensions: []byte("ex"), AppendedAt: time.Unix(0, 0x0a0b)}

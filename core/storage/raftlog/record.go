@@ -85,7 +85,7 @@ func (l *Log) cut(kind uint8, index uint64) []journal.Position {
 	return l.index.compact(index)
 }
 
-// entryHeaderSize is the fixed part of a raft entry; docs/formats/journal.md
+// entryHeaderSize is the fixed part of a raft entry; docs/internals/formats/journal.md
 // has the table.
 const entryHeaderSize = 32
 

@@ -11,7 +11,7 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// The file format, in bytes (docs/formats/snapshot.md):
+// The file format, in bytes (docs/internals/formats/snapshot.md):
 //
 //	0   8  magic "URSSTORE"
 //	8   4  version, 1
@@ -43,7 +43,7 @@ type CorruptionError struct {
 
 func (e *CorruptionError) Error() string {
 	return fmt.Sprintf("%v: %s at offset %d: keep the data directory, and restore the file from a backup or run "+
-		"\"ursula ctl recover\" (docs/recovery.md); a member of a cluster can also be replaced", ErrCorrupt, e.File, e.Offset)
+		"\"ursula ctl recover\" (docs/operate/recovery.md); a member of a cluster can also be replaced", ErrCorrupt, e.File, e.Offset)
 }
 
 // Unwrap returns ErrCorrupt.

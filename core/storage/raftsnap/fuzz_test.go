@@ -19,7 +19,7 @@ func otherVersion(version uint32) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, table))
 }
 
-// block is one block as docs/formats/snapshot.md says.
+// block is one block as docs/internals/formats/snapshot.md says.
 func block(payload string) []byte {
 	b := binary.LittleEndian.AppendUint32(nil, uint32(len(payload)))
 	sum := crc32.Update(crc32.Checksum(b, table), table, []byte(payload))

@@ -32,7 +32,7 @@ import (
 var ErrRecord = errors.New("unreadable key record")
 
 // setVersion is the version of the record's format, documented in
-// docs/formats/subscription.md.
+// docs/internals/formats/subscription.md.
 const setVersion = 1
 
 // keySet is everything that the record holds.

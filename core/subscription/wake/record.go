@@ -14,7 +14,7 @@ import (
 // version of the server wrote it.
 var ErrRecord = errors.New("unreadable subscription record")
 
-// The versions of the record formats, documented in docs/formats/subscription.md.
+// The versions of the record formats, documented in docs/internals/formats/subscription.md.
 const (
 	recordVersion = 1
 	markedVersion = 2 // of a subscription with marks, which a reader must not overlook

@@ -23,7 +23,7 @@ func golden(t *testing.T, name string) string {
 	return string(content)
 }
 
-// The golden files pin the record formats of docs/formats/subscription.md,
+// The golden files pin the record formats of docs/internals/formats/subscription.md,
 // version 1: every field set, so that a renamed or lost one shows.
 func TestGoldenSubscription(t *testing.T) {
 	s := wake.Subscription{

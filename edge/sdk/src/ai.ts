@@ -1,4 +1,4 @@
-// Resumable answers for the Vercel AI SDK. Each answer is one JSON stream of the AI SDK's UI message chunks. See docs/ai-chat.md.
+// Resumable answers for the Vercel AI SDK. Each answer is one JSON stream of the AI SDK's UI message chunks. See docs/use/ai-chat.md.
 //
 // The writer numbers the chunks, adds heartbeats, and marks the last one. So a reader can start over after any failure and skip
 // what it has, and it can tell a complete answer from a cut one.

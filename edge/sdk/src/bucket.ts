@@ -28,7 +28,7 @@ export interface ListOptions extends Cancel {
   attrs?: boolean;
 }
 
-/** The settings of a bucket, as in docs/extensions.md. */
+/** The settings of a bucket, as in docs/use/extensions.md. */
 export interface BucketSettings {
   ttlSeconds?: number;
   keepBytes?: number;

@@ -1,4 +1,4 @@
-# docs/operations/kubernetes.md explains these values.
+# docs/operate/kubernetes.md explains these values.
 
 # Required: an image from infra/docker/Dockerfile or `make dist`, with its tag or digest.
 image: ""
@@ -11,7 +11,7 @@ auth:
   urlKey: false # use its url.key
   insecure: false # let everybody who reaches the Service do everything
 
-# Settings of nodes and edges, by their keys in docs/configuration.md, such as cold: s3://my-bucket/ursula.
+# Settings of nodes and edges, by their keys in docs/reference/configuration.md, such as cold: s3://my-bucket/ursula.
 settings: {}
 
 # Sources of environment variables for nodes and edges, such as a Secret with AWS credentials.

@@ -6,7 +6,7 @@
 // object is received whole and then put, so that a transfer that breaks off
 // leaves nothing; a call in which nothing moves for a while is ended, by either
 // side; what a server holds in memory is bounded by its receivers and the limit
-// on an object. docs/formats/objects.md has the requests.
+// on an object. docs/internals/formats/objects.md has the requests.
 //
 // The package does not know who the peers are, whether they may talk to each
 // other, or what objects contain.

@@ -122,7 +122,7 @@ variable "edges" {
 }
 
 variable "settings" {
-  description = "Settings of ursula serve by key, as docs/configuration.md lists them."
+  description = "Settings of ursula serve by key, as docs/reference/configuration.md lists them."
   type        = map(string)
   default     = {}
 

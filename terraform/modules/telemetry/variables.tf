@@ -40,7 +40,7 @@ variable "target_group" {
 }
 
 variable "metrics" {
-  description = "Metrics from docs/metrics.md to export, without their labels. CloudWatch bills each of them for each node."
+  description = "Metrics from docs/reference/metrics.md to export, without their labels. CloudWatch bills each of them for each node."
   type        = list(string)
   default = [
     "ursula_ready",

@@ -195,7 +195,7 @@ concurrent = 3
 }
 
 func TestTheDocumentedFileIsValid(t *testing.T) {
-	text, err := os.ReadFile("../../../../docs/access.md")
+	text, err := os.ReadFile("../../../../docs/operate/access.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ Takes a list of the root and the checksum of the new pod template.
       {{- $serving = true }}{{ $tls := false -}}
       {{- range $pod.spec.volumes }}{{ $tls = or $tls (eq .name "tls") }}{{ end -}}
       {{- if eq $tls (empty $nodes.tlsSecret) -}}
-        {{- fail "nodes with and without TLS cannot form a quorum, so a rolling update cannot turn it on or off: upgrade with nodes.updateStrategy=OnDelete, and delete all node pods together (docs/operations/kubernetes.md)" -}}
+        {{- fail "nodes with and without TLS cannot form a quorum, so a rolling update cannot turn it on or off: upgrade with nodes.updateStrategy=OnDelete, and delete all node pods together (docs/operate/kubernetes.md)" -}}
       {{- end -}}
     {{- else if lt (add1 $i) $count -}}{{/* the last pod is updated first, so it may be down */}}
       {{- $down = append $down $podName -}}
@@ -35,7 +35,7 @@ Takes a list of the root and the checksum of the new pod template.
     {{- end -}}
   {{- end -}}
   {{- if and $serving $down -}}
-    {{- fail (printf "not ready: %s. A rolling update would stop another node, which can cost the quorum. Wait, or if this upgrade is the fix, set nodes.updateStrategy=OnDelete and delete the pods that are not ready (docs/operations/kubernetes.md)" (join ", " $down)) -}}
+    {{- fail (printf "not ready: %s. A rolling update would stop another node, which can cost the quorum. Wait, or if this upgrade is the fix, set nodes.updateStrategy=OnDelete and delete the pods that are not ready (docs/operate/kubernetes.md)" (join ", " $down)) -}}
   {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -4,7 +4,7 @@
 // which is a Raft server's id and its address. Raft's deprecated fields (Leader, Candidate,
 // Peers) are left out, and so is an entry's AppendedAt, which is the leader's clock.
 //
-// docs/formats/transport.md has the tables, testdata the golden bytes. Package wire, on
+// docs/internals/formats/transport.md has the tables, testdata the golden bytes. Package wire, on
 // which this one builds, has the invariants of all decoders.
 package message
 

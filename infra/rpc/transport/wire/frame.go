@@ -7,7 +7,7 @@
 //   - One function for each message both encodes and decodes it, so the two cannot drift
 //     apart.
 //
-// The package knows no connection and no clock. docs/formats/transport.md has the tables,
+// The package knows no connection and no clock. docs/internals/formats/transport.md has the tables,
 // testdata the golden bytes.
 package wire
 
