@@ -8,10 +8,11 @@ const { SERVER: server, BACKEND_TOKEN: token, URL_SECRET: secret } = process.env
 const prefix = "inbox/ann/"; // a real backend takes it from the user's session
 const bucket = new Bucket(server, { token });
 const contentType = "application/json";
+const titles = ["Ben", "Cleo", "Dan", "Eva", "Finn", "Gus", "Hana", "Ivo", "Jo", "Kim", "Lea", "Max"].map((guest) => `Island walk with ${guest}`);
 
-async function run(name) {
-  const stream = bucket.stream(prefix + name);
-  await stream.handle().create({ contentType });
+async function run(title) {
+  const stream = bucket.stream(prefix + crypto.randomUUID());
+  await stream.create({ contentType, attrs: { title } });
   for (const steps = []; !steps.at(-1)?.last; ) {
     const step = await think(steps);
     await stream.append(JSON.stringify(step), { contentType, producer: { id: "agent", epoch: 0, seq: steps.length }, close: step.last });
@@ -24,5 +25,5 @@ const backend = { name: "backend", configureServer: ({ middlewares }) => void mi
 const pages = await createServer({ root: import.meta.dirname, logLevel: "warn", plugins: [backend] });
 await pages.listen();
 console.log(`Watch the inbox: ${pages.resolvedUrls.local[0]}`);
-await Promise.all(Array.from({ length: 12 }, (_, n) => pause(600 * n).then(() => run(`run-${String(n + 1).padStart(2, "0")}`))));
+await Promise.all(titles.map((title, n) => pause(600 * n).then(() => run(title))));
 console.log("All runs are done. Ctrl-C ends the example.");

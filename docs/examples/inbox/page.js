@@ -1,4 +1,4 @@
-// Shows the latest step of each run. One request reports the runs, and another one delivers the steps of all that are not done.
+// Shows the latest step of each run. One request reports the runs with their titles, and another one delivers the steps of all that are not done.
 import { Bucket } from "@ursula/sdk";
 
 const renew = async () => (await fetch("/inbox-url")).text();
@@ -30,7 +30,7 @@ async function followSteps() {
 }
 
 let current = false;
-for await (const change of bucket.watch(prefix)) {
+for await (const change of bucket.watch(prefix, { attrs: true })) {
   const name = change.stream?.name ?? change.name;
   if (change.type === "deleted") {
     rows.get(name).remove();
@@ -38,7 +38,7 @@ for await (const change of bucket.watch(prefix)) {
     offsets.delete(name);
   } else if (change.type === "stream" && !rows.has(name)) {
     const row = document.getElementById("runs").insertRow(0);
-    for (const text of [name.slice(prefix.length), "", "Starting …"]) row.insertCell().textContent = text;
+    for (const text of ["", "", "Starting …"]) row.insertCell().textContent = text;
     rows.set(name, row);
     offsets.set(name, "-1");
     if (current) followSteps();
@@ -46,5 +46,6 @@ for await (const change of bucket.watch(prefix)) {
     current = true;
     followSteps();
   }
+  if (change.type === "stream") rows.get(name).cells[0].textContent = change.stream.attrs?.title ?? "Untitled";
   summarize();
 }
