@@ -77,7 +77,7 @@ example-inbox: build docs/examples/node_modules/.package-lock.json ## watch an i
 	@docs/examples/run.sh inbox
 example-job: build docs/examples/node_modules/.package-lock.json ## watch a job's progress in a page
 	@docs/examples/run.sh job
-example-text: build docs/examples/node_modules/.package-lock.json ## write a text with others in a page, also offline
+example-text: build docs/examples/node_modules/.package-lock.json ## write with others in a Markdown editor, also offline
 	@docs/examples/run.sh text
 
 .PHONY: dist
@@ -177,6 +177,7 @@ lint-new: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node
 	cd $(SDK) && npm run --silent lint
 	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/chat && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js . && ../../../$(SDK)/node_modules/.bin/tsc
+	cd docs/examples/text && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js . && ../../../$(SDK)/node_modules/.bin/tsc
 
 CHAOS_TIME ?= 20s
 CHAOS_SEEDS ?= 40

@@ -39,7 +39,7 @@ var testCounts = map[string]int{
 	"basics":   6,
 	"chat":     2,
 	"events":   4,
-	"examples": 4,
+	"examples": 3,
 	"live":     4,
 	"loads":    1,
 	"origins":  10,

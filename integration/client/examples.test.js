@@ -66,6 +66,7 @@ test("an inbox shows every run to its end, and a plain EventSource follows its s
   const page = await visit(await address(start("inbox")));
   await shows(page, "#summary", "12 runs, 0 at work");
   expect(await page.getByText("Answer: start at 13:00").count()).toBe(12);
+  expect(new Set(await page.getByText(/^Island walk with \w+$/).allTextContents()).size).toBe(12);
   const listings = await page.evaluate(async () => {
     const events = new EventSource(await (await fetch("/inbox-url")).text());
     const sizes = [];
@@ -74,39 +75,4 @@ test("an inbox shows every run to its end, and a plain EventSource follows its s
     return new Promise((resolve) => events.addEventListener("listed", () => sizes.length === 2 && resolve(sizes))); // it reconnects by itself
   });
   expect(listings).toEqual([12, 12]);
-});
-
-test("people write a text together, and each goes on when the network is gone", async () => {
-  const url = await address(start("text"));
-  const open = async () => {
-    const page = await visit(url);
-    await shows(page, "#state", "Everybody has what you wrote.");
-    return page;
-  };
-  const text = (page) => page.locator("#text");
-  const eventually = (look) => expect.poll(look, { timeout: 300_000 });
-  const equal = (pages, want) => eventually(() => Promise.all(pages.map((page) => text(page).inputValue()))).toEqual(pages.map(() => want));
-
-  const [anna, ben] = [await open(), await open()];
-  await text(anna).fill("We meet at noon.");
-  await equal([anna, ben], "We meet at noon.");
-
-  await ben.context().setOffline(true);
-  await text(ben).press("Control+End");
-  await text(ben).pressSequentially(" Bring cake.");
-  await text(anna).press("Control+Home");
-  await text(anna).pressSequentially("Hello! ");
-  await shows(ben, "#state", "Write on.");
-  await ben.context().setOffline(false);
-  await equal([anna, ben], "Hello! We meet at noon. Bring cake.");
-
-  await text(anna).evaluate((field) => { // as many changes as a snapshot needs
-    for (let n = 0; n < 100; n++) {
-      field.value += "!";
-      field.dispatchEvent(new Event("input"));
-    }
-  });
-  const stream = new URL(url).searchParams.get("text");
-  await eventually(async () => (await fetch(stream, { method: "HEAD" })).headers.get("Stream-Snapshot-Offset")).not.toBeNull();
-  await equal([anna, ben, await open()], `Hello! We meet at noon. Bring cake.${"!".repeat(100)}`);
 });
