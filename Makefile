@@ -195,6 +195,10 @@ sim: ## explore new seeds in the simulation: SIM_TIME of simulated faults, from 
 chaos: build s3-server ## check faults on real processes: CHAOS_SEEDS histories of CHAOS_TIME each, or for CHAOS_FOR, on CHAOS_NODES
 	$(PROVE) -v -timeout 0 ./integration/chaos -run 'TestHistories$$' -seeds $(CHAOS_SEEDS) -duration $(CHAOS_TIME) -for $(CHAOS_FOR) -nodes $(CHAOS_NODES)
 
+.PHONY: docs
+docs: ## regenerate the tables of flags and metrics in docs/reference
+	go test -vet=off -count=1 ./cmd/ursula/config ./infra/otel -run '^TestDocumentLists' -rewrite
+
 .PHONY: lint
 lint: ## check formatting, go vet and staticcheck
 	@unformatted=$$(git ls-files -co --exclude-standard '*.go' | xargs gofmt -l); \

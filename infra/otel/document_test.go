@@ -1,6 +1,9 @@
 package otel
 
 import (
+	"flag"
+	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"runtime"
@@ -11,56 +14,101 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// documented is a row of docs/reference/metrics.md.
-type documented struct{ kind, labels, help string }
+var rewrite = flag.Bool("rewrite", false, "regenerate the tables of metrics in the manual")
 
-// document reads the tables: | `name` | kind | labels | help |.
-func document(t *testing.T) map[string]documented {
-	t.Helper()
-	text, err := os.ReadFile("../../docs/reference/metrics.md")
+// metricRow matches a row of docs/reference/metrics.md: | `name` | kind | labels | help |.
+var metricRow = regexp.MustCompile("^\\| `([a-z0-9_]+)` \\| ([a-z]+) \\| (.*?) ?\\| (.+) \\|$")
+
+// TestDocumentListsWhatIsExported compares docs/reference/metrics.md with a scrape in both
+// directions. With -rewrite, as in make docs, it regenerates the rows.
+func TestDocumentListsWhatIsExported(t *testing.T) {
+	const page = "../../docs/reference/metrics.md"
+	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	row := regexp.MustCompile("(?m)^\\| `([a-z0-9_]+)` \\| ([a-z]+) \\| (.*?) ?\\| (.+) \\|$")
-	rows := map[string]documented{}
-	for _, m := range row.FindAllStringSubmatch(string(text), -1) {
-		if _, twice := rows[m[1]]; twice {
-			t.Errorf("docs/reference/metrics.md lists %s twice", m[1])
-		}
-		rows[m[1]] = documented{m[2], strings.ReplaceAll(m[3], "`", ""), m[4]}
-	}
-	return rows
-}
-
-// TestDocumentListsWhatIsExported compares docs/reference/metrics.md with a scrape in both
-// directions. What the Go runtime and the system tell is described in words of
-// the document; which of it exists depends on the system, and Linux is written down.
-func TestDocumentListsWhatIsExported(t *testing.T) {
-	rows, families := document(t), busy(t).scrape()
+	families := busy(t).scrape()
 	for name, family := range busyOf(t, true).scrape() {
 		if families[name] == nil {
 			families[name] = family
 		}
 	}
-	for name, family := range families {
-		if !ours(name) && runtime.GOOS != "linux" {
-			continue
-		}
-		row, found := rows[name]
-		exported := documented{kind(family), labels(family), family.GetHelp()}
-		if !ours(name) {
-			exported.help = row.help
-		}
-		if !found || row != exported {
-			t.Errorf("docs/reference/metrics.md says of %s %+v; exported is %+v", name, row, exported)
-		}
+	lines, changes := regenerate(strings.Split(string(text), "\n"), families)
+	if len(changes) == 0 {
+		return
 	}
-	for name := range rows {
-		if families[name] == nil && (ours(name) || runtime.GOOS == "linux") {
-			t.Errorf("docs/reference/metrics.md lists %s, which is not exported", name)
-		}
+	if !*rewrite {
+		t.Fatalf("docs/reference/metrics.md differs from a scrape; run make docs:\n%s", strings.Join(changes, "\n"))
+	}
+	if err := os.WriteFile(page, []byte(strings.Join(lines, "\n")), 0o644); err != nil {
+		t.Fatal(err)
 	}
 }
+
+// regenerate returns the lines of the page with one row for each family, and what it changed.
+// Rows keep their place, because the page groups them by topic. The metrics of the process and the
+// Go runtime keep the page's descriptions. They depend on the system, and the page has those of Linux.
+func regenerate(page []string, families map[string]*dto.MetricFamily) (lines, changes []string) {
+	listed := map[string]bool{}
+	for _, line := range page {
+		m := metricRow.FindStringSubmatch(line)
+		if m == nil || !checked(m[1]) {
+			lines = append(lines, line)
+			continue
+		}
+		name, help := m[1], m[4]
+		if families[name] == nil || listed[name] {
+			changes = append(changes, "- "+line)
+			continue
+		}
+		listed[name] = true
+		if ours(name) {
+			help = families[name].GetHelp()
+		}
+		row := formatRow(name, families[name], help)
+		if row != line {
+			changes = append(changes, "- "+line, "+ "+row)
+		}
+		lines = append(lines, row)
+	}
+	for _, name := range slices.Sorted(maps.Keys(families)) {
+		if checked(name) && !listed[name] {
+			row := formatRow(name, families[name], families[name].GetHelp())
+			lines = slices.Insert(lines, positionFor(name, lines), row)
+			changes = append(changes, "+ "+row)
+		}
+	}
+	return lines, changes
+}
+
+// positionFor places a new metric after the row whose name shares the longest prefix with it.
+func positionFor(name string, lines []string) int {
+	position, longest := len(lines), -1
+	for i, line := range lines {
+		m := metricRow.FindStringSubmatch(line)
+		if m == nil {
+			continue
+		}
+		n := 0
+		for n < min(len(name), len(m[1])) && name[n] == m[1][n] {
+			n++
+		}
+		if n > longest {
+			position, longest = i+1, n
+		}
+	}
+	return position
+}
+
+func formatRow(name string, f *dto.MetricFamily, help string) string {
+	cell := " "
+	if names := labels(f); names != "" {
+		cell = " `" + strings.ReplaceAll(names, ", ", "`, `") + "` "
+	}
+	return fmt.Sprintf("| `%s` | %s |%s| %s |", name, kind(f), cell, help)
+}
+
+func checked(name string) bool { return ours(name) || runtime.GOOS == "linux" }
 
 func ours(name string) bool { return strings.HasPrefix(name, "ursula_") }
 

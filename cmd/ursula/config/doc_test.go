@@ -1,21 +1,37 @@
 package config
 
 import (
+	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
 
-// TestDocumentListsEveryKey fails when the table in the documentation and the table
-// in the code differ, and shows the table that the document should have.
+var rewrite = flag.Bool("rewrite", false, "regenerate the table of keys in the manual")
+
+// TestDocumentListsEveryKey compares the table of keys in the manual with the code.
+// With -rewrite, as in make docs, it regenerates the table.
 func TestDocumentListsEveryKey(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/reference/configuration.md")
+	const page = "../../../docs/reference/configuration.md"
+	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := table(); !strings.Contains(string(text), want) {
-		t.Fatalf("docs/reference/configuration.md does not hold this table:\n%s", want)
+	span := regexp.MustCompile(`(?m)^\| key \| environment \|.*\n(\|.*\n)*`).FindIndex(text)
+	if span == nil {
+		t.Fatal("docs/reference/configuration.md has no table of keys")
+	}
+	want := string(text[:span[0]]) + table() + string(text[span[1]:])
+	if want == string(text) {
+		return
+	}
+	if !*rewrite {
+		t.Fatal("the table of keys in docs/reference/configuration.md differs from the code; run make docs")
+	}
+	if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
+		t.Fatal(err)
 	}
 }
 
