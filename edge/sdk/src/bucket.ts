@@ -6,7 +6,7 @@ import { hasCode, hasStatus } from "./errors.js";
 import { listRequest, listUpdate, type Update } from "./live.js";
 import { json } from "./media.js";
 import { type Appended, type AppendOptions, type Attrs, Stream } from "./stream.js";
-import { bucketUrls, builtIn, escapeName, withQuery } from "./urls.js";
+import { bucketUrls, builtIn, escapeName, isRoute, withQuery } from "./urls.js";
 
 export interface ListedStream {
   name: string;
@@ -93,6 +93,7 @@ export class Bucket {
 
   /** Returns one of the streams. It shares the bucket's credential, and its provider shares one live request with the others. */
   stream<T = unknown>(name: string): Stream<T> {
+    if (this.name !== builtIn && isRoute(name)) throw new TypeError(`no stream of a bucket can have the name ${JSON.stringify(name)}, which is a route`);
     return new Stream(this.#urls.root + escapeName(name), this.#client);
   }
 

@@ -1,7 +1,7 @@
 import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { Credential } from "./credential.js";
-import { isTemporary, UrsulaError } from "./errors.js";
+import { isHtml, isTemporary, UrsulaError } from "./errors.js";
 import { Scope, sleep } from "./wait.js";
 
 export interface ConnectionOptions {
@@ -41,7 +41,10 @@ class PageError extends Error {}
 const pageRetries = 5;
 
 const isPage = ({ ok, headers }: Response): boolean =>
-  ok && (headers.get("Content-Type") ?? "").startsWith("text/html") && !headers.has("Stream-Next-Offset") && !headers.has("Stream-Snapshot-Digest");
+  ok && isHtml(headers) && !headers.has("Stream-Next-Offset") && !headers.has("Stream-Snapshot-Digest");
+
+/** A proxy may send its own page after it has forwarded a request, unless it refuses the credential, the size or the rate. */
+const mayFollowDelivery = ({ status, headers }: Response): boolean => status < 400 || status >= 500 || (isHtml(headers) && ![401, 413, 429].includes(status));
 
 /** Returns the pause after so many failures in a row, with jitter. It is no shorter than the error's `Retry-After`. */
 export function pauseAfter(failures: number, { initialDelay, multiplier, maxDelay }: BackoffOptions, error?: unknown): number {
@@ -75,7 +78,7 @@ export class Connection {
       if (token) headers.set("Authorization", `Bearer ${token}`);
       delivery.possible = true;
       const response = await (this.#options.fetch ?? fetch)(url, { ...init, headers });
-      delivery.possible = response.status < 400 || response.status >= 500;
+      delivery.possible = mayFollowDelivery(response);
       if (!isPage(response)) return response;
       await response.body?.cancel();
       throw new PageError("a web page has answered in the place of the server");

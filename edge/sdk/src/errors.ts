@@ -40,6 +40,8 @@ export class UnknownOutcomeError extends Error {
 
 const isProblem = (headers: Headers): boolean => headers.get("Content-Type") === "application/problem+json";
 
+export const isHtml = (headers: Headers): boolean => (headers.get("Content-Type") ?? "").startsWith("text/html");
+
 export const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));
 
 export const hasStatus = (error: unknown, ...statuses: number[]): error is UrsulaError => error instanceof UrsulaError && statuses.includes(error.status);
@@ -48,6 +50,9 @@ export const hasCode = (error: unknown, ...codes: string[]): boolean => error in
 
 /** Reports whether Ursula gave the answer, and not a proxy. */
 export const isFromServer = (error: UrsulaError): boolean => error.code !== "" || isProblem(error.headers);
+
+/** Reports whether a refusal is a proxy's error page, which says nothing about the stream. */
+export const isErrorPage = (error: UrsulaError): boolean => ![401, 403, 413].includes(error.status) && isHtml(error.headers);
 
 /** Reports whether the same request may succeed a moment later. A full bucket has the status 429, but does not empty by itself. */
 export function isTemporary(error: unknown): boolean {

@@ -10,6 +10,9 @@ export function escapeName(name: string): string {
   return segments.map(encodeURIComponent).join("/");
 }
 
+/** Reports whether a name below a bucket's URL is that of its listing, or of an extension of another stream. */
+export const isRoute = (name: string): boolean => /^streams$|\/(attrs|snapshot|retention|bootstrap|append-batch|\$transaction)$/.test(name);
+
 /** Returns the URL below which the streams of a bucket are, and that of their listing. */
 export function bucketUrls(server: string, bucket: string): { root: string; listing: string } {
   if (/[?#]/.test(server)) throw new TypeError("the URL of a server has no query or fragment");

@@ -1,10 +1,14 @@
 import * as Y from "yjs";
 import type { Local, Replica } from "./provider/crdt.js";
-import { hasHadProvider } from "./provider/ledger.js";
 import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { Stream } from "./stream.js";
 import { contentsOf, exportRanges, versionOf } from "./yjsranges.js";
+
+/** The documents that have a provider, or have not changed since they had one, with the number of their providers. */
+const providers = new WeakMap<Y.Doc, number>();
+
+const isUnsynced = (doc: Y.Doc): boolean => doc.store.clients.size > 0 && !providers.has(doc);
 
 /** Keeps a Yjs document in a stream, which it creates if there is none. A subdocument needs a provider and a stream of its own. */
 export function connectYjs(doc: Y.Doc, stream: Stream | string, options: ProviderOptions = {}): Provider {
@@ -18,21 +22,28 @@ export function connectYjs(doc: Y.Doc, stream: Stream | string, options: Provide
     version: () => versionOf(doc),
     export: (ranges) => exportRanges(doc, ranges),
     inspect: (update) => ({ ranges: contentsOf(update) }),
-    flaw: () => ([...doc.subdocs].some((subdoc) => subdoc.store.clients.size > 0 && !hasHadProvider(subdoc)) ? unsynced : undefined),
+    flaw: () => ([...doc.subdocs].some(isUnsynced) ? unsynced : undefined),
     replica: () => replicaOf(doc),
     observe(edited, changed) {
       const onUpdate = (update: Uint8Array, from: unknown): void => {
         if (from !== origin) edited(update);
       };
+      const onSubdocUpdate = (_: Uint8Array, __: unknown, subdoc: Y.Doc): void => {
+        if (!providers.get(subdoc)) queueMicrotask(changed);
+      };
       const onSubdocs = ({ added }: { added: Set<Y.Doc> }): void => {
-        for (const subdoc of added) subdoc.once("update", () => { queueMicrotask(changed); });
+        for (const subdoc of added) subdoc.on("update", onSubdocUpdate);
       };
       doc.on("update", onUpdate);
       doc.on("subdocs", onSubdocs);
       onSubdocs({ added: doc.subdocs });
+      providers.set(doc, (providers.get(doc) ?? 0) + 1);
       return () => {
         doc.off("update", onUpdate);
         doc.off("subdocs", onSubdocs);
+        for (const subdoc of doc.subdocs) subdoc.off("update", onSubdocUpdate);
+        providers.set(doc, (providers.get(doc) ?? 1) - 1);
+        doc.once("update", () => providers.get(doc) === 0 && providers.delete(doc));
       };
     },
   };

@@ -97,6 +97,12 @@ test("closing, streamed appends and writable() are exactly-once, with the creden
   assert.equal(new TextDecoder().decode((await other.bootstrap()).bytes), "d");
 });
 
+test("a proxy's error page leaves the outcome unknown, and a route is no stream", async () => {
+  const page = async (send) => (await send(), new Response("<html>", { status: 403, headers: { "Content-Type": "text/html" } }));
+  await assert.rejects((await create(fresh(), json, undefined, faulty([page]))).append("1", options), { name: "UnknownOutcomeError", status: 403 });
+  for (const name of ["streams", "a/attrs"]) assert.throws(() => new Bucket(server, { bucket: "docs" }).stream(name), TypeError);
+});
+
 test("a buffer can be reused as soon as the call has returned", async () => {
   const [stream, buffer] = [await create(fresh(), "application/octet-stream"), new Uint8Array(1)];
   const handle = stream.handle({ contentType: "application/octet-stream" });

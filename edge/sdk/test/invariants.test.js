@@ -212,6 +212,25 @@ test("a storage that hangs stops no upload", async (t) => {
   assert.deepEqual([await readAnew(t, kinds.yjs, stream), provider.status.localLoaded, provider.status.storageError.name], ["a", false, "TimeoutError"]);
 });
 
+test("the deletion of a closed document shows without a flush", async (t) => {
+  const stream = bucket.stream(fresh());
+  const { provider } = openDocument(t, kinds.yjs, stream);
+  await provider.loaded;
+  await stream.handle().close();
+  await until(() => provider.status.closed);
+  await stream.handle().delete();
+  await until(() => provider.status.gone === "missing" && !provider.status.synced);
+});
+
+test("loro: a document that is freed too early is reported", async (t) => {
+  const { doc, provider, errors } = openDocument(t, kinds.loro, bucket.stream(fresh()));
+  await provider.loaded;
+  doc.free();
+  assert.equal(provider.status.pending, 0);
+  await provider.destroy();
+  assert.ok(errors.length > 0);
+});
+
 test("yjs: a subdocument is an error until it has a provider", async (t) => {
   const { doc, provider } = openDocument(t, kinds.yjs, bucket.stream(fresh()));
   const subdoc = doc.getMap("m").set("sub", new Y.Doc());
@@ -219,8 +238,11 @@ test("yjs: a subdocument is an error until it has a provider", async (t) => {
   kinds.yjs.type(subdoc, "a");
   await assert.rejects(provider.flush(), /subdocument/);
   assert.match(provider.status.writeError.message, /subdocument/);
-  openDocument(t, kinds.yjs, bucket.stream(fresh()), { doc: subdoc });
+  const own = openDocument(t, kinds.yjs, bucket.stream(fresh()), { doc: subdoc });
+  await own.provider.destroy();
   await provider.flush();
+  kinds.yjs.type(subdoc, "b");
+  await assert.rejects(provider.flush(), /subdocument/);
 });
 
 test("loro: a shallow snapshot is an error unless the stream has its history", async (t) => {

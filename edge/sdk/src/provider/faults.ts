@@ -1,13 +1,10 @@
-import { asError, hasStatus, isTemporary, UrsulaError } from "../errors.js";
+import { asError, hasStatus, isErrorPage, isTemporary, UrsulaError } from "../errors.js";
 import { Condition } from "../wait.js";
 
 type Kind = "read" | "write" | "content" | "storage" | "connection";
 
 /** Reports whether the server has refused a request, and did not just fail to serve it. */
 export const isRefusal = (error: unknown): error is UrsulaError => !isTemporary(error) && !hasStatus(error, 408);
-
-/** Reports whether a refusal is a proxy's error page, which says nothing about the stream. */
-export const isErrorPage = (error: UrsulaError): boolean => ![401, 403, 413].includes(error.status) && (error.headers.get("Content-Type") ?? "").startsWith("text/html");
 
 /** The current errors of a provider. Its parts also wait on `changed` for any change of its state. */
 export class Faults {

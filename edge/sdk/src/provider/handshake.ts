@@ -1,10 +1,10 @@
 // The requests that come before a live read: find the stream, check that it is the document's, and download it if need be.
 import { header } from "../connection.js";
-import { hasStatus } from "../errors.js";
+import { hasStatus, isErrorPage } from "../errors.js";
 import { isJson, json } from "../media.js";
 import type { Head, Origin, Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
-import { type Faults, isErrorPage, refusal } from "./faults.js";
+import { type Faults, refusal } from "./faults.js";
 import type { Ledger } from "./ledger.js";
 import { Mirror } from "./mirror.js";
 

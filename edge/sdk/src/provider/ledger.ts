@@ -12,8 +12,6 @@ const auditAfterMs = 1000;
 /** For each document that has had a provider, the identities of its streams by URL. A document in memory outlives its providers. */
 const identities = new WeakMap<object, Map<string, string>>();
 
-export const hasHadProvider = (doc: object): boolean => identities.has(doc);
-
 /**
  * Accounts for every operation of the document: after `audit`, each is in the mirror or in the outbox. Events only add to
  * the outbox sooner. An entry leaves the outbox when the mirror has it, never because of an acknowledgement.
@@ -53,7 +51,11 @@ export class Ledger {
   /** Whether the document has edits that only the next audit will put in the outbox. */
   get behind(): boolean {
     const { local } = this;
-    return !this.detached && (local.uncommitted?.() === true || (local.peek !== undefined && !this.#unaccounted(local.peek()).empty));
+    try {
+      return !this.detached && (local.uncommitted?.() === true || (local.peek !== undefined && !this.#unaccounted(local.peek()).empty));
+    } catch {
+      return false; // the application has freed the document
+    }
   }
 
   /** Takes the identity if none is known, and reports whether the document belongs to it. */

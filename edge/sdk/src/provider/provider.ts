@@ -91,7 +91,7 @@ export class Provider {
     void (this.#copy?.sync(false) ?? Promise.resolve()).then(() => {
       wanted = (version ?? this.#ledger.audit()).addAll(outbox.ranges);
       faults.changed.notify();
-    });
+    }).catch(faults.report);
     session.retry();
     const uploaded = (): boolean => session.phase === "online" && !outbox.entries.some((entry) => wanted && entry.ranges.overlaps(wanted));
     let [probing, probed] = [false, false];

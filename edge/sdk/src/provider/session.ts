@@ -1,9 +1,9 @@
 import { pauseAfter } from "../connection.js";
-import { hasCode, hasStatus } from "../errors.js";
+import { hasCode, hasStatus, isErrorPage } from "../errors.js";
 import type { Batch } from "../live.js";
 import type { Head, Stream } from "../stream.js";
 import { abortable, Condition, Scope, sleep } from "../wait.js";
-import { type Faults, isErrorPage, isRefusal } from "./faults.js";
+import { type Faults, isRefusal } from "./faults.js";
 import { checkIdentity, download, find, replaced } from "./handshake.js";
 import type { Ledger } from "./ledger.js";
 import type { LocalCopy } from "./localcopy.js";
@@ -28,9 +28,6 @@ const transitions: Readonly<Record<Phase, readonly Phase[]>> = {
   offline: ["connecting", "stopped"],
   stopped: [],
 };
-
-/** A closed stream has no live read, so it is checked this often. */
-const checkClosedMs = 30_000;
 
 /** Ends an attempt that should start again, without a failure. */
 class Reconnect extends Error {}
@@ -150,7 +147,7 @@ export class Session {
       if (!hasStatus(error, 400, 410) || isErrorPage(error)) throw error;
       mirror.stale = true; // the stream was trimmed, restored or replaced
       throw new Reconnect();
-    }).then(() => this.#retry.wait(signal, checkClosedMs, false));
+    }).then(() => this.#watchClosed(signal));
     await abortable(Promise.race([read, this.#write(mirror, head.identity, signal)]), signal);
     throw new Reconnect();
   }
@@ -196,6 +193,14 @@ export class Session {
     await this.#uploader.run(identity, signal).catch((error: unknown) => {
       throw isRefusal(error) ? new Reconnect() : error;
     });
+  }
+
+  /** A closed stream has no live read, so it is probed. */
+  async #watchClosed(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      await new Condition().wait(signal, this.#stream.backoff.maxDelay, false);
+      if (this.#attempt.signal === signal) await this.probe();
+    }
   }
 
   #considerSnapshot(): void {
