@@ -2,6 +2,7 @@ import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { Credential } from "./credential.js";
 import { isHtml, isTemporary, UrsulaError } from "./errors.js";
+import { pollMs, takeSlot } from "./slots.js";
 import { Scope, sleep } from "./wait.js";
 
 export interface ConnectionOptions {
@@ -24,6 +25,9 @@ export interface Cancel {
 export interface Delivery {
   possible: boolean;
 }
+
+/** How long a poll by SSE waits for another event. */
+const pollIdleMs = 500;
 
 /** The slowest upload that does not time out, in bytes per millisecond. */
 const slowestUpload = 8;
@@ -135,7 +139,7 @@ export class Connection {
       const [url, init] = next();
       let failure: unknown = new Error(`${url.pathname} ends its responses without an event`);
       try {
-        for await (const event of this.response(url, { ...init, signal })) {
+        for await (const event of this.#withSlot(url, init, signal)) {
           if (event.event === "open") opened = true;
           else failures = -1;
           yield event;
@@ -148,6 +152,26 @@ export class Connection {
       }
       if (failures >= (this.backoff.maxRetries ?? Infinity)) throw failure;
       await sleep(pauseAfter(failures + 1, this.backoff, failure), signal);
+    }
+  }
+
+  /** Is `response` while a connection is free for it. Otherwise it is a poll, which ends when the server has nothing more to send. */
+  async *#withSlot(url: URL, init: RequestInit, signal?: AbortSignal): AsyncGenerator<EventSourceMessage> {
+    const [release, scope, idle] = [await takeSlot(url.href), new Scope(signal), new Error("idle")];
+    let timer;
+    try {
+      for await (const event of this.response(url, { ...init, signal: scope.signal })) {
+        clearTimeout(timer);
+        yield event;
+        if (!release && event.event !== "open") timer = setTimeout(() => { scope.abort(idle); }, pollIdleMs);
+      }
+    } catch (error) {
+      if (error !== idle) throw error;
+      await sleep(pollMs, signal);
+    } finally {
+      clearTimeout(timer);
+      scope.abort();
+      release?.();
     }
   }
 

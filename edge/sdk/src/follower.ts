@@ -1,7 +1,7 @@
 import { type Connection, header } from "./connection.js";
 import { asError, hasStatus } from "./errors.js";
 import { type Batch, listRequest, listUpdate, streamBatches } from "./live.js";
-import { takeSlot } from "./slots.js";
+import { pollMs, takeSlot } from "./slots.js";
 import { withQuery } from "./urls.js";
 import { Condition, Scope, sleep } from "./wait.js";
 
@@ -19,8 +19,7 @@ const maxList = 10_000;
 /** How long a list waits for more streams before it reconnects. */
 const gatherMs = 20;
 
-/** Without a connection for a live read, streams are polled this often, with at most 20 requests a second. */
-const pollMs = 1000;
+/** Streams that are polled one by one get at most 20 requests a second. */
 const pollMsPerReader = 50;
 
 /**

@@ -1,6 +1,9 @@
 /** A browser has six HTTP/1.1 connections to a server for all its tabs. Live reads leave two of them to other requests. */
 const liveReads = 4;
 
+/** How often a reader without a slot polls. */
+export const pollMs = 1000;
+
 /** The slots that this page holds. Web Locks, where the page has them, share the slots between tabs. */
 const held = new Set<string>();
 

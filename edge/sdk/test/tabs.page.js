@@ -19,4 +19,4 @@ function open(kind, name, { initial, alone } = {}) {
   return (window.doc = { provider, type, read: () => text.toString() });
 }
 
-Object.assign(window, { open, Stream, indexedDbStorage });
+Object.assign(window, { open, bucket, Stream, indexedDbStorage });

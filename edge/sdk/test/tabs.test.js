@@ -119,6 +119,19 @@ test("fifty documents of a bucket, and eight with connections of their own in tw
   }
 });
 
+test("eight watches leave room for writes, and see them", async (t) => {
+  const [page, prefix] = [await (await device(t)).tab(), fresh()];
+  await page.evaluate(async (prefix) => {
+    const until = async (changes, type) => { while ((await changes.next()).value.type !== type); };
+    const watches = Array.from({ length: 8 }, () => window.bucket.watch(prefix));
+    const seen = [];
+    await Promise.all(watches.map(async (changes) => (await until(changes, "current"), void seen.push(until(changes, "stream")))));
+    await window.bucket.stream(`${prefix}/a`).create({ contentType: "application/json" });
+    await Promise.all(seen);
+  }, prefix);
+  assert.ok(await bucket.stream(`${prefix}/a`).head());
+});
+
 test("a document that is opened right after erase() has a new local copy", async (t) => {
   const [laptop, document] = [await device(t), fresh()];
   laptop.disconnect();
