@@ -1,0 +1,260 @@
+// What can happen to a document, and what a provider must do then. A command is an array of a name and arguments, and is valid in any state.
+import assert from "node:assert/strict";
+import { setImmediate as turn, setTimeout as pause } from "node:timers/promises";
+import { contentOf, textOf } from "./model-crdts.js";
+import { faults, sizeLimit } from "./model-faults.js";
+import { deviceOfTab, message, World } from "./model-world.js";
+import { json } from "./setup.js";
+
+const letter = (id) => String.fromCharCode(0x4e00 + id); // unique for each edit
+const works = (tab) => ["none", "lossy", "slow reads"].includes(tab.link.fault);
+const mayBeReplaced = (world, tab) => tab.retired || tab.device.since < world.generation;
+
+// A storage that has failed can end up with another document than its tab. The tab must say so.
+const saves = (world, tab) => tab.device.disk?.failing.length === 0 && !(tab.device.failed && mayBeReplaced(world, tab) && tab.status.storageError);
+
+// Lets providers handle what has already reached them.
+async function drain() {
+  for (let n = 0; n < 5; n++) await turn();
+}
+
+// Returns two updates of an outside author. The second depends on the first.
+function foreign(world, tab, invisible) {
+  const id = world.nextId();
+  const author = world.crdt.create(id);
+  const steps = [(text) => text.insert(0, letter(id)), (text) => (invisible ? text.delete(0, 1) : text.insert(1, letter(world.nextId())))];
+  return steps.map((step, n) => world.record(tab, `foreign ${id}.${n}`, world.crdt.change(author, () => step(author.getText("t")))));
+}
+
+function edit(world, tab, how) {
+  const { crdt } = world;
+  const [id, text, map] = [world.nextId(), tab.doc.getText("t"), tab.doc.getMap("m")];
+  const change = (work) => (tab.commit(), world.record(tab, `${how} ${id}`, crdt.change(tab.doc, work)));
+  const receive = (...edits) => (tab.commit(), edits.forEach(({ update }) => crdt.apply(tab.doc, update)));
+  const ways = {
+    insert: () => change(() => text.insert(id % (text.length + 1), letter(id))),
+    delete: () => text.length > 0 && change(() => text.delete(id % text.length, 1)),
+    set: () => change(() => map.set(`key ${id % 2}`, id)),
+    large: () => change(() => map.set(`key ${id}`, Array.from({ length: sizeLimit }, (_, n) => letter((n * n + id) % 9973)).join(""))),
+    uncommitted() {
+      map.set(`key ${id}`, id);
+      tab.uncommitted.push(world.record(tab, `${how} ${id}`, { isIn: (doc) => doc.getMap("m").get(`key ${id}`) === id }));
+    },
+    import: () => receive(...foreign(world, tab)),
+    "import in reverse": () => receive(...foreign(world, tab).reverse()),
+    "import nothing visible": () => receive(...foreign(world, tab, true).reverse()),
+    "import an orphan"() {
+      const [first, second] = foreign(world, tab);
+      tab.withheld.push(first);
+      receive(second);
+    },
+    "import the rest": () => receive(...tab.withheld.splice(0)),
+  };
+  ways[how]();
+}
+
+// Holds the status to its word.
+async function believe(world, tab) {
+  await Promise.resolve(); // events of the document
+  const { status, edits } = tab;
+  if (status.gone) tab.unaware = false;
+  if (tab.unaware) return;
+  // `unsaved` leaves out what the server had before a deletion.
+  const stored = tab.device.disk && status.localLoaded && status.unsaved === 0 && !(status.gone && status.storageError);
+  if (stored) world.promise(edits.filter((edit) => edit.device === tab.device));
+  if (status.synced) world.expect((await world.published()).doc, edits, "the server has every edit of a tab that is synced");
+}
+
+async function flush(world, tab) {
+  await drain();
+  const [fault, failures, stop] = [faults[tab.link.fault], tab.link.failures, new AbortController()];
+  const edits = [...tab.edits, ...tab.uncommitted.splice(0)];
+  let outcome;
+  tab.provider.flush({ signal: stop.signal }).then(() => (outcome = {}), (error) => (outcome = { error }));
+  const temporary = fault.answer && !fault.refusal;
+  await world.until("a flush ended, or was retried", () => outcome || (temporary && tab.link.failures > failures + 2));
+  stop.abort(new Error("the caller has given up"));
+  await world.until("a flush ended with its signal", () => outcome);
+  const { error } = outcome;
+  if (!error) {
+    world.expect((await world.published()).doc, edits, "a new client sees every edit after a flush");
+    world.promise(edits);
+    tab.unaware = false;
+    return world.count("flush resolved");
+  }
+  if (error === stop.signal.reason) return world.count("flush aborted");
+  const refusal = tab.link.fault === "size limit" ? 413 : fault.refusal;
+  const replaced = mayBeReplaced(world, tab) && tab.status.gone === "replaced";
+  assert.ok((refusal && error.status === refusal) || fault.ambiguous || world.state !== "open" || replaced, `a flush was rejected without a refusal: ${error}`);
+  world.count("flush rejected");
+}
+
+// Waits until the status says what is the case.
+async function settle(world, tab) {
+  const { answer, writes, refusal } = faults[tab.link.fault];
+  const until = (what, holds) => world.until(`tab ${world.tabs.indexOf(tab)} ${what}`, () => holds(tab.status));
+  const replaced = (status) => status.gone === "replaced" && mayBeReplaced(world, tab);
+  await drain();
+  await until("saved its edits", (s) => !saves(world, tab) || (s.localLoaded && s.unsaved === 0));
+  if (answer && !writes) {
+    if (refusal) await until(`reported the ${refusal}`, (s) => !s.synced && (s.readError?.status === refusal || replaced(s)));
+    else await until("went offline", (s) => !s.synced && (s.connection !== "online" || replaced(s)));
+  } else if (world.state === "deleted") {
+    await until("reported the deletion", (s) => s.gone === "missing" || replaced(s));
+  } else if (tab.outdated) {
+    await until("reported the other stream", replaced);
+  } else {
+    const { doc } = await world.published();
+    const theirs = world.edits.filter((edit) => edit.isIn(doc));
+    await until("caught up", (s) => replaced(s) || (s.loaded && s.closed === (world.state === "closed") && !s.gone && !s.readError && theirs.every((edit) => edit.isIn(tab.doc))));
+    if (world.state === "open" && works(tab)) await until("was synced", (s) => replaced(s) || (s.synced && !s.error));
+    else if (world.state === "open" && refusal) await until(`reported the ${refusal} of its writes`, (s) => replaced(s) || s.pending === 0 || s.writeError?.status === refusal);
+  }
+  await believe(world, tab);
+}
+
+async function close(world, place) {
+  const tab = world.tabs[place];
+  if (!tab) return;
+  const edits = [...tab.edits, ...tab.uncommitted];
+  let closed = false;
+  tab.provider.destroy().catch(() => {}).then(() => (closed = true));
+  await world.until("destroy() ended", () => closed);
+  // Tabs cannot merge their states atomically, so they rely on the server for what it has acknowledged.
+  const shared = tab.unaware && tab.device === world.devices[0];
+  if (saves(world, tab) && !shared) world.promise(edits);
+  world.take(place).kill();
+  await world.audit();
+}
+
+async function crash(world, place) {
+  if (!world.tabs[place]) return;
+  world.take(place).kill();
+  await world.audit();
+}
+
+// Deletes the stream. With the same identity and a prefix of its messages, `change` emulates a restore.
+async function loseOnServer(world, change) {
+  await world.lose(async (before) => {
+    const updates = world.state === "deleted" ? world.backup : before.updates;
+    if (world.state !== "deleted") await world.stream.handle().delete();
+    [world.state, world.backup] = ["deleted", updates];
+    for (const edits of world.withheld) edits.length = 1; // the orphan itself may be lost
+    await change?.(updates);
+    for (const tab of world.open) tab.unaware = true;
+  });
+}
+
+const append = (world, value) => world.state === "open" && world.stream.append(JSON.stringify([value]), { contentType: json });
+
+const commands = {
+  edit: (world, place, how) => edit(world, world.tab(place), how),
+  flush: (world, place) => flush(world, world.tab(place)),
+  believe: (world, place) => believe(world, world.tab(place)),
+  settle: (world, place) => settle(world, world.tab(place)),
+  wait: (_, ms) => pause(ms),
+  close,
+  crash,
+  async reload(world, place, how) {
+    await close(world, place);
+    world.tab(place, (tab) => how && edit(world, tab, how));
+  },
+
+  async network(world, place, fault) {
+    world.faults[place] = fault;
+    await world.gate.alone(() => world.tabs[place] && (world.tabs[place].link.fault = fault));
+    await drain();
+  },
+  cut: (world, place) => world.tabs[place]?.link.cut(),
+  storage(world, device, failing) {
+    world.devices[device].disk.failing = failing;
+    world.devices[device].failed ||= failing.length > 0;
+  },
+  async erase(world, device) {
+    const places = deviceOfTab.flatMap((owner, place) => (owner === device ? place : []));
+    for (const place of places.slice(1)) await close(world, place);
+    const tab = world.tab(places[0]);
+    tab.device.disk.failing = [];
+    await world.audit();
+    await tab.provider.erase();
+    world.take(places[0]).kill();
+    assert.deepEqual(contentOf(await world.reopen(tab.device.disk)), { text: "", map: {} }, "nothing is left after erase()");
+    world.devices[device] = { disk: tab.device.disk, loaded: false, failed: false, since: world.generation };
+    world.promised.clear();
+    await world.lose(() => {});
+  },
+
+  stray: (world, value) => append(world, value),
+  async orphan(world) {
+    if (world.state !== "open") return;
+    const edits = foreign(world);
+    world.withheld.push(edits);
+    await append(world, message(edits[1].update));
+  },
+  async "adopt orphans"(world) {
+    for (const edits of world.state === "open" ? world.withheld.splice(0) : []) {
+      await append(world, message(edits[0].update));
+      world.promise(edits);
+    }
+  },
+  async compact(world) {
+    const { doc, updates, offset } = await world.published();
+    const snapshot = updates.length > 0 && world.crdt.snapshot(doc, updates);
+    if (snapshot) await world.stream.publishSnapshot(offset, snapshot).then(() => world.stream.trim(offset)).catch((error) => assert.ok([409, 410].includes(error.status), error));
+  },
+
+  async "close the stream"(world) {
+    if (world.state !== "open") return;
+    await world.stream.handle().close();
+    world.state = "closed";
+  },
+  delete: (world) => loseOnServer(world),
+  replace: (world) => loseOnServer(world, () => (world.retire(), world.create())),
+  restore: (world, lost) => loseOnServer(world, (updates) => world.create(world.identity, updates.slice(0, Math.max(0, updates.length - lost)))),
+};
+
+// Ends all faults, and checks that everybody arrives at the same document, which has all that was promised.
+async function converge(world) {
+  for (const place of deviceOfTab.keys()) await commands.network(world, place, "none");
+  for (const { disk } of world.devices) if (disk) disk.failing = [];
+  if (world.state !== "open") await commands.restore(world, 0);
+  for (const place of [0, 2, 3]) world.tab(place);
+  for (const tab of world.open) await flush(world, tab);
+  for (const tab of world.open) await settle(world, tab);
+  // A reload finds what a closed tab has left in a storage that cannot announce it.
+  await commands.reload(world, 1);
+  await settle(world, world.tabs[1]);
+
+  const current = () => world.open.filter((tab) => !tab.status.gone);
+  let published;
+  await world.until("all tabs had the server's document", async () => {
+    published = (await world.published()).doc;
+    return current().every((tab) => tab.status.synced && tab.provider.unsent().length === 0 && world.edits.every((edit) => edit.isIn(tab.doc) === edit.isIn(published)));
+  });
+  for (const tab of current()) assert.deepEqual(contentOf(tab.doc), contentOf(published));
+  const newcomer = world.crdt.create();
+  const provider = world.crdt.connect(newcomer, world.stream, { onError() {} });
+  await provider.loaded.finally(() => provider.destroy());
+  assert.equal(textOf(newcomer), textOf(published));
+
+  const retired = new Set(world.open.filter((tab) => tab.status.gone).map((tab) => tab.device));
+  for (const place of deviceOfTab.keys()) await close(world, place);
+  const { doc } = await world.published();
+  for (const device of world.devices) {
+    if (retired.has(device) && device.disk) await world.reopen(device.disk, doc);
+  }
+  world.expect(doc, world.promised, "every edit ends up on the server, or stays on a device whose document was deleted");
+  if (retired.size > 0) world.count("replaced");
+}
+
+export async function run(crdt, settings, steps, options) {
+  const world = new World(crdt, settings, options);
+  try {
+    await world.create();
+    for (const [name, ...args] of steps) await commands[name](world, ...args);
+    await converge(world);
+    assert.deepEqual(world.violations, [], "a status contradicts itself");
+  } finally {
+    for (const tab of world.open) tab.kill();
+  }
+}

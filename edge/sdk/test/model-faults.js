@@ -1,0 +1,153 @@
+// The network and the storage of the model, which fail on demand.
+import assert from "node:assert/strict";
+import { setImmediate as turn, setTimeout as pause } from "node:timers/promises";
+
+export const sizeLimit = 3000;
+
+const problem = (status, code) => () => new Response(JSON.stringify({ code, status }), { status, headers: { "Content-Type": "application/problem+json" } });
+const page = (status) => () => new Response("<html>Please sign in</html>", { status, headers: { "Content-Type": "text/html" } });
+const fail = () => Promise.reject(new TypeError("fetch failed"));
+
+// `answer` replaces the response to every request, or only to `writes`. A `refusal` is a status that no retry cures.
+export const faults = {
+  none: {},
+  lossy: {},
+  "slow reads": {},
+  offline: { answer: fail },
+  "no acknowledgements": { writes: true, answer: async (send) => (await send(), fail()) },
+  "401": { answer: problem(401, "unauthenticated"), refusal: 401 },
+  "403": { answer: problem(403, "not-allowed"), refusal: 403 },
+  "404": { answer: problem(404, "stream-not-found"), refusal: 404 },
+  "read-only": { writes: true, answer: problem(403, "not-allowed"), refusal: 403 },
+  "bucket-full": { writes: true, answer: problem(429, "bucket-full"), refusal: 429 },
+  "size limit": {},
+  "429": { answer: problem(429, "too-many-requests") },
+  "503": { answer: problem(503, "unavailable") },
+  "503 after the write": { writes: true, answer: async (send) => (await send(), problem(503, "unavailable")()) },
+  "page 200": { answer: page(200) },
+  "page 200 for writes": { writes: true, answer: page(200) },
+  "page 404": { answer: page(404), ambiguous: true },
+  "page 502": { answer: page(502) },
+};
+
+// Lets the model change the stream while no request is under way, as if the change were atomic.
+export class Gate {
+  #open = Promise.resolve();
+  #closed = false;
+  #passing = new Set();
+
+  async pass(request) {
+    while (this.#closed) await this.#open;
+    const passing = request();
+    this.#passing.add(passing);
+    return passing.finally(() => this.#passing.delete(passing));
+  }
+
+  async alone(work) {
+    let open;
+    [this.#closed, this.#open] = [true, new Promise((resolve) => (open = resolve))];
+    try {
+      await Promise.allSettled(this.#passing);
+      return await work();
+    } finally {
+      this.#closed = false;
+      open();
+    }
+  }
+}
+
+// The network of one page load.
+export class Link {
+  failures = 0;
+  #fault;
+  #writes = 0;
+  #reads = new AbortController();
+
+  constructor(gate, fault) {
+    this.gate = gate;
+    this.#fault = fault;
+  }
+
+  get fault() {
+    return this.#fault;
+  }
+
+  set fault(name) {
+    this.#fault = name;
+    if (faults[name].answer && !faults[name].writes) this.cut();
+  }
+
+  cut() {
+    this.#reads.abort(new TypeError("terminated"));
+    this.#reads = new AbortController();
+  }
+
+  fetch = async (url, init) => {
+    const live = new URL(url).searchParams.has("live");
+    await (live && this.#fault === "slow reads" ? pause(200) : turn());
+    return this.gate.pass(async () => {
+      init.signal?.throwIfAborted();
+      const write = !live && !["GET", "HEAD"].includes(init.method ?? "GET");
+      const send = () => (live ? this.#follow(url, init) : whole(url, init));
+      const answer = this.#answer(write, init.body?.length ?? 0);
+      if (!answer) return send();
+      this.failures++;
+      const response = await answer(send);
+      return init.method === "HEAD" ? new Response(null, response) : response;
+    });
+  };
+
+  #answer(write, size) {
+    const { answer, writes } = faults[this.#fault];
+    if (!write) return writes ? undefined : answer;
+    if (this.#fault === "lossy" && this.#writes++ % 2 === 0) return faults["no acknowledgements"].answer;
+    return this.#fault === "size limit" && size > sizeLimit ? problem(413, "body-too-large") : answer;
+  }
+
+  // Not by AbortSignal.any, whose result Node 20 may collect while the read lasts.
+  #follow(url, init) {
+    const stop = new AbortController();
+    for (const signal of [init.signal, this.#reads.signal]) signal.addEventListener("abort", () => stop.abort(signal.reason), { signal: stop.signal });
+    return fetch(url, { ...init, signal: stop.signal });
+  }
+}
+
+// A request that has left is not recalled by its signal, so the gate knows when the server is done with it.
+async function whole(url, init) {
+  const response = await fetch(url, { ...init, signal: undefined });
+  const body = await response.arrayBuffer();
+  init.signal?.throwIfAborted();
+  return new Response(body.byteLength > 0 ? body : null, response);
+}
+
+// What an application's own storage keeps: the fields of release 0.3, and nothing else.
+export class Disk {
+  failing = [];
+  state;
+  pending = new Map();
+
+  copy() {
+    return Object.assign(new Disk(), { state: this.state, pending: new Map(this.pending) });
+  }
+
+  // Returns the storage of one page load. Once `alive` is false, the calls that it has not acknowledged have no effect.
+  storage(alive = () => true) {
+    const call = async (name, work) => {
+      await turn();
+      if (!alive() || this.failing.includes(name)) throw new Error(`the storage cannot ${name}`);
+      return work();
+    };
+    const key = ({ producer, seq }) => `${producer} ${seq}`;
+    return {
+      load: () => call("load", () => structuredClone({ state: this.state, pending: [...this.pending.values()] })),
+      add: ({ producer, seq, update }) => call("add", () => {
+        assert.ok(typeof producer === "string" && Number.isSafeInteger(seq) && update instanceof Uint8Array);
+        this.pending.set(key({ producer, seq }), { producer, seq, update: update.slice() });
+      }),
+      save: (state, uploaded) => call("save", () => {
+        this.state = state.slice();
+        for (const pending of uploaded) this.pending.delete(key(pending));
+      }),
+    };
+  }
+}

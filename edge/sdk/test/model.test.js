@@ -1,0 +1,86 @@
+// Random histories of a document, against the real server. A failure prints the shortest history that it finds, which can go into `histories`.
+// URSULA_MODEL_SEEDS=FIRST-LAST runs other seeds.
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import fc from "fast-check";
+import { run } from "./model-commands.js";
+import { crdts } from "./model-crdts.js";
+import { faults } from "./model-faults.js";
+import { deviceOfTab } from "./model-world.js";
+import { lastRelease } from "./setup.js";
+
+const [firstSeed, lastSeed = firstSeed] = (process.env.URSULA_MODEL_SEEDS ?? "1-3").split("-").map(Number);
+assert.ok(Number.isSafeInteger(firstSeed) && lastSeed >= firstSeed, "URSULA_MODEL_SEEDS is a number, or a range such as 1-100");
+const historiesPerSeed = 10;
+
+// The provider's long pauses are shortened, so that they end within a history. Its timeouts of 5 s stay, or a busy machine would exceed them.
+for (const name of ["setTimeout", "setInterval"]) {
+  const real = globalThis[name];
+  globalThis[name] = (callback, ms, ...args) => real(callback, ms < 1000 || (ms > 4000 && ms < 10_000) ? ms : ms / 50, ...args);
+}
+
+// With the setting `muted`, tabs do not hear of each other, as when they are frozen or in different processes.
+const { postMessage } = BroadcastChannel.prototype;
+BroadcastChannel.prototype.postMessage = function (message) {
+  if (!this.name.endsWith("-muted")) postMessage.call(this, message);
+};
+
+const oneOf = fc.constantFrom;
+const [tab, device] = [fc.nat(deviceOfTab.length - 1), fc.nat(1)];
+const edit = oneOf("insert", "insert", "insert", "delete", "delete", "set", "large", "uncommitted", "import", "import in reverse", "import nothing visible", "import an orphan", "import the rest");
+// Without identities, the emulated restore is a deletion. Only a restore opens a closed stream again.
+const unsupported = (name) => lastRelease && ["close the stream", "delete", "replace", "restore"].includes(name);
+const step = (weight, name, ...args) => ({ weight: unsupported(name) ? 0 : weight, arbitrary: fc.tuple(fc.constant(name), ...args) });
+const steps = fc.oneof(
+  step(30, "edit", tab, edit),
+  step(10, "flush", tab),
+  step(8, "settle", tab),
+  step(5, "believe", tab),
+  step(3, "wait", oneOf(5, 60)),
+  step(4, "close", tab),
+  step(5, "crash", tab),
+  step(6, "reload", tab, fc.option(edit, { freq: 2 })),
+  step(10, "network", tab, oneOf(...Object.keys(faults))),
+  step(6, "network", tab, oneOf("none", "offline")),
+  step(1, "cut", tab),
+  step(4, "storage", device, fc.subarray(["load", "add", "save"])),
+  step(1, "erase", device),
+  step(2, "stray", oneOf({ no: "update" }, "not base64!", "/////w==")),
+  step(2, "orphan"),
+  step(2, "adopt orphans"),
+  step(2, "compact"),
+  step(1, "close the stream"),
+  step(1, "delete"),
+  step(2, "replace"),
+  step(3, "restore", oneOf(0, 1, 2, 100)),
+);
+const settings = fc.record({ snapshotEvery: oneOf(undefined, 1, 3), trim: fc.boolean(), list: fc.boolean(), muted: fc.boolean() }, { noNullPrototype: true });
+
+// Histories that have found a fault.
+const histories = {
+  "an edit that destroy() uploads stays out of the next document": [["edit", 1, "insert"], ["close", 1], ["replace"]],
+  "a tab learns the identity that another has stored": [["network", 0, "offline"], ["edit", 0, "insert"], ["settle", 0], ["flush", 1], ["close", 1], ["replace"]],
+  "uploads reach a restored stream before the live read does": [["edit", 2, "large"], ["flush", 2], ["network", 2, "slow reads"], ["restore", 100], ["edit", 2, "insert"], ["flush", 2]],
+  "an import without a visible change counts as pending": [["settle", 2], ["edit", 2, "import nothing visible"], ["believe", 2], ["crash", 2]],
+};
+
+for (const [name, crdt] of Object.entries(crdts)) {
+  describe(name, { concurrency: 3 }, () => {
+    for (const [title, history] of Object.entries(histories)) {
+      test(title, { skip: history.some(([command]) => unsupported(command)) }, () => run(crdt, { muted: true }, history, { patienceMs: 120_000, count() {} }));
+    }
+    for (let seed = firstSeed; seed <= lastSeed; seed++) {
+      test(`seed ${seed}`, async (t) => {
+        const reached = {};
+        const options = { patienceMs: 120_000, count: (what) => (reached[what] = (reached[what] ?? 0) + 1) };
+        const property = fc.asyncProperty(settings, fc.array(steps, { maxLength: 50, size: "max" }), (settings, history) =>
+          run(crdt, settings, history, options).catch((error) => {
+            options.patienceMs = 2000; // only shrinking follows
+            throw error;
+          }));
+        await fc.assert(property, { seed: seed * 2 + Number(name === "loro"), numRuns: historiesPerSeed, includeErrorInReport: true, interruptAfterTimeLimit: 400_000, markInterruptAsFailure: true });
+        t.diagnostic(JSON.stringify(reached));
+      });
+    }
+  });
+}
