@@ -1,0 +1,60 @@
+// What release 0.3 has stored opens whole. fixtures/write-storages.js says how the fixture was made.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { Stream } from "@ursula/sdk";
+import { contentOf, crdts } from "./model-crdts.js";
+import { Disk } from "./model-faults.js";
+import { backoff, create, fresh, json, lastRelease, token, until } from "./setup.js";
+
+const fixtures = JSON.parse(readFileSync(new URL("fixtures/storages-0.3.json", import.meta.url)));
+const bytes = (text) => text && new Uint8Array(Buffer.from(text, "base64"));
+
+// Returns the stream and the storage as the release has left them.
+async function load({ appends, state, pending }) {
+  const [stream, disk] = [await create(fresh(), json), Object.assign(new Disk(), { state: bytes(state) })];
+  for (const { headers, body } of appends) assert.ok((await fetch(stream.url, { method: "POST", headers: { ...headers, Authorization: `Bearer ${token}` }, body })).ok);
+  for (const entry of pending) await disk.storage().add({ ...entry, update: bytes(entry.update) });
+  return { stream, disk };
+}
+
+for (const [name, crdt] of Object.entries(crdts)) {
+  function open(t, stream, disk, send = fetch) {
+    const doc = crdt.create();
+    const provider = crdt.connect(doc, new Stream(stream.url, { token, backoff, fetch: send }), { storage: disk?.storage(), snapshotEvery: Infinity, onError() {} });
+    t.after(() => provider.destroy());
+    return { doc, provider };
+  }
+
+  for (const [title, fixture] of Object.entries(fixtures[name])) {
+    test(`${name}: a storage that ${title} opens whole, and is uploaded once`, async (t) => {
+      const { stream, disk } = await load(fixture);
+      let online = false;
+      const tabs = [0, 1].map(() => open(t, stream, disk, (url, init) => (online ? fetch(url, init) : Promise.reject(new TypeError("offline")))));
+      await until(() => tabs.every(({ provider }) => provider.status.localLoaded));
+      for (const { doc, provider } of tabs) assert.deepEqual([contentOf(doc), provider.status.pending >= fixture.pending.length], [fixture.content, true]);
+
+      online = true;
+      await Promise.all(tabs.map(({ provider }) => provider.flush()));
+      for (const { provider } of tabs) await provider.destroy();
+      await open(t, stream, disk).provider.flush();
+      const updates = new Set([...fixture.appends.flatMap(({ body }) => JSON.parse(body)), ...fixture.pending.map(({ update }) => update)]);
+      assert.deepEqual((await stream.bootstrap()).messages, [...updates]);
+      const reader = open(t, stream);
+      await reader.provider.loaded;
+      assert.deepEqual(contentOf(reader.doc), fixture.content);
+    });
+
+    test(`${name}: a storage that ${title} adopts the first identity`, { skip: lastRelease }, async (t) => {
+      const { stream, disk } = await load(fixture);
+      const first = open(t, stream, disk).provider;
+      await first.flush();
+      await first.destroy();
+      await stream.handle().delete();
+      await stream.create({ contentType: json });
+      const { doc, provider } = open(t, stream, disk);
+      await until(() => provider.status.gone || provider.status.synced);
+      assert.deepEqual([provider.status.gone, contentOf(doc), (await stream.bootstrap()).messages], ["replaced", fixture.content, []]);
+    });
+  }
+}
