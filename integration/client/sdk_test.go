@@ -3,11 +3,13 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,24 +17,20 @@ import (
 	"ursula/integration/deployment"
 	"ursula/integration/flaky"
 	"ursula/integration/harness"
+	"ursula/integration/wire"
 )
 
 // TestSDK runs the tests of edge/sdk in a project outside the checkout, against a cluster that wants credentials.
 func TestSDK(t *testing.T) {
 	harness.ParallelBusy(t)
-	sdk := harness.Path(t, "edge", "sdk")
-	project := installPacked(t, sdk)
-	runIn(t, project, nil, filepath.Join(sdk, "node_modules", ".bin", "tsc"),
+	project := installPacked(t, "")
+	runIn(t, project, nil, harness.Path(t, "edge", "sdk", "node_modules", ".bin", "tsc"),
 		"--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "types.ts")
 
 	c := credentials.New(t)
 	server := deployment.Cluster(t, append(flags(), c.Flags()...)...)
-	target, _ := url.Parse(server.URL())
-	proxy := flaky.New(target, loseEvery)
-	env := []string{
-		harness.URLVar + "=" + server.URL(), "URSULA_TEST_PROXY_URL=" + serve(t, proxy), "URSULA_TEST_CONTROL_URL=" + serve(t, controlOf(server, proxy, c)),
-		"URSULA_TEST_TOKEN=" + c.Token, "URSULA_TEST_SECRET=" + c.Secret(), "URSULA_TEST_SDK=" + sdk, chromiumVar + "=" + chromium(t),
-	}
+	proxy, env := behindProxy(t, server.URL(), c)
+	env = append(env, "URSULA_TEST_CONTROL_URL="+serve(t, controlOf(server, proxy, c)), "URSULA_TEST_SDK="+harness.Path(t, "edge", "sdk"), chromiumVar+"="+chromium(t))
 	suites, _ := filepath.Glob(filepath.Join(project, "*.test.js"))
 	for _, suite := range suites {
 		runSuite(t, project, env, filepath.Base(suite))
@@ -42,18 +40,120 @@ func TestSDK(t *testing.T) {
 	}
 }
 
-// runSuite requires that a file has tests, and that all of them pass.
-func runSuite(t *testing.T, project string, env []string, file string) {
-	t.Helper()
-	report := runIn(t, project, env, "node", "--test-reporter=tap", file)
-	if !regexp.MustCompile(`\n# pass [1-9]\d*\n# fail 0\n# cancelled 0\n# skipped 0\n# todo 0\n`).MatchString(report) {
-		t.Fatalf("want all tests of %s to pass:\n%s", file, report)
+// TestSDKWithTheLowestPeers installs the lowest versions of Yjs and Loro that the package accepts.
+func TestSDKWithTheLowestPeers(t *testing.T) {
+	harness.ParallelBusy(t)
+	project := installPacked(t, "-lowest")
+	for name, accepted := range readManifest(t, harness.Path(t, "edge", "sdk")).PeerDependencies {
+		if version := readManifest(t, filepath.Join(project, "node_modules", name)).Version; accepted != "^"+version {
+			t.Fatalf("the SDK accepts %s %s, but the package %[1]s-lowest is %[3]s", name, accepted, version)
+		}
+	}
+	runOnOneNode(t, project, "", []string{"providers", "invariants", "appends", "stored", "model"}, "URSULA_MODEL_SEEDS=4")
+}
+
+// TestSDKWithTheLastRelease runs against a server without identities.
+func TestSDKWithTheLastRelease(t *testing.T) {
+	harness.ParallelBusy(t)
+	program := harness.Release(t, harness.LastRelease)
+	runOnOneNode(t, installPacked(t, ""), program, []string{"providers", "appends", "stored", "model"}, lastRelease, "URSULA_MODEL_SEEDS=5")
+}
+
+// runOnOneNode runs suites against a program, or against the one under test if that is "".
+func runOnOneNode(t *testing.T, project, program string, suites []string, more ...string) {
+	c := credentials.New(t)
+	server := harness.Start(t, harness.Config{Binary: program, Args: append(flags(), c.Flags()...)})
+	_, env := behindProxy(t, server.URL(), c)
+	for _, suite := range suites {
+		runSuite(t, project, append(env, more...), suite+".test.js")
 	}
 }
 
+// TestSDKAfterARestoreAndACopy is the operator for recovery.js.
+func TestSDKAfterARestoreAndACopy(t *testing.T) {
+	harness.Parallel(t)
+	store := "dir:" + t.TempDir()
+	server, second := harness.Start(t, harness.Config{Args: []string{"--cold", store}}), harness.Start(t, harness.Config{})
+	operator := http.NewServeMux()
+	offer := func(action string, do func(*http.Request) error) {
+		operator.HandleFunc("POST /"+action, func(w http.ResponseWriter, r *http.Request) {
+			if err := do(r); err != nil {
+				http.Error(w, err.Error(), http.StatusInternalServerError)
+			}
+		})
+	}
+	command := func(args ...string) error {
+		_, err := harness.TryCommand(t.Context(), nil, args...)
+		return err
+	}
+	offer("backup", func(*http.Request) error {
+		return command("ctl", "backup", "create", "b", "--admin", server.AdminURL(), "--secret-file", server.AdminSecret())
+	})
+	offer("restore", func(*http.Request) error {
+		server.Kill()
+		if err := os.RemoveAll(server.Dir()); err != nil {
+			return err
+		}
+		if err := command("ctl", "restore", "--force", "--from", store, "--backup", "b", "--data", server.Dir()); err != nil {
+			return err
+		}
+		return server.Revive(t.Context())
+	})
+	offer("copy", func(r *http.Request) error {
+		path := wire.Path(r.FormValue("stream"))
+		return command("stream", "copy", server.URL()+path, second.URL()+path)
+	})
+	env := []string{harness.URLVar + "=" + server.URL(), "URSULA_TEST_COPY_URL=" + second.URL(), "URSULA_TEST_CONTROL_URL=" + serve(t, operator)}
+	runSuite(t, installPacked(t, ""), env, "recovery.js")
+}
+
+// lastRelease in the environment makes tests skip themselves if they need a newer server.
+const lastRelease = "URSULA_TEST_LAST_RELEASE=1"
+
+// behindProxy returns a proxy that loses responses of a server, and the environment that names both and the credentials.
+func behindProxy(t *testing.T, server string, c *credentials.Credentials) (*flaky.Proxy, []string) {
+	target, _ := url.Parse(server)
+	proxy := flaky.New(target, loseEvery)
+	return proxy, []string{harness.URLVar + "=" + server, "URSULA_TEST_PROXY_URL=" + serve(t, proxy), "URSULA_TEST_TOKEN=" + c.Token, "URSULA_TEST_SECRET=" + c.Secret()}
+}
+
+// runSuite requires that a file has tests, and that all of them pass.
+func runSuite(t *testing.T, project string, env []string, file string) {
+	t.Helper()
+	skipped := "0"
+	if slices.Contains(env, lastRelease) {
+		skipped = `\d+`
+	}
+	start := time.Now()
+	report := runIn(t, project, env, "node", "--test-reporter=tap", file)
+	summary := regexp.MustCompile(`\n# pass ([1-9]\d*)\n# fail 0\n# cancelled 0\n# skipped (` + skipped + `)\n# todo 0\n`).FindStringSubmatch(report)
+	if summary == nil {
+		t.Fatalf("want all tests of %s to pass:\n%s", file, report)
+	}
+	t.Logf("%s: %s passed and %s skipped in %.1f s", file, summary[1], summary[2], time.Since(start).Seconds())
+}
+
+// manifest is a package.json.
+type manifest struct {
+	Version                        string
+	Dependencies, PeerDependencies map[string]string
+}
+
+func readManifest(t *testing.T, dir string) (m manifest) {
+	text, err := os.ReadFile(filepath.Join(dir, "package.json"))
+	if err == nil {
+		err = json.Unmarshal(text, &m)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
 // installPacked returns a project with the tests, the result of npm pack, and only the packages that its manifest names.
-func installPacked(t *testing.T, sdk string) string {
-	project := t.TempDir()
+// Peers come from the aliases that have the suffix. The tests themselves get fast-check.
+func installPacked(t *testing.T, peerSuffix string) string {
+	sdk, project := harness.Path(t, "edge", "sdk"), t.TempDir()
 	packed := filepath.Join(project, "node_modules", "@ursula", "sdk")
 	check := func(err error) {
 		if err != nil {
@@ -66,20 +166,23 @@ func installPacked(t *testing.T, sdk string) string {
 	runIn(t, sdk, nil, "npm", "pack", "--offline", "--ignore-scripts", "--pack-destination", project) // make has built it
 	archives, _ := filepath.Glob(filepath.Join(project, "*.tgz"))
 	runIn(t, packed, nil, "tar", append([]string{"--strip-components=1", "-xzf"}, archives...)...)
-	for dirs := []string{packed}; len(dirs) > 0; dirs = dirs[1:] {
-		var manifest struct{ Dependencies, PeerDependencies map[string]string }
-		text, err := os.ReadFile(filepath.Join(dirs[0], "package.json"))
-		check(err)
-		check(json.Unmarshal(text, &manifest))
-		for _, names := range []map[string]string{manifest.Dependencies, manifest.PeerDependencies} {
-			for name := range names {
-				dir := filepath.Join(project, "node_modules", name)
-				if _, err := os.Stat(dir); err != nil {
-					check(os.CopyFS(dir, os.DirFS(filepath.Join(sdk, "node_modules", name))))
-					dirs = append(dirs, dir)
-				}
-			}
+	var install func(name, alias string)
+	install = func(name, alias string) {
+		dir := filepath.Join(project, "node_modules", name)
+		if _, err := os.Stat(dir); err == nil {
+			return
 		}
+		check(os.CopyFS(dir, os.DirFS(filepath.Join(sdk, "node_modules", alias))))
+		for name := range readManifest(t, dir).Dependencies {
+			install(name, name)
+		}
+	}
+	install("fast-check", "fast-check")
+	for name := range readManifest(t, packed).Dependencies {
+		install(name, name)
+	}
+	for name := range readManifest(t, packed).PeerDependencies {
+		install(name, name+peerSuffix)
 	}
 	return project
 }
@@ -87,7 +190,11 @@ func installPacked(t *testing.T, sdk string) string {
 // runIn returns the output of a program that must succeed.
 func runIn(t *testing.T, dir string, env []string, program string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	deadline := time.Now().Add(10 * time.Minute)
+	if last, ok := t.Deadline(); ok && last.Before(deadline.Add(15*time.Second)) {
+		deadline = last.Add(-15 * time.Second) // in time to show the output
+	}
+	ctx, cancel := context.WithDeadline(t.Context(), deadline)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = dir, append(os.Environ(), env...), 10*time.Second
