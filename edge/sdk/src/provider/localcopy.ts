@@ -138,11 +138,12 @@ export class LocalCopy {
     if (checkpoint?.identity !== undefined && !ledger.claim(checkpoint.identity)) throw new Error("the storage has the copy of another document");
     const adopted = this.#adopt(pending);
     let merged: boolean;
+    // A shallow snapshot loads only into an empty document, and in Loro 1.8 not even an update may wait there.
+    for (const { update, flaw } of adopted) if (flaw) ledger.apply([update]);
     try {
       merged = this.#merge(updates, checkpoint);
     } finally {
-      // They depend on the state. A shallow snapshot loads only into an empty document, so it goes first.
-      for (const { update, flaw } of adopted) if (flaw) ledger.apply([update]);
+      // The others depend on the state.
       if (adopted.length > 0) ledger.apply(adopted.filter(({ flaw }) => !flaw).map(({ update }) => update));
       ledger.confirm();
       ledger.audit();
