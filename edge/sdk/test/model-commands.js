@@ -11,7 +11,7 @@ const works = (tab) => ["none", "lossy", "slow reads"].includes(tab.link.fault);
 const mayBeReplaced = (world, tab) => tab.retired || tab.device.since < world.generation;
 
 // A storage that has failed can end up with another document than its tab. The tab must say so.
-const saves = (world, tab) => tab.device.disk?.failing.length === 0 && !(tab.device.failed && mayBeReplaced(world, tab) && tab.status.storageError);
+const saves = (world, tab) => tab.device.disk?.failing.length === 0 && !tab.device.contested && !(tab.device.failed && mayBeReplaced(world, tab) && tab.status.storageError);
 
 // Lets providers handle what has already reached them.
 async function drain() {
@@ -60,7 +60,7 @@ async function believe(world, tab) {
   if (status.gone) tab.unaware = false;
   if (tab.unaware) return;
   // `unsaved` leaves out what the server had before a deletion.
-  const stored = tab.device.disk && status.localLoaded && status.unsaved === 0 && !(status.gone && status.storageError);
+  const stored = tab.device.disk && !tab.device.contested && status.localLoaded && status.unsaved === 0 && !(status.gone && status.storageError);
   if (stored) world.promise(edits.filter((edit) => edit.device === tab.device));
   if (status.synced) world.expect((await world.published()).doc, edits, "the server has every edit of a tab that is synced");
 }

@@ -195,6 +195,10 @@ export class World {
     const old = this.crdt.create();
     for (const update of this.backup) this.crdt.apply(old, update);
     for (const tab of this.open.filter(({ status }) => status.loaded)) [tab.retired, tab.device.loaded] = [true, Boolean(tab.device.disk)];
+    // A known limit: a tab stores the identity only when it has loaded. If the stream is replaced before, another tab can give
+    // the storage to the new document, and the first tab's later edits are then only in its `unsent()`.
+    const [shared] = this.devices;
+    shared.contested ||= !shared.loaded && this.open.some((tab) => tab.device === shared && tab.link.reached);
     for (const device of this.devices) device.retired ||= device.loaded && !device.failed;
     for (const edit of this.edits) {
       edit.retired ||= edit.isIn(old) || edit.device?.retired || this.open.some((tab) => tab.retired && edit.isIn(tab.doc));
