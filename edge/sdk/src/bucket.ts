@@ -18,6 +18,7 @@ export interface ListedStream {
   createdAtMs: number;
   /** It also moves when a read renews a TTL. `watch` on a server of release 0.3 may lack it. */
   lastWriteAtMs?: number;
+  /** Only `list` reports it. */
   identity?: string;
   /** With the option `attrs`, if the client may read the stream. */
   attrs?: Attrs;
