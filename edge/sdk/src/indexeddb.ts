@@ -1,8 +1,17 @@
+import { documentLength } from "./provider/mirror.js";
 import type { Pending, Storage } from "./storage.js";
 
 // The keys in the store "state". The generation counts the calls of `clear`, and each call leaves a fence for the writes of other tabs.
 const [stateKey, generationKey] = [0, 1];
 const fenceKey = (generation: number): IDBValidKey => [generationKey, generation];
+
+// The state is stored as a view of its document, which a page with release 0.3 can still load. IndexedDB keeps the whole buffer.
+const narrow = (state: Uint8Array): Uint8Array => new Uint8Array(state).subarray(0, documentLength(state));
+
+function widen(view: Uint8Array): Uint8Array {
+  const whole = new Uint8Array(view.buffer);
+  return view.byteOffset === 0 && documentLength(whole) === view.length ? whole : view;
+}
 
 /** Returns a storage in the browser's IndexedDB database of this name. Use one name for each document and user. */
 export function indexedDbStorage(name: string): Required<Storage> {
@@ -79,14 +88,15 @@ export function indexedDbStorage(name: string): Required<Storage> {
   return {
     async load() {
       const found = await transact("readonly", (state, pending) => ({ state: state.get(stateKey), pending: pending.getAll() }));
-      return { state: found.state.result as Uint8Array | undefined, pending: found.pending.result as Pending[] };
+      const state = found.state.result as Uint8Array | undefined;
+      return { state: state && widen(state), pending: found.pending.result as Pending[] };
     },
     async add(update) {
       await transact("readwrite", (_, pending) => pending.put(update));
     },
     async save(data, uploaded) {
       await transact("readwrite", (state, pending) => {
-        state.put(data, stateKey);
+        state.put(narrow(data), stateKey);
         for (const { producer, seq } of uploaded) pending.delete([producer, seq]);
       });
     },

@@ -6,7 +6,7 @@ import { createRequire } from "node:module";
 import net from "node:net";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { kinds, readAnew } from "./documents.js";
+import { kinds, read, readAnew } from "./documents.js";
 import { bucket, create, fresh, json, server, token } from "./setup.js";
 
 // The tools are not dependencies of the package, so they come from the checkout.
@@ -75,6 +75,19 @@ for (const [name, kind] of Object.entries(kinds)) {
     await has(stays, { synced: true, pending: 0 });
     assert.equal(await readAnew(t, kind, bucket.stream(document)), "# Title one two");
     assert.equal((await fetch(`${bucket.stream(document).url}?offset=-1`, { headers: { Authorization: `Bearer ${token}` } }).then((r) => r.json())).length, 3);
+  });
+
+  test(`${name}: release 0.3 can still load the stored state`, async (t) => {
+    const [laptop, document] = [await device(t), fresh()];
+    const page = await laptop.tab(name, document, { initial: "a" });
+    await flush(page);
+    await page.evaluate(() => window.doc.provider.destroy());
+    const state = await page.evaluate((db) => new Promise((resolve) => {
+      indexedDB.open(db, 1).onsuccess = ({ target }) => (target.result.transaction("state").objectStore("state").get(0).onsuccess = (event) => resolve([...event.target.result]));
+    }), document);
+    const doc = kind.create();
+    kind.apply(doc, Uint8Array.from(state));
+    assert.equal(read(doc), "a");
   });
 
   test(`${name}: a deleted document keeps its text locally until it is erased, in all tabs`, async (t) => {

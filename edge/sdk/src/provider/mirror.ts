@@ -91,13 +91,19 @@ export class Mirror implements Position {
 /** Ends a state that has a checkpoint. The last character is the version of the format. */
 const mark = "\0ursula1";
 
+/** Returns the length of the encoded document with which a state begins. */
+export function documentLength(state: Uint8Array): number {
+  const end = state.length - mark.length - 4;
+  if (end < 0 || decodeText(state.subarray(-mark.length)) !== mark) return state.length;
+  return end - new DataView(state.buffer, state.byteOffset).getUint32(end);
+}
+
 /** Splits a stored state into its updates and its checkpoint. Release 0.3 stored the encoded document alone. */
 export function decodeState(state: Uint8Array): { updates: Uint8Array[]; checkpoint?: Checkpoint } {
   const found = decodeText(state.subarray(-mark.length));
   if (!found.startsWith(mark.slice(0, -1))) return { updates: [state] };
   if (found !== mark) throw new Error("the storage was written by a later release of the SDK");
-  const end = state.length - mark.length - 4;
-  const start = end - new DataView(state.buffer, state.byteOffset).getUint32(end);
+  const [start, end] = [documentLength(state), state.length - mark.length - 4];
   const checkpoint = JSON.parse(decodeText(state.subarray(start, end))) as Checkpoint;
   return { updates: [state.subarray(0, start), ...checkpoint.waiting.map(fromBase64)], checkpoint };
 }
