@@ -24,6 +24,8 @@ export const keyOf = ({ producer, seq }: Pending): string => `${producer} ${Stri
 export const newProducerId = (identity: string | undefined, mark = ""): string =>
   temporaryProducerId(Date.now().toString(36) + mark) + (identity === undefined ? "" : `.${identity}`);
 
+export const byAge = (a: Pending, b: Pending): number => (a.producer === b.producer ? a.seq - b.seq : a.producer < b.producer ? -1 : 1);
+
 /** Returns the identity of the stream for which an update was made, if that was known. */
 export const identityOf = ({ producer }: Pending): string | undefined => /^__ds-tmp-[^.]*\.(.+)$/.exec(producer)?.[1];
 
@@ -64,9 +66,9 @@ export class Outbox {
     return entry;
   }
 
-  /** Takes over entries that other providers have stored. This one's edits may depend on them, so they go first. */
+  /** Takes over entries that other providers have stored. Sorted by time, entries mostly follow those that they depend on. */
   adopt(entries: Entry[]): void {
-    this.#entries = entries.concat(this.#entries);
+    this.#entries = entries.concat(this.#entries).sort(byAge);
     this.#ranges = undefined;
   }
 
