@@ -212,6 +212,21 @@ test("a storage that hangs stops no upload", async (t) => {
   assert.deepEqual([await readAnew(t, kinds.yjs, stream), provider.status.localLoaded, provider.status.storageError.name], ["a", false, "TimeoutError"]);
 });
 
+test("edits do not count as saved in a storage that has another document", async (t) => {
+  const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+  const old = openDocument(t, kinds.yjs, stream);
+  await old.provider.flush();
+  await old.provider.destroy();
+  await stream.handle().delete();
+  await openDocument(t, kinds.yjs, stream, { storage }).provider.flush();
+  const { provider } = openDocument(t, kinds.yjs, stream, { doc: old.doc, storage });
+  kinds.yjs.type(old.doc, "a");
+  await until(() => provider.status.gone);
+  kinds.yjs.type(old.doc, "b");
+  await assert.rejects(provider.flush(), { code: "stream-replaced" });
+  assert.deepEqual([provider.status.unsaved, provider.status.storageError.message], [2, "the storage has the copy of another document"]);
+});
+
 test("the deletion of a closed document shows without a flush", async (t) => {
   const stream = bucket.stream(fresh());
   const { provider } = openDocument(t, kinds.yjs, stream);

@@ -195,8 +195,8 @@ export class World {
     const old = this.crdt.create();
     for (const update of this.backup) this.crdt.apply(old, update);
     for (const tab of this.open.filter(({ status }) => status.loaded)) [tab.retired, tab.device.loaded] = [true, Boolean(tab.device.disk)];
-    // A known limit: a tab stores the identity only when it has loaded. If the stream is replaced before, another tab can give
-    // the storage to the new document, and the first tab's later edits are then only in its `unsent()`.
+    // A storage holds one document. If the stream is replaced between a tab's HEAD and its first save, another tab can give the
+    // storage to the new document. The first tab then reports a storageError, and its edits as unsaved.
     const [shared] = this.devices;
     shared.contested ||= !shared.loaded && this.open.some((tab) => tab.device === shared && tab.link.reached);
     for (const device of this.devices) device.retired ||= device.loaded && !device.failed;

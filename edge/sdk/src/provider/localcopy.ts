@@ -4,7 +4,7 @@ import { Dependencies, wasReceived } from "./dependencies.js";
 import type { Faults } from "./faults.js";
 import type { Ledger } from "./ledger.js";
 import { type Checkpoint, decodeState, precedes } from "./mirror.js";
-import { type Entry, identityOf, keyOf } from "./outbox.js";
+import { byAge, type Entry, identityOf, keyOf } from "./outbox.js";
 
 /** How long the storage may lack updates of other clients: 2 s, and 2 s more for each MB of state. */
 const syncAfterMs = (stateBytes: number): number => 2000 + stateBytes / 500;
@@ -43,6 +43,7 @@ export class LocalCopy {
   #running: Promise<void> = Promise.resolve();
   #queued: Promise<void> | undefined;
   #stalled = false;
+  #foreign = false; // the state is of another stream, so no reload would show this one's edits
   #closed = false;
   #timer: { handle: ReturnType<typeof setTimeout>; due: number } | undefined;
   #announcement: ReturnType<typeof setTimeout> | undefined;
@@ -71,12 +72,12 @@ export class LocalCopy {
 
   /** Writes an entry. If that fails, the next sync tries again. */
   readonly add = async (entry: Entry): Promise<void> => {
-    if (this.#closed) return;
+    if (this.#closed || this.#foreign) return;
     entry.stored = "writing";
     this.#writing++;
     try {
       await Promise.all([this.dependencies.store(), this.storage.add(bare(entry))]);
-      entry.stored = "yes";
+      entry.stored = this.#isForeign() ? "no" : "yes";
       this.#progress++;
       this.#announceSoon();
     } catch (error) {
@@ -125,7 +126,7 @@ export class LocalCopy {
   }
 
   async #sync(save: boolean): Promise<void> {
-    const { ledger } = this;
+    const { ledger, faults } = this;
     if (this.#isClosed()) return;
     if (save) await this.#addAll(); // also if the storage cannot be read
     const expected = ledger.outbox.entries.filter((entry) => entry.stored === "yes");
@@ -135,7 +136,12 @@ export class LocalCopy {
     this.hadState ||= Boolean(state?.length);
     this.#stateBytes = state?.length ?? 0;
     const { updates, checkpoint } = state?.length ? decodeState(state) : { updates: [], checkpoint: undefined };
-    if (checkpoint?.identity !== undefined && !ledger.claim(checkpoint.identity)) throw new Error("the storage has the copy of another document");
+    this.#foreign = checkpoint?.identity !== undefined && !ledger.claim(checkpoint.identity);
+    if (this.#foreign) {
+      for (const entry of ledger.outbox.entries) entry.stored = "no";
+      faults.changed.notify();
+      throw new Error("the storage has the copy of another document");
+    }
     const adopted = this.#adopt(pending);
     let merged: boolean;
     // A shallow snapshot loads only into an empty document, and in Loro 1.8 not even an update may wait there.
@@ -179,7 +185,7 @@ export class LocalCopy {
     const { ledger } = this;
     const known = new Set(ledger.outbox.entries.map(keyOf));
     const entries: Entry[] = [];
-    for (const found of pending.map(bare).sort((a, b) => (a.producer === b.producer ? a.seq - b.seq : a.producer < b.producer ? -1 : 1))) {
+    for (const found of pending.map(bare).sort(byAge)) {
       const [key, identity] = [keyOf(found), identityOf(found)];
       if (known.has(key) || this.#obsolete.has(key) || this.#unreadable.has(key) || (identity !== undefined && !ledger.claim(identity))) continue;
       try {
@@ -214,6 +220,10 @@ export class LocalCopy {
     for (const entry of obsolete) this.#obsolete.delete(keyOf(entry));
     [this.#merged, this.#saved, this.#stateBytes] = [name, name, state.length];
     this.#announceSoon();
+  }
+
+  #isForeign(): boolean {
+    return this.#foreign;
   }
 
   #isClosed(): boolean {

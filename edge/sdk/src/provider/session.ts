@@ -139,6 +139,7 @@ export class Session {
       const downloaded = await download(this.#stream, ledger, faults, signal);
       signal.throwIfAborted();
       ledger.reset(...downloaded);
+      void this.copy?.sync(); // other tabs learn the identity, also if the live read fails
     }
     const { mirror } = ledger;
     if (!mirror) throw new Reconnect();
