@@ -161,6 +161,11 @@ const simulation = "ursula/integration/sim"
 
 // breach returns the reason why pkg must not import imported, "" if it may.
 func breach(pkg, imported string) string {
+	// Any package of the product may have assertions, and any but the state machine may have delay and failure points.
+	if product := !matches("ursula/integration/...", pkg); product &&
+		(imported == "ursula/core/base/invariants" || imported == "ursula/core/base/buggify" && !matches("ursula/core/stream/...", pkg)) {
+		return ""
+	}
 	for _, r := range rules() {
 		if pkg == simulation && r.of == "ursula/integration/..." {
 			continue
@@ -203,6 +208,8 @@ func TestImportRulesBite(t *testing.T) {
 		{"ursula/core/stream", "math/rand/v2", true},
 		{"ursula/core/stream", "ursula/core/replication/group", true},
 		{"ursula/core/stream", "encoding/binary", false},
+		{"ursula/core/stream", "ursula/core/base/invariants", false},
+		{"ursula/core/stream", "ursula/core/base/buggify", true},
 		{"ursula/core/stream/ring", "os", true},
 		{"ursula/core/base/trace", "ursula/core/replication/group", true},
 		{"ursula/core/replication/group", "go.opentelemetry.io/otel/trace", true},

@@ -19,11 +19,12 @@ func TestNoInit(t *testing.T) {
 
 // TestNoMutablePackageState allows a package variable that is given a value where
 // it is declared and never another: an error, a table, a pattern. It judges the
-// syntax, package by package.
+// syntax, package by package. The hooks that only builds with the tag "invariants"
+// have are exempt: a call without a receiver is what lets other builds drop them.
 func TestNoMutablePackageState(t *testing.T) {
 	packages := map[string][]*ast.File{}
 	for _, file := range sourceTree(t) {
-		if !file.test {
+		if !file.test && file.path != "core/base/invariants/on.go" && file.path != "core/base/buggify/on.go" {
 			packages[file.pkg] = append(packages[file.pkg], file.syntax)
 		}
 	}
