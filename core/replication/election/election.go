@@ -106,11 +106,11 @@ type Failure struct {
 }
 
 const (
-	// quiet is how long no group may get a leader until the turn of the next candidate.
-	quiet = 200 * time.Millisecond
-	// campaigns bounds the elections that a node has under way: each makes every voter
+	// turnTimeout is how long no group may get a leader until the turn of the next candidate.
+	turnTimeout = 200 * time.Millisecond
+	// maxCampaigns bounds the elections that a node has under way: each makes every voter
 	// write.
-	campaigns = 64
+	maxCampaigns = 64
 )
 
 // Elect gives the groups another leader. It returns when all have one, every candidate has
@@ -124,14 +124,14 @@ const (
 func (f Failure) Elect(ctx context.Context, self string, groups []Replica) {
 	left, turns := f.candidates(self, groups)
 	for _, c := range left {
-		if c.of == 2 {
+		if c.survivors == 2 {
 			defer c.Compete()()
 		}
 	}
 	for turn := 0; turn < turns && len(left) > 0 && ctx.Err() == nil; turn++ {
 		mine := slices.DeleteFunc(slices.Clone(left), func(c candidate) bool { return c.turn != turn })
-		for some := range slices.Chunk(mine, campaigns) {
-			for _, c := range f.without(some) {
+		for some := range slices.Chunk(mine, maxCampaigns) {
+			for _, c := range f.leaderless(some) {
 				c.Campaign()
 			}
 			f.await(ctx, some)
@@ -140,8 +140,8 @@ func (f Failure) Elect(ctx context.Context, self string, groups []Replica) {
 	}
 }
 
-// concerns reports whether a group has lost its leader, as far as this node knows.
-func (f Failure) concerns(r Replica) bool {
+// affects reports whether a group has lost its leader, as far as this node knows.
+func (f Failure) affects(r Replica) bool {
 	id, _ := r.Leader()
 	return id == "" || id == f.Leader && r.Silence() >= f.Silence
 }
@@ -149,14 +149,14 @@ func (f Failure) concerns(r Replica) bool {
 // candidate is the replica of a group without a leader.
 type candidate struct {
 	Replica
-	turn, of int // this node's place among the voters that are left
+	turn, survivors int // this node's place among the voters that are left
 }
 
 // candidates returns the replicas with a vote in groups without a leader, and the greatest
 // number of turns.
 func (f Failure) candidates(self string, groups []Replica) (list []candidate, turns int) {
 	for _, r := range groups {
-		if !f.concerns(r) {
+		if !f.affects(r) {
 			continue
 		}
 		voters := slices.DeleteFunc(slices.Clone(r.Voters()), func(id string) bool { return id == f.Leader })
@@ -172,8 +172,8 @@ func (f Failure) candidates(self string, groups []Replica) (list []candidate, tu
 // await returns the groups that have no leader yet, once none of them has got one for a
 // while.
 func (f Failure) await(ctx context.Context, list []candidate) []candidate {
-	left := f.without(list)
-	timer := time.NewTimer(quiet)
+	left := f.leaderless(list)
+	timer := time.NewTimer(turnTimeout)
 	defer timer.Stop()
 	for len(left) > 0 && ctx.Err() == nil {
 		before, still := len(left), false
@@ -184,9 +184,9 @@ func (f Failure) await(ctx context.Context, list []candidate) []candidate {
 			still = true
 		case <-ctx.Done():
 		}
-		left = f.without(left)
+		left = f.leaderless(left)
 		if len(left) < before {
-			timer.Reset(quiet)
+			timer.Reset(turnTimeout)
 		} else if still {
 			break
 		}
@@ -194,9 +194,9 @@ func (f Failure) await(ctx context.Context, list []candidate) []candidate {
 	return left
 }
 
-// without returns the candidates whose groups have no leader.
-func (f Failure) without(list []candidate) []candidate {
-	return slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !f.concerns(c) })
+// leaderless returns the candidates whose groups have no leader.
+func (f Failure) leaderless(list []candidate) []candidate {
+	return slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !f.affects(c) })
 }
 
 // answerTimeout bounds the question to other members. Those that run answer at once.
@@ -205,7 +205,7 @@ const answerTimeout = 250 * time.Millisecond
 // agreed returns the groups that have lost their leader in the eyes of most of their voters.
 // A missing answer counts as an objection.
 func (e *Elections) agreed(ctx context.Context, f Failure) []Replica {
-	lost := slices.DeleteFunc(slices.Clone(e.Replicas()), func(r Replica) bool { return !f.concerns(r) })
+	lost := slices.DeleteFunc(slices.Clone(e.Replicas()), func(r Replica) bool { return !f.affects(r) })
 	if len(lost) == 0 {
 		return nil
 	}

@@ -31,24 +31,24 @@ func New(id uint32, self string, local Local, calls rpc.Caller, readIndex *ReadI
 	return &Engine{Local: local, sender: sender{id: id, calls: calls}, self: self, readIndex: readIndex, clock: clock}
 }
 
-// tryAgain is the pause before a request is sent again: the node could not be reached, or does not know
+// retryDelay is the pause before a request is sent again: the node could not be reached, or does not know
 // yet that it leads.
-const tryAgain = 25 * time.Millisecond
+const retryDelay = 25 * time.Millisecond
 
 // Propose implements group.Engine.
 func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	var waited retries
-	for doubtful := false; ; {
+	for uncertain := false; ; {
 		leader, changed := e.leader()
 		r, err := e.propose(ctx, leader, c)
-		if err == nil && doubtful {
-			return r, repeated(&r)
+		if err == nil && uncertain {
+			return r, retryOutcome(&r)
 		}
 		if err == nil || !mayRepeat(c, err) || !waited.pause(ctx, changed) {
 			return r, err
 		}
-		doubtful = doubtful || errors.Is(err, group.ErrUnknownOutcome)
-		if err := e.stay(); err != nil {
+		uncertain = uncertain || errors.Is(err, group.ErrUnknownOutcome)
+		if err := e.checkRoute(); err != nil {
 			return r, err
 		}
 		e.counts.repeated.Add(1)
@@ -57,7 +57,7 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 
 func (e *Engine) propose(ctx context.Context, leader string, c *stream.Command) (stream.Result, error) {
 	if leader != e.self {
-		return e.send(ctx, leader, e.Local.Succeeded(leader), rpc.Propose, c)
+		return e.send(ctx, leader, e.Local.LeaderReplaced(leader), rpc.Propose, c)
 	}
 	ctx, cancel := e.await(ctx)
 	defer cancel()
@@ -87,14 +87,14 @@ func (e *Engine) leader() (id string, changed <-chan struct{}) {
 // mayRepeat reports whether a command can be sent again after err: the group did not carry it out, or
 // recognises it.
 func mayRepeat(c *stream.Command, err error) bool {
-	var there *remoteError
+	var remote *remoteError
 	switch {
 	case errors.Is(err, group.ErrUnknownOutcome):
 		return recognised(c)
 	case errors.Is(err, group.ErrNoLeader):
 		return true
 	case errors.Is(err, group.ErrShutdown):
-		return errors.As(err, &there) // the leader's node ends; this one does not
+		return errors.As(err, &remote) // the leader's node ends; this one does not
 	}
 	return false
 }
@@ -107,9 +107,9 @@ func recognised(c *stream.Command) bool {
 	return c.Producer.ID != "" || c.Op == stream.OpTouch
 }
 
-// repeated returns group.ErrUnknownOutcome if a command was refused that had been sent before without an outcome. The refusal is about
+// retryOutcome returns group.ErrUnknownOutcome if a command was refused that had been sent before without an outcome. The refusal is about
 // the repetition only: the first one may have been carried out, and the stream have changed since, or it is still on its way.
-func repeated(r *stream.Result) error {
+func retryOutcome(r *stream.Result) error {
 	if r.Err == nil || errors.Is(r.Err, stream.ErrMoved) { // the other group knows
 		return nil
 	}
@@ -128,7 +128,7 @@ func (r *retries) pause(ctx context.Context, changed <-chan struct{}) bool {
 	if r.end.IsZero() {
 		r.end = time.Now().Add(retryTimeout)
 	}
-	t := time.NewTimer(tryAgain)
+	t := time.NewTimer(retryDelay)
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -146,7 +146,7 @@ func (e *Engine) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 	if leader == e.self {
 		return stream.Result{}, group.ErrNoLeader
 	}
-	return e.send(ctx, leader, e.Local.Succeeded(leader), rpc.Drive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
+	return e.send(ctx, leader, e.Local.LeaderReplaced(leader), rpc.Drive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
 }
 
 // sender sends the commands of a group to other nodes.
@@ -163,8 +163,8 @@ type sender struct {
 // then. Call it before the first request.
 func (s *sender) Leave(left func() bool) { s.left = left }
 
-// stay returns nil while requests for the group go this way.
-func (s *sender) stay() error {
+// checkRoute returns nil while requests for the group go this way.
+func (s *sender) checkRoute() error {
 	if s.left != nil && s.left() {
 		return errLeft
 	}
@@ -173,14 +173,14 @@ func (s *sender) stay() error {
 
 var errLeft = fmt.Errorf("%w here", group.ErrShutdown)
 
-// send has the leader carry out a command. When succeeded is closed, another node leads: the
+// send has the leader carry out a command. When replaced is closed, another node leads: the
 // leader is left then if the command can be sent again.
 func (s *sender) send(
-	ctx context.Context, leader string, succeeded <-chan struct{}, m rpc.Method, c *stream.Command,
+	ctx context.Context, leader string, replaced <-chan struct{}, m rpc.Method, c *stream.Command,
 ) (stream.Result, error) {
 	head, call := s.traced(ctx, leader, m)
-	r, err := s.sendWith(ctx, leader, rpc.Until{Over: succeeded, Again: recognised(c)}, m, head, c)
-	end(call, err)
+	r, err := s.sendWith(ctx, leader, rpc.Until{Over: replaced, Again: recognised(c)}, m, head, c)
+	endSpan(call, err)
 	if m == rpc.Propose {
 		s.counts.sent(err)
 	}
@@ -194,7 +194,7 @@ func (s *sender) sendWith(
 	answer, err := s.calls.CallUntil(ctx, until, leader, m, head, encoded)
 	s.buffers.Put(encoded)
 	if err != nil {
-		return stream.Result{}, lost(err)
+		return stream.Result{}, callError(err)
 	}
 	return decodeOutcome(leader, answer)
 }
@@ -202,93 +202,93 @@ func (s *sender) sendWith(
 // commandOverhead is what most commands take beside their data, in bytes.
 const commandOverhead = 512
 
-// lost says what a call means that has no answer.
-func lost(err error) error {
+// callError says what a call means that has no answer.
+func callError(err error) error {
 	if errors.Is(err, rpc.ErrUnreachable) {
 		return fmt.Errorf("%w: %w", group.ErrNoLeader, err)
 	}
 	return fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
 }
 
-// watch notices calls that take long. It does not set its timer for each call: when the timer
+// callWatch notices calls that take long. It does not set its timer for each call: when the timer
 // fires, it looks at the call that is under way. The mutex of the batches guards it.
-type watch struct {
-	now   *batch    // under way; nil if none is
-	began time.Time // when now began
-	slow  bool      // now takes long
-	since time.Time // when the first of the calls in a row without a response began; zero after a response, and while no call is under way
-	timer *time.Timer
-	set   bool // the timer runs
+type callWatch struct {
+	current     *batch    // under way; nil if none is
+	began       time.Time // when now began
+	slow        bool      // now takes long
+	silentSince time.Time // when the first of the calls in a row without a response began; zero after a response, and while no call is under way
+	timer       *time.Timer
+	armed       bool // the timer runs
 
-	over context.Context // of calls, until one times out
-	end  context.CancelFunc
+	ctx    context.Context // of calls, until one times out
+	cancel context.CancelFunc
 }
 
 const (
 	// callTimeout bounds a call. A leader that waits that long has lost its lease.
 	callTimeout = 2 * time.Second
-	// hedge is after how long a response is late, and other nodes are asked too.
-	hedge = 20 * time.Millisecond
+	// hedgeDelay is after how long a response is late, and other nodes are asked too.
+	hedgeDelay = 20 * time.Millisecond
 )
 
-// watched notes that a call begins, and returns its context.
-func (b *batches) watched(c *batch) context.Context {
-	b.now, b.began = c, time.Now()
-	if b.since.IsZero() {
-		b.since = b.began
+// startWatch notes that a call begins, and returns its context.
+func (b *requestQueue) startWatch(c *batch) context.Context {
+	b.current, b.began = c, time.Now()
+	if b.silentSince.IsZero() {
+		b.silentSince = b.began
 	}
-	if !b.set {
-		b.rest(hedge)
+	if !b.armed {
+		b.setTimer(hedgeDelay)
 	}
-	return b.over
+	return b.ctx
 }
 
-func (b *batches) rest(d time.Duration) {
-	b.set = true
+func (b *requestQueue) setTimer(d time.Duration) {
+	b.armed = true
 	if b.timer == nil {
-		b.timer = time.AfterFunc(d, b.look)
+		b.timer = time.AfterFunc(d, b.onTimer)
 		return
 	}
 	b.timer.Reset(d)
 }
 
-func (b *batches) stop() {
+func (b *requestQueue) stopTimer() {
 	b.timer.Stop()
-	b.set, b.slow = false, false
+	b.armed, b.slow = false, false
 }
 
-// look wakes the readers of a call that takes long, and of the next one, and cancels the call
+// onTimer wakes the readers of a call that takes long, and of the next one, and cancels the call
 // when it times out.
-func (b *batches) look() {
+func (b *requestQueue) onTimer() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.set = false
-	if b.now == nil {
+	b.armed = false
+	if b.current == nil {
 		return
 	}
 	switch took := time.Since(b.began); {
-	case took < hedge:
-		b.rest(hedge - took)
+	case took < hedgeDelay:
+		b.setTimer(hedgeDelay - took)
 	case took < callTimeout:
-		b.shun()
+		b.markSilent()
 		b.slow = true
-		b.now.delay()
+		b.current.markLate()
 		if b.next != nil {
-			b.next.delay()
+			b.next.markLate()
 		}
-		b.rest(callTimeout - took)
+		b.setTimer(callTimeout - took)
 	default:
-		b.end()
-		b.over, b.end = context.WithCancel(context.Background())
-		b.rest(hedge)
+		b.cancel()
+		b.ctx, b.cancel = context.WithCancel(context.Background())
+		b.setTimer(hedgeDelay)
 	}
 }
 
-// delay notes that a call is late.
-func (c *batch) delay() {
+// markLate notes that a call is late.
+func (c *batch) markLate() {
 	if !c.late {
 		c.late = true
-		close(c.soon)
+		close(c.doneOrLate)
 	}
 }
 

@@ -59,8 +59,8 @@ func (l *fakeLocal) Leader() (string, <-chan struct{}) {
 	return l.leader, l.changed
 }
 
-// Succeeded knows no leader before the present one, and no other node that waits.
-func (l *fakeLocal) Succeeded(id string) <-chan struct{} {
+// LeaderReplaced knows no leader before the present one, and no other node that waits.
+func (l *fakeLocal) LeaderReplaced(id string) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.leader != id {
@@ -96,7 +96,7 @@ func (l *fakeLocal) ReadIndex(context.Context, string, uint64) (group.Position, 
 	return p, nil
 }
 
-func (l *fakeLocal) Witnessed(_ string, term uint64) (group.Position, bool) {
+func (l *fakeLocal) TryReadIndex(_ string, term uint64) (group.Position, bool) {
 	p, leads := l.Position()
 	return p, leads && term <= l.term && !l.doubted
 }

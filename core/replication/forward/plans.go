@@ -37,16 +37,16 @@ func NewPlans(calls rpc.Caller) *Plans {
 // have the answer, too. With since, it may be one to a call that began after that.
 func (p *Plans) ask(ctx context.Context, peer string, query []byte, size uint64, since time.Time) ([]byte, error) {
 	p.queries.Add(1)
-	q := p.to(peer)
+	q := p.queueFor(peer)
 	b, place := q.join(query, size, since)
 	answer, err := b.wait(ctx, place)
 	if err == nil && len(answer) == 0 {
-		return q.again(b, place).wait(ctx, 0)
+		return q.retryAlone(b, place).wait(ctx, 0)
 	}
 	return answer, err
 }
 
-func (p *Plans) to(peer string) *planQueue {
+func (p *Plans) queueFor(peer string) *planQueue {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.peers[peer]
@@ -83,8 +83,8 @@ func (p *Plans) Stats() PlanStats {
 }
 
 const (
-	// planTurn is how long the next call to a node waits for the answer to the one before.
-	planTurn = 2 * time.Millisecond
+	// planOverlapDelay is how long the next call to a node waits for the answer to the one before.
+	planOverlapDelay = 2 * time.Millisecond
 	// planTimeout bounds a call. A node answers earlier, also when it waits for an election.
 	planTimeout = 15 * time.Second
 	// planBytes is how many bytes the queries of a call ask for, beside the last one.
@@ -100,16 +100,16 @@ type planQueue struct {
 	*Plans
 	peer string
 
-	mu   sync.Mutex
-	next *planBatch // takes queries; nil while none waits
-	turn *planBatch // that next waits for, or next itself while it is about to leave; nil for none
-	last *planBatch // that has left; its answers, about planBytes, are kept for those who come late
+	mu     sync.Mutex
+	next   *planBatch // takes queries; nil while none waits
+	active *planBatch // that next waits for, or next itself while it is about to leave; nil for none
+	last   *planBatch // that has left; its answers, about planBytes, are kept for those who come late
 }
 
 // planBatch is a call with the queries that waited when it began.
 type planBatch struct {
 	queries [][]byte
-	place   map[string]int // of each query in queries
+	indexOf map[string]int // of each query in queries
 	joined  int            // queries, and those that equal them
 	bytes   uint64         // that the queries ask for
 	began   time.Time      // before the call; what is above does not change any more
@@ -118,7 +118,7 @@ type planBatch struct {
 	answers [][]byte      // an empty one: ask again, alone
 	err     error
 
-	alone map[int]*planBatch // calls that ask again; belongs to the queue's lock
+	retries map[int]*planBatch // calls that ask again; belongs to the queue's lock
 }
 
 // join puts a query into the next call, or finds it in the last one if that began after since.
@@ -126,12 +126,12 @@ func (q *planQueue) join(query []byte, size uint64, since time.Time) (b *planBat
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !since.IsZero() && q.last != nil && q.last.began.After(since) {
-		if place, asked := q.last.place[string(query)]; asked {
+		if place, asked := q.last.indexOf[string(query)]; asked {
 			return q.last, place
 		}
 	}
 	if q.next == nil {
-		q.next = &planBatch{place: make(map[string]int), done: make(chan struct{})}
+		q.next = &planBatch{indexOf: make(map[string]int), done: make(chan struct{})}
 	}
 	b = q.next
 	place = b.add(query, size)
@@ -139,10 +139,10 @@ func (q *planQueue) join(query []byte, size uint64, since time.Time) (b *planBat
 		q.next = nil
 	}
 	switch {
-	case q.turn == nil:
-		q.turn = b
+	case q.active == nil:
+		q.active = b
 		go q.send(b)
-	case q.next == nil && q.turn != b: // a full one waits for nobody
+	case q.next == nil && q.active != b: // a full one waits for nobody
 		go q.send(b)
 	}
 	return b, place
@@ -150,10 +150,10 @@ func (q *planQueue) join(query []byte, size uint64, since time.Time) (b *planBat
 
 func (b *planBatch) add(query []byte, size uint64) (place int) {
 	b.joined++
-	place, asked := b.place[string(query)]
+	place, asked := b.indexOf[string(query)]
 	if !asked {
 		place = len(b.queries)
-		b.place[string(query)] = place
+		b.indexOf[string(query)] = place
 		b.queries = append(b.queries, query)
 		b.bytes += size
 	}
@@ -162,13 +162,13 @@ func (b *planBatch) add(query []byte, size uint64) (place int) {
 
 func (q *planQueue) send(b *planBatch) {
 	q.gather(b)
-	late := time.AfterFunc(planTurn, func() { q.pass(b) })
+	late := time.AfterFunc(planOverlapDelay, func() { q.sendNext(b) })
 	defer late.Stop()
-	q.carry(b)
-	q.pass(b)
+	q.execute(b)
+	q.sendNext(b)
 }
 
-func (q *planQueue) carry(b *planBatch) {
+func (q *planQueue) execute(b *planBatch) {
 	ctx, cancel := context.WithTimeout(context.Background(), planTimeout)
 	defer cancel()
 	b.answers, b.err = q.call(ctx, q.peer, b.queries)
@@ -185,18 +185,18 @@ func (b *planBatch) wait(ctx context.Context, place int) ([]byte, error) {
 	}
 }
 
-// again returns the call that repeats a query of b which has no answer, alone, for all its readers.
-func (q *planQueue) again(b *planBatch, place int) *planBatch {
+// retryAlone returns the call that repeats a query of b which has no answer, alone, for all its readers.
+func (q *planQueue) retryAlone(b *planBatch, place int) *planBatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a := b.alone[place]
+	a := b.retries[place]
 	if a == nil {
 		a = &planBatch{queries: b.queries[place : place+1], done: make(chan struct{})}
-		if b.alone == nil {
-			b.alone = make(map[int]*planBatch)
+		if b.retries == nil {
+			b.retries = make(map[int]*planBatch)
 		}
-		b.alone[place] = a
-		go q.carry(a)
+		b.retries[place] = a
+		go q.execute(a)
 	}
 	return a
 }
@@ -225,21 +225,21 @@ func (q *planQueue) size(b *planBatch) int {
 	return b.joined
 }
 
-// pass gives the turn to the next batch, if b has it.
-func (q *planQueue) pass(b *planBatch) {
+// sendNext gives the turn to the next batch, if b has it.
+func (q *planQueue) sendNext(b *planBatch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.turn != b {
+	if q.active != b {
 		return
 	}
-	if q.turn = q.next; q.next != nil {
+	if q.active = q.next; q.next != nil {
 		go q.send(q.next)
 	}
 }
 
-// togetherTimeout is how long queries of one call wait for each other. The answer to one that takes
+// sharedCallTimeout is how long queries of one call wait for each other. The answer to one that takes
 // longer is empty, and its reader asks again, alone.
-const togetherTimeout = 50 * time.Millisecond
+const sharedCallTimeout = 50 * time.Millisecond
 
 // Plan answers rpc.Plan: one query or more, whose readers do not wait for each other for long.
 func (s *Server) Plan(ctx context.Context, payload []byte) ([]byte, error) {
@@ -247,17 +247,17 @@ func (s *Server) Plan(ctx context.Context, payload []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return together(ctx, len(queries), func(ctx context.Context, i int) []byte { return s.plan(ctx, &queries[i]) }), nil
+	return answerAll(ctx, len(queries), func(ctx context.Context, i int) []byte { return s.plan(ctx, &queries[i]) }), nil
 }
 
-// together returns the answers to the queries of a call.
-func together(ctx context.Context, queries int, answer func(ctx context.Context, i int) []byte) []byte {
+// answerAll returns the answers to the queries of a call.
+func answerAll(ctx context.Context, queries int, answer func(ctx context.Context, i int) []byte) []byte {
 	answers := make([][]byte, queries)
 	if queries == 1 {
 		answers[0] = answer(ctx, 0)
 		return joinParts(answers)
 	}
-	ctx, cancel := context.WithTimeout(ctx, togetherTimeout)
+	ctx, cancel := context.WithTimeout(ctx, sharedCallTimeout)
 	defer cancel()
 	var asked sync.WaitGroup
 	for i := range queries {
@@ -300,9 +300,9 @@ func (s *Server) plan(ctx context.Context, q *groupQuery) []byte {
 	ctx, span := s.resume(ctx, q.trace, rpc.Plan)
 	plan, err := s.node.PlanHere(ctx, q.group, &q.Query)
 	if unanswered(err) {
-		end(span, err)
+		endSpan(span, err)
 	} else {
-		end(span, nil) // that there is no such stream is an answer
+		endSpan(span, nil) // that there is no such stream is an answer
 	}
 	if err != nil {
 		return encodeOutcome(&stream.Result{}, err)

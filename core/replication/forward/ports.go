@@ -36,12 +36,12 @@ type Local interface {
 	// Leader names the node that leads, "" if none is known. changed is closed when that may
 	// have changed.
 	Leader() (id string, changed <-chan struct{})
-	// Succeeded returns a channel that is closed once a node other than id is known to lead.
-	Succeeded(id string) <-chan struct{}
+	// LeaderReplaced returns a channel that is closed once a node other than id is known to lead.
+	LeaderReplaced(id string) <-chan struct{}
 	// Hears reports whether this node leads, or has heard from the leader within a time.
 	Hears(within time.Duration) bool
-	// Witnessed is ReadIndex if the voter's vote is enough, which ok reports. It does not wait.
-	Witnessed(voter string, term uint64) (p group.Position, ok bool)
+	// TryReadIndex is ReadIndex if the voter's vote is enough, which ok reports. It does not wait.
+	TryReadIndex(voter string, term uint64) (p group.Position, ok bool)
 	// ReadIndex returns a position that covers everything committed before voter confirmed
 	// that it knows of no later term. It returns an error unless this node leads.
 	ReadIndex(ctx context.Context, voter string, term uint64) (group.Position, error)

@@ -148,7 +148,7 @@ func (s *Server) List(ctx context.Context, payload []byte) ([]byte, error) {
 			return nil, errWire
 		}
 	}
-	return together(ctx, len(lists), func(ctx context.Context, i int) []byte { return s.list(ctx, &lists[i]) }), nil
+	return answerAll(ctx, len(lists), func(ctx context.Context, i int) []byte { return s.list(ctx, &lists[i]) }), nil
 }
 
 func (s *Server) list(ctx context.Context, l *List) []byte {

@@ -23,7 +23,7 @@ type proving struct {
 	questions *forward.ReadIndex
 }
 
-func (p *proving) Witnessed(string, uint64) (group.Position, bool) { return group.Position{}, false }
+func (p *proving) TryReadIndex(string, uint64) (group.Position, bool) { return group.Position{}, false }
 
 func (p *proving) ReadIndex(ctx context.Context, voter string, term uint64) (group.Position, error) {
 	at, leads := p.Position()

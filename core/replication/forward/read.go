@@ -20,7 +20,7 @@ func (e *Engine) Confirm(ctx context.Context) error {
 		if err == nil || !errors.Is(err, group.ErrNoLeader) || !waited.pause(ctx, changed) {
 			return err
 		}
-		if err := e.stay(); err != nil {
+		if err := e.checkRoute(); err != nil {
 			return err
 		}
 	}
@@ -43,9 +43,9 @@ func (e *Engine) Current(ctx context.Context) bool {
 	if leader == "" || leader == e.self {
 		return false
 	}
-	t := e.readIndex.ask(queue{peer: leader}, e.id)
-	if !t.after.IsZero() && t.after.Before(began) {
-		began = t.after
+	t := e.readIndex.ask(queueKey{peer: leader}, e.id)
+	if !t.silentSince.IsZero() && t.silentSince.Before(began) {
+		began = t.silentSince
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout-time.Since(began))
 	defer cancel()
@@ -54,7 +54,7 @@ func (e *Engine) Current(ctx context.Context) bool {
 
 func (e *Engine) confirm(ctx context.Context, leader string) error {
 	if leader != e.self {
-		return e.catchUp(ctx, leader, e.readIndex.ask(queue{peer: leader}, e.id))
+		return e.catchUp(ctx, leader, e.readIndex.ask(queueKey{peer: leader}, e.id))
 	}
 	ctx, cancel := e.await(ctx)
 	defer cancel()
@@ -64,14 +64,14 @@ func (e *Engine) confirm(ctx context.Context, leader string) error {
 // catchUp returns when this replica has applied everything that was committed before the request.
 // It returns group.ErrNoLeader if another node leads.
 func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
-	a, err := p.wait(ctx, e.Local.Succeeded(leader))
+	a, err := p.wait(ctx, e.Local.LeaderReplaced(leader))
 	if err != nil {
 		return err
 	}
 	if !a.leads {
 		return fmt.Errorf("%w: node %s does not lead, or does not answer", group.ErrNoLeader, leader)
 	}
-	e.learn(skew{leader, a.at.Term, a.clock - e.clock()})
+	e.recordSkew(skew{leader, a.at.Term, a.clock - e.clock()})
 	e.Local.Advance(leader, a.at)
 	if e.Local.Applied() >= a.at.ReadIndex {
 		return nil
@@ -82,20 +82,20 @@ func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
 const (
 	// applyTimeout is how long a read waits for this replica before it looks again for the leader.
 	applyTimeout = 2 * time.Second
-	// stayEvery is how often it looks meanwhile whether the replica has left the group, and gets no more entries.
-	stayEvery = 100 * time.Millisecond
+	// routeCheckInterval is how often it looks meanwhile whether the replica has left the group, and gets no more entries.
+	routeCheckInterval = 100 * time.Millisecond
 )
 
 // awaitApplied returns nil once this replica has applied the command at index.
 func (e *Engine) awaitApplied(ctx context.Context, index uint64) (err error) {
-	for range applyTimeout / stayEvery {
-		waiting, cancel := context.WithTimeout(ctx, stayEvery)
+	for range applyTimeout / routeCheckInterval {
+		waiting, cancel := context.WithTimeout(ctx, routeCheckInterval)
 		err = e.Local.WaitApplied(waiting, index)
 		cancel()
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		if err := e.stay(); err != nil {
+		if err := e.checkRoute(); err != nil {
 			return err
 		}
 	}
@@ -131,8 +131,8 @@ type skew struct {
 	ahead  int64
 }
 
-// learn keeps the newest leader's skew. A late response does not replace it.
-func (e *Engine) learn(s skew) {
+// recordSkew keeps the newest leader's skew. A late response does not replace it.
+func (e *Engine) recordSkew(s skew) {
 	for {
 		known := e.skew.Load()
 		if known != nil && (known.term > s.term || *known == s) || e.skew.CompareAndSwap(known, &s) {
@@ -144,16 +144,16 @@ func (e *Engine) learn(s skew) {
 // pending is a request in a batch.
 type pending struct {
 	*batch
-	place int
+	index int
 }
 
-// errOver means that nobody needs the response any more.
-var errOver = fmt.Errorf("%w: another node leads", group.ErrNoLeader)
+// errLeaderChanged means that nobody needs the response any more.
+var errLeaderChanged = fmt.Errorf("%w: another node leads", group.ErrNoLeader)
 
 // wait returns the response. It looks at over and ctx only when the response is late, because
 // selecting on them costs more than the rest of the call.
 func (p pending) wait(ctx context.Context, over <-chan struct{}) (a response, err error) {
-	<-p.soon
+	<-p.doneOrLate
 	select {
 	case <-p.done:
 		return p.read(), nil
@@ -163,15 +163,15 @@ func (p pending) wait(ctx context.Context, over <-chan struct{}) (a response, er
 	case <-p.done:
 		return p.read(), nil
 	case <-over:
-		return a, errOver
+		return a, errLeaderChanged
 	case <-ctx.Done():
 		return a, fmt.Errorf("%w: %w", group.ErrNoLeader, context.Cause(ctx))
 	}
 }
 
-// promptly is wait, but gives up when the response is late.
-func (p pending) promptly() (a response, there bool) {
-	<-p.soon
+// waitUnlessLate is wait, but gives up when the response is late.
+func (p pending) waitUnlessLate() (a response, there bool) {
+	<-p.doneOrLate
 	select {
 	case <-p.done:
 		return p.read(), true
@@ -186,7 +186,7 @@ func (p pending) read() response {
 	if p.answer == nil {
 		return response{}
 	}
-	return decodeResponse(p.answer[p.place*responseBytes:])
+	return decodeResponse(p.answer[p.index*responseBytes:])
 }
 
 // Verify returns nil once need of the other voters have confirmed, after the call, that they know of
@@ -196,13 +196,13 @@ func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others [
 	var places [4]pending
 	asked := places[:0]
 	for i := 0; i < len(others) && len(asked) < need; i++ {
-		if to := r.of(votesOf(others, i)); !to.avoided() {
+		if to := r.queueFor(verifyQueue(others, i)); !to.avoided() {
 			asked = append(asked, to.ask(id))
 		}
 	}
 	agreed := 0
 	for _, t := range asked {
-		if a, there := t.promptly(); there && t.confirms(a, term) {
+		if a, there := t.waitUnlessLate(); there && t.confirms(a, term) {
 			agreed++
 		}
 	}
@@ -212,19 +212,19 @@ func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others [
 	return r.verifyAll(ctx, id, term, others, need)
 }
 
-// votesOf returns the queue for a leader's request to another voter. Among three voters a node
+// verifyQueue returns the queue for a leader's request to another voter. Among three voters a node
 // responds to followers at once, so leaders' requests can share their calls. Among more, the response
 // to a follower may wait for leaders' requests: in one queue, nodes could wait for each other in a
 // circle.
-func votesOf(others []string, turn int) queue {
-	return queue{peer: others[turn], vote: len(others) > 2}
+func verifyQueue(others []string, turn int) queueKey {
+	return queueKey{peer: others[turn], vote: len(others) > 2}
 }
 
 // verifyAll asks all of them.
 func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, others []string, need int) error {
 	agreed := make(chan bool, len(others))
 	for i := range others {
-		t := r.ask(votesOf(others, i), id)
+		t := r.ask(verifyQueue(others, i), id)
 		go func() {
 			a, err := t.wait(ctx, nil)
 			agreed <- err == nil && t.confirms(a, term)
@@ -246,4 +246,4 @@ func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, other
 
 // confirms reports whether a response confirms term. When the call began in a later term, this node
 // does not lead in term any more.
-func (p pending) confirms(a response, term uint64) bool { return a.agrees && p.terms[p.place] == term }
+func (p pending) confirms(a response, term uint64) bool { return a.agrees && p.terms[p.index] == term }

@@ -24,23 +24,23 @@ type ReadIndex struct {
 	requests, called atomic.Uint64 // requests, and the calls that carried them
 
 	mu    sync.RWMutex
-	peers map[queue]*batches
+	peers map[queueKey]*requestQueue
 }
 
 // NewReadIndex returns the sender of requests about the groups of n.
 func NewReadIndex(n Node, calls rpc.Caller) *ReadIndex {
-	return &ReadIndex{node: n, calls: calls, peers: make(map[queue]*batches)}
+	return &ReadIndex{node: n, calls: calls, peers: make(map[queueKey]*requestQueue)}
 }
 
-// queue identifies the requests that wait for a node. Leaders' requests have a queue of their own
+// queueKey identifies the requests that wait for a node. Leaders' requests have a queue of their own
 // where the responses to followers may wait for them.
-type queue struct {
+type queueKey struct {
 	peer string
 	vote bool
 }
 
-// of returns the batches of a queue.
-func (r *ReadIndex) of(to queue) *batches {
+// queueFor returns the batches of a queue.
+func (r *ReadIndex) queueFor(to queueKey) *requestQueue {
 	r.mu.RLock()
 	a := r.peers[to]
 	r.mu.RUnlock()
@@ -50,14 +50,14 @@ func (r *ReadIndex) of(to queue) *batches {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if a = r.peers[to]; a == nil {
-		a = newBatches(r, to.peer)
+		a = newRequestQueue(r, to.peer)
 		r.peers[to] = a
 	}
 	return a
 }
 
 // ask puts a request into the next call to a node.
-func (r *ReadIndex) ask(to queue, id uint32) pending { return r.of(to).ask(id) }
+func (r *ReadIndex) ask(to queueKey, id uint32) pending { return r.queueFor(to).ask(id) }
 
 // ReadIndex answers rpc.ReadIndex. Where further voters have to confirm that this node leads, it
 // asks them for all groups at the same time.
@@ -65,10 +65,10 @@ func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]
 	if len(payload)%requestBytes != 0 {
 		return nil, errWire
 	}
-	answers, open := s.judge(from, payload)
+	answers, open := s.answerLocally(from, payload)
 	var asked sync.WaitGroup
 	for _, i := range open {
-		asked.Go(func() { s.prove(ctx, from, payload[i*requestBytes:], answers[i*responseBytes:]) })
+		asked.Go(func() { s.answerWithQuorum(ctx, from, payload[i*requestBytes:], answers[i*responseBytes:]) })
 	}
 	asked.Wait()
 	return answers, nil
@@ -80,13 +80,13 @@ func (s *Server) ReadIndexPromptly(from string, payload []byte) (answers []byte,
 	if len(payload)%requestBytes != 0 {
 		return nil, false
 	}
-	answers, open := s.judge(from, payload)
+	answers, open := s.answerLocally(from, payload)
 	return answers, len(open) == 0
 }
 
-// judge responds to what needs no other node. open are the places of the requests that need the
+// answerLocally responds to what needs no other node. open are the places of the requests that need the
 // votes of others.
-func (s *Server) judge(from string, payload []byte) (answers []byte, open []int) {
+func (s *Server) answerLocally(from string, payload []byte) (answers []byte, open []int) {
 	answers = make([]byte, len(payload)/requestBytes*responseBytes)
 	for i := range len(payload) / requestBytes {
 		q := decodeRequest(payload[i*requestBytes:])
@@ -95,7 +95,7 @@ func (s *Server) judge(from string, payload []byte) (answers []byte, open []int)
 			continue // the zero response says nothing
 		}
 		a := response{agrees: g.CurrentTerm() <= q.term}
-		if p, ok := g.Witnessed(from, q.term); ok {
+		if p, ok := g.TryReadIndex(from, q.term); ok {
 			a.leads, a.at, a.clock = true, p, s.node.Clock()
 		} else if g.Leads() {
 			open = append(open, i)
@@ -105,8 +105,8 @@ func (s *Server) judge(from string, payload []byte) (answers []byte, open []int)
 	return answers, open
 }
 
-// prove completes the response to a request that needs the votes of others.
-func (s *Server) prove(ctx context.Context, from string, asked, said []byte) {
+// answerWithQuorum completes the response to a request that needs the votes of others.
+func (s *Server) answerWithQuorum(ctx context.Context, from string, asked, said []byte) {
 	q, a := decodeRequest(asked), decodeResponse(said)
 	g := s.node.Local(q.group)
 	if g == nil {
@@ -166,62 +166,62 @@ func decodeResponse(b []byte) response {
 	}
 }
 
-// batches are the requests to one node: one batch is under way, and the next one fills
+// requestQueue are the requests to one node: one batch is under way, and the next one fills
 // meanwhile.
-type batches struct {
+type requestQueue struct {
 	*ReadIndex
-	peer  string
-	born  time.Time
-	avoid atomic.Int64 // nanoseconds after born, until which others are asked instead
+	peer       string
+	created    time.Time
+	avoidUntil atomic.Int64 // nanoseconds after born, until which others are asked instead
 
-	mu    sync.Mutex
-	next  *batch // nil while no request waits
-	busy  bool
-	usual int // number of groups in the last batch
-	watch
+	mu       sync.Mutex
+	next     *batch // nil while no request waits
+	busy     bool
+	lastSize int // number of groups in the last batch
+	callWatch
 }
 
 // batch is a call with the requests that waited when it began. A later request needs the next
 // batch, because a response says nothing about what happens after it.
 type batch struct {
-	after  time.Time // when the peer ceased to respond, as of the first request; zero if it responds
-	groups []uint32
-	place  map[uint32]int // of each group in groups
-	// soon is closed when the call is done or late, whichever comes first. A reader can wait
+	silentSince time.Time // when the peer ceased to respond, as of the first request; zero if it responds
+	groups      []uint32
+	indexOf     map[uint32]int // of each group in groups
+	// doneOrLate is closed when the call is done or late, whichever comes first. A reader can wait
 	// for it without looking at anything else.
-	soon chan struct{}
-	late bool          // soon was closed because the call is late
-	done chan struct{} // closed when the call is done, and what follows does not change any more
+	doneOrLate chan struct{}
+	late       bool          // soon was closed because the call is late
+	done       chan struct{} // closed when the call is done, and what follows does not change any more
 	// terms are the newest that this node knew of when the call began, not when a request
 	// joined: this node may have voted in between.
 	terms  []uint64
 	answer []byte // nil for none
 }
 
-func newBatches(r *ReadIndex, peer string) *batches {
-	b := &batches{ReadIndex: r, peer: peer, born: time.Now()}
-	b.watch.over, b.watch.end = context.WithCancel(context.Background())
+func newRequestQueue(r *ReadIndex, peer string) *requestQueue {
+	b := &requestQueue{ReadIndex: r, peer: peer, created: time.Now()}
+	b.callWatch.ctx, b.callWatch.cancel = context.WithCancel(context.Background())
 	return b
 }
 
-func (b *batches) ask(id uint32) pending {
+func (b *requestQueue) ask(id uint32) pending {
 	b.requests.Add(1)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.next == nil {
 		b.next = &batch{
-			after: b.since, groups: make([]uint32, 0, b.usual), place: make(map[uint32]int, b.usual),
-			soon: make(chan struct{}), done: make(chan struct{}),
+			silentSince: b.silentSince, groups: make([]uint32, 0, b.lastSize), indexOf: make(map[uint32]int, b.lastSize),
+			doneOrLate: make(chan struct{}), done: make(chan struct{}),
 		}
 		if b.slow {
-			b.next.delay()
+			b.next.markLate()
 		}
 	}
 	c := b.next
-	place, asked := c.place[id]
+	place, asked := c.indexOf[id]
 	if !asked {
 		place = len(c.groups)
-		c.place[id] = place
+		c.indexOf[id] = place
 		c.groups = append(c.groups, id)
 	}
 	if !b.busy {
@@ -233,7 +233,7 @@ func (b *batches) ask(id uint32) pending {
 
 // run sends batches until no request waits. It yields before each one, so that reads which are
 // about to begin share it.
-func (b *batches) run() {
+func (b *requestQueue) run() {
 	for {
 		runtime.Gosched()
 		c, ctx := b.begin()
@@ -245,56 +245,56 @@ func (b *batches) run() {
 		if err == nil && len(response) == len(c.groups)*responseBytes {
 			c.answer = response
 		}
-		b.ended(c)
+		b.finish(c)
 	}
 }
 
 // begin takes the next batch, nil if no request waits.
-func (b *batches) begin() (*batch, context.Context) {
+func (b *requestQueue) begin() (*batch, context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.next
 	b.next, b.busy = nil, c != nil
 	if c == nil {
-		b.since = time.Time{}
+		b.silentSince = time.Time{}
 		return nil, nil
 	}
-	return c, b.watched(c)
+	return c, b.startWatch(c)
 }
 
-// ended wakes the readers that wait for a batch.
-func (b *batches) ended(c *batch) {
+// finish wakes the readers that wait for a batch.
+func (b *requestQueue) finish(c *batch) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.now, b.usual = nil, len(c.groups)
+	b.current, b.lastSize = nil, len(c.groups)
 	if c.answer != nil {
-		b.since = time.Time{}
-		b.avoid.Store(0)
+		b.silentSince = time.Time{}
+		b.avoidUntil.Store(0)
 	} else {
-		b.shun()
+		b.markSilent()
 	}
 	close(c.done)
 	if !c.late {
-		close(c.soon)
+		close(c.doneOrLate)
 	}
 	if b.slow {
-		b.stop() // its deadline is this batch's, not the next one's
+		b.stopTimer() // its deadline is this batch's, not the next one's
 	}
 }
 
-// shunned is how long others are asked instead of a node that did not respond in time.
-const shunned = time.Second
+// avoidDuration is how long others are asked instead of a node that did not respond in time.
+const avoidDuration = time.Second
 
-func (b *batches) shun() { b.avoid.Store(int64(time.Since(b.born) + shunned)) }
+func (b *requestQueue) markSilent() { b.avoidUntil.Store(int64(time.Since(b.created) + avoidDuration)) }
 
 // avoided reports whether the node was silent lately, so that callers with a choice ask another.
-func (b *batches) avoided() bool {
-	until := b.avoid.Load()
-	return until != 0 && int64(time.Since(b.born)) < until
+func (b *requestQueue) avoided() bool {
+	until := b.avoidUntil.Load()
+	return until != 0 && int64(time.Since(b.created)) < until
 }
 
 // encode notes the terms and encodes the requests.
-func (b *batches) encode(c *batch) []byte {
+func (b *requestQueue) encode(c *batch) []byte {
 	payload := make([]byte, 0, len(c.groups)*requestBytes)
 	c.terms = make([]uint64, len(c.groups))
 	for i, id := range c.groups {

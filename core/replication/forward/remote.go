@@ -25,7 +25,7 @@ type Remote struct {
 	plans    *Plans
 	replicas func(group uint32) []string // names the nodes that have one
 	leader   atomic.Pointer[string]      // that answered last; nil if it has to be asked for
-	looking  singleflight.Group          // for it
+	lookup   singleflight.Group          // for it
 }
 
 // NewRemote returns the group with this id. Its queries go with those of other groups.
@@ -35,17 +35,17 @@ func NewRemote(id uint32, replicas func(group uint32) []string, plans *Plans) *R
 
 // Propose carries out a command, as group.Engine's.
 func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.Result, err error) {
-	doubtful := false
+	uncertain := false
 	again := func(err error) bool {
-		doubtful = doubtful || errors.Is(err, group.ErrUnknownOutcome)
+		uncertain = uncertain || errors.Is(err, group.ErrUnknownOutcome)
 		return mayRepeat(c, err)
 	}
 	_, err = askLeader(ctx, r, again, func(leader string) (_ struct{}, err error) {
 		result, err = r.send(ctx, leader, nil, rpc.Propose, c)
 		return struct{}{}, err
 	})
-	if err == nil && doubtful {
-		err = repeated(&result)
+	if err == nil && uncertain {
+		err = retryOutcome(&result)
 	}
 	return result, err
 }
@@ -64,8 +64,8 @@ func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 		query, call := r.tracedQuery(ctx, leader, query)
 		answer, err := r.plans.ask(ctx, leader, query, q.size(), since)
 		since = time.Time{} // what failed need not be heard again
-		end(call, err)
-		if answer, err = content(leader, answer, err); err != nil {
+		endSpan(call, err)
+		if answer, err = answerBody(leader, answer, err); err != nil {
 			return stream.Plan{}, err
 		}
 		return stream.DecodePlan(answer)
@@ -81,7 +81,7 @@ func (r *Remote) List(ctx context.Context, l List) (Listed, error) {
 	}
 	return askLeader(ctx, r, unanswered, func(leader string) (listed Listed, err error) {
 		answer, err := r.plans.lists.ask(ctx, leader, payload, listBytes, time.Time{})
-		if answer, err = content(leader, answer, err); err != nil {
+		if answer, err = answerBody(leader, answer, err); err != nil {
 			return listed, err
 		}
 		return listed, json.Unmarshal(answer, &listed)
@@ -112,20 +112,20 @@ func askLeader[T any](ctx context.Context, r *Remote, again func(error) bool, as
 		if !again(err) {
 			return answer, err
 		}
-		redirected = !redirected && r.succeeded(ctx, leader, err) // not twice in a row: two nodes may name each other
+		redirected = !redirected && r.leaderReplaced(ctx, leader, err) // not twice in a row: two nodes may name each other
 		if !redirected && !waited.pause(ctx, nil) {
 			return answer, err
 		}
-		if err := r.stay(); err != nil {
+		if err := r.checkRoute(); err != nil {
 			return answer, err
 		}
 	}
 }
 
-// content returns what follows the status in a node's answer to a question.
-func content(node string, answer []byte, err error) ([]byte, error) {
+// answerBody returns what follows the status in a node's answer to a question.
+func answerBody(node string, answer []byte, err error) ([]byte, error) {
 	if err != nil {
-		return nil, lost(err)
+		return nil, callError(err)
 	}
 	if len(answer) > 0 && answer[0] == statusAnswer {
 		return answer[1:], nil
@@ -158,10 +158,10 @@ func (r *Remote) lastLeader(ctx context.Context) (string, error) {
 	return r.Leader(ctx)
 }
 
-// succeeded reports whether another node leads than the one that has refused a request with err.
-func (r *Remote) succeeded(ctx context.Context, refused string, err error) bool {
-	var there *remoteError
-	if !errors.As(err, &there) || !errors.Is(err, group.ErrNoLeader) {
+// leaderReplaced reports whether another node leads than the one that has refused a request with err.
+func (r *Remote) leaderReplaced(ctx context.Context, refused string, err error) bool {
+	var remote *remoteError
+	if !errors.As(err, &remote) || !errors.Is(err, group.ErrNoLeader) {
 		return false
 	}
 	leader := r.Known()
@@ -176,7 +176,7 @@ func (r *Remote) Leader(ctx context.Context) (string, error) { return r.ask(ctx,
 
 // ask is Leader after a node has refused a request, or "".
 func (r *Remote) ask(ctx context.Context, refused string) (string, error) {
-	found := r.looking.DoChan("", func() (any, error) { return r.find(refused) })
+	found := r.lookup.DoChan("", func() (any, error) { return r.find(refused) })
 	select {
 	case answer := <-found:
 		return answer.Val.(string), answer.Err
@@ -242,7 +242,7 @@ func Agree(ctx context.Context, calls rpc.Caller, node string, id uint32) error 
 
 func askConsent(ctx context.Context, calls rpc.Caller, node string, m rpc.Method, id uint32) (c consent, err error) {
 	answer, err := calls.Call(ctx, node, m, proposeHead(id))
-	if answer, err = content(node, answer, err); err != nil {
+	if answer, err = answerBody(node, answer, err); err != nil {
 		return c, err
 	}
 	if err = json.Unmarshal(answer, &c); err == nil && c.Refused != "" {
@@ -257,7 +257,7 @@ func (s *Server) Release(ctx context.Context, from string, payload []byte) ([]by
 		return nil, errWire
 	}
 	p, err := s.node.ReleaseHere(ctx, binary.LittleEndian.Uint32(payload), from)
-	return consented(consent{Term: p.Term, Index: p.Commit}, err)
+	return encodeConsent(consent{Term: p.Term, Index: p.Commit}, err)
 }
 
 // Agree answers rpc.Agree.
@@ -265,11 +265,11 @@ func (s *Server) Agree(payload []byte) ([]byte, error) {
 	if len(payload) != groupBytes {
 		return nil, errWire
 	}
-	return consented(consent{}, s.node.AgreeToVote(binary.LittleEndian.Uint32(payload)))
+	return encodeConsent(consent{}, s.node.AgreeToVote(binary.LittleEndian.Uint32(payload)))
 }
 
-// consented encodes an answer. The asker may ask again after an error that keeps its identity between nodes.
-func consented(c consent, err error) ([]byte, error) {
+// encodeConsent encodes an answer. The asker may ask again after an error that keeps its identity between nodes.
+func encodeConsent(c consent, err error) ([]byte, error) {
 	if err != nil && statusOf(err) != 0 {
 		return encodeOutcome(nil, err), nil
 	}

@@ -37,7 +37,7 @@ func (s *Server) Propose(ctx context.Context, _ string, payload []byte) ([]byte,
 	}
 	ctx, span := s.resume(ctx, p.trace, rpc.Propose)
 	r, err := s.propose(ctx, &p)
-	end(span, err)
+	endSpan(span, err)
 	return encodeOutcome(&r, err), nil
 }
 
@@ -58,7 +58,7 @@ func (s *Server) Drive(ctx context.Context, _ string, payload []byte) ([]byte, e
 	}
 	ctx, span := s.resume(ctx, p.trace, rpc.Drive)
 	r, err := s.node.DriveHere(ctx, p.command.Name, p.command.Fork)
-	end(span, err)
+	endSpan(span, err)
 	return encodeOutcome(&r, err), nil
 }
 
@@ -157,7 +157,7 @@ func (s *Server) Begin(payload []byte, reply Reply) (ok bool) {
 	if g := s.node.Local(p.group); g == nil || !g.Leads() {
 		return false
 	}
-	begun := &begun{command: p.command, reply: reply}
+	begun := &asyncProposal{command: p.command, reply: reply}
 	err = s.node.BeginHere(p.group, &begun.command, begun)
 	if errors.Is(err, ErrWaits) {
 		return false
@@ -176,17 +176,17 @@ type Reply interface {
 	Send()
 }
 
-// begun is a command whose caller is answered when its outcome is known.
-type begun struct {
+// asyncProposal is a command whose caller is answered when its outcome is known.
+type asyncProposal struct {
 	command stream.Command
 	reply   Reply
 }
 
 // Outcome implements group.Reply.
-func (b *begun) Outcome(r stream.Result, err error) { b.reply.Answer(encodeOutcome(&r, err)) }
+func (b *asyncProposal) Outcome(r stream.Result, err error) { b.reply.Answer(encodeOutcome(&r, err)) }
 
 // Send implements group.Reply.
-func (b *begun) Send() { b.reply.Send() }
+func (b *asyncProposal) Send() { b.reply.Send() }
 
 // ForEdges returns the node as edges may use it. They propose what clients ask for, and not what nodes
 // decide among themselves, such as the member list or where cold objects are.

@@ -50,8 +50,8 @@ func (s *sender) span(ctx context.Context, leader string, m rpc.Method) trace.Sp
 	return call
 }
 
-// end ends a span, if there is one.
-func end(s trace.Span, err error) {
+// endSpan ends a span, if there is one.
+func endSpan(s trace.Span, err error) {
 	if s != nil {
 		s.End(time.Now(), err)
 	}

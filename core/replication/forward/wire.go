@@ -75,12 +75,12 @@ func cutParts(payload []byte) (parts [][]byte, err error) {
 	return parts, nil
 }
 
-// travelling lists the errors that keep their identity between nodes. The first byte of an
+// wireErrors lists the errors that keep their identity between nodes. The first byte of an
 // answer is the error's place in this list, 0 for none (docs/internals/formats/forward.md). An error
 // that is several of them travels as the first: a command that may have taken effect must
 // not be sent again, whatever else the error says. All other errors are refusals: they travel
 // in the result, where core/stream has a code for each of its own.
-func travelling() []error {
+func wireErrors() []error {
 	return []error{
 		nil, group.ErrUnknownOutcome, group.ErrNoLeader, group.ErrOverloaded, group.ErrNoSpace, group.ErrShutdown,
 		store.ErrTooManyRequests, store.ErrUnavailable, context.DeadlineExceeded, context.Canceled,
@@ -92,7 +92,7 @@ const statusAnswer = 255
 
 // statusOf returns the place of an error in the list, 0 for a refusal.
 func statusOf(err error) byte {
-	for status, known := range travelling() {
+	for status, known := range wireErrors() {
 		if known != nil && errors.Is(err, known) {
 			return byte(status)
 		}
@@ -114,7 +114,7 @@ func encodeOutcome(r *stream.Result, err error) []byte {
 
 // decodeOutcome returns the outcome of a call to another node.
 func decodeOutcome(peer string, answer []byte) (stream.Result, error) {
-	known := travelling()
+	known := wireErrors()
 	switch {
 	case len(answer) == 0 || int(answer[0]) >= len(known):
 		return stream.Result{}, fmt.Errorf("%w: %w: answer of node %s", group.ErrUnknownOutcome, errWire, peer)

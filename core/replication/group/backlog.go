@@ -11,12 +11,12 @@ import (
 // replica keeps one, so that a new leader knows how old the oldest of them is. It is not part of
 // the replicated state. All methods may be called concurrently.
 type Backlog struct {
-	mu      sync.Mutex
-	known   StorePosition // the newest that this replica has written or heard of
-	changes []period      // applied after known.Index, oldest first
-	applied uint64        // index of the newest change
-	cut     uint64        // the same at the last cut
-	written bool          // this process has completed a checkpoint
+	mu       sync.Mutex
+	known    StorePosition // the newest that this replica has written or heard of
+	changes  []period      // applied after known.Index, oldest first
+	applied  uint64        // index of the newest change
+	cutIndex uint64        // the same at the last cut
+	written  bool          // this process has completed a checkpoint
 }
 
 // StorePosition says how much of a group the object store has.
@@ -62,7 +62,7 @@ func (b *Backlog) add(index uint64, at int64) {
 	if index <= b.known.Index {
 		return // replayed, or there is no log
 	}
-	if n := len(b.changes); n > 0 && b.changes[n-1].last > b.cut && at-b.changes[n-1].began < periodMillis {
+	if n := len(b.changes); n > 0 && b.changes[n-1].last > b.cutIndex && at-b.changes[n-1].began < periodMillis {
 		b.changes[n-1].last = index
 		return
 	}
@@ -79,7 +79,7 @@ func (b *Backlog) add(index uint64, at int64) {
 func (b *Backlog) beginCheckpoint() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.cut = b.applied
+	b.cutIndex = b.applied
 }
 
 // Checkpointed records that the object store has the last cut, in a root with this log index.
@@ -87,7 +87,7 @@ func (b *Backlog) Checkpointed(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.written = true
-	b.advance(StorePosition{Index: max(index, b.cut)})
+	b.advance(StorePosition{Index: max(index, b.cutIndex)})
 }
 
 // HasCheckpointed reports whether this process has seen the group's root in the object store.

@@ -164,7 +164,7 @@ func (b *Batcher) take() []*proposal {
 	n, size := 0, 0
 	for n < len(b.queue) && n < maxBatchCommands {
 		c := b.queue[n].command
-		if size += weight(c); n > 0 && size > b.limit {
+		if size += encodedSize(c); n > 0 && size > b.limit {
 			break
 		}
 		b.bytes -= len(c.Data)
@@ -180,8 +180,8 @@ func (b *Batcher) take() []*proposal {
 	return batch
 }
 
-// weight estimates how many bytes of an entry a command takes.
-func weight(c *stream.Command) int {
+// encodedSize estimates how many bytes of an entry a command takes.
+func encodedSize(c *stream.Command) int {
 	return len(c.Data) + len(c.Attributes) + len(c.Name) + len(c.Producer.ID) + len(c.Seq) + len(c.Identity) + (1+len(c.Appends))*commandOverhead
 }
 
@@ -217,7 +217,7 @@ func (b *Batcher) process(batch []*proposal) {
 func encode(batch []*proposal) []byte {
 	size := 1
 	for _, p := range batch {
-		size += weight(p.command)
+		size += encodedSize(p.command)
 	}
 	entry := stream.BeginBatch(make([]byte, 0, size))
 	for _, p := range batch {

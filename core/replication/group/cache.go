@@ -25,7 +25,7 @@ type gauge struct {
 
 func (g *gauge) total() int64 { return g.idle.Load() + g.pinned.Load() }
 func (g *gauge) full() bool   { return g.idle.Load() > g.limit }
-func (g *gauge) rest()        { g.alarm.Store(g.total() + g.limit/4 + 1) }
+func (g *gauge) resetAlarm()  { g.alarm.Store(g.total() + g.limit/4 + 1) }
 
 // add reports whether to wake.
 func (g *gauge) add(idle, pinned int64) bool {
@@ -69,12 +69,12 @@ func (c *Cache) Wake() { dirty.Wake(c.wake) }
 
 // Rest is called before waiting for Woken.
 func (c *Cache) Rest() {
-	c.entries.rest()
-	c.excess.rest()
+	c.entries.resetAlarm()
+	c.excess.resetAlarm()
 }
 
-// share is a replica's part of a Cache.
-type share struct {
+// cacheShare is a replica's part of a Cache.
+type cacheShare struct {
 	cache           *Cache // nil: the replica has no index, or was closed
 	entries, pinned int
 	excess          stream.Excess
@@ -82,7 +82,7 @@ type share struct {
 }
 
 // count publishes what a machine has in memory.
-func (s *share) count(m *stream.Machine) {
+func (s *cacheShare) count(m *stream.Machine) {
 	if s.cache == nil {
 		return
 	}
@@ -93,7 +93,7 @@ func (s *share) count(m *stream.Machine) {
 	}
 }
 
-func (s *share) set(entries, pinned int, excess stream.Excess) {
+func (s *cacheShare) set(entries, pinned int, excess stream.Excess) {
 	many := s.cache.entries.add(int64(entries-pinned-(s.entries-s.pinned)), int64(pinned-s.pinned))
 	large := s.cache.excess.add(excess.Idle-s.excess.Idle, excess.Pinned-s.excess.Pinned)
 	if s.entries, s.pinned, s.excess = entries, pinned, excess; many || large {
@@ -102,11 +102,11 @@ func (s *share) set(entries, pinned int, excess stream.Excess) {
 }
 
 // IndexBytes returns the size of the replica's tables. It never waits.
-func (r *Replica) IndexBytes() int64 { return r.share.tables.Load() }
+func (r *Replica) IndexBytes() int64 { return r.cacheShare.tables.Load() }
 
 // UseCache gives a new replica an index. c may be nil.
 func (r *Replica) UseCache(c *Cache) {
-	if r.share.cache = c; c != nil {
+	if r.cacheShare.cache = c; c != nil {
 		r.machine.UseIndex(c.Index)
 	}
 }
@@ -115,7 +115,7 @@ func (r *Replica) UseCache(c *Cache) {
 func (r *Replica) LeaveCache() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s := &r.share; s.cache != nil {
+	if s := &r.cacheShare; s.cache != nil {
 		s.set(0, 0, stream.Excess{})
 		s.cache = nil
 	}

@@ -21,18 +21,18 @@ func (r *Replica) Load(now time.Time) Load {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return Load{
-		Bytes: r.volume.bytes(r.machine, now), Streams: int64(r.machine.Streams()), Appends: r.appends.perSecond(now.UnixMilli()),
+		Bytes: r.size.bytes(r.machine, now), Streams: int64(r.machine.Streams()), Appends: r.appends.perSecond(now.UnixMilli()),
 	}
 }
 
-// volume keeps the bytes of a group for a minute.
-type volume struct {
+// cachedSize keeps the bytes of a group for a minute.
+type cachedSize struct {
 	mu    sync.Mutex
 	until time.Time
 	sum   int64
 }
 
-func (v *volume) bytes(m *stream.Machine, now time.Time) int64 {
+func (v *cachedSize) bytes(m *stream.Machine, now time.Time) int64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if now.After(v.until) {

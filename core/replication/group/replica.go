@@ -26,20 +26,20 @@ type Observer interface {
 // Replica is the state of a group on this node. One goroutine at a time applies
 // entries; any number read.
 type Replica struct {
-	observer Observer
-	first    slot.Share // of the slots, unless the state says another one
+	observer     Observer
+	initialSlots slot.Share // of the slots, unless the state says another one
 
-	mu      sync.RWMutex
-	machine *stream.Machine
-	leads   bool
-	appends rate
-	volume  volume
-	backlog Backlog
-	share   share
-	streams atomic.Int64                // the machine's count, readable without the lock
-	expired atomic.Int64                // likewise
-	half    atomic.Pointer[stream.Half] // likewise
-	level   atomic.Int64                // likewise
+	mu         sync.RWMutex
+	machine    *stream.Machine
+	leads      bool
+	appends    rate
+	size       cachedSize
+	backlog    Backlog
+	cacheShare cacheShare
+	streams    atomic.Int64                // the machine's count, readable without the lock
+	expired    atomic.Int64                // likewise
+	half       atomic.Pointer[stream.Half] // likewise
+	level      atomic.Int64                // likewise
 
 	// events is reused from entry to entry by the goroutine that applies.
 	events []stream.Event
@@ -48,7 +48,7 @@ type Replica struct {
 // NewReplica returns an empty replica of a group that begins with a share of the slots. It keeps
 // no flushed bytes in memory until Lead is called, because it may have a long log to replay.
 func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
-	r := &Replica{observer: observer, first: share, machine: stream.OldestMachine(group)}
+	r := &Replica{observer: observer, initialSlots: share, machine: stream.OldestMachine(group)}
 	r.machine.Own(share)
 	r.machine.KeepFlushed(false)
 	return r
@@ -91,7 +91,7 @@ func (r *Replica) Level() uint64 { return uint64(r.level.Load()) }
 func (r *Replica) count() {
 	publish(&r.streams, r.machine.Streams())
 	publish(&r.expired, r.machine.Expired())
-	r.share.count(r.machine)
+	r.cacheShare.count(r.machine)
 	publish(&r.level, int(r.machine.Level()))
 	if half := r.machine.Half(); half != r.half.Load() {
 		r.half.Store(half)
@@ -112,7 +112,7 @@ func (r *Replica) Maintain(change func(*stream.Machine)) {
 	before := r.machine.Memory()
 	change(r.machine)
 	grown := r.machine.Memory() - before
-	r.share.count(r.machine)
+	r.cacheShare.count(r.machine)
 	r.mu.Unlock()
 	if grown != 0 {
 		r.observer.Applied(nil, grown)
@@ -195,7 +195,7 @@ func (r *Replica) Restore(m *stream.Machine) {
 	grown := m.Memory() - r.machine.Memory()
 	r.machine.Release()
 	r.machine = m
-	m.Own(r.first)
+	m.Own(r.initialSlots)
 	m.KeepFlushed(r.leads)
 	r.count()
 	r.mu.Unlock()

@@ -23,11 +23,11 @@ func (e Elections) Add(o Elections) Elections {
 	return Elections{Begun: e.Begun + o.Begun, Won: e.Won + o.Won, Changes: e.Changes + o.Changes}
 }
 
-// elections are the counts as they grow.
-type elections struct{ begun, won, changes atomic.Uint64 }
+// electionCounters are the counts as they grow.
+type electionCounters struct{ begun, won, changes atomic.Uint64 }
 
-// note counts a change of Raft's state on this node.
-func (c *elections) note(state raft.RaftState) {
+// record counts a change of Raft's state on this node.
+func (c *electionCounters) record(state raft.RaftState) {
 	switch state {
 	case raft.Candidate:
 		c.begun.Add(1)
@@ -46,39 +46,39 @@ func (e *Engine) Elections() Elections {
 // entries that it has: that one cannot be elected without it. It lasts until end is called.
 func (e *Engine) Compete() (end func()) {
 	e.competing.Add(1)
-	e.outbid(e.raft.CurrentTerm()) // the other one may have known of the failure earlier
+	e.counterCampaign(e.raft.CurrentTerm()) // the other one may have known of the failure earlier
 	return func() { e.competing.Add(-1) }
 }
 
 // Campaign makes a follower a candidate at once.
 func (e *Engine) Campaign() {
 	if e.raft.State() == raft.Follower {
-		e.forged.campaign(e.options.NodeID)
+		e.injector.campaign(e.options.NodeID)
 	}
 }
 
-// judge notes a candidate that needs this node's vote and lacks entries that this one has.
+// observeCandidate notes a candidate that needs this node's vote and lacks entries that this one has.
 // It runs on Raft's main loop, which looks at the request afterwards.
-func (e *Engine) judge(r *raft.RequestVoteRequest) {
+func (e *Engine) observeCandidate(r *raft.RequestVoteRequest) {
 	e.candidate = *r
-	if r.Term <= e.raft.CurrentTerm() || !e.lacks(r) {
+	if r.Term <= e.raft.CurrentTerm() || !e.candidateIsBehind(r) {
 		return
 	}
-	e.lacking.Store(r.Term)
+	e.staleCandidateTerm.Store(r.Term)
 	if e.competing.Load() > 0 {
-		e.outbid(r.Term)
+		e.counterCampaign(r.Term)
 	}
 }
 
-// outbid campaigns once against each candidate that lacks entries.
-func (e *Engine) outbid(term uint64) {
-	if term != 0 && e.lacking.CompareAndSwap(term, 0) {
-		e.forged.campaign(e.options.NodeID)
+// counterCampaign campaigns once against each candidate that lacks entries.
+func (e *Engine) counterCampaign(term uint64) {
+	if term != 0 && e.staleCandidateTerm.CompareAndSwap(term, 0) {
+		e.injector.campaign(e.options.NodeID)
 	}
 }
 
-// lacks is Raft's own comparison of two logs.
-func (e *Engine) lacks(r *raft.RequestVoteRequest) bool {
+// candidateIsBehind is Raft's own comparison of two logs.
+func (e *Engine) candidateIsBehind(r *raft.RequestVoteRequest) bool {
 	var last raft.Log
 	if err := e.options.Logs.GetLog(e.raft.LastIndex(), &last); err != nil {
 		return false // it is in a snapshot only; the turns go on
@@ -143,7 +143,7 @@ func (s *voteStore) storeTerm(term uint64) error {
 	s.termWrite.Lock()
 	defer s.termWrite.Unlock()
 	term = max(term, s.unstored.Load())
-	err := leastTerm(s.StableStore, term)
+	err := raiseTerm(s.StableStore, term)
 	if err == nil {
 		term = 0
 	}
@@ -171,7 +171,7 @@ func (l termLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Lo
 
 // StoreLogs implements raft.LogStore. A correction of the log's end stores nothing, and must work on a full disk.
 func (l termLog) StoreLogs(entries []*raft.Log) error {
-	if err := l.votes.requireTerm(); err != nil && entries[0].Index != beyond {
+	if err := l.votes.requireTerm(); err != nil && entries[0].Index != sentinelIndex {
 		return err
 	}
 	return l.monotonicLog.StoreLogs(entries)
@@ -192,7 +192,7 @@ func (s *voteStore) beginVote(term uint64) error {
 	if err := s.requireTerm(); err != nil {
 		return err
 	}
-	current, err := number(s.StableStore, termKey)
+	current, err := stableUint64(s.StableStore, termKey)
 	if err != nil {
 		return err
 	}
@@ -232,7 +232,7 @@ func (s *voteStore) Get(key []byte) ([]byte, error) {
 	if string(key) != voteCandidateKey || err != nil || value == nil {
 		return value, err
 	}
-	term, err := number(s.StableStore, voteTermKey)
+	term, err := stableUint64(s.StableStore, voteTermKey)
 	if err != nil {
 		return nil, err
 	}

@@ -33,12 +33,12 @@ type Engine struct {
 	replica    *group.Replica
 	batcher    *group.Batcher
 	leadership *leadership
-	leader     *leader
+	leader     *leaderTracker
 	progress   progress
-	instant    instant
+	stateLock  stateLock
 	pending    pendingCommit
-	forged     forged
-	elections  elections
+	injector   rpcInjector
+	elections  electionCounters
 	tail       *tailLog
 	votes      *voteStore
 	released   atomic.Pointer[End]     // see releasedEnd
@@ -46,34 +46,34 @@ type Engine struct {
 	candidate  raft.RequestVoteRequest // the newest one; only for Raft's main loop
 	// alone says that this node is the only member of the group. It is cleared
 	// before another may count, and set when that is committed.
-	alone     atomic.Bool
-	changing  atomic.Int32  // changes of members without outcome
-	competing atomic.Int32  // failover elections in which one other node may be elected
-	lacking   atomic.Uint64 // newest term whose candidate lacked entries; 0 once it was outbid
-	voters    atomic.Pointer[voters]
-	transfers sync.Map // by node id, the term of the last transfer to it that failed
-	// turn has a token while an entry is under way, or the leadership is handed over.
-	turn     chan struct{}
-	half     *stream.Half // the last one that Options.Split was told of; for the goroutine that applies entries
-	stored   atomic.Bool  // the group can be restored from its own snapshots
-	named    named
-	pause    pause
-	repaired atomic.Bool // since the last Save
-	dropping atomic.Bool // entries, until a repair
+	alone              atomic.Bool
+	changing           atomic.Int32  // changes of members without outcome
+	competing          atomic.Int32  // failover elections in which one other node may be elected
+	staleCandidateTerm atomic.Uint64 // newest term whose candidate lacked entries; 0 once it was outbid
+	voters             atomic.Pointer[voters]
+	failedTransfers    sync.Map // by node id, the term of the last transfer to it that failed
+	// proposalSlot has a token while an entry is under way, or the leadership is handed over.
+	proposalSlot   chan struct{}
+	lastChild      *stream.Half // the last one that Options.Split was told of; for the goroutine that applies entries
+	stored         atomic.Bool  // the group can be restored from its own snapshots
+	snapshotTables snapshotTables
+	repairPause    repairPause
+	repaired       atomic.Bool // since the last Save
+	dropping       atomic.Bool // entries, until a repair
 	// snapshotting has a token while a snapshot is taken on request.
 	snapshotting chan struct{}
 	started      chan struct{} // closed once raft is set
 	// closing ends when Close begins.
-	closing context.Context
-	cancel  context.CancelFunc
-	done    sync.WaitGroup
-	ending  sync.Once
+	closing   context.Context
+	cancel    context.CancelFunc
+	done      sync.WaitGroup
+	closeOnce sync.Once
 }
 
 // Propose implements group.Engine.
 func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	if !e.Leads() {
-		if err := e.leadership.wait(ctx, e.elsewhere); err != nil {
+		if err := e.leadership.wait(ctx, e.otherLeader); err != nil {
 			return stream.Result{}, err
 		}
 		if e.options.Clock != nil {
@@ -116,8 +116,8 @@ func (e *Engine) reserve(c *stream.Command) error {
 // submit replicates one entry. Only errors that Raft gives before it takes the
 // entry are certain to mean that nothing happened.
 func (e *Engine) submit(entry []byte) ([]stream.Result, error) {
-	e.turn <- struct{}{}
-	defer func() { <-e.turn }()
+	e.proposalSlot <- struct{}{}
+	defer func() { <-e.proposalSlot }()
 	f := e.raft.Apply(entry, 0)
 	switch err := f.Error(); {
 	case err == nil:
@@ -169,8 +169,8 @@ func (e *Engine) shrunk() (bool, error) {
 	return newest[0].Index >= e.progress.get() && (first == 0 || first >= newest[0].Index), err
 }
 
-// bound keeps a log in memory from growing for ever.
-func (e *Engine) bound(log *memoryLog) {
+// compactMemoryLog keeps a log in memory from growing for ever.
+func (e *Engine) compactMemoryLog(log *memoryLog) {
 	for {
 		select {
 		case <-log.full:
@@ -183,9 +183,9 @@ func (e *Engine) bound(log *memoryLog) {
 	}
 }
 
-// awaiting is a transport on which a leader's requests wait for followers that are
+// waitingTransport is a transport on which a leader's requests wait for followers that are
 // away.
-type awaiting interface {
+type waitingTransport interface {
 	Reaches(node string) bool
 	Quit() // ends the waits, and has all further requests of a leader fail
 }
@@ -195,15 +195,15 @@ type awaiting interface {
 // an answer. While followers answer heartbeats and have no room for an entry, it has no
 // outcome. So this leader stops to hear from them after Lease, and steps down.
 func (e *Engine) Close() (err error) {
-	e.ending.Do(func() {
-		stuck := time.AfterFunc(e.options.Timers.Lease, e.quit)
+	e.closeOnce.Do(func() {
+		stuck := time.AfterFunc(e.options.Timers.Lease, e.stopTransport)
 		defer stuck.Stop()
 		e.cancel()
 		e.batcher.Close()
 		close(e.leadership.closed)
 		e.tail.close()
 		e.done.Wait()
-		e.quit()
+		e.stopTransport()
 		err = e.raft.Shutdown().Error()
 		e.leadership.set(0)
 		e.replica.LeaveCache()
@@ -211,8 +211,8 @@ func (e *Engine) Close() (err error) {
 	return err
 }
 
-func (e *Engine) quit() {
-	if to, ok := e.options.Transport.(awaiting); ok {
+func (e *Engine) stopTransport() {
+	if to, ok := e.options.Transport.(waitingTransport); ok {
 		to.Quit()
 	}
 }
@@ -223,12 +223,12 @@ func (e *Engine) quit() {
 func Open(o Options) (*Engine, error) {
 	o = o.withDefaults()
 	e := &Engine{
-		options: o, replica: group.NewReplica(o.Group, o.Share, o.Observer), leader: newLeader(),
-		forged: newForged(o.Transport), turn: make(chan struct{}, 1), snapshotting: make(chan struct{}, 1), started: make(chan struct{}),
+		options: o, replica: group.NewReplica(o.Group, o.Share, o.Observer), leader: newLeaderTracker(),
+		injector: newRPCInjector(o.Transport), proposalSlot: make(chan struct{}, 1), snapshotting: make(chan struct{}, 1), started: make(chan struct{}),
 	}
 	e.closing, e.cancel = context.WithCancel(context.Background())
 	e.replica.UseCache(o.Cache)
-	e.leadership = newLeadership(e.led)
+	e.leadership = newLeadership(e.leadershipChanged)
 	e.batcher = group.NewBatcher(e.submit)
 	e.batcher.Pace(o.Pace)
 	if o.BatchBytes > 0 {
@@ -245,7 +245,7 @@ func Open(o Options) (*Engine, error) {
 	e.followLeader()
 	e.done.Go(func() { e.leadership.follow(notify, e) })
 	if log, ok := o.Logs.(*memoryLog); ok {
-		e.done.Go(func() { e.bound(log) })
+		e.done.Go(func() { e.compactMemoryLog(log) })
 	}
 	if !e.OnlyVoter() {
 		return e, nil
@@ -257,7 +257,7 @@ func Open(o Options) (*Engine, error) {
 	return e, nil
 }
 
-func (e *Engine) led(leads bool) {
+func (e *Engine) leadershipChanged(leads bool) {
 	e.replica.Lead(leads)
 	e.options.Observer.Led(leads)
 }
@@ -265,7 +265,7 @@ func (e *Engine) led(leads bool) {
 func (e *Engine) start(config *raft.Config) (err error) {
 	o := &e.options
 	half := o.Half
-	first, err := e.inherit()
+	first, err := e.loadChildState()
 	if err != nil {
 		return err
 	}
@@ -276,7 +276,7 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	if err != nil {
 		return err
 	}
-	if e.votes, err = e.remember(); err != nil {
+	if e.votes, err = e.openVoteStore(); err != nil {
 		return err
 	}
 	logs := termLog{e.logs(base), e.votes, o.Snapshots}
@@ -284,7 +284,7 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	if first != nil {
 		m.arrived.Store(first)
 	}
-	snapshots := &snapshotStore{SnapshotStore: o.Snapshots, tail: e.tail, votes: e.votes, arrived: &m.arrived, named: &e.named, index: o.index()}
+	snapshots := &snapshotStore{SnapshotStore: o.Snapshots, tail: e.tail, votes: e.votes, arrived: &m.arrived, snapshotTables: &e.snapshotTables, index: o.index()}
 	transport := newCheckedTransport(o.Transport, config, e.votes)
 	transport.index = o.index()
 	if e.raft, err = raft.NewRaft(config, m, logs, e.votes, snapshots, transport); err != nil {
@@ -292,9 +292,9 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	}
 	close(e.started)
 	transport.sender.Store(e.raft)
-	snapshots.sends(e.raft)
+	snapshots.setSender(e.raft)
 	e.tail.open()
-	if store, ok := o.Snapshots.(*inherited); ok {
+	if store, ok := o.Snapshots.(*childSnapshots); ok {
 		e.done.Go(func() { e.storeFirst(store, half.Snapshot()) })
 	}
 	return nil
@@ -322,7 +322,7 @@ func (e *Engine) bootstrap(config *raft.Config) error {
 	if len(o.Bootstrap) == 0 {
 		return nil
 	}
-	stable := unvoted{o.Stable}
+	stable := bootstrapStore{o.Stable}
 	existing, err := raft.HasExistingState(o.Logs, stable, o.Snapshots)
 	if err != nil {
 		return fmt.Errorf("read state: %w", err)
@@ -340,16 +340,16 @@ func (e *Engine) bootstrap(config *raft.Config) error {
 	return nil
 }
 
-// unvoted is a stable store that does not take the bootstrap's own term for a sign of a
+// bootstrapStore is a stable store that does not take the bootstrap's own term for a sign of a
 // group. Raft stores term 1 first and the entry second, and would take a group that has
 // only the first for one that exists, without voters for ever. No vote is lost: the first
 // election is for term 2.
-type unvoted struct{ raft.StableStore }
+type bootstrapStore struct{ raft.StableStore }
 
 const bootstrapTerm = 1
 
 // GetUint64 implements raft.StableStore.
-func (s unvoted) GetUint64(key []byte) (uint64, error) {
+func (s bootstrapStore) GetUint64(key []byte) (uint64, error) {
 	value, err := s.StableStore.GetUint64(key)
 	if value == bootstrapTerm {
 		value = 0

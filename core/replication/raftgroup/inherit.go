@@ -12,10 +12,10 @@ import (
 	"ursula/core/stream"
 )
 
-// inherited is the snapshot store of a group that another one split off. Until the group has a
+// childSnapshots is the snapshot store of a group that another one split off. Until the group has a
 // snapshot of its own, the store shows what the group began with, as a snapshot that ends with
 // the entry of the split. That is in memory, and on disk with the other group.
-type inherited struct {
+type childSnapshots struct {
 	raft.SnapshotStore
 	half *stream.Half // without its state
 }
@@ -26,7 +26,7 @@ const firstID = "split"
 var errNotStored = errors.New("the state that the group began with is not on disk yet")
 
 // meta describes the first snapshot. The entry of the split made the configuration.
-func (s *inherited) meta() *raft.SnapshotMeta {
+func (s *childSnapshots) meta() *raft.SnapshotMeta {
 	h := s.half
 	m := &raft.SnapshotMeta{
 		Version: raft.SnapshotVersionMax, ID: firstID, Index: h.Index, Term: h.Term, ConfigurationIndex: h.Index,
@@ -38,7 +38,7 @@ func (s *inherited) meta() *raft.SnapshotMeta {
 }
 
 // List implements raft.SnapshotStore.
-func (s *inherited) List() ([]*raft.SnapshotMeta, error) {
+func (s *childSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	stored, err := s.SnapshotStore.List()
 	if err != nil || len(stored) > 0 {
 		return stored, err
@@ -48,7 +48,7 @@ func (s *inherited) List() ([]*raft.SnapshotMeta, error) {
 
 // Open implements raft.SnapshotStore. The first snapshot has no content yet: at the start the
 // machine has its state already, and a follower that lacks it waits until it is stored.
-func (s *inherited) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (s *childSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if id != firstID {
 		return s.SnapshotStore.Open(id)
 	}
@@ -60,7 +60,7 @@ type notStored struct{}
 func (notStored) Read([]byte) (int, error) { return 0, errNotStored }
 
 // store puts the first snapshot on disk, unless there is a newer one.
-func (s *inherited) store(state *stream.Snapshot, t raft.Transport, named *named) error {
+func (s *childSnapshots) store(state *stream.Snapshot, t raft.Transport, named *snapshotTables) error {
 	if stored, err := s.SnapshotStore.List(); err != nil || len(stored) > 0 {
 		return err
 	}
@@ -72,15 +72,15 @@ func (s *inherited) store(state *stream.Snapshot, t raft.Transport, named *named
 	return named.store(stateSnapshot{s.half.Index, state}, sink)
 }
 
-// inherit has the group begin with Options.Half, if that is not outdated. It returns the state for
+// loadChildState has the group begin with Options.Half, if that is not outdated. It returns the state for
 // Raft to restore. The engine keeps only the description of the split, so that the state's tables can be deleted.
-func (e *Engine) inherit() (*decoder, error) {
+func (e *Engine) loadChildState() (*decoder, error) {
 	o := &e.options
 	half := o.Half
 	if half != nil {
 		o.Half = half.WithoutState()
 	}
-	if outdated, err := o.outdated(); err != nil || outdated {
+	if outdated, err := o.childStateOutdated(); err != nil || outdated {
 		e.stored.Store(err == nil)
 		return nil, err
 	}
@@ -88,20 +88,20 @@ func (e *Engine) inherit() (*decoder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("state that the group begins with: %w", err)
 	}
-	if err := leastTerm(o.Stable, o.Half.Term); err != nil {
+	if err := raiseTerm(o.Stable, o.Half.Term); err != nil {
 		return nil, err
 	}
 	if err := o.Stable.SetUint64([]byte(firstKey), o.Half.Index); err != nil {
 		return nil, fmt.Errorf("note where the log begins: %w", err)
 	}
-	o.Snapshots = &inherited{o.Snapshots, o.Half}
+	o.Snapshots = &childSnapshots{o.Snapshots, o.Half}
 	return &decoder{applied: o.Half.Index, state: state}, nil
 }
 
-// outdated reports whether the group does not begin with Options.Half: there is none, or this node
+// childStateOutdated reports whether the group does not begin with Options.Half: there is none, or this node
 // has a newer state, or had one when it released its replica. The old group may tell of its split
 // again after a restart. Voters of that time, who have left the group, must not begin anew.
-func (o *Options) outdated() (bool, error) {
+func (o *Options) childStateOutdated() (bool, error) {
 	if o.Half == nil {
 		return true, nil
 	}
@@ -116,9 +116,9 @@ func (o *Options) outdated() (bool, error) {
 // leader, and has it in the old group's log only until the first snapshot is stored (LogEnd).
 const firstKey = "First"
 
-// leastTerm has the group know of the term in which it was split off: the next leader's is later.
-func leastTerm(stable raft.StableStore, term uint64) error {
-	known, err := number(stable, termKey)
+// raiseTerm has the group know of the term in which it was split off: the next leader's is later.
+func raiseTerm(stable raft.StableStore, term uint64) error {
+	known, err := stableUint64(stable, termKey)
 	if err != nil {
 		return err
 	}
@@ -128,12 +128,12 @@ func leastTerm(stable raft.StableStore, term uint64) error {
 	return SetTerm(stable, term)
 }
 
-// clientsFirst is how long the first snapshot waits for the requests that waited for a leader. They need the same disk.
-const clientsFirst = 100 * time.Millisecond
+// firstSnapshotDelay is how long the first snapshot waits for the requests that waited for a leader. They need the same disk.
+const firstSnapshotDelay = 100 * time.Millisecond
 
 // storeFirst stores the first snapshot once the group has a leader: clients wait for that. It
 // repeats what fails until the engine is closed.
-func (e *Engine) storeFirst(first *inherited, state *stream.Snapshot) {
+func (e *Engine) storeFirst(first *childSnapshots, state *stream.Snapshot) {
 	if id, changed := e.Leader(); id == "" {
 		select {
 		case <-changed:
@@ -142,13 +142,13 @@ func (e *Engine) storeFirst(first *inherited, state *stream.Snapshot) {
 			return
 		}
 	}
-	for pause := clientsFirst; ; pause = e.options.Timers.Commit {
+	for pause := firstSnapshotDelay; ; pause = e.options.Timers.Commit {
 		select {
 		case <-e.leadership.closed:
 			return
 		case <-time.After(pause):
 		}
-		err := first.store(state, e.options.Transport, &e.named)
+		err := first.store(state, e.options.Transport, &e.snapshotTables)
 		if err == nil {
 			e.stored.Store(true)
 			return
@@ -175,19 +175,19 @@ func (e *Engine) LeadFirst(ctx context.Context) error {
 			return context.Cause(ctx)
 		case <-e.leadership.closed:
 			return nil
-		case <-time.After(tellAgain):
+		case <-time.After(initialRetryDelay):
 		}
 	}
 	return nil
 }
 
-// tellOfHalf passes on what a split gave away.
-func (e *Engine) tellOfHalf() {
+// reportSplit passes on what a split gave away.
+func (e *Engine) reportSplit() {
 	half := e.replica.Half()
-	if half == e.half {
+	if half == e.lastChild {
 		return
 	}
-	if e.half = half; half != nil && e.options.Split != nil {
+	if e.lastChild = half; half != nil && e.options.Split != nil {
 		e.options.Split(half)
 	}
 }

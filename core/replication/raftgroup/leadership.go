@@ -41,17 +41,17 @@ func (l *leadership) follow(notify <-chan bool, e *Engine) {
 	for {
 		select {
 		case elected := <-notify:
-			l.set(e.served(elected))
+			l.set(e.servingTerm(elected))
 		case <-l.closed:
 			return
 		}
 	}
 }
 
-// served returns the term in which this node may serve, or 0. The term is read
+// servingTerm returns the term in which this node may serve, or 0. The term is read
 // on both sides of the barrier: when it moved, the news is outdated and more is
 // on its way.
-func (e *Engine) served(elected bool) uint64 {
+func (e *Engine) servingTerm(elected bool) uint64 {
 	r := e.raft
 	term := r.CurrentTerm()
 	if !elected || barrier(r) != nil || r.CurrentTerm() != term || e.commitFirst(term) != nil || r.CurrentTerm() != term {
@@ -151,8 +151,8 @@ func (e *Engine) commitFirst(term uint64) error {
 // tryFirst holds the turn, because a proposal that was queued in an earlier term of this node may still be under way.
 func (e *Engine) tryFirst(term uint64) error {
 	select {
-	case e.turn <- struct{}{}:
-		defer func() { <-e.turn }()
+	case e.proposalSlot <- struct{}{}:
+		defer func() { <-e.proposalSlot }()
 	case <-e.leadership.closed:
 		return group.ErrShutdown
 	}
@@ -162,44 +162,44 @@ func (e *Engine) tryFirst(term uint64) error {
 	return e.raft.Apply(stream.AppendToBatch(stream.BeginBatch(nil), c), 0).Error()
 }
 
-// leader is whom this node believes to lead, with an event for those who wait
+// leaderTracker is whom this node believes to lead, with an event for those who wait
 // for that to change.
-type leader struct {
-	mu   sync.Mutex // orders refreshes
-	now  atomic.Pointer[known]
-	past chan struct{} // closed
+type leaderTracker struct {
+	mu         sync.Mutex // orders refreshes
+	current    atomic.Pointer[knownLeader]
+	closedChan chan struct{} // closed
 }
 
-type known struct {
+type knownLeader struct {
 	id      string
 	changed chan struct{} // closed when another id is known
 	last    string        // that was known to lead, also while none is
 	next    chan struct{} // closed when another than last leads
 }
 
-func newLeader() *leader {
-	l := &leader{past: make(chan struct{})}
-	close(l.past)
-	l.now.Store(&known{changed: make(chan struct{}), next: make(chan struct{})})
+func newLeaderTracker() *leaderTracker {
+	l := &leaderTracker{closedChan: make(chan struct{})}
+	close(l.closedChan)
+	l.current.Store(&knownLeader{changed: make(chan struct{}), next: make(chan struct{})})
 	return l
 }
 
 // refresh takes over what Raft believes, and reports whether another node leads than
 // the last one that did. Raft reports changes from several goroutines; reading and
 // storing under one lock lets the newest win.
-func (l *leader) refresh(r *raft.Raft) (another bool) {
+func (l *leaderTracker) refresh(r *raft.Raft) (another bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, id := r.LeaderWithID()
-	before := l.now.Load()
+	before := l.current.Load()
 	if before.id == string(id) {
 		return false
 	}
-	now := &known{id: string(id), changed: make(chan struct{}), last: before.last, next: before.next}
+	now := &knownLeader{id: string(id), changed: make(chan struct{}), last: before.last, next: before.next}
 	if another = now.id != "" && now.id != now.last; another {
 		now.last, now.next = now.id, make(chan struct{})
 	}
-	l.now.Store(now)
+	l.current.Store(now)
 	close(before.changed)
 	if another {
 		close(before.next)
@@ -210,16 +210,16 @@ func (l *leader) refresh(r *raft.Raft) (another bool) {
 // Leader returns the node that leads as far as this one knows, "" for none, and
 // a channel that is closed when that may have changed.
 func (e *Engine) Leader() (id string, changed <-chan struct{}) {
-	k := e.leader.now.Load()
+	k := e.leader.current.Load()
 	return k.id, k.changed
 }
 
-// Succeeded returns a channel that is closed once another node than id is known to
+// LeaderReplaced returns a channel that is closed once another node than id is known to
 // lead: id's answer may never come then.
-func (e *Engine) Succeeded(id string) <-chan struct{} {
-	k := e.leader.now.Load()
+func (e *Engine) LeaderReplaced(id string) <-chan struct{} {
+	k := e.leader.current.Load()
 	if k.last != id && k.last != "" {
-		return e.leader.past
+		return e.leader.closedChan
 	}
 	return k.next
 }
@@ -243,19 +243,19 @@ func (e *Engine) followLeader() {
 		case raft.LeaderObservation:
 			e.refreshLeader()
 		case raft.RaftState:
-			e.elections.note(news)
-			e.complain(news)
+			e.elections.record(news)
+			e.reportSilentLeader(news)
 		case raft.RequestVoteRequest:
-			e.judge(&news)
+			e.observeCandidate(&news)
 		}
 		return false
 	}))
 	e.refreshLeader()
 }
 
-// complain tells of a leader for whose silence this node has become a candidate.
-func (e *Engine) complain(state raft.RaftState) {
-	last := e.leader.now.Load().last
+// reportSilentLeader tells of a leader for whose silence this node has become a candidate.
+func (e *Engine) reportSilentLeader(state raft.RaftState) {
+	last := e.leader.current.Load().last
 	if state != raft.Candidate || e.options.Silent == nil || last == "" || last == e.options.NodeID {
 		return
 	}
@@ -267,17 +267,17 @@ func (e *Engine) complain(state raft.RaftState) {
 func (e *Engine) refreshLeader() {
 	if e.leader.refresh(e.raft) {
 		e.elections.changes.Add(1)
-		if e.options.Succeeded != nil {
-			e.options.Succeeded()
+		if e.options.LeaderChanged != nil {
+			e.options.LeaderChanged()
 		}
 	}
 	if id, _ := e.Leader(); id != "" {
-		e.lacking.Store(0) // the election is over
+		e.staleCandidateTerm.Store(0) // the election is over
 	}
 }
 
-// elsewhere returns the node that leads if it is known to be another one.
-func (e *Engine) elsewhere() (id string, changed <-chan struct{}) {
+// otherLeader returns the node that leads if it is known to be another one.
+func (e *Engine) otherLeader() (id string, changed <-chan struct{}) {
 	id, changed = e.Leader()
 	if id == e.options.NodeID {
 		id = ""

@@ -17,8 +17,8 @@ import (
 
 // A replica with an index stores local snapshots, which name its tables, and sends portable ones.
 
-// named retains the tables that stored snapshots name, so that they are not deleted. It keeps them when the engine is closed.
-type named struct {
+// snapshotTables retains the tables that stored snapshots name, so that they are not deleted. It keeps them when the engine is closed.
+type snapshotTables struct {
 	committing iolock.Mutex // so that of two snapshots with one id, the one recorded last is the one on disk
 
 	mu     sync.Mutex
@@ -27,7 +27,7 @@ type named struct {
 }
 
 // add is called before a snapshot is stored. If that fails, the file may exist all the same.
-func (n *named) add(id string, tables []stream.Table) {
+func (n *snapshotTables) add(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.tables == nil {
@@ -40,7 +40,7 @@ func (n *named) add(id string, tables []stream.Table) {
 }
 
 // stored is called once a snapshot is durable. It has replaced those with smaller ids, and an earlier one with the same id.
-func (n *named) stored(id string, tables []stream.Table) {
+func (n *snapshotTables) stored(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, t := range tables {
@@ -61,7 +61,7 @@ func (n *named) stored(id string, tables []stream.Table) {
 }
 
 // store writes a snapshot to a sink, and closes or cancels that.
-func (n *named) store(f stateSnapshot, sink raft.SnapshotSink) error {
+func (n *snapshotTables) store(f stateSnapshot, sink raft.SnapshotSink) error {
 	if err := f.writeLocal(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
@@ -69,7 +69,7 @@ func (n *named) store(f stateSnapshot, sink raft.SnapshotSink) error {
 }
 
 // commit closes a sink whose snapshot names tables.
-func (n *named) commit(sink raft.SnapshotSink, tables []stream.Table) error {
+func (n *snapshotTables) commit(sink raft.SnapshotSink, tables []stream.Table) error {
 	n.committing.Lock()
 	defer n.committing.Unlock()
 	n.add(sink.ID(), tables)
@@ -83,9 +83,9 @@ func (n *named) commit(sink raft.SnapshotSink, tables []stream.Table) error {
 // Unsaved returns about how many rows of the index are in tables that no stored snapshot names. A start would have to derive them
 // from the log again. It is 0 while snapshots cannot name tables, and all after a repair, or if only the stored snapshot has a damaged table.
 func (e *Engine) Unsaved() (rows int) {
-	e.named.mu.Lock()
-	saved := e.named.newest
-	e.named.mu.Unlock()
+	e.snapshotTables.mu.Lock()
+	saved := e.snapshotTables.newest
+	e.snapshotTables.mu.Unlock()
 	e.replica.View(func(m *stream.Machine) {
 		m.EachTable(func(t stream.Table, n int) {
 			if m.Level() >= 2 && !slices.Contains(saved, t) {
@@ -101,9 +101,9 @@ func (e *Engine) Unsaved() (rows int) {
 
 // Replaced returns the size of the tables that only the stored snapshot needs. Save frees them.
 func (e *Engine) Replaced() (bytes int64) {
-	e.named.mu.Lock()
-	replaced := slices.Clone(e.named.newest)
-	e.named.mu.Unlock()
+	e.snapshotTables.mu.Lock()
+	replaced := slices.Clone(e.snapshotTables.newest)
+	e.snapshotTables.mu.Unlock()
 	e.replica.View(func(m *stream.Machine) {
 		if m.Half() != nil || m.Err() != nil { // the next snapshot would name them too, or fail
 			replaced = nil
@@ -140,7 +140,7 @@ func (e *Engine) snapshot(ctx context.Context, trailing uint64) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	ctx, cancel := e.pause.limit(ctx)
+	ctx, cancel := e.repairPause.limit(ctx)
 	defer cancel(nil)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -18,8 +18,8 @@ type monotonicLog interface {
 	raft.MonotonicLogStore
 }
 
-// sender is a transport that can send entries before the leader has stored them.
-type sender interface {
+// aheadSender is a transport that can send entries before the leader has stored them.
+type aheadSender interface {
 	SendAhead(entries []*raft.Log, commit uint64)
 }
 
@@ -34,20 +34,20 @@ type sender interface {
 type aheadLog struct {
 	monotonicLog
 	engine *Engine
-	to     sender
+	to     aheadSender
 }
 
 // StoreLogs implements raft.LogStore. A follower stores entries of a term in which
 // it does not lead. Only commands go ahead: changes of the members are few.
 func (l aheadLog) StoreLogs(entries []*raft.Log) error {
-	if term := l.engine.leadership.term(); term != 0 && commands(entries, term) {
+	if term := l.engine.leadership.term(); term != 0 && allCommands(entries, term) {
 		l.to.SendAhead(entries, l.engine.raft.CommitIndex())
 	}
 	return l.monotonicLog.StoreLogs(entries)
 }
 
-// commands reports whether all entries are commands of a term.
-func commands(entries []*raft.Log, term uint64) bool {
+// allCommands reports whether all entries are commands of a term.
+func allCommands(entries []*raft.Log, term uint64) bool {
 	return !slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand || e.Term != term })
 }
 
@@ -117,14 +117,14 @@ type newcomerLog struct {
 func (l newcomerLog) GetLog(index uint64, entry *raft.Log) error {
 	err := l.tailLog.GetLog(index, entry)
 	if errors.Is(err, raft.ErrLogNotFound) {
-		l.engine.begins(index)
+		l.engine.recordLeaderLogEnd(index)
 	}
 	return err
 }
 
-// begins notes, durably, that the log of the current term's leader has an entry at index, if this replica has none at all. It
+// recordLeaderLogEnd notes, durably, that the log of the current term's leader has an entry at index, if this replica has none at all. It
 // counts as the end of an earlier replica that was released: the leader has removed the node since, and added it again.
-func (e *Engine) begins(index uint64) {
+func (e *Engine) recordLeaderLogEnd(index uint64) {
 	last, err := e.options.Logs.LastIndex()
 	if last > 0 {
 		return
@@ -136,7 +136,7 @@ func (e *Engine) begins(index uint64) {
 	unstored := e.votes.requireTerm()
 	term, unknown := e.options.Stable.GetUint64([]byte(termKey))
 	if err = errors.Join(err, failed, unstored, unknown); err == nil {
-		at := e.releasedEnd().since(End{term, index})
+		at := e.releasedEnd().max(End{term, index})
 		err = setReleased(e.options.Stable, at)
 		e.released.Store(&at) // only now: other members remember what LogEnd says
 	}
@@ -151,7 +151,7 @@ func (e *Engine) logs(base raft.Log) monotonicLog {
 		LogStore: e.options.Logs, snapshots: e.options.Snapshots, correct: e.correct, base: base, correcting: true,
 	}
 	var logs monotonicLog = progressLog{newcomerLog{e.tail, e}, &e.progress}
-	if to, ok := e.options.Transport.(sender); ok {
+	if to, ok := e.options.Transport.(aheadSender); ok {
 		logs = aheadLog{logs, e, to}
 	}
 	if e.options.Tracer != nil {

@@ -73,7 +73,7 @@ func (m *machine) Apply(log *raft.Log) any {
 		e.options.OnFatal(m.broken)
 		return m.broken
 	}
-	e.tellOfHalf()
+	e.reportSplit()
 	return results
 }
 
@@ -88,7 +88,7 @@ func (m *machine) apply(log *raft.Log, timings *group.Timings) (results []stream
 		return nil, errDropped
 	}
 	e.progress.begun.Store(log.Index)
-	e.instant.change(log.Index, func() bool {
+	e.stateLock.change(log.Index, func() bool {
 		if results, err = e.replica.ApplyEntry(log.Index, log.Term, log.Data, timings); err == nil {
 			e.progress.set(log.Index)
 		}
@@ -141,7 +141,7 @@ func (m *machine) Restore(content io.ReadCloser) error {
 func (m *machine) replace(applied uint64, state *stream.Machine) {
 	e := m.engine
 	e.progress.restored.Store(applied)
-	e.instant.change(applied, func() bool {
+	e.stateLock.change(applied, func() bool {
 		e.replica.Restore(state)
 		e.progress.set(applied)
 		return true
@@ -151,7 +151,7 @@ func (m *machine) replace(applied uint64, state *stream.Machine) {
 		m.retry.Succeed()
 		e.dropping.Store(false)
 	}
-	e.tellOfHalf()
+	e.reportSplit()
 }
 
 // stateSnapshot is a snapshot on its way to the store: the index of the last command in
@@ -165,7 +165,7 @@ const appliedBytes = 8
 
 // Persist implements raft.FSMSnapshot. Raft itself closes or cancels the sink.
 func (f stateSnapshot) Persist(sink raft.SnapshotSink) error {
-	if s, ok := sink.(*incoming); ok {
+	if s, ok := sink.(*incomingSnapshot); ok {
 		s.own, s.tables = true, f.state.Tables()
 	}
 	return f.writeLocal(sink)
@@ -197,7 +197,7 @@ func (m *machine) received(content io.Reader) (applied uint64, state *stream.Mac
 	if applied, state, err = decodeSnapshot(m.engine.options.index(), buffered); err == nil && local {
 		frozen := state.Freeze()
 		defer frozen.Release()
-		m.engine.named.stored("", frozen.Tables())
+		m.engine.snapshotTables.stored("", frozen.Tables())
 	}
 	return applied, state, err
 }
@@ -241,19 +241,19 @@ func newDecoder(index *stream.Index) *decoder {
 			r.applied, r.state, r.err = decodeSnapshot(index, buffered)
 		}
 		if r.err == nil {
-			r.err = nothingMore(buffered)
+			r.err = expectEOF(buffered)
 		}
 		_ = from.CloseWithError(r.err)
 	}()
 	return r
 }
 
-var errMore = errors.New("something follows the end of the snapshot")
+var errTrailingData = errors.New("something follows the end of the snapshot")
 
-func nothingMore(r io.Reader) error {
+func expectEOF(r io.Reader) error {
 	switch _, err := io.ReadFull(r, make([]byte, 1)); {
 	case err == nil:
-		return errMore
+		return errTrailingData
 	case errors.Is(err, io.EOF):
 		return nil
 	default:
@@ -264,8 +264,8 @@ func nothingMore(r io.Reader) error {
 // Write implements io.Writer. It fails as soon as the content makes no sense.
 func (r *decoder) Write(b []byte) (int, error) { return r.to.Write(b) }
 
-// end returns what was wrong with the whole content, cause if it is not whole.
-func (r *decoder) end(cause error) error {
+// finish returns what was wrong with the whole content, cause if it is not whole.
+func (r *decoder) finish(cause error) error {
 	_ = r.to.CloseWithError(cause)
 	<-r.done
 	return r.err
@@ -288,7 +288,7 @@ type Digest struct {
 // are asked for the same future index so sum up the same state while writes go on.
 // Proposals do not wait for it. The error is the cause of ctx.
 func (e *Engine) Digest(ctx, waiting context.Context, from uint64) (Digest, error) {
-	f := e.instant.await(waiting, from, e.freeze)
+	f := e.stateLock.await(waiting, from, e.freeze)
 	defer f.Release()
 	d := Digest{Applied: f.applied}
 	sum := interruptible{ctx, sha256.New()}
@@ -319,36 +319,36 @@ func (i interruptible) Write(b []byte) (int, error) {
 	return i.Hash.Write(b)
 }
 
-// instant keeps the state and the index of its newest command together: it is locked
+// stateLock keeps the state and the index of its newest command together: it is locked
 // while both change, and while a snapshot of both is taken.
-type instant struct {
+type stateLock struct {
 	mu      sync.Mutex
-	awaited map[*awaited]struct{}
+	waiters map[*indexWaiter]struct{}
 }
 
-// awaited is somebody who waits for an index.
-type awaited struct {
+// indexWaiter is somebody who waits for an index.
+type indexWaiter struct {
 	from uint64
 	got  chan stateSnapshot // takes one
 }
 
 // change moves the state on to an index, and hands it to those that wait for that index. change reports whether it succeeded.
-func (i *instant) change(index uint64, change func() bool, freeze func() stateSnapshot) {
+func (i *stateLock) change(index uint64, change func() bool, freeze func() stateSnapshot) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if !change() {
 		return
 	}
-	for a := range i.awaited {
+	for a := range i.waiters {
 		if a.from <= index {
 			a.got <- freeze()
-			delete(i.awaited, a)
+			delete(i.waiters, a)
 		}
 	}
 }
 
 // await returns the state as of the first index from on, or as it is when ctx ends. The caller releases it.
-func (i *instant) await(ctx context.Context, from uint64, freeze func() stateSnapshot) stateSnapshot {
+func (i *stateLock) await(ctx context.Context, from uint64, freeze func() stateSnapshot) stateSnapshot {
 	i.mu.Lock()
 	now := freeze()
 	if now.applied >= from || ctx.Err() != nil {
@@ -356,27 +356,27 @@ func (i *instant) await(ctx context.Context, from uint64, freeze func() stateSna
 		return now
 	}
 	now.Release()
-	a := &awaited{from: from, got: make(chan stateSnapshot, 1)}
-	if i.awaited == nil {
-		i.awaited = map[*awaited]struct{}{}
+	a := &indexWaiter{from: from, got: make(chan stateSnapshot, 1)}
+	if i.waiters == nil {
+		i.waiters = map[*indexWaiter]struct{}{}
 	}
-	i.awaited[a] = struct{}{}
+	i.waiters[a] = struct{}{}
 	i.mu.Unlock()
 	select {
 	case f := <-a.got:
 		return f
 	case <-ctx.Done():
-		return i.giveUp(a, freeze)
+		return i.cancelWait(a, freeze)
 	}
 }
 
-// giveUp takes the state as it is, unless what was waited for came at that moment.
-func (i *instant) giveUp(a *awaited, freeze func() stateSnapshot) stateSnapshot {
+// cancelWait takes the state as it is, unless what was waited for came at that moment.
+func (i *stateLock) cancelWait(a *indexWaiter, freeze func() stateSnapshot) stateSnapshot {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if _, waits := i.awaited[a]; !waits {
+	if _, waits := i.waiters[a]; !waits {
 		return <-a.got
 	}
-	delete(i.awaited, a)
+	delete(i.waiters, a)
 	return freeze()
 }

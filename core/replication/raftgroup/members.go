@@ -81,21 +81,21 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 // ever if the leadership ends first, and a leader with a transfer under way serves nobody. So
 // a second attempt begins a new term instead, and the third one transfers.
 func (e *Engine) Transfer(ctx context.Context, id string) error {
-	if to, ok := e.options.Transport.(awaiting); ok && !to.Reaches(id) {
-		return fmt.Errorf("%w: %s", errAway, id)
+	if to, ok := e.options.Transport.(waitingTransport); ok && !to.Reaches(id) {
+		return fmt.Errorf("%w: %s", errUnreachable, id)
 	}
 	term := e.Term()
 	if term == 0 {
 		return group.ErrNoLeader
 	}
 	select { // between two entries: one under way would lose its leader, and its proposers would never learn the outcome
-	case e.turn <- struct{}{}:
+	case e.proposalSlot <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	return e.await(ctx, func() raft.Future {
-		defer func() { <-e.turn }() // also after ctx has ended, entries wait for the outcome
-		return finished{e.transfer(id, term)}
+		defer func() { <-e.proposalSlot }() // also after ctx has ended, entries wait for the outcome
+		return doneFuture{e.transfer(id, term)}
 	})
 }
 
@@ -104,20 +104,20 @@ func (e *Engine) transfer(id string, term uint64) error {
 	if !e.leadsIn(term) {
 		return group.ErrNoLeader
 	}
-	if failed, _ := e.transfers.Load(id); failed == term {
+	if failed, _ := e.failedTransfers.Load(id); failed == term {
 		e.beginTerm()
-		return fmt.Errorf("%w: %s", errAgain, id)
+		return fmt.Errorf("%w: %s", errRetryNextTerm, id)
 	}
 	err := e.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id)).Error()
 	if err != nil && !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		e.transfers.Store(id, term)
+		e.failedTransfers.Store(id, term)
 	}
 	return err
 }
 
 // beginTerm makes the leader a candidate, and waits for that: Raft could take an entry before it looks at the message.
 func (e *Engine) beginTerm() {
-	if candidate := e.forged.campaign(e.options.NodeID); candidate != nil {
+	if candidate := e.injector.campaign(e.options.NodeID); candidate != nil {
 		select {
 		case <-candidate:
 		case <-time.After(e.options.Timers.Election): // a Raft that has shut down does not answer
@@ -125,32 +125,32 @@ func (e *Engine) beginTerm() {
 	}
 }
 
-// finished is a raft.Future that has its outcome.
-type finished struct{ err error }
+// doneFuture is a raft.Future that has its outcome.
+type doneFuture struct{ err error }
 
 // Error implements raft.Future.
-func (f finished) Error() error { return f.err }
+func (f doneFuture) Error() error { return f.err }
 
 var (
-	errAway  = errors.New("node cannot be reached")
-	errAgain = errors.New("node did not take over in this term: try again in the next one")
+	errUnreachable   = errors.New("node cannot be reached")
+	errRetryNextTerm = errors.New("node did not take over in this term: try again in the next one")
 )
 
 // change waits for Raft's answer or the end of ctx, after which the change may
 // still happen.
 func (e *Engine) change(ctx context.Context, begin func() raft.IndexFuture) error {
 	e.changing.Add(1)
-	return e.await(ctx, func() raft.Future { return concluded{begin(), &e.changing} })
+	return e.await(ctx, func() raft.Future { return changeFuture{begin(), &e.changing} })
 }
 
-// concluded is a change that counts as under way until it has its outcome.
-type concluded struct {
+// changeFuture is a change that counts as under way until it has its outcome.
+type changeFuture struct {
 	raft.Future
 	changing *atomic.Int32
 }
 
 // Error implements raft.Future.
-func (c concluded) Error() error {
+func (c changeFuture) Error() error {
 	defer c.changing.Add(-1)
 	return c.Future.Error()
 }

@@ -72,9 +72,9 @@ type Options struct {
 	// FirstCommand returns a command that each leadership commits after its barrier and before it
 	// serves. It gets the state at that point, which it must not change or keep. Optional.
 	FirstCommand func(*stream.Machine, Start) *stream.Command
-	// Succeeded is told when another node leads than the last one that did, this one or
+	// LeaderChanged is told when another node leads than the last one that did, this one or
 	// not. It is called from Raft's goroutines and must not block. May be nil.
-	Succeeded func()
+	LeaderChanged func()
 	// Committed is told of each entry before it is applied, which may take a while. It must not block. Optional.
 	Committed func()
 	// Silent is told of a leader that this node has not heard for as long as Timers
@@ -106,7 +106,7 @@ func (o Options) withDefaults() Options {
 		o.Share = slot.All()
 	}
 	if o.Timers == (Timers{}) {
-		o.Timers = loneTimers()
+		o.Timers = singleVoterTimers()
 	}
 	return o
 }
@@ -143,9 +143,9 @@ func newLogger(to *slog.Logger) hclog.Logger {
 	})
 }
 
-// peerTrouble begins what Raft says, for each group and attempt, while another
+// unreachablePeerMessages begins what Raft says, for each group and attempt, while another
 // node cannot be reached. The transport says it once.
-func peerTrouble() []string {
+func unreachablePeerMessages() []string {
 	return []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC",
 		"failed to make requestPreVote RPC", "failed to pipeline appendEntries", "failed to start pipeline replication",
 		"failed to send snapshot to", "failed to install snapshot", "unable to connect to"}
@@ -163,7 +163,7 @@ func (w lineWriter) Write(line []byte) (int, error) {
 	}
 	said := string(line)
 	level := slog.LevelWarn
-	if slices.ContainsFunc(peerTrouble(), func(t string) bool { return strings.Contains(said, t) }) {
+	if slices.ContainsFunc(unreachablePeerMessages(), func(t string) bool { return strings.Contains(said, t) }) {
 		level = slog.LevelDebug
 	}
 	w.to.Log(context.Background(), level, said)
@@ -180,7 +180,7 @@ type Timers struct {
 }
 
 // One voter needs none of the timers in practice.
-func loneTimers() Timers {
+func singleVoterTimers() Timers {
 	return Timers{
 		Heartbeat: 2 * time.Second, Election: 2 * time.Second,
 		Lease: 1500 * time.Millisecond, Commit: 200 * time.Millisecond,

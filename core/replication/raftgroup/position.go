@@ -19,7 +19,7 @@ import (
 //
 // The voter's word counts as a vote would: had a later leader been elected before
 // it was given, then by a majority without the voter and without this node. Among
-// three that is nobody, and no one else need be asked (Witnessed).
+// three that is nobody, and no one else need be asked (TryReadIndex).
 func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (group.Position, error) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
@@ -36,8 +36,8 @@ func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (grou
 	return p, e.confirm(ctx, p.Term, others, need)
 }
 
-// Witnessed is ReadIndex where no word but the voter's is needed. It never waits.
-func (e *Engine) Witnessed(voter string, term uint64) (p group.Position, ok bool) {
+// TryReadIndex is ReadIndex where no word but the voter's is needed. It never waits.
+func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok bool) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
 		return p, false
@@ -54,7 +54,7 @@ func (e *Engine) Witnessed(voter string, term uint64) (p group.Position, ok bool
 // have seen it already. There is at most one such entry (see Engine.turn).
 func (e *Engine) Position() (p group.Position, leads bool) {
 	p.Term = e.leadership.term()
-	applied, stored := e.progress.both()
+	applied, stored := e.progress.appliedAndStored()
 	p.ReadIndex, p.Commit = applied, e.raft.CommitIndex()
 	if stored.Term == p.Term && stored.Index <= p.Commit {
 		p.ReadIndex = max(applied, stored.Index)
@@ -67,7 +67,7 @@ func (e *Engine) Position() (p group.Position, leads bool) {
 // leader cuts the log, that leader's term is known.
 func (e *Engine) LogEnd() End {
 	index := e.raft.LastIndex()
-	return End{e.raft.CurrentTerm(), index}.since(e.releasedEnd())
+	return End{e.raft.CurrentTerm(), index}.max(e.releasedEnd())
 }
 
 // CurrentTerm is the newest term that this node knows of, with or without a leader.
@@ -135,7 +135,7 @@ func (p *progress) store(entry End) {
 	p.stored = entry
 }
 
-func (p *progress) both() (applied uint64, stored End) {
+func (p *progress) appliedAndStored() (applied uint64, stored End) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.index, p.stored
@@ -144,7 +144,7 @@ func (p *progress) both() (applied uint64, stored End) {
 // wait returns nil once index is applied, ctx's cause when it ends first, and group.ErrShutdown when closed is closed.
 func (p *progress) wait(ctx context.Context, index uint64, closed <-chan struct{}) error {
 	for {
-		moved := p.behind(index)
+		moved := p.waitChan(index)
 		if moved == nil {
 			return nil
 		}
@@ -158,8 +158,8 @@ func (p *progress) wait(ctx context.Context, index uint64, closed <-chan struct{
 	}
 }
 
-// behind returns nil if index is applied, and otherwise what to wait for.
-func (p *progress) behind(index uint64) <-chan struct{} {
+// waitChan returns nil if index is applied, and otherwise what to wait for.
+func (p *progress) waitChan(index uint64) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.index >= index {
@@ -185,7 +185,7 @@ type Verify func(ctx context.Context, term uint64, others []string, need int) er
 // member in common with the one that says, after the call, that it has not.
 // The leader also waits for its own read index, because a follower may apply an entry first.
 func (e *Engine) Confirm(ctx context.Context) error {
-	if err := e.leadership.wait(ctx, e.elsewhere); err != nil || e.alone.Load() {
+	if err := e.leadership.wait(ctx, e.otherLeader); err != nil || e.alone.Load() {
 		return err
 	}
 	p, leads := e.Position()
@@ -228,51 +228,51 @@ type pendingCommit struct {
 	mu     sync.Mutex
 	leader string
 	at     group.Position
-	pause  time.Duration // until it is looked at again; 0 while nothing is planned
+	delay  time.Duration // until it is looked at again; 0 while nothing is planned
 }
 
-// tellAgain is the first pause; it grows until Raft itself would repeat what is
+// initialRetryDelay is the first pause; it grows until Raft itself would repeat what is
 // committed.
-const tellAgain = 2 * time.Millisecond
+const initialRetryDelay = 2 * time.Millisecond
 
 // Advance tells this node's Raft what the leader said of its position, in the
 // form that the leader itself would use: a message without entries. Raft checks
 // it like any other. So a follower learns at once what is committed, and need
 // not wait for the next entry. It never waits.
 func (e *Engine) Advance(leader string, p group.Position) {
-	if e.tell(leader, p) {
+	if e.injectCommit(leader, p) {
 		return
 	}
 	f := &e.pending
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	planned := f.pause > 0
+	planned := f.delay > 0
 	if planned && f.at.Commit >= p.Commit {
 		return
 	}
-	f.leader, f.at, f.pause = leader, p, tellAgain
+	f.leader, f.at, f.delay = leader, p, initialRetryDelay
 	if !planned {
-		time.AfterFunc(f.pause, e.retell)
+		time.AfterFunc(f.delay, e.retryCommit)
 	}
 }
 
-// retell tries once more to pass the pending commit to Raft.
-func (e *Engine) retell() {
+// retryCommit tries once more to pass the pending commit to Raft.
+func (e *Engine) retryCommit() {
 	f := &e.pending
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.pause *= 2
-	if e.tell(f.leader, f.at) || f.pause >= e.options.Timers.Commit {
-		f.pause = 0
+	f.delay *= 2
+	if e.injectCommit(f.leader, f.at) || f.delay >= e.options.Timers.Commit {
+		f.delay = 0
 		return
 	}
-	time.AfterFunc(f.pause, e.retell)
+	time.AfterFunc(f.delay, e.retryCommit)
 }
 
-// tell reports whether Raft knows of p, or will as soon as it looks.
-func (e *Engine) tell(leader string, p group.Position) bool {
-	if e.forged.to == nil || e.raft.CommitIndex() >= p.Commit {
+// injectCommit reports whether Raft knows of p, or will as soon as it looks.
+func (e *Engine) injectCommit(leader string, p group.Position) bool {
+	if e.injector.transport == nil || e.raft.CommitIndex() >= p.Commit {
 		return true
 	}
-	return e.raft.LastIndex() >= p.Commit && e.forged.heartbeat(leader, p)
+	return e.raft.LastIndex() >= p.Commit && e.injector.heartbeat(leader, p)
 }

@@ -16,8 +16,8 @@ func (e End) before(o End) bool {
 	return e.Term < o.Term || e.Term == o.Term && e.Index < o.Index
 }
 
-// since returns the later of two ends.
-func (e End) since(o End) End {
+// max returns the later of two ends.
+func (e End) max(o End) End {
 	if e.before(o) {
 		return o
 	}
@@ -31,11 +31,11 @@ const releasedKey = "Released"
 // the same leader, the last of them counts. Delete the log and the snapshots afterwards, but not the other stable values:
 // Raft's term and vote stay. A replica that is opened on these stores later votes for nobody who may lack that entry.
 func (e *Engine) Release(at End) error {
-	last, _, err := tail(e.options.Logs, e.options.Snapshots)
+	last, _, err := lastEntry(e.options.Logs, e.options.Snapshots)
 	if err != nil {
 		return err
 	}
-	return setReleased(e.options.Stable, at.since(End{last.Term, last.Index}))
+	return setReleased(e.options.Stable, at.max(End{last.Term, last.Index}))
 }
 
 func setReleased(stable raft.StableStore, at End) error {
@@ -67,11 +67,11 @@ func Forget(o *Options) error {
 	if err != nil {
 		return err
 	}
-	last, _, err := tail(o.Logs, o.Snapshots)
+	last, _, err := lastEntry(o.Logs, o.Snapshots)
 	if err != nil {
 		return err
 	}
-	if err := setReleased(o.Stable, at.since(End{last.Term, last.Index})); err != nil {
+	if err := setReleased(o.Stable, at.max(End{last.Term, last.Index})); err != nil {
 		return err
 	}
 	return clearLog(o.Logs)
@@ -104,7 +104,7 @@ func (e *Engine) Ready() error {
 	if e.ready.Load() {
 		return nil
 	}
-	last, _, err := tail(e.options.Logs, e.options.Snapshots)
+	last, _, err := lastEntry(e.options.Logs, e.options.Snapshots)
 	switch {
 	case err != nil:
 		return err
@@ -126,15 +126,15 @@ func (e *Engine) releasedEnd() (at End) {
 	return at
 }
 
-// remember has a new replica respect what a released one has promised. It returns the stable store for Raft.
-func (e *Engine) remember() (*voteStore, error) {
+// openVoteStore has a new replica respect what a released one has promised. It returns the stable store for Raft.
+func (e *Engine) openVoteStore() (*voteStore, error) {
 	stable := e.options.Stable
 	at, err := releasedAt(stable)
 	if err != nil || at == (End{}) {
 		return &voteStore{StableStore: stable, engine: e}, err
 	}
 	e.released.Store(&at)
-	term, err := number(stable, termKey)
+	term, err := stableUint64(stable, termKey)
 	if err != nil {
 		return nil, err
 	}
@@ -152,9 +152,9 @@ func Released(stable raft.StableStore) (bool, error) {
 	return at != (End{}), err
 }
 
-// tail is the last entry that a node has, its index and term at least, in its log or in
+// lastEntry is the last entry that a node has, its index and term at least, in its log or in
 // its newest snapshot. The snapshot has replaced a log that does not go through it.
-func tail(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, replaced bool, err error) {
+func lastEntry(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, replaced bool, err error) {
 	last, err := logs.LastIndex()
 	if err != nil {
 		return end, false, fmt.Errorf("read log: %w", err)
@@ -165,7 +165,7 @@ func tail(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, repla
 	}
 	if len(newest) > 0 {
 		end = raft.Log{Index: newest[0].Index, Term: newest[0].Term}
-		if replaced, err = leaves(logs, end); err != nil || replaced {
+		if replaced, err = diverges(logs, end); err != nil || replaced {
 			return end, replaced, err
 		}
 	}
@@ -179,10 +179,10 @@ func tail(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, repla
 // entry that they have, or had when the replica was released. It is for a group that is not open,
 // and may have no snapshots.
 func LogEnd(o *Options) (known End, err error) {
-	if known.Term, err = number(o.Stable, termKey); err != nil {
+	if known.Term, err = stableUint64(o.Stable, termKey); err != nil {
 		return known, err
 	}
-	first, err := number(o.Stable, firstKey)
+	first, err := stableUint64(o.Stable, firstKey)
 	if err != nil {
 		return known, err
 	}
@@ -194,14 +194,14 @@ func LogEnd(o *Options) (known End, err error) {
 	if o.Snapshots == nil {
 		end.Index, err = o.Logs.LastIndex()
 	} else {
-		end, _, err = tail(o.Logs, o.Snapshots)
+		end, _, err = lastEntry(o.Logs, o.Snapshots)
 	}
 	known.Index = max(end.Index, first)
-	return known.since(at), err
+	return known.max(at), err
 }
 
-// number returns a stable value, 0 if there is none.
-func number(stable raft.StableStore, key string) (uint64, error) {
+// stableUint64 returns a stable value, 0 if there is none.
+func stableUint64(stable raft.StableStore, key string) (uint64, error) {
 	value, err := stable.GetUint64([]byte(key))
 	if err != nil && err.Error() != "not found" {
 		return 0, fmt.Errorf("read %s: %w", key, err)
@@ -209,9 +209,9 @@ func number(stable raft.StableStore, key string) (uint64, error) {
 	return value, nil
 }
 
-// leaves reports whether a log does not go through an entry that is committed: it ends
+// diverges reports whether a log does not go through an entry that is committed: it ends
 // before, or has another one there. One that is empty or begins later does not.
-func leaves(logs raft.LogStore, committed raft.Log) (bool, error) {
+func diverges(logs raft.LogStore, committed raft.Log) (bool, error) {
 	var entry raft.Log
 	err := logs.GetLog(committed.Index, &entry)
 	if !errors.Is(err, raft.ErrLogNotFound) {
@@ -222,10 +222,10 @@ func leaves(logs raft.LogStore, committed raft.Log) (bool, error) {
 	return first != 0 && first <= committed.Index, err
 }
 
-// lastOf is the last entry that a snapshot covers, as far as the snapshot knows it: all of
+// snapshotEntry is the last entry that a snapshot covers, as far as the snapshot knows it: all of
 // it if it changed the members. Otherwise it is a placeholder with index and term, for
 // comparisons only. checkedTransport keeps it from being sent.
-func lastOf(s *raft.SnapshotMeta) raft.Log {
+func snapshotEntry(s *raft.SnapshotMeta) raft.Log {
 	last := raft.Log{Index: s.Index, Term: s.Term, Type: logPlaceholder}
 	if s.ConfigurationIndex == s.Index {
 		last.Type, last.Data = raft.LogConfiguration, raft.EncodeConfiguration(s.Configuration)
@@ -254,7 +254,7 @@ var ErrGap = errors.New("the log does not continue the newest snapshot")
 // such a log has beyond the snapshot conflicts with what is committed. It returns the
 // last entry that the snapshot covers.
 func checkContinuity(o *Options) (base raft.Log, err error) {
-	if _, replaced, err := tail(o.Logs, o.Snapshots); err != nil {
+	if _, replaced, err := lastEntry(o.Logs, o.Snapshots); err != nil {
 		return base, err
 	} else if replaced {
 		if err := clearLog(o.Logs); err != nil {
@@ -270,7 +270,7 @@ func checkContinuity(o *Options) (base raft.Log, err error) {
 		return base, fmt.Errorf("read snapshots: %w", err)
 	}
 	if len(snapshots) > 0 {
-		base = lastOf(snapshots[0])
+		base = snapshotEntry(snapshots[0])
 	}
 	if first > base.Index+1 {
 		return base, fmt.Errorf("%w: it begins at index %d and the newest snapshot ends at %d: "+

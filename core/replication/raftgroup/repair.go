@@ -35,14 +35,14 @@ type Repair struct {
 
 var errRepairing = errors.New("the replica is repairing its index")
 
-// pause keeps callers from waiting for a state machine that is being repaired. They also work for other groups.
-type pause struct {
+// repairPause keeps callers from waiting for a state machine that is being repaired. They also work for other groups.
+type repairPause struct {
 	mu     sync.Mutex
 	on     bool
 	cancel context.CancelCauseFunc // of the one caller that waits
 }
 
-func (p *pause) begin() (end func()) {
+func (p *repairPause) begin() (end func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.on = true; p.cancel != nil {
@@ -56,7 +56,7 @@ func (p *pause) begin() (end func()) {
 }
 
 // limit returns a context that ends when a repair is in progress.
-func (p *pause) limit(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+func (p *repairPause) limit(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ctx, p.cancel = context.WithCancelCause(ctx); p.on {
@@ -73,7 +73,7 @@ const stateWait = 5 * time.Second
 func (e *Engine) WriteState(ctx context.Context, from uint64, w io.Writer) error {
 	waiting, cancel := context.WithTimeout(ctx, stateWait)
 	defer cancel()
-	f := e.instant.await(waiting, from, e.freeze)
+	f := e.stateLock.await(waiting, from, e.freeze)
 	defer f.Release()
 	if f.applied < from {
 		return fmt.Errorf("this replica has applied index %d, not %d", f.applied, from)
@@ -119,7 +119,7 @@ func (m *machine) repair(cause error, index uint64) bool {
 	if m.dropped == 0 {
 		o.Logger.Error("the stream index "+problem+"; the replica pauses until it is repaired", "group", o.Group, "error", cause)
 	}
-	defer e.pause.begin()()
+	defer e.repairPause.begin()()
 	peers, _ := without(e.Voters(), o.NodeID)
 	source, err := m.repairFrom(peers)
 	switch {
@@ -184,8 +184,8 @@ func (m *machine) repairFrom(peers []string) (source string, err error) {
 	if sources.Checkpoint == nil {
 		return "", errors.Join(append(errs, errors.New("there is no checkpoint in an object store"))...)
 	}
-	for range restockAttempts {
-		if err = m.restock(); !errors.Is(err, stream.ErrIndex) {
+	for range rebuildAttempts {
+		if err = m.rebuildIndex(); !errors.Is(err, stream.ErrIndex) {
 			break
 		}
 	}
@@ -195,11 +195,11 @@ func (m *machine) repairFrom(peers []string) (source string, err error) {
 	return "the object store", nil
 }
 
-// restockAttempts is more than one, because a spill may change the tables during an attempt, or a reader find more damage.
-const restockAttempts = 3
+// rebuildAttempts is more than one, because a spill may change the tables during an attempt, or a reader find more damage.
+const rebuildAttempts = 3
 
-// restock replaces the damaged tables by the entries of the checkpoint.
-func (m *machine) restock() error {
+// rebuildIndex replaces the damaged tables by the entries of the checkpoint.
+func (m *machine) rebuildIndex() error {
 	e := m.engine
 	frozen := e.replica.Freeze()
 	defer frozen.Release()

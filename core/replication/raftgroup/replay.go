@@ -70,7 +70,7 @@ func ReplayWith(
 		return nil, err
 	}
 	r.Machine.KeepFlushed(true)
-	r.noteChild()
+	r.recordChild()
 	r, damage := r.replayLog(share, logs)
 	if r == nil {
 		return nil, damage
@@ -90,7 +90,7 @@ func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, e
 	if r.End.Index == 0 && (last == 0 || share.Empty()) {
 		return nil, ErrNoState
 	}
-	if replaced, err := leaves(logs, raft.Log{Index: r.End.Index, Term: r.End.Term}); err != nil || replaced {
+	if replaced, err := diverges(logs, raft.Log{Index: r.End.Index, Term: r.End.Term}); err != nil || replaced {
 		return r, err
 	}
 	for index := r.End.Index + 1; index <= last; index++ {
@@ -141,7 +141,7 @@ func (r *Replayed) apply(entry *raft.Log) error {
 	err := stream.EachInBatch(entry.Data, func(c *stream.Command) {
 		c.Index, c.Term = entry.Index, entry.Term
 		events = r.salvage.Apply(c, events)
-		r.noteChild()
+		r.recordChild()
 	})
 	r.Committed, r.Applied, r.Last = r.Applied, entry.Index, make(map[stream.Name]uint64, len(events))
 	for _, e := range events {
@@ -152,7 +152,7 @@ func (r *Replayed) apply(entry *raft.Log) error {
 	return errors.Join(err, r.Machine.Err())
 }
 
-func (r *Replayed) noteChild() {
+func (r *Replayed) recordChild() {
 	if half := r.Machine.Half(); half != nil && (len(r.Children) == 0 || r.Children[len(r.Children)-1] != half) {
 		r.Children = append(r.Children, half)
 	}

@@ -89,17 +89,17 @@ func (s sink) Cancel() error { return s.Abort() }
 // Raft logs it and goes on to say that there is none. It also sees which are sent.
 type snapshotStore struct {
 	raft.SnapshotStore
-	tail    *tailLog
-	votes   *voteStore
-	arrived *atomic.Pointer[decoder] // the machine's
-	named   *named
-	index   *stream.Index
+	tail           *tailLog
+	votes          *voteStore
+	arrived        *atomic.Pointer[decoder] // the machine's
+	snapshotTables *snapshotTables
+	index          *stream.Index
 
-	mu     sync.Mutex
-	failed error
-	sender *raft.Raft // nil until it has begun
-	sent   string     // the snapshot that was sent last
-	times  int
+	mu        sync.Mutex
+	failed    error
+	sender    *raft.Raft // nil until it has begun
+	sent      string     // the snapshot that was sent last
+	sendCount int
 }
 
 // Open implements raft.SnapshotStore.
@@ -118,8 +118,8 @@ func (w *snapshotStore) cause() error {
 	return w.failed
 }
 
-// sends says who sends snapshots from now on.
-func (w *snapshotStore) sends(r *raft.Raft) {
+// setSender says who sends snapshots from now on.
+func (w *snapshotStore) setSender(r *raft.Raft) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sender = r
@@ -133,15 +133,15 @@ func (w *snapshotStore) renew(id string) {
 	w.mu.Lock()
 	r := w.sender
 	w.mu.Unlock()
-	if r == nil || r.State() != raft.Leader || !w.again(id, r) {
+	if r == nil || r.State() != raft.Leader || !w.countSend(id, r) {
 		return
 	}
 	_ = r.Snapshot().Error() // or else with the next attempt
 }
 
-// again counts how often a snapshot is sent, and says whether it was sent more often than
+// countSend counts how often a snapshot is sent, and says whether it was sent more often than
 // there are others.
-func (w *snapshotStore) again(id string, r *raft.Raft) bool {
+func (w *snapshotStore) countSend(id string, r *raft.Raft) bool {
 	f := r.GetConfiguration()
 	if f.Error() != nil {
 		return false
@@ -149,13 +149,13 @@ func (w *snapshotStore) again(id string, r *raft.Raft) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.sent != id {
-		w.sent, w.times = id, 0
+		w.sent, w.sendCount = id, 0
 	}
-	w.times++
-	if members := len(f.Configuration().Servers); members == 1 || w.times < members {
+	w.sendCount++
+	if members := len(f.Configuration().Servers); members == 1 || w.sendCount < members {
 		return false // alone, Raft opens a snapshot only to restore it
 	}
-	w.times = 0
+	w.sendCount = 0
 	return true
 }
 
@@ -184,10 +184,10 @@ func (w *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	if err != nil {
 		return nil, err
 	}
-	last := lastOf(&raft.SnapshotMeta{
+	last := snapshotEntry(&raft.SnapshotMeta{
 		Index: index, Term: term, Configuration: configuration, ConfigurationIndex: configurationIndex,
 	})
-	return &incoming{
+	return &incomingSnapshot{
 		SnapshotSink: sink, last: last, store: w, held: func() bool { return w.holds(index, term, before) },
 	}, nil
 }
@@ -202,10 +202,10 @@ func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) b
 	return len(newest) > 0 && newest[0].Index >= index
 }
 
-// incoming is a snapshot on its way to the store. One that this node takes itself is
+// incomingSnapshot is a snapshot on its way to the store. One that this node takes itself is
 // marked as its own before it is written. A leader's is decoded as it arrives, and stored
 // in this node's form at its end.
-type incoming struct {
+type incomingSnapshot struct {
 	raft.SnapshotSink
 	last     raft.Log // that it covers
 	store    *snapshotStore
@@ -216,7 +216,7 @@ type incoming struct {
 }
 
 // Write implements raft.SnapshotSink.
-func (s *incoming) Write(b []byte) (int, error) {
+func (s *incomingSnapshot) Write(b []byte) (int, error) {
 	if s.own {
 		return s.SnapshotSink.Write(b)
 	}
@@ -236,19 +236,19 @@ func (s *incoming) Write(b []byte) (int, error) {
 }
 
 // Close implements raft.SnapshotSink.
-func (s *incoming) Close() error {
+func (s *incomingSnapshot) Close() error {
 	if s.own {
-		return s.store.named.commit(s.SnapshotSink, s.tables)
+		return s.store.snapshotTables.commit(s.SnapshotSink, s.tables)
 	}
 	if s.received == nil {
 		s.received = newDecoder(s.store.index)
 	}
-	if err := s.received.end(io.EOF); err != nil {
+	if err := s.received.finish(io.EOF); err != nil {
 		return errors.Join(fmt.Errorf("read snapshot: %w", err), s.SnapshotSink.Cancel())
 	}
 	frozen := stateSnapshot{s.received.applied, s.received.state.Freeze()}
 	defer frozen.Release()
-	if err := s.store.named.store(frozen, s.SnapshotSink); err != nil {
+	if err := s.store.snapshotTables.store(frozen, s.SnapshotSink); err != nil {
 		return err
 	}
 	s.store.arrived.Store(s.received)
@@ -256,9 +256,9 @@ func (s *incoming) Close() error {
 }
 
 // Cancel implements raft.SnapshotSink.
-func (s *incoming) Cancel() error {
+func (s *incomingSnapshot) Cancel() error {
 	if s.received != nil {
-		_ = s.received.end(io.ErrUnexpectedEOF)
+		_ = s.received.finish(io.ErrUnexpectedEOF)
 	}
 	return s.SnapshotSink.Cancel()
 }

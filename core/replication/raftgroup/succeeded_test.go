@@ -23,18 +23,18 @@ func TestALeaderIsSucceededByAnother(t *testing.T) {
 		rest := c.others(id)
 		c.agree("")
 		watch := c.node(rest[0])
-		first := watch.Succeeded(id)
+		first := watch.LeaderReplaced(id)
 		c.stop(rest[1])
 		c.stop(id)
 		_, changed := watch.Leader()
 		<-changed
-		if leader, _ := watch.Leader(); leader != "" || closed(first) || closed(watch.Succeeded(id)) {
+		if leader, _ := watch.Leader(); leader != "" || closed(first) || closed(watch.LeaderReplaced(id)) {
 			t.Errorf("succeeded by %q", leader)
 		}
 		c.restart(rest[1])
 		<-first
 		next, _ := watch.Leader()
-		if next == id || next == "" || !closed(watch.Succeeded(id)) || closed(watch.Succeeded(next)) {
+		if next == id || next == "" || !closed(watch.LeaderReplaced(id)) || closed(watch.LeaderReplaced(next)) {
 			t.Errorf("succeeded by %q", next)
 		}
 		c.restart(id)

@@ -22,13 +22,13 @@ type tailLog struct {
 	snapshots raft.SnapshotStore
 	correct   func() // has Raft told; it does not wait
 
-	mu         sync.Mutex
-	base       raft.Log // last entry of the snapshot that the log was begun behind
-	cut        uint64   // index at which the log goes on, while Raft takes it to end later; or 0
-	replacing  bool     // a snapshot takes the place of the log, which is to be deleted
-	gone       bool     // and could not be
-	correcting bool     // a goroutine sees to it that Raft is told
-	closed     bool     // none will any more
+	mu          sync.Mutex
+	base        raft.Log // last entry of the snapshot that the log was begun behind
+	truncatedAt uint64   // index at which the log goes on, while Raft takes it to end later; or 0
+	replacing   bool     // a snapshot takes the place of the log, which is to be deleted
+	obsolete    bool     // and could not be
+	correcting  bool     // a goroutine sees to it that Raft is told
+	closed      bool     // none will any more
 }
 
 var _ raft.MonotonicLogStore = (*tailLog)(nil)
@@ -40,7 +40,7 @@ func (l *tailLog) IsMonotonic() bool { return true }
 // FirstIndex implements raft.LogStore.
 func (l *tailLog) FirstIndex() (uint64, error) {
 	first, err := l.LogStore.FirstIndex()
-	if err != nil || !l.shows(first) {
+	if err != nil || !l.visible(first) {
 		return 0, err
 	}
 	return first, nil
@@ -53,8 +53,8 @@ func (l *tailLog) LastIndex() (uint64, error) {
 		return 0, err
 	}
 	last, err := l.LogStore.LastIndex()
-	if err == nil && !l.shows(last) {
-		last = l.cutAt() - 1
+	if err == nil && !l.visible(last) {
+		last = l.truncationIndex() - 1
 	}
 	return last, err
 }
@@ -65,7 +65,7 @@ func (l *tailLog) LastIndex() (uint64, error) {
 // is shown, usually as a placeholder (lastOf).
 func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	err := raft.ErrLogNotFound
-	if l.shows(index) {
+	if l.visible(index) {
 		err = l.LogStore.GetLog(index, entry)
 	}
 	if !errors.Is(err, raft.ErrLogNotFound) {
@@ -80,18 +80,18 @@ func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// shows reports whether what the store has of an index is part of the log.
-func (l *tailLog) shows(index uint64) bool {
+// visible reports whether what the store has of an index is part of the log.
+func (l *tailLog) visible(index uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.gone && (l.cut == 0 || index < l.cut)
+	return !l.obsolete && (l.truncatedAt == 0 || index < l.truncatedAt)
 }
 
-// cutAt is where the log goes on while Raft takes it to end later, else 0.
-func (l *tailLog) cutAt() uint64 {
+// truncationIndex is where the log goes on while Raft takes it to end later, else 0.
+func (l *tailLog) truncationIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.cut
+	return l.truncatedAt
 }
 
 // DeleteRange implements raft.LogStore. A log that a snapshot has replaced is gone,
@@ -101,7 +101,7 @@ func (l *tailLog) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	upTo, err := l.reach(from, to)
+	upTo, err := l.deleteLimit(from, to)
 	if err != nil {
 		return err
 	}
@@ -109,22 +109,22 @@ func (l *tailLog) DeleteRange(from, to uint64) error {
 		return l.LogStore.DeleteRange(from, to)
 	}
 	failed := l.LogStore.DeleteRange(from, upTo)
-	end, replaced, err := tail(l.LogStore, l.snapshots)
+	end, replaced, err := lastEntry(l.LogStore, l.snapshots)
 	if err != nil {
 		return errors.Join(failed, err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.replacing, l.gone = false, replaced
+	l.replacing, l.obsolete = false, replaced
 	if end.Index < to && (replaced || failed == nil) {
-		l.cut = end.Index + 1
+		l.truncatedAt = end.Index + 1
 	}
 	return failed
 }
 
-// reach is how far a deletion of the end goes: beyond what Raft knows of there may be what
+// deleteLimit is how far a deletion of the end goes: beyond what Raft knows of there may be what
 // it was told could not be stored. To drop the beginning is none, though nothing be left.
-func (l *tailLog) reach(from, to uint64) (uint64, error) {
+func (l *tailLog) deleteLimit(from, to uint64) (uint64, error) {
 	first, err := l.LogStore.FirstIndex()
 	if err != nil {
 		return 0, err
@@ -141,18 +141,18 @@ func (l *tailLog) reach(from, to uint64) (uint64, error) {
 
 // StoreLogs implements raft.LogStore.
 func (l *tailLog) StoreLogs(entries []*raft.Log) error {
-	if entries[0].Index == beyond {
-		return l.corrected(entries[len(entries)-1])
+	if entries[0].Index == sentinelIndex {
+		return l.applyCorrection(entries[len(entries)-1])
 	}
-	err := l.join(entries[0].Index)
+	err := l.prepareAppend(entries[0].Index)
 	if err == nil {
 		err = l.LogStore.StoreLogs(entries)
 	}
 	l.mu.Lock()
 	if err == nil {
-		l.cut, l.replacing, l.gone = 0, false, false
+		l.truncatedAt, l.replacing, l.obsolete = 0, false, false
 	}
-	cut := l.cut
+	cut := l.truncatedAt
 	l.mu.Unlock()
 	if cut > 0 {
 		l.correct()
@@ -163,18 +163,18 @@ func (l *tailLog) StoreLogs(entries []*raft.Log) error {
 // StoreLog implements raft.LogStore.
 func (l *tailLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// join makes sure that an entry continues the log. One that a snapshot replaced is
+// prepareAppend makes sure that an entry continues the log. One that a snapshot replaced is
 // deleted now if it could not be before.
-func (l *tailLog) join(index uint64) error {
+func (l *tailLog) prepareAppend(index uint64) error {
 	last, err := l.LastIndex()
 	if err != nil {
 		return err
 	}
-	cut := l.cutAt()
+	cut := l.truncationIndex()
 	if last > 0 && index <= last+1 && (cut == 0 || index == cut) {
 		return nil
 	}
-	_, replaced, err := tail(l.LogStore, l.snapshots)
+	_, replaced, err := lastEntry(l.LogStore, l.snapshots)
 	if err != nil {
 		return err
 	}
@@ -200,10 +200,10 @@ func (l *tailLog) replace(last raft.Log) error {
 	}
 	l.mu.Lock()
 	l.base, l.replacing = last, true
-	if l.cut > 0 || end >= last.Index {
-		l.cut = last.Index + 1
+	if l.truncatedAt > 0 || end >= last.Index {
+		l.truncatedAt = last.Index + 1
 	}
-	cut := l.cut
+	cut := l.truncatedAt
 	l.mu.Unlock()
 	if cut > 0 {
 		l.correct()
@@ -212,20 +212,20 @@ func (l *tailLog) replace(last raft.Log) error {
 }
 
 var (
-	errBusy    = errors.New("no room for a message")
-	errOutdate = errors.New("the log does not end there any more")
+	errInboxFull       = errors.New("no room for a message")
+	errStaleCorrection = errors.New("the log does not end there any more")
 )
 
 // correct tells this node's Raft where its log ends until Raft has heard it, or knows by
 // itself, because it has stored something. It needs no space on the disk.
 func (e *Engine) correct() {
-	if e.forged.to != nil {
-		e.tail.begin(func() { e.done.Go(e.keepCorrecting) })
+	if e.injector.transport != nil {
+		e.tail.startCorrection(func() { e.done.Go(e.keepCorrecting) })
 	}
 }
 
 func (e *Engine) keepCorrecting() {
-	for pause := tellAgain; !e.tail.settled(); {
+	for pause := initialRetryDelay; !e.tail.correctionDone(); {
 		if e.correctOnce() == nil {
 			continue
 		}
@@ -245,8 +245,8 @@ func (e *Engine) correctOnce() error {
 		return err
 	}
 	answer := make(chan raft.RPCResponse, 1)
-	if !e.forged.logEnd(e.raft, end, answer) {
-		return errBusy
+	if !e.injector.logEnd(e.raft, end, answer) {
+		return errInboxFull
 	}
 	select {
 	case <-answer:
@@ -256,8 +256,8 @@ func (e *Engine) correctOnce() error {
 	}
 }
 
-// begin has somebody correct Raft, if nobody does yet.
-func (l *tailLog) begin(start func()) {
+// startCorrection has somebody correct Raft, if nobody does yet.
+func (l *tailLog) startCorrection(start func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.correcting && !l.closed {
@@ -270,7 +270,7 @@ func (l *tailLog) begin(start func()) {
 func (l *tailLog) open() {
 	l.mu.Lock()
 	l.correcting = false
-	cut := l.cut
+	cut := l.truncatedAt
 	l.mu.Unlock()
 	if cut > 0 {
 		l.correct()
@@ -284,33 +284,33 @@ func (l *tailLog) close() {
 	l.closed = true
 }
 
-// settled ends the correcting when there is nothing to correct.
-func (l *tailLog) settled() bool {
+// correctionDone ends the correcting when there is nothing to correct.
+func (l *tailLog) correctionDone() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.correcting = l.cut > 0
+	l.correcting = l.truncatedAt > 0
 	return !l.correcting
 }
 
 // end is the last entry of the log as it is shown, or of the snapshot that it was begun
 // behind.
 func (l *tailLog) end() (raft.Log, error) {
-	end, _, err := tail(l, l.snapshots)
+	end, _, err := lastEntry(l, l.snapshots)
 	return end, err
 }
 
-// corrected is asked by Raft's main loop, so nothing is stored meanwhile. A part that was
+// applyCorrection is asked by Raft's main loop, so nothing is stored meanwhile. A part that was
 // stored behind the cut shows again; Raft takes it for nothing, and overwrites it.
-func (l *tailLog) corrected(end *raft.Log) error {
+func (l *tailLog) applyCorrection(end *raft.Log) error {
 	now, err := l.end()
 	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.cut != end.Index+1 || now.Index != end.Index || now.Term != end.Term {
-		return errOutdate
+	if l.truncatedAt != end.Index+1 || now.Index != end.Index || now.Term != end.Term {
+		return errStaleCorrection
 	}
-	l.cut = 0
+	l.truncatedAt = 0
 	return nil
 }

@@ -120,8 +120,8 @@ func TestAPartThatWasStoredDoesNotShow(t *testing.T) {
 	if err != nil || end.Index != 5 || end.Term != 1 {
 		t.Errorf("ends with %+v, %v", end, err)
 	}
-	x.store(true, []*raft.Log{{Index: beyond}, &end})
-	x.store(false, []*raft.Log{{Index: beyond}, &end}) // there is nothing to correct any more
+	x.store(true, []*raft.Log{{Index: sentinelIndex}, &end})
+	x.store(false, []*raft.Log{{Index: sentinelIndex}, &end}) // there is nothing to correct any more
 	x.shown(9, 9, 2)
 	x.store(true, run(6, 6, 3))
 	x.shown(6, 6, 3)
@@ -154,7 +154,7 @@ func TestALongerLogIsReplaced(t *testing.T) {
 		if err != nil || end.Index != 7 || end.Term != 3 || x.told == 0 {
 			t.Errorf("ends with %+v, %v; told %d times", end, err, x.told)
 		}
-		x.store(true, []*raft.Log{{Index: beyond}, &end})
+		x.store(true, []*raft.Log{{Index: sentinelIndex}, &end})
 		x.store(false, run(9, 9, 3))
 		x.store(true, run(8, 8, 3))
 		x.shown(8, 8, 3)

@@ -6,30 +6,30 @@ import (
 	"ursula/core/replication/group"
 )
 
-// forged hands this node's Raft messages that nobody sent, in the form in which another
+// rpcInjector hands this node's Raft messages that nobody sent, in the form in which another
 // node would send them. It is for what the library has no call for. Each method names the
-// lines of the library that it relies on; TestForgedMessages fails when they change.
-type forged struct{ to injector } // nil where there are no other nodes
+// lines of the library that it relies on; TestInjectedRPCs fails when they change.
+type rpcInjector struct{ transport injectableTransport } // nil where there are no other nodes
 
-// injector takes a message as if it had come over the network, without waiting.
-type injector interface{ Inject(raft.RPC) bool }
+// injectableTransport takes a message as if it had come over the network, without waiting.
+type injectableTransport interface{ Inject(raft.RPC) bool }
 
-func newForged(t Transport) forged {
-	to, _ := t.(injector)
-	return forged{to}
+func newRPCInjector(t Transport) rpcInjector {
+	to, _ := t.(injectableTransport)
+	return rpcInjector{to}
 }
 
 // inject reports whether Raft will see the message.
-func (f forged) inject(message any, answer chan raft.RPCResponse) bool {
-	return f.to != nil && f.to.Inject(raft.RPC{Command: message, RespChan: answer})
+func (f rpcInjector) inject(message any, answer chan raft.RPCResponse) bool {
+	return f.transport != nil && f.transport.Inject(raft.RPC{Command: message, RespChan: answer})
 }
 
 // heartbeat says that a leader has committed up to p. Raft.appendEntries checks the term
 // and the entry at p as ever, and then commits ("Update the commit index"). Without it a
 // follower learns of the last commit with the next entry, or after the commit timeout.
-func (f forged) heartbeat(leader string, p group.Position) bool {
+func (f rpcInjector) heartbeat(leader string, p group.Position) bool {
 	return f.inject(&raft.AppendEntriesRequest{
-		RPCHeader: from(raft.ServerID(leader), raft.ServerAddress(leader)),
+		RPCHeader: rpcHeader(raft.ServerID(leader), raft.ServerAddress(leader)),
 		Term:      p.Term, PrevLogEntry: p.Commit, PrevLogTerm: p.Term, LeaderCommitIndex: p.Commit,
 	}, make(chan raft.RPCResponse, 1))
 }
@@ -38,16 +38,16 @@ func (f forged) heartbeat(leader string, p group.Position) bool {
 // place over, and Raft.runCandidate then asks for no pre-vote. Without it a node waits for
 // its own timer, and for that of another follower. The channel gets a value when the node is
 // a candidate; it is nil if the message was dropped.
-func (f forged) campaign(self string) <-chan raft.RPCResponse {
+func (f rpcInjector) campaign(self string) <-chan raft.RPCResponse {
 	answer := make(chan raft.RPCResponse, 1)
-	if !f.inject(&raft.TimeoutNowRequest{RPCHeader: from(raft.ServerID(self), raft.ServerAddress(self))}, answer) {
+	if !f.inject(&raft.TimeoutNowRequest{RPCHeader: rpcHeader(raft.ServerID(self), raft.ServerAddress(self))}, answer) {
 		return nil
 	}
 	return answer
 }
 
-// beyond is the index of an entry that is none: it lies behind any log.
-const beyond = 1<<63 - 1
+// sentinelIndex is the index of an entry that is none: it lies behind any log.
+const sentinelIndex = 1<<63 - 1
 
 // logEnd says where the log ends on disk when Raft has it wrong: after a full disk, and also
 // after Raft.installSnapshot, which leaves the end of a replaced log as it was. Nothing else
@@ -55,14 +55,14 @@ const beyond = 1<<63 - 1
 // any new entries"), and takes the last of them for the end ("Update the lastLog"). The log
 // store stores nothing of an entry that is beyond. answer gets a value when Raft has seen the
 // message.
-func (f forged) logEnd(r *raft.Raft, end raft.Log, answer chan raft.RPCResponse) bool {
+func (f rpcInjector) logEnd(r *raft.Raft, end raft.Log, answer chan raft.RPCResponse) bool {
 	address, id := r.LeaderWithID()
 	return f.inject(&raft.AppendEntriesRequest{
-		RPCHeader: from(id, address), Term: r.CurrentTerm(),
-		Entries: []*raft.Log{{Index: beyond, Type: raft.LogNoop}, {Index: end.Index, Term: end.Term, Type: raft.LogNoop}},
+		RPCHeader: rpcHeader(id, address), Term: r.CurrentTerm(),
+		Entries: []*raft.Log{{Index: sentinelIndex, Type: raft.LogNoop}, {Index: end.Index, Term: end.Term, Type: raft.LogNoop}},
 	}, answer)
 }
 
-func from(id raft.ServerID, address raft.ServerAddress) raft.RPCHeader {
+func rpcHeader(id raft.ServerID, address raft.ServerAddress) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(address)}
 }

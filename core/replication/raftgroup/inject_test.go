@@ -13,10 +13,10 @@ import (
 	"testing"
 )
 
-// TestForgedMessages fails when an update of the library changes what the messages of
-// forged.go rely on. Read the function again, see that the comments there still hold, and
+// TestInjectedRPCs fails when an update of the library changes what the messages of
+// inject.go rely on. Read the function again, see that the comments there still hold, and
 // take over its new sum.
-func TestForgedMessages(t *testing.T) {
+func TestInjectedRPCs(t *testing.T) {
 	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/raft").Output()
 	if err != nil {
 		t.Fatal(err)
