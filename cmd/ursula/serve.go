@@ -19,8 +19,18 @@ func newServeCommand(serve serveFunc) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a server",
-		Long: `Run a server. Every flag can also be an environment variable (URSULA_HOT_BYTES for --hot-bytes)
-or a key of the TOML file that --config names. 'ursula config print' shows the effective settings.`,
+		Long: `Run a server. Without flags it is a standalone node on 127.0.0.1:4437 that keeps its data in ./data.
+
+Every flag can also be an environment variable (URSULA_HOT_BYTES for --hot-bytes) or a key of the TOML
+file that --config names. 'ursula config print' shows the effective settings.`,
+		Example: `  # A server that other hosts can reach with a token, and that moves older data to S3
+  ursula token new --file tokens.toml --subject backend
+  ursula serve --listen 0.0.0.0:4437 --data /var/lib/ursula --cold s3://my-bucket/ursula \
+      --auth tokens --auth-tokens tokens.toml
+
+  # The first of three nodes of a cluster
+  ursula serve --data /var/lib/ursula --node-id 1 --cluster-listen 10.0.0.1:5437 \
+      --peers 1=10.0.0.1:5437,2=10.0.0.2:5437,3=10.0.0.3:5437`,
 		Args: usage.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			loaded, err := config.Load(cmd.Flags())
@@ -32,6 +42,7 @@ or a key of the TOML file that --config names. 'ursula config print' shows the e
 		},
 	}
 	config.AddFlags(cmd.Flags())
+	cmd.SetUsageFunc(printGroupedUsage)
 	return cmd
 }
 
@@ -39,8 +50,11 @@ func newEdgeCommand(serve serveFunc) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "edge",
 		Short: "Run a stateless server in front of a cluster",
-		Long: `Run a server that stores no data and serves clients through a cluster's nodes. --nodes lists the
-cluster addresses of some of them. Every flag can also be an environment variable or a key of the TOML file, as for 'ursula serve'.`,
+		Long: `Run a server that stores no data and serves clients through a cluster's nodes. --nodes is required.
+
+Every flag can also be an environment variable or a key of the TOML file, as for 'ursula serve'.`,
+		Example: `  ursula edge --nodes 10.0.0.1:5437,10.0.0.2:5437,10.0.0.3:5437 --cold s3://my-bucket/ursula \
+      --listen 0.0.0.0:4437 --auth tokens --auth-tokens tokens.toml`,
 		Args: usage.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			loaded, err := config.Load(cmd.Flags())
@@ -55,6 +69,7 @@ cluster addresses of some of them. Every flag can also be an environment variabl
 		},
 	}
 	config.AddEdgeFlags(cmd.Flags())
+	cmd.SetUsageFunc(printGroupedUsage)
 	return cmd
 }
 
@@ -67,9 +82,10 @@ func newConfigCommand() *cobra.Command {
 
 func newConfigPrintCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "print",
-		Short: "Print the effective configuration as TOML, with the source of each value",
-		Args:  usage.Args(cobra.NoArgs),
+		Use:     "print",
+		Short:   "Print the effective configuration as TOML, with the source of each value",
+		Example: "  ursula config print --hot-bytes 1GiB > ursula.toml",
+		Args:    usage.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			loaded, err := config.Load(cmd.Flags())
 			printWarnings(cmd.ErrOrStderr(), loaded.Warnings)
@@ -81,5 +97,12 @@ func newConfigPrintCommand() *cobra.Command {
 		},
 	}
 	config.AddFlags(cmd.Flags())
+	cmd.SetUsageFunc(printGroupedUsage)
 	return cmd
+}
+
+// printGroupedUsage replaces cobra's alphabetical list of flags, for the commands that take a server's settings.
+func printGroupedUsage(cmd *cobra.Command) error {
+	_, err := fmt.Fprintf(cmd.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\n%s", cmd.UseLine(), cmd.Example, config.FlagUsages(cmd.Flags()))
+	return err
 }

@@ -49,9 +49,8 @@ func startBare() (bench.Target, func(), error) {
 
 func newBareHandlerCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:    bareHandler,
-		Hidden: true,
-		Args:   usage.Args(cobra.NoArgs),
+		Use:  bareHandler,
+		Args: usage.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ln, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {

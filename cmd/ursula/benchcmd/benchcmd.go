@@ -29,8 +29,12 @@ func New() *cobra.Command {
 		Short: "Benchmark a Durable Streams server",
 		Long: `Benchmark any Durable Streams server. On Linux, pass the server's process id with --pid to measure its CPU and memory.
 For a cluster, pass the URLs and process ids of all nodes; each request goes to a random node.`,
-	}, newCompareCommand(), newBareCommand(), newBareHandlerCommand(),
-		newReadyCommand(), newFailoverCommand(), newDatasyncCommand(), newGoalsCommand())
+	}, newCompareCommand(), newFailoverCommand())
+	// Only this project's benchmark scripts, and the program itself, run these commands.
+	for _, cmd := range []*cobra.Command{newBareCommand(), newBareHandlerCommand(), newReadyCommand(), newDatasyncCommand(), newGoalsCommand()} {
+		cmd.Hidden = true
+		group.AddCommand(cmd)
+	}
 	group.PersistentPreRun = warnOfIgnoredFlags
 	for _, w := range workloads() {
 		group.AddCommand(newRunCommand(w))

@@ -152,7 +152,7 @@ func TestWarningsOfSettingsForOtherRoles(t *testing.T) {
 	for want, got := range map[string][]string{
 		"a node ignores these settings: nodes (environment URSULA_NODES)":                                        mustLoad(t).Warnings,
 		"an edge ignores these settings: groups (file " + path + ")":                                             edge.Warnings,
-		"a Lambda function ignores these settings: groups (file " + path + "), nodes (environment URSULA_NODES)": lambda.Warnings,
+		"a Lambda function ignores these settings: nodes (environment URSULA_NODES), groups (file " + path + ")": lambda.Warnings,
 	} {
 		if !slices.Equal(got, []string{want}) {
 			t.Errorf("%q, want %q", got, want)

@@ -37,6 +37,7 @@ func addAll(flags *pflag.FlagSet, keys []key) {
 	shown := Default()
 	addFlags(flags, keys, &shown)
 	addFormerFlags(flags, keys, &shown)
+	hideTestFlags(flags)
 }
 
 func addFlags(flags *pflag.FlagSet, keys []key, shown *Config) {
