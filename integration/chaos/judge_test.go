@@ -91,7 +91,10 @@ func judge(t *testing.T, crowd *clients.Crowd) *linear.History {
 	for _, fault := range verdict.Faults {
 		t.Error(fault)
 	}
-	t.Logf("%s; judged in %v, undecided %v", tally(h), time.Since(begin).Round(time.Millisecond), verdict.Undecided)
+	if len(verdict.Undecided) > 0 {
+		t.Errorf("the search timed out for %v", verdict.Undecided)
+	}
+	t.Logf("%s; judged in %v", tally(h), time.Since(begin).Round(time.Millisecond))
 	requireWork(t, h)
 	return h
 }

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -39,6 +40,19 @@ type Options struct {
 	Bulk int
 	// Webhook is the URL at which the caller serves Receiver. If it is empty, no webhook is created.
 	Webhook string
+	// Uses reports whether the clients of one of Roles take part. If it is nil, all do but the contenders.
+	Uses func(role string) bool
+	// Edges says that some of Nodes are edges. Only the contenders need to know.
+	Edges bool
+}
+
+// Roles returns the names of the kinds of clients.
+func Roles() (roles []string) {
+	NewWith(Options{Uses: func(role string) bool {
+		roles = append(roles, role)
+		return false
+	}})
+	return roles
 }
 
 // New returns clients that work at full speed on the nodes at the given URLs.
@@ -61,30 +75,51 @@ func NewWith(o Options) *Crowd {
 		random := rand.New(rand.NewPCG(o.Seed, uint64(ids)))
 		return person{id: ids, world: c.world, random: random, idle: []int{1, 1, 3, 8}[random.IntN(4)]}
 	}
-	for number := range 3 {
-		c.workers = append(c.workers, &producer{person: hire(), number: number + 1, next: map[string]int{}})
+	c.world.edges = o.Edges
+	add := func(role string, workers ...worker) bool {
+		uses := o.Uses == nil && !strings.HasSuffix(role, "contenders") || o.Uses != nil && o.Uses(role)
+		if uses {
+			c.workers = append(c.workers, workers...)
+		}
+		return uses
 	}
-	for range 2 {
-		c.workers = append(c.workers, &plain{hire()}, &reader{hire()})
+	times := func(n int, one func(number int) worker) (workers []worker) {
+		for number := range n {
+			workers = append(workers, one(number))
+		}
+		return workers
 	}
 	ttl := outlasting(o.Skew + 2*o.Quiet)
-	c.workers = append(c.workers, &closer{person: hire()}, &phoenix{person: hire()},
-		&forker{person: hire()}, &testator{person: hire()}, &hauler{person: hire(), bulk: bulk}, &hauler{person: hire(), bulk: bulk},
-		&mayfly{person: hire(), ttl: time.Second}, &mayfly{person: hire(), ttl: ttl},
-		&mayfly{person: hire(), ttl: ttl, shared: true}, &tenant{person: hire()}, &tenant{person: hire()},
-		&publisher{hire()}, &publisher{hire()}, &watcher{person: hire()},
-		newRecorder(hire()), newAccountant(hire()), newSequencer(hire()), newSubscriber(hire(), ""))
-	for number := range 4 {
-		t := newTailer(hire(), number%2 == 0)
-		c.tailers = append(c.tailers, t)
-		c.workers = append(c.workers, t)
+	add("producers", times(3, func(i int) worker { return &producer{person: hire(), number: i + 1, next: map[string]int{}} })...)
+	add("writers", &plain{hire()}, &plain{hire()}, &phoenix{person: hire()}, &closer{person: hire()})
+	add("readers", &reader{hire()}, &reader{hire()})
+	add("forks", &forker{person: hire()}, &testator{person: hire()})
+	add("bulk", &hauler{person: hire(), bulk: bulk}, &hauler{person: hire(), bulk: bulk})
+	add("TTLs", &mayfly{person: hire(), ttl: time.Second}, &mayfly{person: hire(), ttl: ttl}, &mayfly{person: hire(), ttl: ttl, shared: true})
+	add("buckets", &tenant{person: hire()}, &tenant{person: hire()})
+	add("documents", &publisher{hire()}, &publisher{hire()})
+	add("records", newRecorder(hire()))
+	add("usage", newAccountant(hire()))
+	add("sequences", newSequencer(hire()))
+	add("pull-wake", newSubscriber(hire(), ""))
+	if hook := newSubscriber(hire(), o.Webhook); add("webhooks") && o.Webhook != "" {
+		c.hook, c.workers = hook, append(c.workers, hook)
+	}
+	if add("live readers", &watcher{person: hire()}) {
+		for number := range 4 {
+			t := newTailer(hire(), number%2 == 0)
+			c.tailers, c.workers = append(c.tailers, t), append(c.workers, t)
+		}
+	}
+	add("inbox", newInbox(hire()))
+	for _, kind := range []struct {
+		role string
+		ttl  time.Duration
+	}{{"contenders", 0}, {"expiry contenders", time.Second}} {
+		a := newArena(hire().random, kind.ttl)
+		add(kind.role, times(contenders, func(i int) worker { return newContender(hire(), a, rangeProducer+1+i) })...)
 	}
 	c.last = &plain{hire()}
-	if o.Webhook != "" {
-		c.hook = newSubscriber(hire(), o.Webhook)
-		c.workers = append(c.workers, c.hook)
-	}
-	c.workers = append(c.workers, newInbox(hire()))
 	return c
 }
 

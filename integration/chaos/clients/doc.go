@@ -6,6 +6,7 @@
 // one model covers them. The streams are:
 //
 //	lasting   created first and never deleted; live readers follow them
+//	contested several clients create, write, close, delete and read it at once
 //	closing   created, written and closed
 //	reborn    deleted and created again
 //	fork      a fork of a lasting stream, or of a pair in another bucket

@@ -26,6 +26,7 @@ type world struct {
 	nodes   []*wire.Client
 	notes   *notebook
 	pace    pace
+	edges   bool // see Options
 	lasting []string
 	reborn  []string
 	pairs   []string

@@ -1,0 +1,179 @@
+package clients
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"ursula/integration/linear"
+	"ursula/integration/wire"
+)
+
+// arena is one or two streams on which all contenders work at once, so that other operations fall
+// inside each request. The seed chooses the operations and their frequencies.
+type arena struct {
+	ttl   time.Duration // of its streams; 0 if they are deleted and created again instead
+	think time.Duration // the mean pause of a contender
+	moves []move        // an operation is listed as often as it is likely
+
+	mu      sync.Mutex
+	streams []*contested
+}
+
+// contested is a stream of an arena. Another takes its place before its history gets too long to search.
+type contested struct {
+	name      string
+	ready     bool // all contenders may use it
+	ops, open int  // open counts the writes of unknown outcome
+}
+
+const (
+	contenders = 4
+	// The operations on one contested stream, and the writes of unknown outcome among them. Each of the latter
+	// can double the search.
+	maxContestedOps, maxContestedOpen = 120, 4
+	// edgeLag is how long an edge may serve a closed stream from the object store after its deletion.
+	edgeLag = time.Second
+)
+
+// move performs one kind of operation, which names its stream.
+type move func(c *contender, ctx context.Context, o *linear.Op)
+
+func newArena(random *rand.Rand, ttl time.Duration) *arena {
+	a := &arena{ttl: ttl, think: []time.Duration{think / 2, 4 * think, 25 * think}[random.IntN(3)], streams: make([]*contested, 1+random.IntN(2))}
+	add := func(weights []int, moves ...move) {
+		for _, m := range moves {
+			for range weights[random.IntN(len(weights))] {
+				a.moves = append(a.moves, m)
+			}
+		}
+	}
+	add([]int{1, 2, 6}, (*contender).head, (*contender).read)
+	add([]int{0, 1, 4}, (*contender).append, (*contender).produce)
+	if ttl == 0 {
+		add([]int{1, 2}, (*contender).create, (*contender).create, (*contender).delete)
+		add([]int{0, 1, 2}, (*contender).close, (*contender).appendLong)
+	} else {
+		add([]int{1}, (*contender).append)
+		a.think = max(a.think, ttl/4) // so that its streams are near their expiry much of the time
+	}
+	return a
+}
+
+// take returns a stream for one operation, and whether it is new.
+func (a *arena) take(p *person) (s *contested, fresh bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	i := p.random.IntN(len(a.streams))
+	if s = a.streams[i]; s == nil || s.ops >= maxContestedOps || s.open >= maxContestedOpen {
+		sort := "contested"
+		if a.ttl > 0 {
+			sort = "mayfly"
+		}
+		s, fresh = &contested{name: p.world.name(sort)}, true
+		a.streams[i] = s
+	}
+	if s.ops++; !fresh && !s.ready {
+		return nil, false
+	}
+	return s, fresh
+}
+
+// note counts the outcome of an operation. A stream with a TTL is created once, and replaced soon after its expiry.
+func (a *arena) note(s *contested, o *linear.Op) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s.ready = true
+	switch {
+	case a.ttl > 0 && (o.Outcome == linear.Absent || o.Kind == linear.Create && o.Outcome != linear.OK):
+		s.ops = max(s.ops, maxContestedOps-2)
+	case o.Outcome == linear.Unknown && o.Kind != linear.Head && o.Kind != linear.Read:
+		s.open++
+	}
+}
+
+// contender works in an arena. It repeats no request.
+type contender struct {
+	person
+	arena    *arena
+	producer int            // its number in the history
+	next     map[string]int // its next sequence number in each stream
+}
+
+func newContender(p person, a *arena, number int) *contender {
+	return &contender{person: p, arena: a, producer: number, next: map[string]int{}}
+}
+
+func (c *contender) step(ctx context.Context) {
+	defer c.pause(ctx, c.arena.think)
+	s, fresh := c.arena.take(&c.person)
+	if s == nil {
+		return
+	}
+	o, perform := &linear.Op{Stream: s.name}, c.arena.moves[c.random.IntN(len(c.arena.moves))]
+	if fresh {
+		perform = (*contender).create
+	}
+	perform(c, ctx, o)
+	c.arena.note(s, o)
+}
+
+func (c *contender) create(ctx context.Context, o *linear.Op) {
+	var fields []wire.Field
+	if o.Kind, o.TTL = linear.Create, c.arena.ttl; o.TTL > 0 {
+		fields = append(fields, wire.TTL(o.TTL))
+	}
+	c.person.create(ctx, o, fields...)
+}
+
+func (c *contender) delete(ctx context.Context, o *linear.Op) {
+	o.Kind = linear.Delete
+	c.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) { return node.Delete(ctx, o.Stream) })
+}
+
+func (c *contender) close(ctx context.Context, o *linear.Op) {
+	o.Kind = linear.Close
+	c.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+		return node.Append(ctx, o.Stream, nil, wire.Closing())
+	})
+}
+
+func (c *contender) append(ctx context.Context, o *linear.Op) {
+	o.Kind, o.Token, o.Size = linear.Append, c.token(), o.Size+c.size()
+	c.ask(ctx, o, write(o))
+}
+
+func (c *contender) appendLong(ctx context.Context, o *linear.Op) {
+	o.Size = longBody
+	c.append(ctx, o)
+}
+
+func (c *contender) produce(ctx context.Context, o *linear.Op) {
+	o.Producer, o.Seq = c.producer, c.next[o.Stream]
+	switch c.append(ctx, o); o.Outcome {
+	case linear.OK, linear.Repeated:
+		c.next[o.Stream]++
+	case linear.Gap, linear.Absent:
+		delete(c.next, o.Stream)
+	}
+}
+
+func (c *contender) head(ctx context.Context, o *linear.Op) {
+	o.Kind = linear.Head
+	c.look(ctx, o, head(o.Stream))
+}
+
+func (c *contender) read(ctx context.Context, o *linear.Op) {
+	o.Kind = linear.Read
+	c.look(ctx, o, fromStart(o.Stream))
+}
+
+// look reads. A closed stream may be shown as it was up to edgeLag earlier.
+func (c *contender) look(ctx context.Context, o *linear.Op, send request) {
+	c.try(ctx, c.anyNode(), o, send)
+	if o.Closed && c.world.edges {
+		o.Invoked -= edgeLag
+	}
+	c.world.notes.add(*o)
+}
