@@ -15,7 +15,7 @@ import (
 	"ursula/core/cold/audit"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
-	"ursula/core/objstore/monitored"
+	"ursula/core/objstore/observed"
 	"ursula/infra/otel"
 )
 
@@ -66,7 +66,7 @@ func Start(o Options) *Monitor {
 		return m
 	}
 	m.running.Go(func() {
-		s.Monitor.Probe(ctx, monitored.Probes{
+		s.Monitor.Probe(ctx, observed.Probes{
 			Wanted:   func() bool { return s.Location().Shared() && o.Status().WantsProof() },
 			Writable: func() bool { return n != nil && s.Writable() },
 			ReadKey:  manifest.IdentityKey,
@@ -116,7 +116,7 @@ func (m *Monitor) Health() placement.Health {
 	return h
 }
 
-func describeStore(h *placement.Health, s monitored.Status) {
+func describeStore(h *placement.Health, s observed.Status) {
 	switch {
 	case s.Failure != nil:
 		text := s.Failure.Error()

@@ -1,7 +1,7 @@
 // Package stores opens the object stores of a server, and migrates objects when --cold changes.
 //
-// A Stack wraps each store in its layers: statistics, circuit breaker, failure monitor and block
-// cache. A Manager adds what a node needs: the History of its stores, the claim of the present
+// A Stack wraps each store in its layers: an observer (statistics, health and circuit breaker) and
+// the block cache. A Manager adds what a node needs: the History of its stores, the claim of the present
 // one, the migration from former ones, and their purge. In a cluster, Peers copies objects
 // between the members' disks until all of them share one store. DESIGN.md has the reasons.
 package stores
@@ -15,9 +15,7 @@ import (
 	"ursula/core/cold/audit"
 	"ursula/core/objstore"
 	"ursula/core/objstore/blockcache"
-	"ursula/core/objstore/breaker"
 	"ursula/core/objstore/dirstore"
-	"ursula/core/objstore/monitored"
 	"ursula/core/objstore/observed"
 	"ursula/core/storage/vfs"
 )
@@ -44,7 +42,7 @@ type Options struct {
 	// Open opens a store outside the data directory.
 	Open    func(context.Context, objstore.Location) (objstore.Opened, error)
 	Observe observed.Options
-	Fail    func(error) // stops the server
+	Fail    func(error)      // stops the server
 	Log     *slog.Logger
 }
 
@@ -53,7 +51,7 @@ type Options struct {
 type Stack struct {
 	Calls   *observed.Store   // counts requests
 	Cache   *blockcache.Cache // nil unless the store is in S3
-	Monitor *monitored.Store  // nil for a volatile store, and at an edge without one
+	Monitor *observed.Store   // reports health; nil for a volatile store, and at an edge without one
 	Auditor audit.Auditor     // is told of missing objects and lost conditional writes
 
 	options Options
@@ -103,17 +101,7 @@ func (s *Stack) open(l objstore.Location, cache blockcache.Options) (objects obj
 	}
 	defer s.OnClose(store.Close) // after the cache
 	present := l.URL == s.options.Store.URL
-	records = store
-	if l.Shared() {
-		counted := observed.NewConditional(store, s.options.Observe)
-		if records = breaker.New(counted, s.options.Log); present {
-			s.Calls = counted.Store
-		}
-	}
-	if present {
-		s.Monitor = monitored.New(records, monitored.Options{NotFound: s.Auditor.NotFound, Conflict: s.Auditor.Conflict})
-		records = s.Monitor
-	}
+	records = s.observe(store, l.Shared(), present)
 	switch {
 	case l.URL == "":
 		return records, nil, nil
@@ -129,6 +117,28 @@ func (s *Stack) open(l objstore.Location, cache blockcache.Options) (objects obj
 		s.Cache = cached
 	}
 	return cached, records, nil
+}
+
+// observe wraps a store in an observer, unless it is a former store in a directory. Calls to S3 are measured here and
+// pass a circuit breaker. Calls to a directory are measured in top, where they include the other members' disks.
+func (s *Stack) observe(store objstore.Conditional, inS3, present bool) objstore.Conditional {
+	if !inS3 && !present {
+		return store
+	}
+	var o observed.Options
+	if inS3 {
+		o = s.options.Observe
+		o.Breaker, o.Log = true, s.options.Log
+	}
+	if !present {
+		return observed.NewConditional(store, o)
+	}
+	o.NotFound, o.Conflict = s.Auditor.NotFound, s.Auditor.Conflict
+	observer := observed.NewConditional(store, o)
+	if s.Monitor = observer.Store; inS3 {
+		s.Calls = observer.Store
+	}
+	return observer
 }
 
 // top returns the store as a node uses it. It reads and writes through store, and sends cache hints to cached.

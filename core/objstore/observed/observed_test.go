@@ -28,12 +28,16 @@ func open(t *testing.T, o observed.Options) (*observed.Conditional, *faultfs.FS)
 }
 
 func TestAcceptance(t *testing.T) {
-	open := func(t *testing.T) objstore.Conditional {
-		b, _ := open(t, observed.Options{Tracer: new(tracetest.Recorder)})
-		return b
+	for _, breaker := range []bool{false, true} {
+		t.Run(fmt.Sprint("breaker=", breaker), func(t *testing.T) {
+			open := func(t *testing.T) objstore.Conditional {
+				b, _ := open(t, observed.Options{Tracer: new(tracetest.Recorder), Breaker: breaker})
+				return b
+			}
+			objstoretest.Run(t, func(t *testing.T) objstore.Store { return open(t) })
+			objstoretest.RunConditional(t, open)
+		})
 	}
-	objstoretest.Run(t, func(t *testing.T) objstore.Store { return open(t) })
-	objstoretest.RunConditional(t, open)
 }
 
 func TestCallsAreCountedAndTraced(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/objstore/breaker"
+	"ursula/core/objstore/observed"
 )
 
 // TestOutageOfFiveMinutes counts what a store gets from a node whose 100 readers ask again
@@ -43,7 +43,7 @@ func readThrough(t *testing.T, dial func(context.Context, string, string) (net.C
 		t.Fatal(err)
 	}
 	defer b.Close()
-	guarded := breaker.New(b, nil)
+	guarded := observed.New(b, observed.Options{Breaker: true})
 	ctx, end := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer end()
 	var readers sync.WaitGroup

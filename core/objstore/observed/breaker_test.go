@@ -1,4 +1,4 @@
-package breaker_test
+package observed_test
 
 import (
 	"context"
@@ -11,23 +11,11 @@ import (
 	"time"
 
 	"ursula/core/objstore"
-	"ursula/core/objstore/breaker"
-	"ursula/core/objstore/dirstore"
-	"ursula/core/objstore/objstoretest"
-	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/objstore/observed"
 )
 
-func TestAcceptance(t *testing.T) {
-	open := func(t *testing.T) objstore.Conditional {
-		b, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "objects"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(b.Close)
-		return breaker.New(b, nil)
-	}
-	objstoretest.Run(t, func(t *testing.T) objstore.Store { return open(t) })
-	objstoretest.RunConditional(t, open)
+func withBreaker(s objstore.Store) *observed.Store {
+	return observed.New(s, observed.Options{Breaker: true})
 }
 
 // TestRequestsInFiveMinutes has 100 readers ask again and again, and some of them give up
@@ -44,7 +32,7 @@ func TestRequestsInFiveMinutes(t *testing.T) {
 
 func testOutage(t *testing.T, outage behaviour, timeout time.Duration) {
 	s := newStore(outage)
-	b := breaker.New(s, nil)
+	b := withBreaker(s)
 	ctx, end := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer end()
 	readers(100, func() {
@@ -81,7 +69,7 @@ func readers(n int, read func()) {
 
 func TestRefusalSaysSinceWhenAndWhy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := breaker.New(newStore(refuses), nil)
+		b := withBreaker(newStore(refuses))
 		for range 3 {
 			time.Sleep(time.Minute)
 			_ = get(t.Context(), b)
@@ -104,7 +92,7 @@ func TestOnlyFailuresInARowCount(t *testing.T) {
 		{objstore.ErrKey, true},
 	} {
 		s := newStore(refuses)
-		b := breaker.New(s, nil)
+		b := withBreaker(s)
 		_, _ = get(t.Context(), b), get(t.Context(), b)
 		s.behave(func(context.Context) error { return row.between })
 		if err := get(t.Context(), b); err != row.between {
@@ -122,7 +110,7 @@ func TestOnlyFailuresInARowCount(t *testing.T) {
 func TestCallersThatLeaveSoonSayNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(hangs)
-		b := breaker.New(s, nil)
+		b := withBreaker(s)
 		for range 100 {
 			ctx, leave := context.WithTimeout(t.Context(), time.Second/2)
 			_ = get(ctx, b)
@@ -138,7 +126,7 @@ func TestCallersThatLeaveSoonSayNothing(t *testing.T) {
 func TestCallsFromBeforeAnOutageAreNoNews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(hangs)
-		b := breaker.New(s, nil)
+		b := withBreaker(s)
 		var old sync.WaitGroup
 		for range 10 {
 			old.Go(func() { _ = get(t.Context(), b) })
@@ -163,7 +151,7 @@ func TestCallsFromBeforeAnOutageAreNoNews(t *testing.T) {
 // TestListingsLeaveRoom deletes while more listings are under way than calls may be.
 func TestListingsLeaveRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := breaker.New(newStore(works), nil)
+		b := withBreaker(newStore(works))
 		var deleted sync.WaitGroup
 		deleted.Add(100)
 		readers(100, func() {
@@ -179,7 +167,7 @@ func TestListingsLeaveRoom(t *testing.T) {
 }
 
 func TestUnavailableStoreIsNotListed(t *testing.T) {
-	b := breaker.New(newStore(refuses), nil)
+	b := withBreaker(newStore(refuses))
 	for range 3 {
 		_ = get(t.Context(), b)
 	}

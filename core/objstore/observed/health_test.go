@@ -1,4 +1,4 @@
-package monitored
+package observed
 
 import (
 	"context"
@@ -143,13 +143,13 @@ func TestRelapsesProlongRecovery(t *testing.T) {
 func TestAStoreThatHangsFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := probed(t, &fake{hangs: true}, false)
-		impatient, cancel := context.WithTimeout(t.Context(), leastWait/2)
+		impatient, cancel := context.WithTimeout(t.Context(), minWait/2)
 		defer cancel()
 		useOnce(impatient, b)
 		if s := after(time.Minute, b); s != (Status{}) {
 			t.Errorf("after a caller has left early: %+v", s)
 		}
-		patient, cancel := context.WithTimeout(t.Context(), leastWait)
+		patient, cancel := context.WithTimeout(t.Context(), minWait)
 		defer cancel()
 		useOnce(patient, b)
 		if s := after(time.Minute, b); !errors.Is(s.Failure, context.DeadlineExceeded) {

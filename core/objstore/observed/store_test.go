@@ -1,4 +1,4 @@
-package breaker_test
+package observed_test
 
 import (
 	"context"
