@@ -67,7 +67,7 @@ func (s *story) search(limit time.Duration) (porcupine.CheckResult, porcupine.Li
 func (s *story) stuck(info porcupine.LinearizationInfo) string {
 	order := longest(info)
 	explained := map[*Op]bool{}
-	at, last := state{}, "nothing"
+	at, last := progress{}, "nothing"
 	for _, operation := range order {
 		m := operation.Input.(*move)
 		explained[m.Op] = true

@@ -19,7 +19,7 @@
 //   - at the end all nodes give the same answer (diverged).
 //
 // Outcomes are honest: an operation without a definite answer may take effect at any
-// later time, or never. What was refused for certain has no effect. In the search a
+// later time up to its Deadline, or never. What was refused for certain has no effect. In the search a
 // stream with a TTL may end at any moment, once: when it may is for a direct check.
 //
 // Two streams that only transactions write to, always the same to both, are one stream of a history. A transaction that

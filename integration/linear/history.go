@@ -164,8 +164,14 @@ type Op struct {
 	Size     int     `json:",omitzero"` // Append: bytes
 	Producer int     `json:",omitzero"` // Append: 0 without producer headers
 	Seq      int     `json:",omitzero"` // Append: the producer's number, from 0
+	Closes   bool    `json:",omitzero"` // Append: it also closes the stream
+	Source   string  `json:",omitzero"` // Create: the source of a fork
 	Inherits []Token `json:",omitempty"`
-	Base     int64   `json:",omitzero"` // Create: bytes that a fork inherits
+	Base     int64   `json:",omitzero"` // Create: bytes that a fork inherits, or that the request's body has
+
+	// Deadline, if set, is the last moment at which an operation of Unknown outcome can take effect, because
+	// all servers have crashed by then.
+	Deadline time.Duration `json:",omitzero"`
 
 	// A Conditional append takes effect only if the stream has IfTail bytes.
 	Conditional bool  `json:",omitzero"`
@@ -235,8 +241,13 @@ var ErrTorn = errors.New("an append is not whole")
 func Payload(token Token, size int) []byte {
 	size = min(max(size, MinSize), MaxSize)
 	data := fmt.Appendf(make([]byte, 0, size), "%04d.%08d.%05d|", token.Client, token.Seq, size)
-	for i := len(data); i < size-1; i++ {
-		data = append(data, 'a'+byte((token.Client*5+token.Seq*3+i)%26))
+	const letters = 26
+	head := len(data)
+	for i := head; i < min(size-1, head+letters); i++ {
+		data = append(data, 'a'+byte((token.Client*5+token.Seq*3+i)%letters))
+	}
+	for len(data) < size-1 { // the pattern repeats
+		data = append(data, data[head:min(len(data), head+size-1-len(data))]...)
 	}
 	return append(data, '\n')
 }

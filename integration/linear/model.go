@@ -3,6 +3,7 @@ package linear
 import (
 	"hash/fnv"
 	"strconv"
+	"time"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -24,6 +25,7 @@ type move struct {
 	*Op
 	content uint64 // digest of Content, or of what a creation inherits
 	end     int64  // of an append without an answer: where it ends, if it is known to be there
+	crash   bool   // no operation, but the moment Op.Deadline
 }
 
 func newMove(o *Op) *move {
@@ -33,17 +35,35 @@ func newMove(o *Op) *move {
 	return &move{Op: o, content: digest(o.Content)}
 }
 
+// progress is how far the search has come.
+type progress struct {
+	state
+	crashed time.Duration // the last deadline that has passed
+}
+
 // model explains one stream's operations one after the other.
 func model() porcupine.Model {
 	return porcupine.Model{
-		Init: func() any { return state{} },
-		Step: func(s, input, _ any) (bool, any) {
-			ok, next := s.(state).step(input.(*move))
+		Init: func() any { return progress{} },
+		Step: func(p, input, _ any) (bool, any) {
+			ok, next := p.(progress).step(input.(*move))
 			return ok, next
 		},
-		Hash:              func(s any) uint64 { return s.(state).hash() },
+		Hash:              func(p any) uint64 { return p.(progress).hash() },
 		DescribeOperation: func(input, _ any) string { return input.(*move).String() },
 	}
+}
+
+// step gives no effect to an operation that the search places after its deadline.
+func (p progress) step(o *move) (bool, progress) {
+	switch {
+	case o.crash:
+		return true, progress{p.state, o.Deadline}
+	case o.Outcome == Unknown && o.Deadline != 0 && o.Deadline <= p.crashed:
+		return true, p
+	}
+	ok, next := p.state.step(o)
+	return ok, progress{next, p.crashed}
 }
 
 func (s state) hash() uint64 { return s.digest*31 + uint64(s.tail) }
@@ -144,6 +164,7 @@ func (s state) knows(o *Op) bool { return o.Producer > 0 && int32(o.Seq) < s.nex
 
 func (s state) appended(o *Op) state {
 	s.tail += int64(o.Size)
+	s.closed = o.Closes
 	s.digest = chain(s.digest, o.Token)
 	if o.Producer > 0 {
 		s.next[o.Producer] = int32(o.Seq) + 1

@@ -55,6 +55,10 @@ func parseOp(t *testing.T, fields []string) linear.Op {
 			o.TTL = time.Duration(number(t, value))
 		case "closed":
 			o.Closed = true
+		case "closes":
+			o.Closes = true
+		case "deadline":
+			o.Deadline = time.Duration(number(t, value))
 		case "unrenewed":
 			o.Unrenewed = true
 		case "content":

@@ -101,6 +101,7 @@ func TestPlantedFaultsAreRed(t *testing.T) {
 		{"a live reader is given an append twice", lasting, repeatsInATail, linear.Gapped},
 		{"a node has another content", lasting, divergesANode, linear.Diverged},
 		{"a node has an append in part", lasting, tearsTheEnd, linear.Torn},
+		{"a bit of an append is flipped", lasting, flipsABit, linear.Torn},
 		{"a deleted stream is there", reborn, revives, linear.NotLinear},
 		{"a stream is not there", lasting, vanishes, linear.NotLinear},
 		{"a producer's repeated append counts as new", lasting, forgetsAProducer, linear.NotLinear},

@@ -130,6 +130,15 @@ func tearsTheEnd(t *testing.T, h *linear.History) {
 	rewrite(t, h, func(list []string) []string { return append(list, list[0][:len(list[0])-1]) })
 }
 
+func flipsABit(t *testing.T, h *linear.History) {
+	rewrite(t, h, func(list []string) []string {
+		damaged := []byte(list[2])
+		damaged[len(damaged)-2] ^= 1
+		list[2] = string(damaged)
+		return list
+	})
+}
+
 // revives lets a HEAD that found nothing find an empty stream.
 func revives(t *testing.T, h *linear.History) {
 	o := find(t, h, func(o *linear.Op) bool {

@@ -1,6 +1,7 @@
 package linear
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -69,13 +70,19 @@ func (s *story) operations() []porcupine.Operation {
 			add(newMove(o), o.Returned)
 		}
 	}
+	crashes := map[time.Duration]bool{}
 	for _, o := range s.open() {
 		end := s.end(o, ends)
-		if s.matters(o, end) {
-			m := newMove(o)
-			m.end = places[o.Token]
-			add(m, end)
+		if !s.matters(o, end) {
+			continue
 		}
+		if o.Deadline != 0 && !crashes[o.Deadline] {
+			crashes[o.Deadline] = true
+			add(&move{Op: &Op{Stream: s.stream, Kind: "crash", Invoked: o.Deadline, Deadline: o.Deadline}, crash: true}, o.Deadline)
+		}
+		m := newMove(o)
+		m.end = places[o.Token]
+		add(m, min(end, cmp.Or(o.Deadline, never)))
 	}
 	return list
 }
@@ -89,7 +96,7 @@ func (s *story) open() (list []*Op) {
 		if o.Outcome != Unknown {
 			continue
 		}
-		key := attempt{o.Kind, o.Token}
+		key := attempt{o.Kind, o.Token, o.Deadline}
 		before := first[key]
 		switch {
 		case before == nil || !s.single:
@@ -105,8 +112,9 @@ func (s *story) open() (list []*Op) {
 
 // attempt is what repeated operations on one stream have in common.
 type attempt struct {
-	kind  Kind
-	token Token
+	kind     Kind
+	token    Token
+	deadline time.Duration
 }
 
 // end is the moment after which an open operation has no effect.
