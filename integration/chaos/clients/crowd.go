@@ -40,6 +40,9 @@ type Options struct {
 	Bulk int
 	// Webhook is the URL at which the caller serves Receiver. If it is empty, no webhook is created.
 	Webhook string
+	// Owners is the number of additional clients of type Owner. Their requests have no timeout, so they suit
+	// servers that crash, and not those that hang.
+	Owners int
 	// Uses reports whether the clients of one of Roles take part. If it is nil, all do but the contenders.
 	Uses func(role string) bool
 	// Edges says that some of Nodes are edges. Only the contenders need to know.
@@ -112,6 +115,9 @@ func NewWith(o Options) *Crowd {
 		}
 	}
 	add("inbox", newInbox(hire()))
+	for range o.Owners {
+		c.workers = append(c.workers, newCrowdOwner(hire()))
+	}
 	for _, kind := range []struct {
 		role string
 		ttl  time.Duration

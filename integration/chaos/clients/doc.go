@@ -16,12 +16,16 @@
 //	watched   has one writer, who waits for its own append as a live reader
 //	pair      two streams that only transactions write
 //	document  only its snapshots or attributes are read
+//	owned     has one writer, an Owner, who creates, forks, closes and deletes it
 //	/bucket-  streams of a bucket that is created and deleted
 //
 // The other clients are the only writers of their resources, and check each answer themselves:
 // recorder (records, epochs, trims, bootstraps), sequencer (Stream-Seq, sub-offsets, expiry times),
 // accountant (usage, quotas, purges), subscriber (pull-wake and webhooks) and inbox (following a list and a
 // prefix). An answer that breaks a rule is a surprise, and is reported beside the history.
+//
+// A Crowd runs all of these. A test that decides itself which requests are sent, or when, takes Clients and
+// Owners from a Session, which has the same history and checks.
 //
 // The seed determines what each client chooses, but not how the clients interleave. The package
 // injects no faults.

@@ -70,7 +70,7 @@ func (t *testator) write(ctx context.Context) {
 		return
 	}
 	t.fork = &linear.Op{
-		Stream: t.world.name("heir"), Kind: linear.Create, Inherits: read.Content, Base: read.Tail,
+		Stream: t.world.name("heir"), Kind: linear.Create, Source: t.source, Inherits: read.Content, Base: read.Tail,
 	}
 	t.from, t.stage = wire.ForkOf(t.source, reply.Next(), 0), forking
 }

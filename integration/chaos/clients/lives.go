@@ -124,7 +124,7 @@ func (f *forker) draw(ctx context.Context) bool {
 		return false
 	}
 	f.owed = &linear.Op{
-		Stream: f.world.name(sort), Kind: linear.Create, Inherits: read.Content, Base: read.Tail,
+		Stream: f.world.name(sort), Kind: linear.Create, Source: source, Inherits: read.Content, Base: read.Tail,
 	}
 	f.from = wire.ForkOf(path, reply.Next(), 0)
 	return true

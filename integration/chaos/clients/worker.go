@@ -69,24 +69,28 @@ func (p *person) anyNode() int { return p.random.IntN(len(p.world.nodes)) + 1 }
 
 // try sends a request to a node and reads the answer into the operation.
 func (p *person) try(ctx context.Context, node int, o *linear.Op, send request) wire.Reply {
-	notes := p.world.notes
-	o.Client, o.Node, o.Invoked = p.id, node, notes.now()
+	o.Client, o.Node, o.Invoked = p.id, node, p.world.notes.now()
 	reply, err := p.call(ctx, node, string(o.Kind)+" "+o.Stream, send)
-	o.Returned = notes.now()
+	p.world.notes.complete(o, reply, err)
+	return reply
+}
+
+// complete reads the answer that has just arrived into the operation.
+func (n *notebook) complete(o *linear.Op, reply wire.Reply, err error) {
+	o.Returned = n.now()
 	surprise := settle(o, reply, err)
 	if o.Kind == linear.Read && o.Outcome == linear.OK {
 		if !reply.UpToDate() {
 			o.Outcome = linear.Part
-			return reply
+			return
 		}
 		if o.Content, err = linear.Parse(reply.Body); err != nil {
 			o.Torn = err.Error()
 		}
 	}
 	if surprise != "" {
-		notes.surprise("%s", surprise)
+		n.surprise("%s", surprise)
 	}
-	return reply
 }
 
 // call sends a request with a timeout. A cluster that has been healthy for some time must answer it.
