@@ -168,7 +168,7 @@ func TestTheWayOnIsInTheBucket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := streams.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: "v1/s", ID: r.Info.ID, At: 4, All: true}); err != nil {
+	if _, err := streams.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: "v1/s", ID: r.Info.ID, Position: 4, Automatic: true}); err != nil {
 		t.Fatal(err)
 	}
 	h := newHandler(config.Default(), nil, streams, nil, slog.New(slog.DiscardHandler))

@@ -137,7 +137,7 @@ func (w *world) cut(name stream.Name) {
 	tail := uint64(len(s.data))
 	p := &stream.Published{At: tail, Digest: fmt.Sprint(tail), Size: 3000}
 	g.do(stream.Command{Op: stream.OpPublish, Name: name, ID: info.ID, Snapshot: p, Data: record(int(tail), 3000)})
-	g.do(stream.Command{Op: stream.OpTrim, Name: name, ID: info.ID, At: (s.ends[len(s.ends)-2] + tail) / 2})
+	g.do(stream.Command{Op: stream.OpTrim, Name: name, ID: info.ID, Position: (s.ends[len(s.ends)-2] + tail) / 2})
 }
 
 // rebuilt returns the state that the object store describes.

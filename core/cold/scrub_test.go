@@ -62,7 +62,7 @@ func (w *world) mix(t *testing.T) {
 	w.delete("v1/gone")
 	var info stream.Info
 	w.group.view(func(m *stream.Machine) { info, _ = m.Stat("v1/trimmed", 1) })
-	if r := w.group.do(stream.Command{Op: stream.OpTrim, Name: "v1/trimmed", ID: info.ID, At: uint64(len(marker)), All: true}); r.Err != nil {
+	if r := w.group.do(stream.Command{Op: stream.OpTrim, Name: "v1/trimmed", ID: info.ID, Position: uint64(len(marker)), Automatic: true}); r.Err != nil {
 		t.Fatal(r.Err)
 	}
 }

@@ -46,7 +46,7 @@ func (w *world) succeed() {
 // split gives slots of a group to a new one.
 func (w *world) split(g *machineGroup, all bool) {
 	id := w.group.id + 1 + uint32(len(w.splitOff))
-	if r := g.do(stream.Command{Op: stream.OpSplit, Group: id, All: all}); r.Err != nil {
+	if r := g.do(stream.Command{Op: stream.OpSplit, Group: id, AllSlots: all}); r.Err != nil {
 		return
 	}
 	other := newMachineGroup(w.budget)

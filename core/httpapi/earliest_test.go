@@ -17,7 +17,7 @@ import (
 func (s *server) trimTo(path string, at uint64) {
 	info, err := s.store.Head(context.Background(), nameOf(path))
 	if err == nil {
-		_, err = s.store.Change(context.Background(), &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, At: at, All: true})
+		_, err = s.store.Change(context.Background(), &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, Position: at, Automatic: true})
 	}
 	if err != nil {
 		s.t.Errorf("trim %s to %d: %v", path, at, err)

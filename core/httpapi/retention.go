@@ -18,7 +18,7 @@ func (h *Handler) serveRetention(w http.ResponseWriter, r *http.Request, t targe
 		if err != nil {
 			return err
 		}
-		if _, err = h.opts.Writer.Change(r.Context(), &stream.Command{Op: stream.OpTrim, Name: t.name, ID: info.ID, At: at}); err != nil {
+		if _, err = h.opts.Writer.Change(r.Context(), &stream.Command{Op: stream.OpTrim, Name: t.name, ID: info.ID, Position: at}); err != nil {
 			return err
 		}
 		if info, err = h.opts.Present.Head(r.Context(), t.name); err == nil { // otherwise it is done all the same

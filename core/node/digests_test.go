@@ -33,7 +33,7 @@ func onTrimmedTrio(t *testing.T, test func(t *testing.T, c *trio, store *faultfs
 		mustAppend(t, n, addition(create.Name, "text/plain", []byte("kept")))
 		info, err := n.Head(t.Context(), create.Name)
 		if err == nil {
-			_, err = n.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, At: uint64(len(erased)), All: true})
+			_, err = n.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, Position: uint64(len(erased)), Automatic: true})
 		}
 		if err != nil {
 			t.Fatal(err)

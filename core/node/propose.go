@@ -174,7 +174,7 @@ func (p *proposer) conclude(g *replica.Group, c *stream.Command, r *stream.Resul
 	case err != nil:
 	case r.Err != nil:
 		r.Err = p.nameLimit(c, r.Err)
-	case c.Op == stream.OpTrim && !c.All, c.Op == stream.OpPublish && r.Closed:
+	case c.Op == stream.OpTrim && !c.Automatic, c.Op == stream.OpPublish && r.Closed:
 		p.store.outdated(g.ID, c.Name, c.ID) // a client has trimmed the stream, or published a snapshot after its end
 	}
 }
@@ -183,20 +183,18 @@ func (p *proposer) conclude(g *replica.Group, c *stream.Command, r *stream.Resul
 // calls stamped when it has the outcome.
 func (p *proposer) stamp(c *stream.Command) {
 	c.Now = p.now()
-	switch c.Op {
-	case stream.OpCreate:
+	if c.Op.AddsStream() {
 		more := p.creating.Add(1)
 		streams, _ := census(p.groups)
 		c.Confirm = p.tooMany(streams + more)
-	case stream.OpExpire:
-		if !c.All {
-			c.Grace = p.grace.Load()
-		}
+	}
+	if c.Op == stream.OpExpire && !c.SkipGrace {
+		c.Grace = p.grace.Load()
 	}
 }
 
 func (p *proposer) stamped(op stream.Op) {
-	if op == stream.OpCreate {
+	if op.AddsStream() {
 		p.creating.Add(-1)
 	}
 }
@@ -241,7 +239,7 @@ func (p *proposer) upgrade(ctx context.Context, g *replica.Group, e engine, c *s
 	if c.Level() > level {
 		return replica.NeedsUpgrade()
 	}
-	_, err := e.Propose(untraced{ctx}, &stream.Command{Op: stream.OpUpgrade, Now: g.Now(), At: level})
+	_, err := e.Propose(untraced{ctx}, &stream.Command{Op: stream.OpUpgrade, Now: g.Now(), FeatureVersion: level})
 	return err
 }
 

@@ -113,7 +113,7 @@ func TestAFullBucketAcceptsASnapshotThatLetsItShrink(t *testing.T) {
 		if err := publish(50, 10); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: name("a"), ID: id, At: 50}); err != nil {
+		if _, err := n.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: name("a"), ID: id, Position: 50}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * buckets.CountEvery)

@@ -71,7 +71,7 @@ func trim(ctx context.Context, n *Node, name stream.Name, at uint64) error {
 	if err != nil {
 		return err
 	}
-	_, err = n.Change(ctx, &stream.Command{Op: stream.OpTrim, Name: name, ID: info.ID, At: at})
+	_, err = n.Change(ctx, &stream.Command{Op: stream.OpTrim, Name: name, ID: info.ID, Position: at})
 	return err
 }
 

@@ -32,7 +32,7 @@ func (h splitHost) BeginSplit(ctx context.Context, parent, child uint32, all boo
 	if g == nil {
 		return replica.ErrNotHere
 	}
-	return h.proposer.Do(ctx, parent, &stream.Command{Op: stream.OpSplit, Group: child, All: all, Voters: g.Raft.Voters()})
+	return h.proposer.Do(ctx, parent, &stream.Command{Op: stream.OpSplit, Group: child, AllSlots: all, Voters: g.Raft.Voters()})
 }
 
 // EndSplit implements routing.Host.

@@ -116,14 +116,14 @@ func (w *writer) trim(ctx context.Context, info *stream.Info, from uint64) error
 	if err != nil || at <= info.First {
 		return err
 	}
-	_, err = w.Change(ctx, &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, At: at, All: true})
+	_, err = w.Change(ctx, &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, Position: at, Automatic: true})
 	return err
 }
 
 // resolvePosition adds to a trim or a stream snapshot the number of records before its position, and refuses a position
 // inside a message. Bytes below the tail never change, so they can be read before the command is proposed.
 func (w *writer) resolvePosition(ctx context.Context, c *stream.Command) error {
-	at, ahead := c.At, stream.ErrBeyondTail
+	at, ahead := c.Position, stream.ErrBeyondTail
 	switch c.Op {
 	case stream.OpTrim:
 	case stream.OpPublish:

@@ -63,14 +63,14 @@ func (m *Machine) changeBucket(c *Command) Result {
 	case c.Bucket == "", c.Bucket == DefaultBucket, c.Gate < GateOpen, c.Gate > GateGone:
 		return Result{Err: errIncomplete}
 	case c.Gate == GateGone:
-		m.forgetGate(c.Bucket, epoch, c.At)
+		m.forgetGate(c.Bucket, epoch, c.BucketEpoch)
 		return Result{}
-	case c.At < epoch, c.At == epoch && open != (c.Gate == GateOpen):
+	case c.BucketEpoch < epoch, c.BucketEpoch == epoch && open != (c.Gate == GateOpen):
 		return Result{Err: ErrStaleBucket, Next: Offset{Position: epoch}}
 	case c.Gate == GateShut && m.inhabited(c.Bucket, c.Now):
 		return Result{Err: ErrBucketNotEmpty}
 	}
-	m.setGate(c.Bucket, c.At, c.Gate)
+	m.setGate(c.Bucket, c.BucketEpoch, c.Gate)
 	return Result{}
 }
 

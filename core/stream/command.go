@@ -1,44 +1,9 @@
 package stream
 
-import "math"
-
-// Op says what a Command does.
-type Op uint8
-
-// The operations of a group. Values are part of the log format: they are never
-// reused.
-const (
-	OpCreate   Op = 1  // create a stream, or confirm one with the same configuration
-	OpAppend   Op = 2  // append, append and close, or close
-	OpDelete   Op = 3  // delete, or soft-delete while forks refer to the stream
-	OpTouch    Op = 4  // a read renewed a sliding TTL
-	OpExpire   Op = 5  // check whether a stream has expired, or its grace period has ended
-	OpRetain   Op = 6  // a fork takes a reference to its source
-	OpRelease  Op = 7  // a fork gives its reference back
-	OpActivate Op = 8  // a pending fork got its reference and becomes visible
-	OpAbandon  Op = 9  // a pending fork was refused by its source
-	OpSettle   Op = 10 // a release in the outbox is done
-	OpFlush    Op = 11 // ranges now lie in an object of the cold store
-	OpSweep    Op = 12 // unreachable objects were deleted from the cold store
-	OpMetadata Op = 13 // compare-and-set of the group's metadata entries
-
-	OpSplit     Op = 14 // half of the group's slots, or all of them, go to a new group
-	OpSplitDone Op = 15 // the new group's voters have its state on disk, all of them
-	OpReturn    Op = 16 // a group no longer needs objects that a split left with this one
-
-	OpUpgrade     Op = 17 // all replicas know the rules of a level
-	OpPublish     Op = 18 // a snapshot of a stream takes the place of the last one
-	OpTrim        Op = 19 // clients can no longer read what lies before an offset
-	OpAttributes  Op = 20 // replace a stream's attributes
-	OpTransaction Op = 21 // several appends to streams of one affinity, all or none
-	OpBucket      Op = 22 // open or shut the group's gate of a bucket
-	OpDate        Op = 23 // note how far a stream is at the time of the command
-
-	OpCopy   Op = 24 // the next bytes, from At on, of a fork's copy of its source in another bucket
-	OpDetach Op = 25 // a fork's complete copy replaces its source
-
-	OpImport         Op = 30 // create a stream of release 0.1 with its incarnation, ID
-	OpImportProducer Op = 31 // set the state of a producer of such a stream, or with Close forget it
+import (
+	"fmt"
+	"math"
+	"slices"
 )
 
 // Command is one change to a group, as a value. Which fields matter depends on
@@ -75,7 +40,7 @@ type Command struct {
 	Expiry  Expiry
 	Past    *Past // incarnations in offsets up to the fork's divergence
 	Fork    *Fork
-	Before  *uint64 // records before the first byte of a fork's own, or before At of OpTrim, if the stream counts them
+	Before  *uint64 // records before the first byte of a fork's own, or before the Position of OpTrim, if the stream counts them
 	Confirm bool    // the limit of streams is reached: only confirm an existing one
 
 	Attributes []byte    // OpCreate and OpAttributes: in normal form, none if empty
@@ -89,7 +54,11 @@ type Command struct {
 	// Forks: the reference and the incarnation that it refers to. Snapshots: that of the stream.
 	Ref string
 	ID  uint64
-	At  uint64 // OpUpgrade: the level
+
+	Position       uint64 // OpRetain: where the fork diverges. OpTrim: the first byte to keep. OpCopy: where Data begins
+	Automatic      bool   // OpTrim: the server trims, not a client, so no stream snapshot is required
+	FeatureVersion uint64 // OpUpgrade
+	SkipGrace      bool   // OpExpire: the proposer leaves Grace at 0
 
 	Grace    int64    // OpExpire: most milliseconds that an expired stream is kept
 	Outbox   uint64   // OpSettle: the entry carried out
@@ -98,35 +67,66 @@ type Command struct {
 	Metadata *MetadataBatch
 
 	// Splits.
-	Group  uint32   // the new group, or for OpReturn the one that needs the objects no longer
-	All    bool     // OpSplit: all slots go to the new group. OpTrim: no snapshot is needed. OpExpire: no grace period
-	Voters []string // OpSplit: the new group's first ones
+	Group    uint32   // the new group, or for OpReturn the one that needs the objects no longer
+	AllSlots bool     // OpSplit: all slots move to the new group, instead of half
+	Voters   []string // OpSplit: the new group's first ones
 
-	// OpBucket, with the epoch in At. Name is a stream that is to be made, if there is one.
-	Bucket string
-	Gate   Gate
+	// OpBucket. Name is a stream that is to be made, if there is one.
+	Bucket      string
+	BucketEpoch uint64
+	Gate        Gate
 }
 
-// complete reports whether a command has the part that its operation needs.
-func (c *Command) complete() bool {
-	switch c.Op {
-	case OpFlush:
-		return c.Flush != nil
-	case OpMetadata:
-		return c.Metadata != nil
-	case OpTransaction:
-		return c.oneAffinity()
-	case OpAppend:
-		return c.endsFit()
-	case OpCopy:
-		return len(c.Data) > 0 && c.endsFit()
-	case OpCreate:
-		return (c.Before == nil || c.Fork != nil && *c.Before <= c.Fork.At) && c.inheritsFit()
-	case OpPublish:
-		return c.Snapshot != nil && c.Snapshot.Size == uint64(len(c.Data))
+// Level returns the feature version that a group needs before the command may be proposed. Replicas of earlier
+// builds cannot read such a command.
+func (c *Command) Level() uint64 {
+	var fields uint64
+	switch {
+	case c.hasIdentity():
+		fields = IdentityLevel
+	case c.SeqSpan > 0, c.conditional():
+		fields = 2
+	case c.Ends != nil, c.Match != nil, c.Before != nil, len(c.Attributes) > 0, c.Snapshot != nil, c.First != Mark{}:
+		fields = 1
+	case c.Op == OpCreate && c.Name.Bucket() != DefaultBucket: // earlier builds have no other buckets, and check no fence
+		fields = 1
 	}
-	return true
+	return max(fields, c.Op.properties().level)
 }
+
+// Resendable reports whether the command may be proposed again after an unknown outcome: a second application is
+// harmless, or is recognised as a duplicate by its producers.
+func (c *Command) Resendable() bool {
+	if len(c.Appends) > 0 {
+		return !slices.ContainsFunc(c.Appends, func(a Command) bool { return a.Producer.ID == "" })
+	}
+	return c.Producer.ID != "" || c.Op.properties().resend == resendable
+}
+
+// validate returns an error if the operation is unknown, or the command lacks fields that the operation needs.
+func (c *Command) validate() error {
+	if !c.Op.known() {
+		return fmt.Errorf("unknown operation %d", c.Op)
+	}
+	if valid := c.Op.properties().valid; valid != nil && !valid(c) {
+		return errIncomplete
+	}
+	return nil
+}
+
+func (c *Command) validCreate() bool {
+	return (c.Before == nil || c.Fork != nil && *c.Before <= c.Fork.At) && c.inheritsFit()
+}
+
+func (c *Command) validFlush() bool { return c.Flush != nil }
+
+func (c *Command) validMetadata() bool { return c.Metadata != nil }
+
+func (c *Command) validPublish() bool {
+	return c.Snapshot != nil && c.Snapshot.Size == uint64(len(c.Data))
+}
+
+func (c *Command) validCopy() bool { return len(c.Data) > 0 && c.endsFit() }
 
 // inheritsFit reports whether only a fork begins with a snapshot, or without the beginning of its source, and before its own bytes.
 func (c *Command) inheritsFit() bool {

@@ -94,10 +94,10 @@ func appendRare(dst []byte, c *Command) []byte {
 	}
 	dst = appendTagged(dst, tagRef, c.Ref)
 	dst = appendTaggedUint(dst, tagID, c.ID)
-	if c.Op == OpUpgrade && c.At > 1 {
-		dst = appendTaggedUint(dst, tagLevel, c.At)
+	if c.Op == OpUpgrade && c.FeatureVersion > 1 {
+		dst = appendTaggedUint(dst, tagLevel, c.FeatureVersion)
 	} else {
-		dst = appendTaggedUint(dst, tagAt, c.At)
+		dst = appendTaggedUint(dst, tagAt, *c.atField())
 	}
 	if c.Grace != 0 {
 		dst = binary.AppendVarint(append(dst, tagGrace), c.Grace)
@@ -113,7 +113,7 @@ func appendRare(dst []byte, c *Command) []byte {
 		dst = appendMetadata(append(dst, tagMetadata), c.Metadata)
 	}
 	dst = appendTaggedUint(dst, tagGroup, uint64(c.Group))
-	if c.All {
+	if all := c.allField(); all != nil && *all {
 		dst = append(dst, tagAll)
 	}
 	if len(c.Voters) > 0 {
@@ -143,6 +143,30 @@ func appendRare(dst []byte, c *Command) []byte {
 	dst = appendTagged(dst, tagIdentity, c.Identity)
 	dst = appendTaggedUint(dst, tagSeqSpan, c.SeqSpan)
 	return dst
+}
+
+// atField returns the field that tagAt encodes. The format uses one tag for three fields, and the operation selects one.
+func (c *Command) atField() *uint64 {
+	switch c.Op {
+	case OpUpgrade:
+		return &c.FeatureVersion
+	case OpBucket:
+		return &c.BucketEpoch
+	}
+	return &c.Position
+}
+
+// allField is like atField for tagAll. It returns nil for an operation that ignores the tag.
+func (c *Command) allField() *bool {
+	switch c.Op {
+	case OpSplit:
+		return &c.AllSlots
+	case OpTrim:
+		return &c.Automatic
+	case OpExpire:
+		return &c.SkipGrace
+	}
+	return nil
 }
 
 // DecodeCommand reads one command that fills buf. Its strings and data share
@@ -204,9 +228,9 @@ func (c *Command) decodeRare(tag uint64, d *Decoder) {
 	case tagID:
 		c.ID = d.Uvarint()
 	case tagAt:
-		c.At = d.Uvarint()
+		*c.atField() = d.Uvarint()
 	case tagLevel:
-		if c.At = d.Uvarint(); c.At > Level {
+		if c.FeatureVersion = d.Uvarint(); c.FeatureVersion > Level || c.Op != OpUpgrade {
 			d.Fail()
 		}
 	case tagGrace:
@@ -222,7 +246,9 @@ func (c *Command) decodeRare(tag uint64, d *Decoder) {
 	case tagGroup:
 		c.Group = d.uint32()
 	case tagAll:
-		c.All = true
+		if all := c.allField(); all != nil {
+			*all = true
+		}
 	case tagVoters:
 		c.Voters = d.strings()
 	case tagEnds:

@@ -22,7 +22,7 @@ func applied(t *testing.T, m *Machine, c Command) Result {
 
 func textStreams(t *testing.T, names ...Name) *Machine {
 	m := NewMachine(0)
-	applied(t, m, Command{Op: OpBucket, Bucket: "work", Gate: GateOpen, At: 1})
+	applied(t, m, Command{Op: OpBucket, Bucket: "work", Gate: GateOpen, BucketEpoch: 1})
 	for _, name := range names {
 		if r := applied(t, m, Command{Op: OpCreate, Name: name, ContentType: "text/plain", Data: []byte("a"), Expiry: Forever()}); r.Err != nil {
 			t.Fatal(r.Err)

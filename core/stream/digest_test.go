@@ -68,7 +68,7 @@ func TestStreamsOfAnEarlierBuild(t *testing.T) {
 	one := &Command{Op: OpAppend, Name: "v1/a", ContentType: "application/json", Data: []byte("1,\n")}
 	apply(&Command{Op: OpCreate, Name: "v1/a", ContentType: "application/json", Expiry: Forever()})
 	apply(one)
-	apply(&Command{Op: OpUpgrade, At: Level})
+	apply(&Command{Op: OpUpgrade, FeatureVersion: Level})
 	if info, err := m.Stat("v1/a", 0); err != nil || info.Digest != nil {
 		t.Errorf("after the upgrade: %+v, %v", info, err)
 	}

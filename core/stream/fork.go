@@ -35,7 +35,7 @@ func (m *Machine) retain(c *Command) Result {
 		return Result{Err: err}
 	case s.id != c.ID:
 		return Result{Err: ErrNotFound}
-	case c.At > s.tail:
+	case c.Position > s.tail:
 		return Result{Err: ErrBeyondTail}
 	case c.First.Position < s.few().start.Position:
 		return Result{Err: ErrTrimmed}

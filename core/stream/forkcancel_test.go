@@ -9,7 +9,7 @@ import (
 func TestADeletionCancelsAPendingForkFromVersion3(t *testing.T) {
 	for version, want := range map[uint64]error{2: ErrPending, 3: ErrNotFound} {
 		m := OldestMachine(0)
-		m.Apply(&Command{Op: OpUpgrade, At: version}, nil)
+		m.Apply(&Command{Op: OpUpgrade, FeatureVersion: version}, nil)
 		m.Apply(&Command{Op: OpCreate, Name: "v1/f", Expiry: Forever(), Fork: &Fork{Source: "v1/s", SourceID: 1, Ref: "r"}}, nil)
 		_, err := m.Stat("v1/f", 0)
 		if sent, _ := DecodeResult(AppendResult(nil, &Result{Err: err})); !errors.Is(sent.Err, ErrIncompleteFork) || !errors.Is(sent.Err, ErrNotFound) {

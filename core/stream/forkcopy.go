@@ -79,7 +79,7 @@ func (m *Machine) copyChunk(c *Command) Result {
 		return Result{}
 	}
 	dst, err := m.copyOf(s)
-	if err != nil || c.At != dst.tail || uint64(len(c.Data)) > s.fork.At-dst.tail {
+	if err != nil || c.Position != dst.tail || uint64(len(c.Data)) > s.fork.At-dst.tail {
 		return Result{Err: err}
 	}
 	if s.pending { // otherwise its TTL could end, and a repeated create would restart the copy
@@ -221,7 +221,7 @@ func (c *Chunk) Full(size int) bool { return c.End() == c.To || len(c.ends) > 0 
 func (c *Chunk) Command(name Name, ref string) *Command {
 	ends := slices.Compact(c.ends)
 	last := len(ends) - 1
-	command := &Command{Op: OpCopy, Name: name, Ref: ref, At: c.From, Data: c.data[:ends[last]-c.From]}
+	command := &Command{Op: OpCopy, Name: name, Ref: ref, Position: c.From, Data: c.data[:ends[last]-c.From]}
 	if !c.JSON {
 		for _, end := range ends[:last] {
 			command.Ends = append(command.Ends, end-c.From)

@@ -18,11 +18,11 @@ func copyingFork(t *testing.T, copied int) (source, fork *Machine, apply func(*M
 		return r
 	}
 	content := []byte("0123456789")
-	apply(source, Command{Op: OpBucket, Bucket: "aaaa", At: 1, Gate: GateOpen})
+	apply(source, Command{Op: OpBucket, Bucket: "aaaa", BucketEpoch: 1, Gate: GateOpen})
 	id := apply(source, Command{Op: OpCreate, Name: "aaaa/doc", Data: content, Expiry: Forever()}).Info.ID
 	apply(fork, Command{Op: OpCreate, Name: "v1/fork", Expiry: Forever(), Data: []byte("own"),
 		Fork: &Fork{Source: "aaaa/doc", SourceID: id, At: 10, Ref: "r"}})
-	apply(source, Command{Op: OpRetain, Name: "aaaa/doc", ID: id, At: 10, Ref: "r"})
+	apply(source, Command{Op: OpRetain, Name: "aaaa/doc", ID: id, Position: 10, Ref: "r"})
 	apply(fork, Command{Op: OpActivate, Name: "v1/fork", Ref: "r"})
 	apply(source, Command{Op: OpDelete, Name: "aaaa/doc"})
 	apply(fork, Command{Op: OpCopy, Name: "v1/fork", Ref: "r", Data: content[:copied]})
@@ -31,17 +31,17 @@ func copyingFork(t *testing.T, copied int) (source, fork *Machine, apply func(*M
 
 func TestOnlyTheNextChunkContinuesACopy(t *testing.T) {
 	_, m, apply := copyingFork(t, 4)
-	for _, c := range []Command{{At: 0, Data: []byte("0123")}, {At: 5, Data: []byte("5")}, {At: 4, Data: []byte("456789x")}} {
+	for _, c := range []Command{{Position: 0, Data: []byte("0123")}, {Position: 5, Data: []byte("5")}, {Position: 4, Data: []byte("456789x")}} {
 		c.Op, c.Name, c.Ref = OpCopy, "v1/fork", "r"
 		apply(m, c)
 		if progress, _ := m.Copying("v1/fork", "r"); progress.From != 4 {
-			t.Fatalf("after %d bytes at %d: %+v", len(c.Data), c.At, progress)
+			t.Fatalf("after %d bytes at %d: %+v", len(c.Data), c.Position, progress)
 		}
 	}
 	if r, _ := m.Apply(&Command{Op: OpDetach, Name: "v1/fork", Ref: "r"}, nil); r.Err != ErrPending {
 		t.Fatalf("detach with an incomplete copy: %v", r.Err)
 	}
-	apply(m, Command{Op: OpCopy, Name: "v1/fork", Ref: "r", At: 4, Data: []byte("456789")})
+	apply(m, Command{Op: OpCopy, Name: "v1/fork", Ref: "r", Position: 4, Data: []byte("456789")})
 	for range 2 {
 		apply(m, Command{Op: OpDetach, Name: "v1/fork", Ref: "r"})
 		if releases := m.Releases(); len(releases) != 1 || releases[1].Source != "aaaa/doc" || releases[1].Ref != "r" {
@@ -92,7 +92,7 @@ func TestAResponseInProgressKeepsTheCopy(t *testing.T) {
 		id := apply(m, Command{Op: OpDetach, Name: "v1/fork", Ref: "r"}).Info.ID
 		m.Hold(id)
 		for _, op := range ops {
-			apply(m, Command{Op: op, Name: "v1/fork", ID: id, At: 13, All: true})
+			apply(m, Command{Op: op, Name: "v1/fork", ID: id, Position: 13, Automatic: true})
 		}
 		plan, err := m.InheritedPlan("v1/fork", id, 2, 10)
 		if err != nil {
@@ -118,7 +118,7 @@ func TestACopyMayTakeLongerThanTheTTLOfItsFork(t *testing.T) {
 	}
 	create(0, "r")
 	for at := range uint64(5) {
-		m.Apply(&Command{Op: OpCopy, Now: int64(at+1) * 5000, Name: "v1/fork", Ref: "r", At: at, Data: []byte("x")}, nil)
+		m.Apply(&Command{Op: OpCopy, Now: int64(at+1) * 5000, Name: "v1/fork", Ref: "r", Position: at, Data: []byte("x")}, nil)
 	}
 	r := create(26_000, "again")
 	if progress, _ := m.Copying("v1/fork", "r"); r.Err != ErrPending || progress.From != 5 {

@@ -39,7 +39,7 @@ func TestSnapshotFormatIsPinned(t *testing.T) {
 
 func snapshotAt(t *testing.T, featureVersion uint64) []byte {
 	m := machineOf(t, publishCommands())
-	m.Apply(&Command{Op: OpUpgrade, At: featureVersion}, nil)
+	m.Apply(&Command{Op: OpUpgrade, FeatureVersion: featureVersion}, nil)
 	return snapshotOf(t, m)
 }
 
@@ -47,7 +47,7 @@ func snapshotAt(t *testing.T, featureVersion uint64) []byte {
 func TestIndexFormatIsPinned(t *testing.T) {
 	m := machineOf(t, publishCommands())
 	m.UseIndex(newIndex(1))
-	m.Apply(&Command{Op: OpUpgrade, At: 2}, nil)
+	m.Apply(&Command{Op: OpUpgrade, FeatureVersion: 2}, nil)
 	for _, name := range []Name{"v1/idle", "v1/gone"} {
 		m.Apply(&Command{Op: OpCreate, Name: name, Expiry: Expiry{TTL: 60}, Now: 1000}, nil)
 	}

@@ -17,7 +17,7 @@ func heldStream(t *testing.T, messages int) (m *Machine, id uint64, trim func(at
 	m.Hold(id)
 	return m, id, func(at uint64) {
 		t.Helper()
-		if r, _ := m.Apply(&Command{Op: OpTrim, Name: "v1/s", ID: id, At: at, All: true}, nil); r.Err != nil {
+		if r, _ := m.Apply(&Command{Op: OpTrim, Name: "v1/s", ID: id, Position: at, Automatic: true}, nil); r.Err != nil {
 			t.Fatal(r.Err)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 func identityCommands() []Command {
 	create := Command{Op: OpCreate, Name: "v1/again", Now: 1000, Expiry: Forever()}
 	return []Command{
-		{Op: OpUpgrade, At: IdentityLevel},
+		{Op: OpUpgrade, FeatureVersion: IdentityLevel},
 		{Op: OpCreate, Name: "v1/given", Now: 1000, Expiry: Forever(), Identity: "doc-1"},
 		{Op: OpAppend, Name: "v1/given", Now: 1000, ContentType: DefaultContentType, Data: []byte("a"), Identity: "doc-1"},
 		create,
@@ -66,12 +66,12 @@ func TestIdentitiesSurviveEveryFormOfAState(t *testing.T) {
 			return m
 		},
 		"split": func(m *Machine) *Machine {
-			m.Apply(&Command{Op: OpSplit, Group: 1, All: true}, nil)
+			m.Apply(&Command{Op: OpSplit, Group: 1, AllSlots: true}, nil)
 			return read(m.Half().Machine())
 		},
 		"trim": func(m *Machine) *Machine {
 			info, _ := m.Stat("v1/given", 1000)
-			r, _ := m.Apply(&Command{Op: OpTrim, Name: info.Name, ID: info.ID, At: 1, All: true, Now: 1000}, nil)
+			r, _ := m.Apply(&Command{Op: OpTrim, Name: info.Name, ID: info.ID, Position: 1, Automatic: true, Now: 1000}, nil)
 			return read(m, r.Err)
 		},
 	} {
@@ -116,14 +116,14 @@ func TestANameNeverRepeatsAnIdentity(t *testing.T) {
 func TestNoIdentityIsStoredBeforeTheUpgrade(t *testing.T) {
 	create := Command{Op: OpCreate, Name: "v1/s", Now: 1000, Expiry: Forever()}
 	m := OldestMachine(0)
-	for _, c := range []Command{{Op: OpUpgrade, At: IdentityLevel - 1}, create, {Op: OpDelete, Name: "v1/s", Now: 1000}, create} {
+	for _, c := range []Command{{Op: OpUpgrade, FeatureVersion: IdentityLevel - 1}, create, {Op: OpDelete, Name: "v1/s", Now: 1000}, create} {
 		m.Apply(&c, nil)
 	}
 	before, err := m.Stat("v1/s", 1000)
 	if err != nil || before.StoredIdentity != "" || m.removed != 0 {
 		t.Fatalf("%+v, %v, and a stream was removed at %d", before, err, m.removed)
 	}
-	m.Apply(&Command{Op: OpUpgrade, At: IdentityLevel}, nil)
+	m.Apply(&Command{Op: OpUpgrade, FeatureVersion: IdentityLevel}, nil)
 	if r, _ := m.Apply(&Command{Op: OpAppend, Name: "v1/s", Now: 1000, Close: true, Identity: before.Identity()}, nil); r.Err != nil {
 		t.Error(r.Err)
 	}

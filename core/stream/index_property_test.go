@@ -375,11 +375,11 @@ func TestCompactionFindsRestockedStreams(t *testing.T) {
 func TestDeletingABucketFindsDamageBeforeItBegins(t *testing.T) {
 	m := NewMachine(0)
 	m.UseIndex(newIndex(1))
-	m.Apply(&Command{Op: OpBucket, Bucket: "docs", Gate: GateOpen, At: 1}, nil)
+	m.Apply(&Command{Op: OpBucket, Bucket: "docs", Gate: GateOpen, BucketEpoch: 1}, nil)
 	m.Apply(&Command{Op: OpCreate, Name: "docs/a", Expiry: Forever()}, nil)
 	spillNow(t, m, SpillOptions{})
 	oldestTable(m).damaged = true
-	err := m.FetchEntry(AppendToBatch(BeginBatch(nil), &Command{Op: OpBucket, Bucket: "docs", Gate: GateShut, At: 2})).Read()
+	err := m.FetchEntry(AppendToBatch(BeginBatch(nil), &Command{Op: OpBucket, Bucket: "docs", Gate: GateShut, BucketEpoch: 2})).Read()
 	if err = errors.Join(err, m.Err()); !errors.Is(err, ErrIndex) || m.streams.broken != nil {
 		t.Errorf("%v; broken: %v", err, m.streams.broken)
 	}

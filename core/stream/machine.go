@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/tidwall/btree"
@@ -120,8 +121,8 @@ func (m *Machine) applyIndexed(c *Command, events []Event) (r Result, extended [
 }
 
 func (m *Machine) decide(c *Command, events []Event) (Result, []Event) {
-	if !c.complete() {
-		return Result{Err: errIncomplete}, events
+	if err := c.validate(); err != nil {
+		return Result{Err: err}, events
 	}
 	if err := m.moved(c); err != nil {
 		return Result{Err: err}, events
@@ -150,6 +151,9 @@ func (m *Machine) reconsider(c *Command, r Result, events []Event) (Result, []Ev
 	}
 	return m.apply(c, events)
 }
+
+// errNoRule means that an operation has a row in the operations table, but no case in apply.
+var errNoRule = errors.New("is not implemented")
 
 func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	switch c.Op {
@@ -207,7 +211,7 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	case OpDate:
 		return m.date(c), events
 	}
-	return Result{Err: fmt.Errorf("unknown operation %d", c.Op)}, events
+	return Result{Err: fmt.Errorf("operation %d %w", c.Op, errNoRule)}, events
 }
 
 // own returns s for a change, or a copy if a snapshot shares it.
@@ -324,28 +328,9 @@ func (m *Machine) Level() uint64 { return m.level }
 
 // upgrade carries out OpUpgrade. A level never goes back.
 func (m *Machine) upgrade(c *Command) Result {
-	if m.level < 2 && c.At >= 2 {
+	if m.level < 2 && c.FeatureVersion >= 2 {
 		m.startBuiltInTotals()
 	}
-	m.level = max(m.level, c.At)
+	m.level = max(m.level, c.FeatureVersion)
 	return Result{}
-}
-
-// Level returns the level that a group must have before the command may be proposed. Replicas of earlier
-// builds cannot read such a command.
-func (c *Command) Level() uint64 {
-	if c.hasIdentity() {
-		return IdentityLevel
-	}
-	if c.Op == OpCopy || c.Op == OpDetach || c.SeqSpan > 0 || c.conditional() {
-		return 2
-	}
-	if c.Op > OpUpgrade || c.Ends != nil || c.Match != nil || c.Before != nil || len(c.Attributes) > 0 ||
-		c.Snapshot != nil || c.First != (Mark{}) {
-		return 1
-	}
-	if c.Op == OpCreate && c.Name.Bucket() != DefaultBucket { // earlier builds know no other bucket, and ask for none
-		return 1
-	}
-	return 0
 }

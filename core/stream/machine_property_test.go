@@ -30,7 +30,7 @@ func newExperiment(contentType string) *experiment {
 	first := &replicas{machine: NewMachine(0), twin: NewMachine(0)}
 	first.machine.UseIndex(newIndex(1))
 	for _, m := range []*Machine{first.machine, first.twin} {
-		m.Apply(&Command{Op: OpBucket, Bucket: "work", At: 1, Gate: GateOpen}, nil)
+		m.Apply(&Command{Op: OpBucket, Bucket: "work", BucketEpoch: 1, Gate: GateOpen}, nil)
 	}
 	return &experiment{contentType: contentType, replicas: first, groups: []*replicas{first}, model: newModel(), cold: map[objectKey][]byte{}}
 }
@@ -280,7 +280,7 @@ func (x *experiment) fork(t *rapid.T) {
 }
 
 func (x *experiment) drive(t *rapid.T, c *Command) {
-	retain := &Command{Op: OpRetain, Name: c.Fork.Source, ID: c.Fork.SourceID, At: c.Fork.At, Ref: c.Fork.Ref, First: c.First}
+	retain := &Command{Op: OpRetain, Name: c.Fork.Source, ID: c.Fork.SourceID, Position: c.Fork.At, Ref: c.Fork.Ref, First: c.First}
 	activate := &Command{Op: OpActivate, Name: c.Name, Ref: c.Fork.Ref}
 	steps := []*Command{retain}
 	for range rapid.IntRange(1, 2).Draw(t, "steps") {
@@ -359,14 +359,14 @@ func (x *experiment) boundary(s *modelStream, at uint64) uint64 {
 }
 
 func (x *experiment) trim(t *rapid.T) {
-	c := &Command{Op: OpTrim, Name: drawName(t, "name"), At: rapid.Uint64Range(0, 200).Draw(t, "at"), All: rapid.Bool().Draw(t, "all")}
+	c := &Command{Op: OpTrim, Name: drawName(t, "name"), Position: rapid.Uint64Range(0, 200).Draw(t, "at"), Automatic: rapid.Bool().Draw(t, "all")}
 	if s := x.model.streams[c.Name]; s != nil {
 		c.ID = s.id
 		if s.snapshot != nil && rapid.Bool().Draw(t, "whole") {
-			c.At = s.snapshot.At
+			c.Position = s.snapshot.At
 		}
-		c.At = x.boundary(s, c.At)
-		c.Before = new(CountRecords(s.data[:min(c.At, uint64(len(s.data)))]))
+		c.Position = x.boundary(s, c.Position)
+		c.Before = new(CountRecords(s.data[:min(c.Position, uint64(len(s.data)))]))
 	}
 	r := x.apply(t, c)[0]
 	agree(t, r.Err, x.model.trim(c, IsJSON(x.contentType)))

@@ -233,15 +233,15 @@ func (m *model) trim(c *Command, json bool) error {
 	if err != nil {
 		return err
 	}
-	at, covered := int(c.At), s.snapshot != nil && c.At <= s.snapshot.At
+	at, covered := int(c.Position), s.snapshot != nil && c.Position <= s.snapshot.At
 	switch {
-	case c.All && !covered && s.snapshot != nil:
+	case c.Automatic && !covered && s.snapshot != nil:
 		at = int(s.snapshot.At)
 	case at > len(s.data):
 		return ErrBeyondTail
-	case !c.All && !covered:
+	case !c.Automatic && !covered:
 		return ErrNoSnapshot
-	case !c.All && at < s.first:
+	case !c.Automatic && at < s.first:
 		return ErrRetention
 	}
 	s.first = max(s.first, at)

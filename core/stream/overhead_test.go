@@ -99,7 +99,7 @@ func TestTotalsOfTheBuiltInBucketStartAtLevel2(t *testing.T) {
 		t.Error("a snapshot of level 1 has an account that release 0.2 does not write")
 	}
 	for _, m := range []*Machine{applied, loaded} {
-		applyAll(t, m, Command{Op: OpUpgrade, At: 2, Now: 10 * hour},
+		applyAll(t, m, Command{Op: OpUpgrade, FeatureVersion: 2, Now: 10 * hour},
 			Command{Op: OpAppend, Name: "v1/a", ContentType: DefaultContentType, Data: []byte("de"), Now: 11 * hour})
 		want := BucketUsage{Streams: 1, Bytes: 5, Appends: 1, Written: 2, ByteHours: 8}
 		if got := reloaded(t, m).BucketUsage(DefaultBucket, 12*hour); got != want {
@@ -115,7 +115,7 @@ func TestRoomThatASnapshotNeeds(t *testing.T) {
 	publish := func(at, size uint64) Command {
 		return Command{Op: OpPublish, Name: "v1/a", ID: MaxGroups, Data: make([]byte, size), Snapshot: &Published{At: at, Size: size}}
 	}
-	trim := Command{Op: OpTrim, Name: "v1/a", ID: MaxGroups, At: 600}
+	trim := Command{Op: OpTrim, Name: "v1/a", ID: MaxGroups, Position: 600}
 	for _, c := range []struct {
 		name     string
 		before   []Command

@@ -62,7 +62,7 @@ func (p *pair) delete(name Name) {
 // trim cuts a stream somewhere, as the settings of a bucket do.
 func (p *pair) trim(name Name) {
 	if info, err := p.groups[placeOf(name)].Stat(name, 1); err == nil {
-		p.apply(name, Command{Op: OpTrim, ID: info.ID, At: uint64(p.random.IntN(int(info.Tail) + 1)), All: true})
+		p.apply(name, Command{Op: OpTrim, ID: info.ID, Position: uint64(p.random.IntN(int(info.Tail) + 1)), Automatic: true})
 	}
 }
 
@@ -76,7 +76,7 @@ func (p *pair) fork(name, source Name) {
 	if c.Diverge(&info, info.Tail) != nil || p.apply(name, c).Err != nil || p.random.IntN(5) == 0 {
 		return
 	}
-	if p.apply(source, Command{Op: OpRetain, ID: info.ID, At: info.Tail, Ref: c.Fork.Ref, First: c.First}).Err == nil && p.random.IntN(5) > 0 {
+	if p.apply(source, Command{Op: OpRetain, ID: info.ID, Position: info.Tail, Ref: c.Fork.Ref, First: c.First}).Err == nil && p.random.IntN(5) > 0 {
 		p.apply(name, Command{Op: OpActivate, Ref: c.Fork.Ref})
 	}
 }

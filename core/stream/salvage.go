@@ -173,8 +173,7 @@ func (v *Salvage) useIncarnations(c *Command, before uint64) {
 	switch {
 	case c.Op == OpCreate && c.Snapshot != nil:
 		n = 2
-	case c.Op == OpCreate && !c.Confirm, c.Op == OpPublish, c.Op == OpCopy, c.Op == OpDetach:
-	default:
+	case c.Confirm, !c.Op.allocatesIncarnation():
 		return
 	}
 	if !v.unconfirmed() {

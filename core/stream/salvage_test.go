@@ -89,7 +89,7 @@ func (h *history) step() {
 	case n == 8:
 		c = Command{Op: OpPublish, Name: name, ID: s.id, Data: c.Data, Snapshot: &Published{At: s.tail, Digest: string(c.Data), Size: uint64(len(c.Data))}}
 	case n == 9:
-		c = Command{Op: OpTrim, Name: name, ID: s.id, At: s.tail / 2, All: true}
+		c = Command{Op: OpTrim, Name: name, ID: s.id, Position: s.tail / 2, Automatic: true}
 	case n == 10:
 		other := h.append(historyName(h.random.IntN(historyNames)))
 		c = Command{Op: OpTransaction, Name: name, Data: slices.Concat(c.Data, other.Data), Appends: []Command{c, other}}
@@ -176,7 +176,7 @@ func TestSalvagedStreamsAreWholeOrListed(t *testing.T) {
 		index := &Index{Tables: tables, Batch: 4}
 		h := &history{random: random, m: NewMachine(0), objects: map[uint64][]byte{}, content: map[Name]map[uint64][]byte{}}
 		h.m.UseIndex(index)
-		h.apply(&Command{Op: OpBucket, Bucket: "work", At: 1, Gate: GateOpen})
+		h.apply(&Command{Op: OpBucket, Bucket: "work", BucketEpoch: 1, Gate: GateOpen})
 
 		var local bytes.Buffer
 		var fallback *Fallback

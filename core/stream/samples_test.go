@@ -25,7 +25,7 @@ func sampleCommands() []Command {
 			Fork: &Fork{Source: "v1/docs/one", SourceID: MaxGroups, At: 18, Depth: 2, Requested: Offset{9, MaxGroups}, Sub: 1, Inherits: true, Ref: "fork-token"},
 			Past: &Past{To: 18, Incarnation: MaxGroups, Before: &Past{To: 9, Incarnation: 12}},
 		},
-		{Op: OpRetain, Now: 1700000000004, Name: "v1/docs/one", Ref: "fork-token", ID: MaxGroups, At: 18},
+		{Op: OpRetain, Now: 1700000000004, Name: "v1/docs/one", Ref: "fork-token", ID: MaxGroups, Position: 18},
 		{Op: OpActivate, Now: 1700000000005, Name: "v1/fork", Ref: "fork-token"},
 		{
 			Op: OpFlush, Now: 1700000000006,
@@ -60,14 +60,14 @@ func splitCommands() []Command {
 		{Op: OpSplit, Now: 1700000002003, Group: 5, Voters: []string{"1", "2", "3"}},
 		{Op: OpReturn, Now: 1700000002004, Group: 5, Objects: []uint64{foreign | 7}},
 		{Op: OpSplitDone, Now: 1700000002005, Group: 5},
-		{Op: OpSplit, Now: 1700000002006, Group: 6, All: true, Voters: []string{"2"}},
+		{Op: OpSplit, Now: 1700000002006, Group: 6, AllSlots: true, Voters: []string{"2"}},
 	}
 }
 
 // extendedCommands are those of level 1.
 func extendedCommands() []Command {
 	return []Command{
-		{Op: OpUpgrade, Now: 1700000003000, At: 1},
+		{Op: OpUpgrade, Now: 1700000003000, FeatureVersion: 1},
 		{Op: OpCreate, Now: 1700000003001, Name: "v1/records", ContentType: "application/json", Data: []byte("1,\n2,\n"), Expiry: Forever()},
 		{
 			Op: OpAppend, Now: 1700000003002, Name: "v1/records", ContentType: "application/json", Data: []byte("3,\n"), Match: new(uint64(2)),
@@ -84,7 +84,7 @@ func extendedCommands() []Command {
 			Op: OpFlush, Now: 1700000003006,
 			Flush: &Flush{Object: 1, Size: 4096, Ranges: []FlushedRange{{Name: "v1/records", ID: MaxGroups, From: 0, To: 7, Offset: 300}}},
 		},
-		{Op: OpBucket, Now: 1700000003009, Name: "work/run/log", Bucket: "work", At: 1700000003000, Gate: GateOpen},
+		{Op: OpBucket, Now: 1700000003009, Name: "work/run/log", Bucket: "work", BucketEpoch: 1700000003000, Gate: GateOpen},
 		{Op: OpCreate, Now: 1700000003010, Name: "work/run/log", ContentType: "text/plain", Expiry: Forever(), Attributes: []byte(`{"title":"a"}`)},
 		{Op: OpAttributes, Now: 1700000003011, Name: "work/run/log", Attributes: []byte(`{"title":"b"}`)},
 		{
@@ -94,7 +94,7 @@ func extendedCommands() []Command {
 				{Op: OpAppend, Name: "work/run/log", ContentType: "text/plain", Data: []byte("two"), Seq: "1", Close: true},
 			},
 		},
-		{Op: OpBucket, Now: 1700000003013, Bucket: "gone", At: 1700000003002, Gate: GateGone},
+		{Op: OpBucket, Now: 1700000003013, Bucket: "gone", BucketEpoch: 1700000003002, Gate: GateGone},
 	}
 }
 
@@ -110,14 +110,14 @@ func publishCommands() []Command {
 			Op: OpPublish, Now: 1700000000002, Name: "v1/doc", ID: MaxGroups, Data: []byte("state"),
 			Snapshot: &Published{At: 4, Records: 1, ContentType: "text/x-state", Digest: "digest", Size: 5},
 		},
-		{Op: OpTrim, Now: 1700000000003, Name: "v1/doc", ID: MaxGroups, At: 4},
+		{Op: OpTrim, Now: 1700000000003, Name: "v1/doc", ID: MaxGroups, Position: 4},
 		{
 			Op: OpCreate, Now: 1700000000004, Name: "v1/fork", ContentType: "text/plain", Data: []byte("state more"), Expiry: Forever(),
 			Fork: &Fork{Source: "v1/doc", SourceID: MaxGroups, At: 7, Depth: 1, Ref: "fork-token"}, First: Mark{Position: 4},
 			Snapshot: &Published{At: 4, Records: 1, ContentType: "text/x-state", Digest: "digest", Size: 5},
 		},
-		{Op: OpRetain, Now: 1700000000005, Name: "v1/doc", Ref: "fork-token", ID: MaxGroups, At: 7, First: Mark{Position: 4}},
-		{Op: OpTrim, Now: 1700000000006, Name: "v1/fork", ID: 3 * MaxGroups, At: 9, All: true},
+		{Op: OpRetain, Now: 1700000000005, Name: "v1/doc", Ref: "fork-token", ID: MaxGroups, Position: 7, First: Mark{Position: 4}},
+		{Op: OpTrim, Now: 1700000000006, Name: "v1/fork", ID: 3 * MaxGroups, Position: 9, Automatic: true},
 	}
 }
 
@@ -130,6 +130,11 @@ func datedCommands() []Command {
 		more,
 		{Op: OpDate, Now: 1700000000003, Name: "v1/log", ID: MaxGroups},
 	}
+}
+
+// expireCommands removes an expired stream without a grace period.
+func expireCommands() []Command {
+	return []Command{{Op: OpExpire, Now: 1700000000000, Name: "v1/log", SkipGrace: true}}
 }
 
 func batchOf(commands []Command) []byte {
@@ -171,7 +176,7 @@ func publishSnapshot(t testing.TB) []byte {
 }
 
 func allCommands() []Command {
-	return slices.Concat(sampleCommands(), splitCommands(), extendedCommands(), publishCommands(), conditionalCommands(), identityCommands(), datedCommands())
+	return slices.Concat(sampleCommands(), splitCommands(), extendedCommands(), publishCommands(), conditionalCommands(), identityCommands(), datedCommands(), expireCommands())
 }
 
 func snapshotOf(t testing.TB, m *Machine) []byte {

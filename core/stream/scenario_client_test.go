@@ -33,7 +33,7 @@ var clientVerbs = map[string]func(*world, *args){
 	},
 	// trim NAME at= [id= all]
 	"trim": func(w *world, a *args) {
-		w.tell(Command{Op: OpTrim, Name: a.stream(), ID: a.incarnation(), At: a.number("at", 0), All: a.flag("all")})
+		w.tell(Command{Op: OpTrim, Name: a.stream(), ID: a.incarnation(), Position: a.number("at", 0), Automatic: a.flag("all")})
 	},
 	"delete": func(w *world, a *args) { w.tell(Command{Op: OpDelete, Name: a.stream()}) },
 	"touch":  func(w *world, a *args) { w.tell(Command{Op: OpTouch, Name: a.stream()}) },

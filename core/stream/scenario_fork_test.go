@@ -12,7 +12,7 @@ var forkVerbs = map[string]func(*world, *args){
 	// retain SOURCE id= at= ref= [first=]
 	"retain": func(w *world, a *args) {
 		c := reference(OpRetain, a)
-		c.At, c.First.Position = a.number("at", 0), a.number("first", 0)
+		c.Position, c.First.Position = a.number("at", 0), a.number("first", 0)
 		w.tell(c)
 	},
 	// release SOURCE id= ref=

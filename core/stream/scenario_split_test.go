@@ -5,7 +5,7 @@ var splitVerbs = map[string]func(*world, *args){
 	// split NAME group= [all]
 	"split": func(w *world, a *args) {
 		name := a.word()
-		r, _ := w.apply(Command{Op: OpSplit, Group: uint32(a.number("group", 1)), All: a.flag("all"), Voters: []string{"1"}})
+		r, _ := w.apply(Command{Op: OpSplit, Group: uint32(a.number("group", 1)), AllSlots: a.flag("all"), Voters: []string{"1"}})
 		w.say("%s", describe(r))
 		if r.Err != nil || w.machines[name] != nil {
 			return

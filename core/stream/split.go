@@ -77,7 +77,7 @@ func (m *Machine) split(c *Command) Result {
 		return Result{}
 	}
 	kept, given, ok := m.share.Halve()
-	if c.All {
+	if c.AllSlots {
 		kept, given, ok = slot.Share{}, m.share, !m.share.Empty()
 	}
 	switch {

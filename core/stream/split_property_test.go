@@ -33,7 +33,7 @@ func TestSplitGroupsBehaveLikeOneModel(t *testing.T) {
 func (x *experiment) turn(t *rapid.T) { x.replicas = rapid.SampledFrom(x.groups).Draw(t, "group") }
 
 func (x *experiment) split(t *rapid.T) {
-	c := &Command{Op: OpSplit, Group: uint32(len(x.groups)), All: rapid.IntRange(0, 5).Draw(t, "all") == 0, Voters: []string{"1"}}
+	c := &Command{Op: OpSplit, Group: uint32(len(x.groups)), AllSlots: rapid.IntRange(0, 5).Draw(t, "all") == 0, Voters: []string{"1"}}
 	if len(x.groups) == 6 {
 		return
 	}

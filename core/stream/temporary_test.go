@@ -153,7 +153,7 @@ func TestTemporaryProducersAreOrdinaryBeforeTheUpgrade(t *testing.T) {
 	x.now += producerRetention
 	x.want(x.append("p", 1), nil, false)
 	x.want(x.append(temporaryID(0), 0), nil, true)
-	x.m.Apply(&Command{Op: OpUpgrade, At: temporaryLevel, Now: x.now}, nil)
+	x.m.Apply(&Command{Op: OpUpgrade, FeatureVersion: temporaryLevel, Now: x.now}, nil)
 	x.want(x.append("q", 0), nil, false)
 	x.want(x.append(temporaryID(1), 0), nil, false)
 	x.want(x.append(temporaryID(0), 0), nil, true)

@@ -3,18 +3,18 @@ package stream
 import "slices"
 
 // trim carries out OpTrim: clients can no longer read what lies before an offset. The newest
-// snapshot stands for it. With c.All, which is for the settings of a bucket, streams without a
+// snapshot stands for it. With c.Automatic, which is for the settings of a bucket, streams without a
 // snapshot are cut, too, and others at most up to theirs.
 func (m *Machine) trim(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
 		return Result{Err: err}
 	}
-	to, few := Mark{Position: c.At}, s.few()
+	to, few := Mark{Position: c.Position}, s.few()
 	if c.Before != nil {
 		to.Records = *c.Before
 	}
-	if covered := few.snapshot; c.All && covered != nil && covered.At < to.Position {
+	if covered := few.snapshot; c.Automatic && covered != nil && covered.At < to.Position {
 		to = Mark{covered.At, covered.Records}
 	}
 	switch at := to.Position; {
@@ -24,9 +24,9 @@ func (m *Machine) trim(c *Command) Result {
 		err = errIncomplete
 	case at > s.tail:
 		err = ErrBeyondTail
-	case !c.All && (few.snapshot == nil || at > few.snapshot.At):
+	case !c.Automatic && (few.snapshot == nil || at > few.snapshot.At):
 		err = ErrNoSnapshot
-	case !c.All && at < few.first.Position:
+	case !c.Automatic && at < few.first.Position:
 		err = ErrRetention
 	case at > few.first.Position:
 		s.change().first = to

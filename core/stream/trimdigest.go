@@ -52,7 +52,7 @@ func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 			return true
 		}
 		first := st.rare.first
-		return visit(&Command{Op: OpTrim, Name: name, ID: st.id, At: first.Position, Before: &first.Records, All: true})
+		return visit(&Command{Op: OpTrim, Name: name, ID: st.id, Position: first.Position, Before: &first.Records, Automatic: true})
 	})
 	return s.Err()
 }

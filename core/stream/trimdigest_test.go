@@ -12,14 +12,14 @@ func trimmedStream(t *testing.T, level uint64, contentType string, count, trimme
 	t.Helper()
 	m = OldestMachine(0)
 	m.UseIndex(newIndex(1))
-	m.Apply(&Command{Op: OpUpgrade, At: level}, nil)
+	m.Apply(&Command{Op: OpUpgrade, FeatureVersion: level}, nil)
 	for i := range count {
 		messages = append(messages, fmt.Appendf(nil, "\"text%02d\",\n", i))
 	}
 	data := bytes.Join(messages, nil)
 	r, _ := m.Apply(&Command{Op: OpCreate, Name: "v1/s", ContentType: contentType, Data: data, Expiry: Forever()}, nil)
 	m.Apply(&Command{Op: OpFlush, Flush: &Flush{Object: 1, Ranges: []FlushedRange{{Name: "v1/s", ID: r.Info.ID, To: uint64(len(data))}}}}, nil)
-	trim := &Command{Op: OpTrim, Name: "v1/s", ID: r.Info.ID, At: uint64(trimmed * len(messages[0])), Before: new(uint64(trimmed)), All: true}
+	trim := &Command{Op: OpTrim, Name: "v1/s", ID: r.Info.ID, Position: uint64(trimmed * len(messages[0])), Before: new(uint64(trimmed)), Automatic: true}
 	if r, _ := m.Apply(trim, nil); r.Err != nil {
 		t.Fatal(r.Err)
 	}
@@ -63,7 +63,7 @@ func TestATrimRestartsOnlyADigestWithTrimmedBytes(t *testing.T) {
 					t.Fatalf("the old rule has restarted the digest at %d", from)
 				}
 				spillNow(t, old, SpillOptions{})
-				old.Apply(&Command{Op: OpUpgrade, At: DigestRestartLevel}, nil)
+				old.Apply(&Command{Op: OpUpgrade, FeatureVersion: DigestRestartLevel}, nil)
 				base, found := old.Cut(Base{}).Next(), false
 				err := old.Freeze().EachTrimmedDigest(func(c *Command) bool {
 					r, _ := old.Apply(c, nil)

@@ -308,7 +308,7 @@ func TestABucketDoesNotKnowWhatAClientHasCut(t *testing.T) {
 		expect(nil, nil)
 		for _, c := range []*stream.Command{
 			{Op: stream.OpPublish, Data: []byte("state"), Snapshot: &stream.Published{At: info.Tail, ContentType: "text/plain", Size: 5}},
-			{Op: stream.OpTrim, At: info.Tail},
+			{Op: stream.OpTrim, Position: info.Tail},
 		} {
 			c.Name, c.ID = "v1/a", info.ID
 			if _, err := n.Change(t.Context(), c); err != nil {

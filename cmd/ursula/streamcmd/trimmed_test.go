@@ -41,7 +41,7 @@ func (s *trimming) trim(path string, position uint64) {
 	name := stream.Name(stream.DefaultBucket + "/" + path)
 	info, err := s.store.Head(s.t.Context(), name)
 	if err == nil {
-		_, err = s.store.Change(s.t.Context(), &stream.Command{Op: stream.OpTrim, Name: name, ID: info.ID, At: position, All: true})
+		_, err = s.store.Change(s.t.Context(), &stream.Command{Op: stream.OpTrim, Name: name, ID: info.ID, Position: position, Automatic: true})
 	}
 	if err != nil {
 		s.t.Fatal(err)

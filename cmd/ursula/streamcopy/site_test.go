@@ -93,7 +93,7 @@ func page(status int) *http.Response {
 type nodeWriter struct{ *httpapitest.Store }
 
 func (w nodeWriter) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
-	at := c.At
+	at := c.Position
 	if c.Op == stream.OpPublish {
 		at = c.Snapshot.At
 	}
@@ -261,7 +261,7 @@ func (s *site) retain(name, at string) {
 	o, err := stream.ParseOffset(at)
 	info, headErr := s.store.Head(s.t.Context(), stream.Name("v1/"+name))
 	if err = errors.Join(err, headErr); err == nil {
-		_, err = s.store.Change(s.t.Context(), &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, At: o.Position, All: true})
+		_, err = s.store.Change(s.t.Context(), &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, Position: o.Position, Automatic: true})
 	}
 	if err != nil {
 		s.t.Fatal(err)

@@ -74,7 +74,7 @@ func beyond(is bool) error {
 
 // drive takes a pending fork through retain to its activation.
 func (s *Store) drive(name stream.Name, f *stream.Fork) (stream.Result, error) {
-	retained := s.apply(&stream.Command{Op: stream.OpRetain, First: s.machine.First(name), Name: f.Source, ID: f.SourceID, At: f.At, Ref: f.Ref})
+	retained := s.apply(&stream.Command{Op: stream.OpRetain, First: s.machine.First(name), Name: f.Source, ID: f.SourceID, Position: f.At, Ref: f.Ref})
 	if retained.Err != nil {
 		s.apply(&stream.Command{Op: stream.OpAbandon, Name: name, Ref: f.Ref})
 		return stream.Result{}, retained.Err

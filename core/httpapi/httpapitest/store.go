@@ -86,7 +86,7 @@ func (s *Store) Append(_ context.Context, c *stream.Command) (stream.Result, err
 // Change carries out any other command. Like a node it tells how many records lie before what a stream is to retain.
 func (s *Store) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	if info, err := s.Head(ctx, c.Name); c.Op == stream.OpTrim && err == nil && info.Counted {
-		before, err := s.Seek(ctx, &info, stream.Seek{Number: c.At, ByPosition: true})
+		before, err := s.Seek(ctx, &info, stream.Seek{Number: c.Position, ByPosition: true})
 		if err != nil {
 			return stream.Result{}, err
 		}

@@ -117,7 +117,7 @@ func (l Leftovers) detach(ctx context.Context, s stream.Info) error {
 // expire ends the grace period of an expired stream, and leaves any other as it is.
 func (l Leftovers) expire(ctx context.Context, s stream.Info) error {
 	g := l.Groups.GroupOf(s.Name)
-	err := l.Proposer.Do(ctx, g, &stream.Command{Op: stream.OpExpire, Name: s.Name, All: true})
+	err := l.Proposer.Do(ctx, g, &stream.Command{Op: stream.OpExpire, Name: s.Name, SkipGrace: true})
 	l.Forks.Removed(g)
 	return replica.Unavailable(err)
 }

@@ -189,12 +189,7 @@ func (p *Policy) awaitLeader(ctx context.Context, g *replica.Group) error {
 // exceed a limit. It does nothing unless this node leads the group: only the leader knows which streams exist and which
 // commands are repetitions.
 func (p *Policy) Apply(g *replica.Group, c *stream.Command) (err error) {
-	var more namespace.Used
-	switch c.Op {
-	case stream.OpCreate:
-		more.Streams = 1
-	case stream.OpAppend, stream.OpTransaction, stream.OpPublish, stream.OpAttributes, stream.OpCopy:
-	default:
+	if !c.Op.HasQuota() {
 		return nil
 	}
 	settings := p.Of(c.Name.Bucket())
@@ -202,7 +197,10 @@ func (p *Policy) Apply(g *replica.Group, c *stream.Command) (err error) {
 		return nil
 	}
 	has := p.Used(c.Name.Bucket())
-	more.Bytes = c.MaxAdded()
+	more := namespace.Used{Bytes: c.MaxAdded()}
+	if c.Op.AddsStream() {
+		more.Streams = 1
+	}
 	full := settings.Admit(has, more)
 	expires := c.Op == stream.OpCreate && c.Fork == nil && c.Expiry == stream.Forever() && settings.TTL > 0
 	if full == nil && !expires {

@@ -168,7 +168,7 @@ func (d *Driver) retain(ctx context.Context, g *replica.Group, name stream.Name,
 		return stream.Result{}, moved
 	}
 	return d.o.Proposer.Propose(ctx, d.o.Groups.GroupOf(f.Source), &stream.Command{
-		Op: stream.OpRetain, Name: f.Source, ID: f.SourceID, At: f.At, Ref: f.Ref, First: first,
+		Op: stream.OpRetain, Name: f.Source, ID: f.SourceID, Position: f.At, Ref: f.Ref, First: first,
 	})
 }
 

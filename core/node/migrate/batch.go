@@ -69,7 +69,7 @@ func (d *decoder) field(tag uint64, c *stream.Command) {
 	case 12:
 		c.ID = d.Uvarint()
 	case 13:
-		c.At = d.Uvarint()
+		c.Position = d.Uvarint()
 	case 14:
 		c.Outbox = d.Uvarint()
 	case 15:

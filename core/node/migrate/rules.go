@@ -80,7 +80,7 @@ func (m *oldState) change(s *oldStream, c *stream.Command) {
 		m.append(s, c)
 	case c.Op == stream.OpTouch:
 		m.touch(s, c)
-	case c.Op == stream.OpRetain && s.id == c.ID && c.At <= s.tail:
+	case c.Op == stream.OpRetain && s.id == c.ID && c.Position <= s.tail:
 		s.refs = append(s.refs, c.Ref)
 		m.emit(c)
 	}

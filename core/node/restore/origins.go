@@ -195,7 +195,7 @@ func (p *Plan) loadRoot(ctx context.Context, root *manifest.Root, share slot.Sha
 // splitOff repeats a split on the parent's state from before it, and returns the child.
 func splitOff(parent *stream.Machine, child uint32, share slot.Share) (*stream.Machine, error) {
 	parent.Settle(share, nil)
-	if r, _ := parent.Apply(&stream.Command{Op: stream.OpSplit, Group: child, All: true, Now: parent.Time()}, nil); r.Err != nil {
+	if r, _ := parent.Apply(&stream.Command{Op: stream.OpSplit, Group: child, AllSlots: true, Now: parent.Time()}, nil); r.Err != nil {
 		return nil, r.Err
 	}
 	return parent.Half().Machine()

@@ -27,7 +27,7 @@ func (l *life) cut() {
 	content := stateAt(at)
 	p := &stream.Published{At: at, ContentType: "text/plain", Digest: fmt.Sprint(at), Size: uint64(len(content))}
 	steps := []*stream.Command{
-		{Op: stream.OpPublish, Name: name, ID: info.ID, Data: []byte(content), Snapshot: p}, {Op: stream.OpTrim, Name: name, ID: info.ID, At: at},
+		{Op: stream.OpPublish, Name: name, ID: info.ID, Data: []byte(content), Snapshot: p}, {Op: stream.OpTrim, Name: name, ID: info.ID, Position: at},
 	}
 	for _, c := range steps[:1+l.random.IntN(2)] {
 		if _, err := l.node.Change(l.t.Context(), c); err != nil {

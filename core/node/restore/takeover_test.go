@@ -181,7 +181,7 @@ func trim(t *testing.T, n *node.Node, i int) {
 	_, info := content(t, n, name(i))
 	for _, c := range []*stream.Command{
 		{Op: stream.OpPublish, Snapshot: &stream.Published{At: info.Tail, Digest: "d", Size: 1}, Data: []byte("s")},
-		{Op: stream.OpTrim, At: info.Tail},
+		{Op: stream.OpTrim, Position: info.Tail},
 	} {
 		c.Name, c.ID = info.Name, info.ID
 		if _, err := n.Change(t.Context(), c); err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -90,21 +89,13 @@ func mayRepeat(c *stream.Command, err error) bool {
 	var remote *remoteError
 	switch {
 	case errors.Is(err, group.ErrUnknownOutcome):
-		return recognised(c)
+		return c.Resendable()
 	case errors.Is(err, group.ErrNoLeader):
 		return true
 	case errors.Is(err, group.ErrShutdown):
 		return errors.As(err, &remote) // the leader's node ends; this one does not
 	}
 	return false
-}
-
-// recognised reports whether the group recognises a command that it has carried out before.
-func recognised(c *stream.Command) bool {
-	if c.Op == stream.OpTransaction {
-		return !slices.ContainsFunc(c.Appends, func(a stream.Command) bool { return a.Producer.ID == "" })
-	}
-	return c.Producer.ID != "" || c.Op == stream.OpTouch
 }
 
 // retryOutcome returns group.ErrUnknownOutcome if a command was refused that had been sent before without an outcome. The refusal is about
@@ -179,7 +170,7 @@ func (s *sender) send(
 	ctx context.Context, leader string, replaced <-chan struct{}, m rpc.Method, c *stream.Command,
 ) (stream.Result, error) {
 	head, call := s.traced(ctx, leader, m)
-	r, err := s.sendWith(ctx, leader, rpc.Until{Over: replaced, Again: recognised(c)}, m, head, c)
+	r, err := s.sendWith(ctx, leader, rpc.Until{Over: replaced, Again: c.Resendable()}, m, head, c)
 	endSpan(call, err)
 	if m == rpc.Propose {
 		s.counts.sent(err)

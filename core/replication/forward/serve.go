@@ -197,11 +197,10 @@ type forEdges struct{ Node }
 var errNotForEdges = errors.New("edges must not propose this command")
 
 func mayPropose(c *stream.Command) error {
-	switch c.Op {
-	case stream.OpCreate, stream.OpAppend, stream.OpDelete, stream.OpAttributes, stream.OpTransaction, stream.OpPublish, stream.OpTrim:
-		return nil
+	if !c.Op.FromClient() {
+		return errNotForEdges
 	}
-	return errNotForEdges
+	return nil
 }
 
 // ProposeHere implements Node.

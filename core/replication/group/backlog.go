@@ -43,15 +43,11 @@ const LineageKey = "cluster/lineage"
 
 // changesState reports whether a command changed something that a checkpoint must record for clients.
 func changesState(c *stream.Command, r *stream.Result) bool {
-	switch c.Op {
-	case stream.OpFlush, stream.OpSweep, stream.OpReturn, stream.OpSplitDone, stream.OpUpgrade:
+	if r.Err != nil || !c.Op.NeedsCheckpoint() {
 		return false
-	case stream.OpMetadata:
-		if r.Err == nil && len(c.Metadata.Sets) == 1 && c.Metadata.Sets[0].Key == LineageKey {
-			return false
-		}
 	}
-	return r.Err == nil
+	onlyLineage := c.Op == stream.OpMetadata && len(c.Metadata.Sets) == 1 && c.Metadata.Sets[0].Key == LineageKey
+	return !onlyLineage
 }
 
 // add records a log entry that changed the state at a time.

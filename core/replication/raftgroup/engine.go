@@ -102,15 +102,10 @@ func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
 // any number of them while the disk is full. Commands that help to free space are let
 // through to the journal's own reserve.
 func (e *Engine) reserve(c *stream.Command) error {
-	if e.options.Reserve == nil {
+	if e.options.Reserve == nil || !c.Op.ReservesDisk() {
 		return nil
 	}
-	switch c.Op {
-	case stream.OpCreate, stream.OpAppend, stream.OpMetadata, stream.OpTouch, stream.OpPublish, stream.OpAttributes, stream.OpTransaction,
-		stream.OpCopy:
-		return e.options.Reserve(len(c.Data) + len(c.Attributes) + len(c.Name) + 256)
-	}
-	return nil
+	return e.options.Reserve(len(c.Data) + len(c.Attributes) + len(c.Name) + 256)
 }
 
 // submit replicates one entry. Only errors that Raft gives before it takes the

@@ -26,7 +26,7 @@ func (r Registry) Open(ctx context.Context, name stream.Name) error {
 			err = r.forgetEarlier(ctx, name, b)
 		}
 		if err == nil {
-			open := stream.Command{Op: stream.OpBucket, Name: name, Bucket: b.Name, At: b.Epoch, Gate: stream.GateOpen}
+			open := stream.Command{Op: stream.OpBucket, Name: name, Bucket: b.Name, BucketEpoch: b.Epoch, Gate: stream.GateOpen}
 			follows, err = r.Cluster.Tell(ctx, open)
 		}
 		if unlessChanged(err) != nil || err == nil {
@@ -43,7 +43,7 @@ func (r Registry) forgetEarlier(ctx context.Context, name stream.Name, b Bucket)
 	if !errors.Is(err, stream.ErrStaleBucket) || epoch >= uint64(b.Created) {
 		return unlessChanged(err)
 	}
-	gate.At, gate.Gate = epoch, stream.GateGone
+	gate.BucketEpoch, gate.Gate = epoch, stream.GateGone
 	_, err = r.Cluster.Tell(ctx, gate)
 	return err
 }
@@ -57,7 +57,7 @@ func (r Registry) clearEarlier(ctx context.Context, name string, at int64) error
 	if err := r.Leftovers.Clear(ctx, name); err != nil {
 		return err
 	}
-	_, err := r.Cluster.Tell(ctx, stream.Command{Op: stream.OpBucket, Bucket: name, At: uint64(at - 1), Gate: stream.GateGone})
+	_, err := r.Cluster.Tell(ctx, stream.Command{Op: stream.OpBucket, Bucket: name, BucketEpoch: uint64(at - 1), Gate: stream.GateGone})
 	return err
 }
 
@@ -102,7 +102,7 @@ func (r Registry) tryDelete(ctx context.Context, name string, follows *uint64) (
 			return false, unlessChanged(err)
 		}
 	}
-	shut := stream.Command{Op: stream.OpBucket, Bucket: name, At: b.Epoch, Gate: stream.GateShut}
+	shut := stream.Command{Op: stream.OpBucket, Bucket: name, BucketEpoch: b.Epoch, Gate: stream.GateShut}
 	if *follows, err = r.Cluster.Tell(ctx, shut); err != nil {
 		return false, unlessChanged(err)
 	}

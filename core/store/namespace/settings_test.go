@@ -102,7 +102,7 @@ func TestBytesAreKeptForSomeDays(t *testing.T) {
 				t.Fatal(r.Err)
 			}
 		}
-		apply(stream.Command{Op: stream.OpBucket, Bucket: "docs", At: 1, Gate: stream.GateOpen})
+		apply(stream.Command{Op: stream.OpBucket, Bucket: "docs", BucketEpoch: 1, Gate: stream.GateOpen})
 		apply(stream.Command{Op: stream.OpCreate, Expiry: stream.Forever()})
 		var written []int64 // when each byte was
 		for range rapid.IntRange(100, 600).Draw(t, "hours") {
@@ -118,7 +118,7 @@ func TestBytesAreKeptForSomeDays(t *testing.T) {
 				apply(stream.Command{Op: stream.OpDate, ID: info.ID})
 			}
 			if cut {
-				apply(stream.Command{Op: stream.OpTrim, ID: info.ID, At: before, All: true})
+				apply(stream.Command{Op: stream.OpTrim, ID: info.ID, Position: before, Automatic: true})
 				info.First = before
 			}
 			if first := info.First; first > 0 && now-written[first-1] < days*24*hour {

@@ -129,7 +129,7 @@ func (t *task) propose(c stream.Command) (r stream.Result, err error) {
 
 // split gives half of a group, or all of it, to a new one.
 func (w *world) split(group int, all bool) {
-	c := stream.Command{Op: stream.OpSplit, Group: uint32(len(w.groups)), All: all, Voters: []string{"1"}}
+	c := stream.Command{Op: stream.OpSplit, Group: uint32(len(w.groups)), AllSlots: all, Voters: []string{"1"}}
 	if w.apply(group, c).Err != nil {
 		return
 	}
