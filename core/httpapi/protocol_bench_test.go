@@ -129,3 +129,26 @@ func benchmarkFanOut(b *testing.B, own bool) {
 		f.sendEntries(b.Context(), entries)
 	}
 }
+
+// BenchmarkRead measures a small read from a store in memory, without net/http.
+func BenchmarkRead(b *testing.B) {
+	h := newHandler(httpapitest.New(), nil)
+	create := httptest.NewRequest("PUT", Root+"a", strings.NewReader(`{"k":1}`))
+	create.Header.Set("Content-Type", "application/json")
+	h.ServeHTTP(httptest.NewRecorder(), create)
+	for _, row := range []struct{ name, method, query string }{
+		{"head", "HEAD", ""}, {"catch-up", "GET", "?offset=-1"}, {"long-poll", "GET", "?offset=-1&live=long-poll"}, {"record", "GET", "?record=0"},
+	} {
+		b.Run(row.name, func(b *testing.B) {
+			r, first := httptest.NewRequest(row.method, Root+"a"+row.query, nil), httptest.NewRecorder()
+			if h.ServeHTTP(first, r); first.Code != http.StatusOK {
+				b.Fatal(first.Code, first.Body)
+			}
+			w := &sink{http.Header{}}
+			b.ReportAllocs()
+			for b.Loop() {
+				h.ServeHTTP(w, r)
+			}
+		})
+	}
+}
