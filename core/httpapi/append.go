@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -17,51 +19,87 @@ const (
 	maxContentType = 256
 )
 
-// append serves POST: append, append and close, or close.
-func (h *Handler) append(w http.ResponseWriter, r *http.Request, t target) error {
-	c := stream.Command{Op: stream.OpAppend, Name: t.name, Close: wantsClosed(r.Header)}
-	if err := appendHeaders(&c, r.Header); err != nil {
+// appender serves the requests that append: single appends, batches and transactions.
+type appender struct {
+	auth    authorizer
+	writer  store.Writer
+	present store.Reader
+	bodies  *bodyPool
+	locator *locator
+	ids     identities
+	errs    errorWriter
+
+	lookupWait time.Duration // bounds the optional reads before and after an append
+}
+
+// append serves POST: append, append and close, or close. The request is already authorized.
+func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
+	c := stream.Command{Op: stream.OpAppend, Name: t.name}
+	b := a.bodies.newBody(t.client)
+	if err := a.prepare(&c, b, r); err != nil {
+		b.release(true)
+		a.errs.fail(w, r, err, stream.Result{Next: b.tail})
+		return
+	}
+	result, err := a.writer.Append(r.Context(), &c)
+	b.release(err == nil)
+	if err == nil {
+		a.alignDuplicate(r.Context(), &c, &result)
+	}
+	a.respond(w, r, &c, &result, err)
+}
+
+// prepare completes c from the headers and the body of r. It reads the body into b, which owns c.Data.
+// It may wait for the client and for memory.
+func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) error {
+	if err := appendHeaders(c, r.Header); err != nil {
 		return err
 	}
-	b := h.newBody(t.client)
-	b.appends = &c
-	err := b.read(r, h.opts.MaxBody)
-	if err == nil {
-		err = appendBody(&c, b, r)
+	b.appends, b.appender = c, a
+	if err := b.read(r, a.bodies.maxBody); err != nil {
+		return err
 	}
+	return appendBody(c, b, r)
+}
+
+// respond writes the response for the outcome of an append. It does not call the store.
+func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Command, result *stream.Result, err error) {
 	if err != nil {
-		b.release(true)
-		h.fail(w, r, err, stream.Result{Next: b.tail})
-		return nil
+		a.errs.fail(w, r, err, *result)
+		return
 	}
-	result, err := h.opts.Writer.Append(r.Context(), &c)
-	b.release(err == nil)
-	if err != nil {
-		h.fail(w, r, err, result)
-		return nil
+	head := w.Header()
+	setOffset(head, result.Next)
+	setETag(head, appendedTag(c, *result))
+	if result.Closed {
+		head[hStreamClosed] = yes
 	}
-	h.alignDuplicate(r.Context(), &c, &result)
-	h.appended(w, &c, &result)
-	return nil
+	setRecords(head, result.Records)
+	if c.Producer.ID != "" {
+		setUint(head, hProducerEpoch, result.Producer.Epoch)
+		setUint(head, hProducerSeq, result.Producer.Seq)
+	}
+	w.WriteHeader(appendStatus(c, result))
 }
 
 // precheck returns the error of an append that fails whatever its body is, and the tail
 // of a closed stream. Appends of producers pass, because a closed stream still confirms
 // duplicates. If the stream's state cannot be read in time, the append itself decides.
-func (h *Handler) precheck(ctx context.Context, c *stream.Command) (tail stream.Offset, err error) {
-	ctx, cancel := context.WithTimeout(ctx, h.opts.BodyWait)
+func (a *appender) precheck(ctx context.Context, c *stream.Command) (tail stream.Offset, err error) {
+	ctx, cancel := context.WithTimeout(ctx, a.lookupWait)
 	defer cancel()
-	info, err := h.opts.Present.Head(ctx, c.Name)
+	info, err := a.present.Head(ctx, c.Name)
 	switch {
 	case errors.Is(err, stream.ErrNotFound), errors.Is(err, stream.ErrGone):
 		return tail, err
-	case err == nil && info.Closed && c.Producer.ID == "" && (c.Identity == "" || c.Identity == h.identityOf(&info)):
+	case err == nil && info.Closed && c.Producer.ID == "" && (c.Identity == "" || c.Identity == a.ids.of(&info)):
 		return info.At(info.Tail), stream.ErrClosed
 	}
 	return tail, nil
 }
 
 func appendHeaders(c *stream.Command, head http.Header) (err error) {
+	c.Close = wantsClosed(head)
 	if c.Producer, c.SeqSpan, err = parseProducerRange(head); err != nil {
 		return err
 	}
@@ -104,22 +142,6 @@ func appendBody(c *stream.Command, b *body, r *http.Request) error {
 	}
 	c.Data = b.data
 	return nil
-}
-
-// appended responds to a successful append.
-func (h *Handler) appended(w http.ResponseWriter, c *stream.Command, result *stream.Result) {
-	head := w.Header()
-	setOffset(head, result.Next)
-	setETag(head, appendedTag(c, *result))
-	if result.Closed {
-		head[hStreamClosed] = yes
-	}
-	setRecords(head, result.Records)
-	if c.Producer.ID != "" {
-		setUint(head, hProducerEpoch, result.Producer.Epoch)
-		setUint(head, hProducerSeq, result.Producer.Seq)
-	}
-	w.WriteHeader(appendStatus(c, result))
 }
 
 // appendStatus returns the status of a successful append. With a producer it is 200 for new data
@@ -198,30 +220,17 @@ func isLate(c *stream.Command, result *stream.Result) bool {
 
 // alignDuplicate makes the offset of a late duplicate agree with its record numbers, by looking up where
 // its last record ends. If that fails or takes too long, it removes the numbers.
-func (h *Handler) alignDuplicate(ctx context.Context, c *stream.Command, result *stream.Result) {
+func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result *stream.Result) {
 	if !isLate(c, result) || !result.Records.Known() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.opts.BodyWait)
+	ctx, cancel := context.WithTimeout(ctx, a.lookupWait)
 	defer cancel()
-	if end, ok := h.endOfRecords(ctx, c.Name, result); ok {
+	if end, ok := a.locator.endOfRecords(ctx, c.Name, result); ok {
 		result.Next = end
 	} else {
 		result.Records = stream.UnknownRecords()
 	}
-}
-
-// endOfRecords returns the offset after the records of a result, unless the stream no longer has them.
-func (h *Handler) endOfRecords(ctx context.Context, name stream.Name, result *stream.Result) (end stream.Offset, ok bool) {
-	if h.opts.Records == nil || ctx.Err() != nil {
-		return end, false
-	}
-	info, err := h.opts.Present.Head(ctx, name)
-	if err != nil || info.Check(result.Next) != nil || result.Records.To < info.FirstRecord || result.Records.To > info.Records {
-		return end, false
-	}
-	position, err := h.opts.Records.Seek(ctx, &info, stream.Seek{Number: result.Records.To})
-	return info.At(position), err == nil
 }
 
 // parseProducerRange parses the producer headers of an append, which may have Producer-Seq-Range

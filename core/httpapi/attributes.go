@@ -10,24 +10,33 @@ import (
 	"net/http"
 
 	"ursula/core/httpapi/access"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
 var errAttributes = errors.New("invalid attributes")
 
-// attributes serves the attributes of a stream.
-func (h *Handler) attributes(w http.ResponseWriter, r *http.Request, t target) error {
+// attributeHandler reads and replaces the attributes of streams.
+type attributeHandler struct {
+	auth    authorizer
+	writer  store.Writer
+	present store.Reader
+	bodies  *bodyPool
+}
+
+// serve serves the attributes of a stream.
+func (h *attributeHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
-		return h.granted(r, access.Read, &t, func() error { return h.getAttributes(w, r, t) })
+		return h.auth.granted(r, access.Read, &t, func() error { return h.get(w, r, t) })
 	case http.MethodPut: // they are part of what a creator says
-		return h.granted(r, access.Create, &t, func() error { return h.putAttributes(w, r, t) })
+		return h.auth.granted(r, access.Create, &t, func() error { return h.put(w, r, t) })
 	}
 	return notAllowed(w, "GET, HEAD, PUT, OPTIONS")
 }
 
-func (h *Handler) getAttributes(w http.ResponseWriter, r *http.Request, t target) error {
-	info, err := h.opts.Present.Head(r.Context(), t.name)
+func (h *attributeHandler) get(w http.ResponseWriter, r *http.Request, t target) error {
+	info, err := h.present.Head(r.Context(), t.name)
 	if err != nil {
 		return err
 	}
@@ -51,7 +60,7 @@ func (h *Handler) getAttributes(w http.ResponseWriter, r *http.Request, t target
 	return nil
 }
 
-func (h *Handler) putAttributes(w http.ResponseWriter, r *http.Request, t target) error {
+func (h *attributeHandler) put(w http.ResponseWriter, r *http.Request, t target) error {
 	contentType, err := parseContentType(r.Header)
 	if err == nil && !stream.IsJSON(contentType) {
 		err = fmt.Errorf("%w: they need Content-Type: application/json, not %q", errAttributes, contentType)
@@ -63,7 +72,7 @@ func (h *Handler) putAttributes(w http.ResponseWriter, r *http.Request, t target
 	if err != nil {
 		return err
 	}
-	b := h.newBody(t.client)
+	b := h.bodies.newBody(t.client)
 	defer b.release(true)
 	if err := b.read(r, stream.MaxAttributes); errors.Is(err, errBodyTooLong) {
 		return errLongAttributes
@@ -74,7 +83,7 @@ func (h *Handler) putAttributes(w http.ResponseWriter, r *http.Request, t target
 	if c.Attributes, err = parseAttributes(b.data); err != nil {
 		return err
 	}
-	result, err := h.opts.Writer.Change(r.Context(), &c)
+	result, err := h.writer.Change(r.Context(), &c)
 	if errors.Is(err, stream.ErrPrecondition) && result.Info != nil {
 		setETag(w.Header(), stream.AttributesTag(result.Info.Present(), result.Info.Attributes))
 	}

@@ -54,9 +54,17 @@ func refuseAfterAsk(r *http.Request, err error) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), refusalKey{}, err))
 }
 
+// authorizer asks the access policy about requests.
+type authorizer struct{ policy access.Policy }
+
+// ask is Ask with the authorizer's policy.
+func (a authorizer) ask(r *http.Request, op access.Operation, name string) (access.Grant, error) {
+	return Ask(a.policy, r, op, name)
+}
+
 // granted calls serve if the access policy lets the client do op with a target, whose client it sets.
-func (h *Handler) granted(r *http.Request, op access.Operation, t *target, serve func() error) error {
-	grant, err := Ask(h.opts.Access, r, op, string(t.name))
+func (a authorizer) granted(r *http.Request, op access.Operation, t *target, serve func() error) error {
+	grant, err := a.ask(r, op, string(t.name))
 	if err != nil {
 		return err
 	}
@@ -66,8 +74,8 @@ func (h *Handler) granted(r *http.Request, op access.Operation, t *target, serve
 }
 
 // allowed asks whether the client may do op with one of several streams that a request names.
-func (h *Handler) allowed(r *http.Request, op access.Operation, name stream.Name) error {
-	grant, err := ask(h.opts.Access, r, op, string(name))
+func (a authorizer) allowed(r *http.Request, op access.Operation, name stream.Name) error {
+	grant, err := ask(a.policy, r, op, string(name))
 	if err == nil {
 		grant.End()
 	}
@@ -118,8 +126,8 @@ func (r *revocable) Write(p []byte) (int, error) {
 func (r *revocable) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
 // grantedRead is granted for a read whose response may take long.
-func (h *Handler) grantedRead(w http.ResponseWriter, r *http.Request, t *target, serve func(http.ResponseWriter) error) error {
-	grant, err := Ask(h.opts.Access, r, access.Read, string(t.name))
+func (a authorizer) grantedRead(w http.ResponseWriter, r *http.Request, t *target, serve func(http.ResponseWriter) error) error {
+	grant, err := a.ask(r, access.Read, string(t.name))
 	if err != nil {
 		return err
 	}
@@ -128,14 +136,4 @@ func (h *Handler) grantedRead(w http.ResponseWriter, r *http.Request, t *target,
 	w, stop := untilRevoked(w, grant, nil)
 	defer stop()
 	return serve(w)
-}
-
-// revoke is called by the policy. The first call makes the timer fire, so that the reader ends
-// between two events. Later calls fail a send that waits for the client.
-func (r *liveReader) revoke() {
-	if !r.revoked.Swap(true) {
-		r.timer.Reset(0)
-	} else if stalled, ok := r.wire.(interrupter); ok {
-		stalled.Interrupt()
-	}
 }

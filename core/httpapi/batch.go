@@ -21,11 +21,11 @@ const (
 var errTooManyFrames = fmt.Errorf("a batch has at most %d frames", maxFrames)
 
 // appendBatch serves a POST of many appends in one body. They are one command to the stream's group.
-func (h *Handler) appendBatch(w http.ResponseWriter, r *http.Request, t target) error {
+func (a *appender) appendBatch(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPost {
 		return notAllowed(w, "POST, OPTIONS")
 	}
-	grant, err := Ask(h.opts.Access, r, access.Append, string(t.name))
+	grant, err := a.auth.ask(r, access.Append, string(t.name))
 	if err != nil {
 		return err
 	}
@@ -34,14 +34,14 @@ func (h *Handler) appendBatch(w http.ResponseWriter, r *http.Request, t target) 
 	if err != nil {
 		return err
 	}
-	b := h.newBody(grant.Client)
-	b.appends = c
-	if err = b.read(r, min(h.opts.MaxBody, maxBatchBytes)); err != nil {
+	b := a.bodies.newBody(grant.Client)
+	b.appends, b.appender = c, a
+	if err = b.read(r, min(a.bodies.maxBody, maxBatchBytes)); err != nil {
 		b.release(true)
-		h.fail(w, r, err, stream.Result{Next: b.tail})
+		a.errs.fail(w, r, err, stream.Result{Next: b.tail})
 		return nil
 	}
-	return h.carryOutBatch(w, r, b, c)
+	return a.carryOutBatch(w, r, b, c)
 }
 
 func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
@@ -61,7 +61,7 @@ func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
 }
 
 // carryOutBatch appends the frames of a body that are valid, and releases the body.
-func (h *Handler) carryOutBatch(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
+func (a *appender) carryOutBatch(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
 	answers, err := b.unframe(r.Context(), stream.IsJSON(c.ContentType))
 	if err != nil {
 		b.release(true)
@@ -73,7 +73,7 @@ func (h *Handler) carryOutBatch(w http.ResponseWriter, r *http.Request, b *body,
 	}
 	var result stream.Result
 	if len(c.Data) > 0 {
-		result, err = h.opts.Writer.Append(r.Context(), c)
+		result, err = a.writer.Append(r.Context(), c)
 	}
 	if err != nil && isTemporary(answerTo(err).status) {
 		b.release(false)
@@ -81,7 +81,7 @@ func (h *Handler) carryOutBatch(w http.ResponseWriter, r *http.Request, b *body,
 	}
 	if errors.Is(err, stream.ErrPrecondition) || errors.Is(err, stream.ErrIdentity) {
 		b.release(false)
-		h.fail(w, r, err, result)
+		a.errs.fail(w, r, err, result)
 		return nil
 	}
 	if err == nil && len(c.Data) > 0 {
@@ -125,7 +125,7 @@ func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameAnswer, error)
 		if err := b.share.raise(ctx, b.share.all+int64(len(b.data))); err != nil {
 			return nil, err
 		}
-		data = b.h.buffers.Get(len(b.data) + 64)
+		data = b.pool.buffers.Get(len(b.data) + 64)
 	}
 	answers := make([]*frameAnswer, len(frames))
 	for i, frame := range frames {
@@ -139,7 +139,7 @@ func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameAnswer, error)
 		answers[i].end = len(data)
 	}
 	if isJSON {
-		b.h.buffers.Put(b.data)
+		b.pool.buffers.Put(b.data)
 	}
 	b.data = data
 	return answers, nil

@@ -11,23 +11,32 @@ import (
 	"os"
 	"strings"
 
+	"ursula/core/base/buffer"
 	"ursula/core/stream"
 )
 
+// bodyPool provides the memory and buffers for request bodies.
+type bodyPool struct {
+	memory  *memory
+	buffers *buffer.Pool
+	maxBody int64 // Options.MaxBody
+}
+
 // body is a request body in memory.
 type body struct {
-	h     *Handler
+	pool  *bodyPool
 	data  []byte
 	share share
 
-	// appends is the append that the body belongs to, or nil. It is prechecked before
+	// appends is the append that the body belongs to, or nil. appender prechecks it before
 	// more than smallBody bytes are read; tail is the tail of a closed stream.
-	appends *stream.Command
-	tail    stream.Offset
+	appends  *stream.Command
+	appender *appender
+	tail     stream.Offset
 }
 
-func (h *Handler) newBody(client string) *body {
-	return &body{h: h, share: share{memory: h.bodies, client: client}}
+func (p *bodyPool) newBody(client string) *body {
+	return &body{pool: p, share: share{memory: p.memory, client: client}}
 }
 
 // read reads the whole body of r, up to most bytes, and decompresses it. The caller
@@ -55,7 +64,7 @@ func (b *body) read(r *http.Request, most int64) error {
 
 // tooLong returns the refusal of a body above most bytes, with the flag if that limit is the server's.
 func (b *body) tooLong(most int64) error {
-	if most == b.h.opts.MaxBody {
+	if most == b.pool.maxBody {
 		return fmt.Errorf("%w: --max-body allows %d bytes", errBodyTooLong, most)
 	}
 	return fmt.Errorf("%w: this kind of request allows %d bytes", errBodyTooLong, most)
@@ -132,8 +141,8 @@ func (b *body) grow(ctx context.Context, size int, length int64) error {
 	if err := b.share.raise(ctx, int64(size)); err != nil {
 		return err
 	}
-	larger := append(b.h.buffers.Get(size), b.data...)
-	b.h.buffers.Put(b.data)
+	larger := append(b.pool.buffers.Get(size), b.data...)
+	b.pool.buffers.Put(b.data)
 	b.data = larger
 	return nil
 }
@@ -141,7 +150,7 @@ func (b *body) grow(ctx context.Context, size int, length int64) error {
 func (b *body) becomeLong(ctx context.Context) (err error) {
 	b.share.long = true
 	if b.appends != nil {
-		b.tail, err = b.h.precheck(ctx, b.appends)
+		b.tail, err = b.appender.precheck(ctx, b.appends)
 	}
 	return err
 }
@@ -153,11 +162,11 @@ func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 			return err
 		}
 	}
-	framed, err := stream.FrameJSON(b.h.buffers.Get(len(b.data)+64), b.data, allowEmpty)
+	framed, err := stream.FrameJSON(b.pool.buffers.Get(len(b.data)+64), b.data, allowEmpty)
 	if err != nil {
 		return err
 	}
-	b.h.buffers.Put(b.data)
+	b.pool.buffers.Put(b.data)
 	b.data = framed
 	return nil
 }
@@ -167,7 +176,7 @@ func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 func (b *body) release(reuse bool) {
 	b.share.release()
 	if reuse {
-		b.h.buffers.Put(b.data)
+		b.pool.buffers.Put(b.data)
 	}
 	b.data = nil
 }
@@ -193,8 +202,8 @@ func contentCoding(head http.Header) (isGzip bool, err error) {
 func (b *body) gunzip(ctx context.Context, most int64) error {
 	compressed := *b
 	defer compressed.release(true)
-	*b = *b.h.newBody(compressed.share.client)
-	b.appends = compressed.appends
+	*b = *b.pool.newBody(compressed.share.client)
+	b.appends, b.appender = compressed.appends, compressed.appender
 	source, err := gzip.NewReader(bytes.NewReader(compressed.data))
 	if err != nil {
 		return fmt.Errorf("%w: %w", errGzip, err)

@@ -42,15 +42,26 @@ func (b *bootstrap) release() {
 	b.room.release()
 }
 
-// serveBootstrap serves a stream's snapshot and all messages after it, each as a part of one response.
-func (h *Handler) serveBootstrap(w http.ResponseWriter, r *http.Request, t target) error {
+// bootstrapHandler serves bootstrap requests.
+type bootstrapHandler struct {
+	auth       authorizer
+	present    store.Reader
+	answers    *memory
+	pieceBytes int64
+	advisor    *resumeAdvisor
+	ids        identities
+	errs       errorWriter
+}
+
+// serve serves a stream's snapshot and all messages after it, each as a part of one response.
+func (h *bootstrapHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodGet {
 		return notAllowed(w, "GET, OPTIONS")
 	}
-	return h.grantedRead(w, r, &t, func(w http.ResponseWriter) error {
+	return h.auth.grantedRead(w, r, &t, func(w http.ResponseWriter) error {
 		b, err := h.findBootstrap(r, t)
 		if err != nil {
-			h.suggestBootstrap(w, r, t, err)
+			h.advisor.suggestBootstrap(w, r, t, err)
 			return err
 		}
 		defer b.release()
@@ -58,7 +69,7 @@ func (h *Handler) serveBootstrap(w http.ResponseWriter, r *http.Request, t targe
 	})
 }
 
-func (h *Handler) findBootstrap(r *http.Request, t target) (b *bootstrap, err error) {
+func (h *bootstrapHandler) findBootstrap(r *http.Request, t target) (b *bootstrap, err error) {
 	var last stream.Info
 	for tries := 0; tries < bootstrapTries && r.Context().Err() == nil; tries++ {
 		b = &bootstrap{room: share{memory: h.answers, client: t.client}}
@@ -85,8 +96,8 @@ func sameStart(a, b *stream.Info) bool {
 }
 
 // tryBootstrap fills b, which the caller releases, also after an error.
-func (h *Handler) tryBootstrap(r *http.Request, name stream.Name, b *bootstrap) (err error) {
-	if b.info, err = h.opts.Present.Head(r.Context(), name); err != nil {
+func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bootstrap) (err error) {
+	if b.info, err = h.present.Head(r.Context(), name); err != nil {
 		return err
 	}
 	from := b.info.At(b.info.First)
@@ -98,11 +109,11 @@ func (h *Handler) tryBootstrap(r *http.Request, name stream.Name, b *bootstrap) 
 	}
 	if b.info.Snapshot != nil {
 		from = b.info.At(b.info.Snapshot.At)
-		if b.snapshot, err = h.snapshotPage(r, &b.info); err != nil {
+		if b.snapshot, err = snapshotPage(r.Context(), h.present, &b.info); err != nil {
 			return err
 		}
 	}
-	b.updates, err = h.opts.Present.Read(r.Context(), name, store.ReadRequest{
+	b.updates, err = h.present.Read(r.Context(), name, store.ReadRequest{
 		From: from, Max: stream.MaxOffset, Records: !b.info.JSON,
 	})
 	if err != nil {
@@ -112,11 +123,11 @@ func (h *Handler) tryBootstrap(r *http.Request, name stream.Name, b *bootstrap) 
 }
 
 // loadBootstrap takes memory and reads the first piece of each page, while the bootstrap can still begin again.
-func (h *Handler) loadBootstrap(ctx context.Context, b *bootstrap) error {
+func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) error {
 	updates := int64(b.updates.Next - b.updates.From)
 	snapshot := int64(b.size()) - updates
 	b.room.long = b.size() > smallBody
-	if err := b.room.raise(ctx, min(snapshot, h.opts.PieceBytes)+min(updates, h.opts.PieceBytes)+b.buffer()); err != nil {
+	if err := b.room.raise(ctx, min(snapshot, h.pieceBytes)+min(updates, h.pieceBytes)+b.buffer()); err != nil {
 		return err
 	}
 	if b.snapshot != nil {
@@ -134,21 +145,21 @@ func (h *Handler) loadBootstrap(ctx context.Context, b *bootstrap) error {
 }
 
 // writeBootstrap writes a bootstrap piece by piece. Its memory is that of two pieces, however long the history is.
-func (h *Handler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap) error {
+func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap) error {
 	parts := newMultimultipartWriter(w, r, &b.room, int(b.buffer()))
 	defer parts.client.finish(&b.room)
 	head := w.Header()
 	setContentType(head, "multipart/mixed; boundary="+parts.Boundary())
 	setPosition(head, b.updates)
 	setRetained(head, &b.updates.Info)
-	h.describeCreation(head, &b.updates.Info)
+	h.ids.describeCreation(head, &b.updates.Info)
 	head["Cache-Control"] = noStore
 	head[hStreamUpToDate] = boolean(b.updates.UpToDate())
 	head[hSnapshotOffset] = []string{"-1"}
 	setSnapshot(head, &b.info)
 	w.WriteHeader(http.StatusOK)
 	if err := parts.bootstrap(r, b); err != nil {
-		h.abort(r, err)
+		h.errs.abort(r, err)
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ursula/core/httpapi/access"
+	"ursula/core/store"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
@@ -34,8 +35,17 @@ type Buckets interface {
 	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
 }
 
-// serveBucket serves a request for a bucket. Errors are as in route.
-func (h *Handler) serveBucket(w http.ResponseWriter, r *http.Request, t target) error {
+// bucketHandler creates, describes, configures, lists and deletes buckets.
+type bucketHandler struct {
+	auth    authorizer
+	buckets Buckets
+	writer  store.Writer // deletes the streams of a purged bucket
+	bodies  *bodyPool
+	public  publicURL
+}
+
+// serve serves a request for a bucket. Errors are as in route.
+func (h *bucketHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	op, name := access.Manage, t.bucket
 	purges := r.Method == http.MethodDelete && r.URL.Query().Get("purge") == "true"
 	switch {
@@ -44,7 +54,7 @@ func (h *Handler) serveBucket(w http.ResponseWriter, r *http.Request, t target) 
 	case purges: // only for administrators of all buckets
 		name = "*"
 	}
-	grant, err := Ask(h.opts.Access, r, op, name)
+	grant, err := h.auth.ask(r, op, name)
 	if err != nil {
 		return err
 	}
@@ -64,7 +74,7 @@ func (h *Handler) serveBucket(w http.ResponseWriter, r *http.Request, t target) 
 		if t.bucket == stream.DefaultBucket {
 			break
 		}
-		remove := h.opts.Buckets.Delete
+		remove := h.buckets.Delete
 		if purges {
 			remove = h.purge
 		}
@@ -97,12 +107,12 @@ type usageDocument struct {
 	Subscriptions  int64 `json:"subscriptions,omitempty"`
 }
 
-func (h *Handler) describeBucket(w http.ResponseWriter, r *http.Request, t target) error {
-	b, err := h.opts.Buckets.Get(r.Context(), t.bucket)
+func (h *bucketHandler) describeBucket(w http.ResponseWriter, r *http.Request, t target) error {
+	b, err := h.buckets.Get(r.Context(), t.bucket)
 	if err != nil {
 		return err
 	}
-	used, err := h.opts.Buckets.Usage(r.Context(), t.bucket)
+	used, err := h.buckets.Usage(r.Context(), t.bucket)
 	if err != nil {
 		return err
 	}
@@ -120,12 +130,12 @@ type bucketList struct {
 }
 
 // listBuckets serves the list of all buckets that clients have made.
-func (h *Handler) listBuckets(w http.ResponseWriter, r *http.Request, _ target) error {
-	q, err := h.askList(w, r, access.Manage, "*")
+func (h *bucketHandler) listBuckets(w http.ResponseWriter, r *http.Request, _ target) error {
+	q, err := askList(h.auth, w, r, access.Manage, "*")
 	if err != nil {
 		return err
 	}
-	all, err := h.opts.Buckets.List(r.Context(), q.prefix)
+	all, err := h.buckets.List(r.Context(), q.prefix)
 	if err != nil {
 		return err
 	}
@@ -154,12 +164,12 @@ type listQuery struct {
 const mostListed = 1000
 
 // askList asks the access policy about a list, and parses its query.
-func (h *Handler) askList(w http.ResponseWriter, r *http.Request, op access.Operation, name string) (q listQuery, err error) {
+func askList(auth authorizer, w http.ResponseWriter, r *http.Request, op access.Operation, name string) (q listQuery, err error) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header()["Allow"] = []string{"GET, HEAD, OPTIONS"}
 		return q, errMethod
 	}
-	grant, err := Ask(h.opts.Access, r, op, name)
+	grant, err := auth.ask(r, op, name)
 	if err != nil {
 		return q, err
 	}
@@ -206,15 +216,15 @@ func writeJSONText(w http.ResponseWriter, text []byte) {
 const maxSettings = 4 << 10
 
 // settingsPatch reads the body of a request, a JSON merge patch of settings.
-func (h *Handler) settingsPatch(r *http.Request) ([]byte, error) {
-	b := h.newBody("") // so small a body is not counted
+func (h *bucketHandler) settingsPatch(r *http.Request) ([]byte, error) {
+	b := h.bodies.newBody("") // so small a body is not counted
 	defer b.release(true)
 	err := b.read(r, maxSettings)
 	return bytes.Clone(b.data), err
 }
 
 // createBucket makes a bucket, with the settings in the body if there is one.
-func (h *Handler) createBucket(w http.ResponseWriter, r *http.Request, t target) error {
+func (h *bucketHandler) createBucket(w http.ResponseWriter, r *http.Request, t target) error {
 	patch, err := h.settingsPatch(r)
 	if err != nil {
 		return err
@@ -224,22 +234,22 @@ func (h *Handler) createBucket(w http.ResponseWriter, r *http.Request, t target)
 		settings, err = settings.Merge(patch)
 	}
 	if err == nil {
-		err = h.opts.Buckets.Create(r.Context(), t.bucket, settings)
+		err = h.buckets.Create(r.Context(), t.bucket, settings)
 	}
 	if err == nil {
-		w.Header()["Location"] = []string{h.publicBase(r) + t.url}
+		w.Header()["Location"] = []string{h.public.base(r) + t.url}
 		w.WriteHeader(http.StatusCreated)
 	}
 	return err
 }
 
 // configureBucket changes the settings that the body names, and answers with all of them.
-func (h *Handler) configureBucket(w http.ResponseWriter, r *http.Request, t target) error {
+func (h *bucketHandler) configureBucket(w http.ResponseWriter, r *http.Request, t target) error {
 	patch, err := h.settingsPatch(r)
 	if err != nil {
 		return err
 	}
-	now, err := h.opts.Buckets.Configure(r.Context(), t.bucket, patch)
+	now, err := h.buckets.Configure(r.Context(), t.bucket, patch)
 	if err != nil {
 		return err
 	}
@@ -254,13 +264,13 @@ const (
 
 // purge deletes a bucket with all its streams, also those that clients go on making. What is deleted stays so if it fails. It returns
 // context.DeadlineExceeded if there are more streams than it can delete in time.
-func (h *Handler) purge(ctx context.Context, bucket string) error {
+func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 	ctx, cancel := context.WithTimeout(ctx, purgeTime)
 	defer cancel()
 	for {
 		err := h.deleteStreams(ctx, bucket)
 		if err == nil {
-			err = h.opts.Buckets.Delete(ctx, bucket)
+			err = h.buckets.Delete(ctx, bucket)
 		}
 		if !errors.Is(err, stream.ErrBucketNotEmpty) && !errors.Is(err, namespace.ErrInUse) {
 			return err
@@ -275,9 +285,9 @@ func (h *Handler) purge(ctx context.Context, bucket string) error {
 
 // deleteStreams goes through a bucket until a pass finds no stream. Each page begins after the last one, because
 // deleted sources of forks remain, and a listing has to skip them.
-func (h *Handler) deleteStreams(ctx context.Context, bucket string) error {
+func (h *bucketHandler) deleteStreams(ctx context.Context, bucket string) error {
 	for after := stream.Name(""); ; {
-		found, _, err := h.opts.Buckets.Streams(ctx, bucket+"/", after, mostListed)
+		found, _, err := h.buckets.Streams(ctx, bucket+"/", after, mostListed)
 		if err != nil || len(found) == 0 && after == "" {
 			return err
 		}
@@ -288,7 +298,7 @@ func (h *Handler) deleteStreams(ctx context.Context, bucket string) error {
 		all.SetLimit(purgeAtOnce)
 		for _, s := range found {
 			all.Go(func() error {
-				err := h.opts.Writer.Delete(ctx, s.Name)
+				err := h.writer.Delete(ctx, s.Name)
 				if errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone) {
 					return nil
 				}
@@ -299,4 +309,12 @@ func (h *Handler) deleteStreams(ctx context.Context, bucket string) error {
 			return err
 		}
 	}
+}
+
+// checkBucket returns an error unless a bucket exists.
+func checkBucket(ctx context.Context, buckets Buckets, bucket string) (err error) {
+	if bucket != stream.DefaultBucket {
+		_, err = buckets.Get(ctx, bucket)
+	}
+	return err
 }

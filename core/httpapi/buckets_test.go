@@ -100,7 +100,7 @@ func (l *lapsing) Delete(context.Context, string) error {
 func TestAPurgePausesWhenItIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &lapsing{until: time.Now().Add(time.Second)}
-		h := &Handler{opts: Options{Buckets: l}}
+		h := &bucketHandler{buckets: l}
 		if err := h.purge(t.Context(), "docs"); err != nil || l.tries > 100 {
 			t.Errorf("%d tries in a second, %v", l.tries, err)
 		}

@@ -27,8 +27,8 @@ const neverStale = ", must-revalidate, stale-if-error=0"
 // the client's credential.
 type cachings struct{ open, private caching }
 
-func newCachings(o *Options) cachings {
-	c := cachings{
+func newCachings(o *Options) *cachings {
+	c := &cachings{
 		open: caching{
 			page:   []string{"public, max-age=60"},
 			first:  []string{"public, max-age=5" + neverStale},
@@ -47,7 +47,7 @@ func newCachings(o *Options) cachings {
 	switch {
 	case o.Uncached:
 		none := caching{noStore, noStore, noStore, noStore, noStore}
-		return cachings{none, none}
+		return &cachings{none, none}
 	case o.Private:
 		c.open = c.private
 		c.open.events = noCache
@@ -99,19 +99,22 @@ const (
 // cursorEpoch is 2024-10-09T00:00:00Z, in Unix seconds.
 const cursorEpoch = 1728432000
 
+// cursors computes the cursors of live responses.
+type cursors struct{ now func() time.Time }
+
 // interval is the number of the current interval.
-func (h *Handler) interval() uint64 {
-	return uint64(max(0, h.opts.Now().Unix()-cursorEpoch)) / uint64(cursorInterval/time.Second)
+func (c cursors) interval() uint64 {
+	return uint64(max(0, c.now().Unix()-cursorEpoch)) / uint64(cursorInterval/time.Second)
 }
 
-// nextCursor returns the cursor for a client at a position of a stream that sent its own, 0
+// next returns the cursor for a client at a position of a stream that sent its own, 0
 // for none. It is the current interval or, if the client has that already, a later one.
 // Otherwise a cache could answer the client with the same response again.
 //
 // How much later depends on the position alone: clients with different cursors soon have the
 // same again, so that a cache can collapse their requests.
-func (h *Handler) nextCursor(client, position uint64) uint64 {
-	now := h.interval()
+func (c cursors) next(client, position uint64) uint64 {
+	now := c.interval()
 	if client < now {
 		return now
 	}

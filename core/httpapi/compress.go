@@ -16,14 +16,14 @@ import (
 const minCompressed = 1 << 10
 
 // isCompressible reports whether the response with a page depends on Accept-Encoding.
-func (h *Handler) isCompressible(page *store.Page) bool {
-	return !h.opts.Uncompressed && page.Next-page.From > minCompressed && stream.IsText(page.Info.ContentType)
+func (p *pageWriter) isCompressible(page *store.Page) bool {
+	return !p.uncompressed && page.Next-page.From > minCompressed && stream.IsText(page.Info.ContentType)
 }
 
 // compresses reports whether a page is sent compressed. HTTP/1.0 has no chunks, so its
 // clients could not tell the end of a compressed response from a broken connection.
-func (h *Handler) compresses(r *http.Request, page *store.Page) bool {
-	return h.isCompressible(page) && r.ProtoAtLeast(1, 1) && acceptsGzip(r.Header["Accept-Encoding"])
+func (p *pageWriter) compresses(r *http.Request, page *store.Page) bool {
+	return p.isCompressible(page) && r.ProtoAtLeast(1, 1) && acceptsGzip(r.Header["Accept-Encoding"])
 }
 
 // acceptsGzip reports whether Accept-Encoding allows gzip with at least the weight of

@@ -1,13 +1,11 @@
 package httpapi
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 
-	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -112,26 +110,6 @@ func attributesCondition(head http.Header) (*stream.Condition, error) {
 	return &stream.Condition{Match: match, NoneMatch: noneMatch}, nil
 }
 
-// checkPage checks the If-Match header of a catch-up read. It may list the tag of the page or that of the stream.
-func (h *Handler) checkPage(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
-	tags, err := headerTags(r.Header, hIfMatch)
-	if err != nil || tags == nil || tags[0] == stream.AnyTag || slices.Contains(tags, pageTag(page, q)) {
-		return err
-	}
-	version := page.Info.Version()
-	if q.limit > 0 && !version.Closed { // an edge may have read the page from a checkpoint, whose tail is old
-		info, err := h.opts.Reader.Head(r.Context(), q.target.name)
-		if err != nil {
-			return err
-		}
-		version = info.Version()
-	}
-	if err = streamCondition(tags).Check(version.Tag()); err != nil {
-		setETag(w.Header(), version.Tag())
-	}
-	return err
-}
-
 // headStatus sets the entity tag of a response to HEAD, and returns its status under the request's conditions.
 func headStatus(w http.ResponseWriter, r *http.Request, info *stream.Info) (int, error) {
 	tag := info.Version().Tag()
@@ -147,38 +125,6 @@ func headStatus(w http.ResponseWriter, r *http.Request, info *stream.Info) (int,
 		return http.StatusNotModified, nil
 	}
 	return http.StatusOK, nil
-}
-
-// deleteIf serves a DELETE with a condition or an identity.
-func (h *Handler) deleteIf(w http.ResponseWriter, r *http.Request, c *stream.Command) {
-	result, err := h.opts.Writer.Change(r.Context(), c)
-	if err != nil {
-		h.fail(w, r, err, result)
-		return
-	}
-	w.WriteHeader(http.StatusNoContent)
-}
-
-// checkAbsent applies If-None-Match to the outcome of a create. A create never changes an existing
-// stream, so the check is atomic although it comes afterwards.
-func (h *Handler) checkAbsent(r *http.Request, name stream.Name, tags []string, result stream.Result, err error) (stream.Result, error) {
-	if tags == nil || result.Created {
-		return result, err
-	}
-	info := result.Info
-	if errors.Is(err, stream.ErrExists) {
-		existing, failed := h.opts.Present.Head(r.Context(), name)
-		if failed != nil { // such as a deleted stream that forks still read
-			return result, err
-		}
-		info = &existing
-	} else if err != nil {
-		return result, err
-	}
-	if unmet := (&stream.Condition{NoneMatch: tags}).Check(info.Version().Tag()); unmet != nil {
-		return stream.Result{Next: info.At(info.Tail), Closed: info.Closed, Info: info}, unmet
-	}
-	return result, err
 }
 
 func setETag(head http.Header, tag string) {

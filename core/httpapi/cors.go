@@ -50,7 +50,7 @@ func (rs *readers) set(head http.Header, r *http.Request) {
 
 // preflight answers a browser's CORS preflight. It allows all headers that are asked for,
 // because pages send headers of tracing libraries and proxies that no list could name.
-func (h *Handler) preflight(w http.ResponseWriter, r *http.Request) {
+func preflight(w http.ResponseWriter, r *http.Request) {
 	head := w.Header()
 	head["Access-Control-Allow-Methods"] = fromPages
 	head["Access-Control-Allow-Headers"] = []string{requestHeaders}

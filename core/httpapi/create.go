@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -10,14 +9,26 @@ import (
 	"time"
 
 	"ursula/core/httpapi/access"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
+// creator creates streams and forks.
+type creator struct {
+	auth    authorizer
+	writer  store.Writer
+	present store.Reader
+	bodies  *bodyPool
+	ids     identities
+	public  publicURL
+	errs    errorWriter
+}
+
 // create serves PUT.
-func (h *Handler) create(w http.ResponseWriter, r *http.Request, t target) error {
+func (h *creator) create(w http.ResponseWriter, r *http.Request, t target) error {
 	c, err := createHeaders(r, t)
 	if err == nil && c.Fork != nil {
-		err = h.allowed(r, access.Read, c.Fork.Source)
+		err = h.auth.allowed(r, access.Read, c.Fork.Source)
 	}
 	if err != nil {
 		return err
@@ -26,8 +37,8 @@ func (h *Handler) create(w http.ResponseWriter, r *http.Request, t target) error
 	if err != nil {
 		return err
 	}
-	b := h.newBody(t.client)
-	if err = b.read(r, h.opts.MaxBody); err == nil {
+	b := h.bodies.newBody(t.client)
+	if err = b.read(r, h.bodies.maxBody); err == nil {
 		err = h.createBody(c, b, r)
 	}
 	if err != nil {
@@ -35,10 +46,10 @@ func (h *Handler) create(w http.ResponseWriter, r *http.Request, t target) error
 		return err
 	}
 	initial := stream.CountRecords(c.Data)
-	result, err := h.opts.Writer.Create(r.Context(), c)
+	result, err := h.writer.Create(r.Context(), c)
 	b.release(err == nil)
 	if result, err = h.checkAbsent(r, t.name, absent, result, err); err != nil {
-		h.fail(w, r, err, result)
+		h.errs.fail(w, r, err, result)
 		return nil
 	}
 	setRecords(w.Header(), createdRecords(&result, initial))
@@ -46,36 +57,22 @@ func (h *Handler) create(w http.ResponseWriter, r *http.Request, t target) error
 	return nil
 }
 
-func (h *Handler) created(w http.ResponseWriter, r *http.Request, t target, result *stream.Result) {
+func (h *creator) created(w http.ResponseWriter, r *http.Request, t target, result *stream.Result) {
 	head := w.Header()
 	setContentType(head, result.Info.ContentType)
 	setExpiry(head, result.Info.Expiry)
 	setOffset(head, result.Next)
 	setETag(head, resultTag(result))
-	h.setIdentity(head, result.Info)
+	h.ids.set(head, result.Info)
 	if result.Closed {
 		head[hStreamClosed] = yes
 	}
 	status := http.StatusOK
 	if result.Created {
-		setLocation(head, r, h.publicBase(r), t)
+		setLocation(head, r, h.public.base(r), t)
 		status = http.StatusCreated
 	}
 	w.WriteHeader(status)
-}
-
-// publicBase returns the server's URL for clients.
-func (h *Handler) publicBase(r *http.Request) string {
-	return cmp.Or(strings.TrimSuffix(h.opts.PublicURL, "/"), base(r))
-}
-
-// base returns the server's URL as the client sees it, also through a trusted proxy
-// (package proxies).
-func base(r *http.Request) string {
-	if r.TLS != nil || r.URL.Scheme == "https" {
-		return "https://" + r.Host
-	}
-	return "http://" + r.Host
 }
 
 func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
@@ -108,12 +105,12 @@ func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
 
 // createBody sets the initial data. A fork without a content type has its source's, which
 // decides how the data is stored.
-func (h *Handler) createBody(c *stream.Command, b *body, r *http.Request) error {
+func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error {
 	if len(b.data) == 0 {
 		return nil
 	}
 	if c.ContentType == "" {
-		source, err := h.opts.Present.Head(r.Context(), c.Fork.Source)
+		source, err := h.present.Head(r.Context(), c.Fork.Source)
 		if err != nil && !h.taken(r, c.Name) { // a repeated request needs no source
 			return forkSourceError(err)
 		}
@@ -129,8 +126,8 @@ func (h *Handler) createBody(c *stream.Command, b *body, r *http.Request) error 
 }
 
 // taken reports whether a stream or an incomplete fork has the name.
-func (h *Handler) taken(r *http.Request, name stream.Name) bool {
-	_, err := h.opts.Present.Head(r.Context(), name)
+func (h *creator) taken(r *http.Request, name stream.Name) bool {
+	_, err := h.present.Head(r.Context(), name)
 	return err == nil || errors.Is(err, stream.ErrIncompleteFork)
 }
 
@@ -223,4 +220,26 @@ func forkSourceError(err error) error {
 		return stream.ErrForkConflict
 	}
 	return err
+}
+
+// checkAbsent applies If-None-Match to the outcome of a create. A create never changes an existing
+// stream, so the check is atomic although it comes afterwards.
+func (h *creator) checkAbsent(r *http.Request, name stream.Name, tags []string, result stream.Result, err error) (stream.Result, error) {
+	if tags == nil || result.Created {
+		return result, err
+	}
+	info := result.Info
+	if errors.Is(err, stream.ErrExists) {
+		existing, failed := h.present.Head(r.Context(), name)
+		if failed != nil { // such as a deleted stream that forks still read
+			return result, err
+		}
+		info = &existing
+	} else if err != nil {
+		return result, err
+	}
+	if unmet := (&stream.Condition{NoneMatch: tags}).Check(info.Version().Tag()); unmet != nil {
+		return stream.Result{Next: info.At(info.Tail), Closed: info.Closed, Info: info}, unmet
+	}
+	return result, err
 }

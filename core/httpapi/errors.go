@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 
 	"ursula/core/feed"
@@ -127,9 +128,12 @@ func answerTo(err error) answer {
 	return answer{err, http.StatusInternalServerError, "internal"}
 }
 
+// errorWriter responds with errors, and logs those that are the server's fault.
+type errorWriter struct{ log *slog.Logger }
+
 // fail responds with err, and with the headers that the protocol wants for some errors.
 // They come from the result.
-func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error, result stream.Result) {
+func (e errorWriter) fail(w http.ResponseWriter, r *http.Request, err error, result stream.Result) {
 	if isTemporary(answerTo(err).status) && isReconnect(r) {
 		tryLater(w)
 		return
@@ -156,7 +160,7 @@ func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error, result
 		explainCondition(head, &result)
 	}
 	if writeProblem(w, err) == http.StatusInternalServerError {
-		h.opts.Logger.ErrorContext(r.Context(), "request failed",
+		e.log.ErrorContext(r.Context(), "request failed",
 			"method", r.Method, "path", r.URL.Path, "error", err)
 	}
 }
@@ -203,4 +207,12 @@ func (a answer) detail(err error) string {
 		return store.ErrUnavailable.Error()
 	}
 	return err.Error()
+}
+
+// abort breaks the connection of a response that cannot be completed.
+func (e errorWriter) abort(r *http.Request, err error) {
+	if !errors.Is(err, context.Canceled) {
+		e.log.WarnContext(r.Context(), "response cannot be completed", "path", r.URL.Path, "error", err)
+	}
+	panic(http.ErrAbortHandler)
 }

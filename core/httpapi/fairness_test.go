@@ -59,9 +59,9 @@ func withTenants(t *testing.T, rules string, test func(*tenants)) {
 		t.Cleanup(func() { // after the clients have left
 			s.loops.Wait()
 			server.Close()
-			s.h.stopLive()
+			s.h.gate.stopLive()
 			time.Sleep(time.Minute)
-			if s.h.liveSlots.Free() != 8 || s.h.followSlots.Free() != 8 || s.h.bodies.all.Free() != 2<<20 || s.h.answers.all.Free() != 2<<20 {
+			if s.h.reads.liveSlots.Free() != 8 || s.h.follows.slots.Free() != 8 || s.h.appends.bodies.memory.all.Free() != 2<<20 || s.h.reads.pages.answers.all.Free() != 2<<20 {
 				t.Error("a budget is not released")
 			}
 		})
@@ -206,7 +206,7 @@ func TestOneClientTakesAllAndAnotherStillSucceeds(t *testing.T) {
 		},
 		"token cache": func(s *tenants) {
 			for i := range 30_000 {
-				if err := s.h.allowed(newRequest("Authorization", fmt.Sprint("Bearer a.", i)), "read", "v1/a/idle"); err != nil {
+				if err := s.h.auth.allowed(newRequest("Authorization", fmt.Sprint("Bearer a.", i)), "read", "v1/a/idle"); err != nil {
 					s.t.Fatal(err)
 				}
 			}
@@ -239,8 +239,8 @@ func TestOneClientTakesAllAndAnotherStillSucceeds(t *testing.T) {
 func TestLongListsTakeTurnsByClient(t *testing.T) {
 	withTenants(t, ownTrees, func(s *tenants) {
 		list, answered := listOf(numbered("b/", 300)...), make(chan string, 6)
-		s.h.listChecks = fair.New(2)
-		busy, next := s.h.listChecks.Claim("token a", nil), s.h.listChecks.Claim("token a", nil)
+		s.h.follows.listChecks = fair.New(2)
+		busy, next := s.h.follows.listChecks.Claim("token a", nil), s.h.follows.listChecks.Claim("token a", nil)
 		busy.TryGrow(1)
 		next.TryGrow(1)
 		for _, token := range []string{"a", "a", "a", "a", "a", "c"} {
@@ -269,7 +269,7 @@ func TestStreamsOutsideAListHoldNoSlots(t *testing.T) {
 	withTenants(t, ownTrees, func(s *tenants) {
 		anonymous := s.follow("", numbered("a/", 1000)...)
 		s.follow("a", append(numbered("b/", 1000), "a/idle")...)
-		if free := s.h.followSlots.Free(); free != 7 {
+		if free := s.h.follows.slots.Free(); free != 7 {
 			t.Errorf("%d slots are free beside one stream and 2000 refused ones", free)
 		}
 		if r := anonymous.byStream(1000)["a/999"]; r.Status != 401.0 {
@@ -277,7 +277,7 @@ func TestStreamsOutsideAListHoldNoSlots(t *testing.T) {
 		}
 		anonymous.expectEnd()
 		s.follow("b", append(numbered("b/", 69), "b/idle")...).byStream(70)
-		if free := s.h.followSlots.Free(); free != 6 {
+		if free := s.h.follows.slots.Free(); free != 6 {
 			t.Errorf("%d slots are free after 69 of 70 streams were not found", free)
 		}
 	})

@@ -43,9 +43,23 @@ func isFollow(r *http.Request) bool {
 	return r.Method == http.MethodPost || r.Method == http.MethodGet && r.URL.Query().Has("live")
 }
 
+// followHandler serves the requests that follow many streams on one SSE connection.
+type followHandler struct {
+	auth       authorizer
+	server     *follow.Server
+	buckets    Buckets
+	gate       *gate
+	conns      *sseConns
+	bodies     *bodyPool
+	pages      *pageWriter
+	answers    *memory
+	slots      *fair.Budget
+	listChecks *fair.Budget // turns to parse a long list
+}
+
 // followRequest is a request for many streams, and what its client is charged for it.
 type followRequest struct {
-	h        *Handler
+	h        *followHandler
 	grant    access.Grant
 	slot     *slot
 	refusals share // of a list, until they are sent
@@ -55,19 +69,19 @@ type followRequest struct {
 	attributes bool // of a prefix
 }
 
-// followStreams serves a request for a list of streams, or for a prefix. Errors are as in route.
-func (h *Handler) followStreams(w http.ResponseWriter, r *http.Request, t target) error {
+// serve serves a request for a list of streams, or for a prefix. Errors are as in route.
+func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	prefix := t.bucket + "/" + r.URL.Query().Get("prefix")
 	op, name := access.ReadAll, prefix+anySuffix
 	if r.Method == http.MethodPost {
 		op, name = access.Follow, prefix
 	}
-	grant, err := Ask(h.opts.Access, r, op, name)
+	grant, err := h.auth.ask(r, op, name)
 	if err != nil {
 		return err
 	}
 	f := &followRequest{h: h, grant: grant, refusals: share{memory: h.answers, client: grant.Client}}
-	f.slot = newSlot(h.followSlots, &f.grant)
+	f.slot = newSlot(h.slots, &f.grant)
 	defer f.grant.End()
 	defer f.refusals.release()
 	if live := r.URL.Query().Get("live"); live != "sse" {
@@ -83,13 +97,13 @@ func (h *Handler) followStreams(w http.ResponseWriter, r *http.Request, t target
 	defer share.release()
 	further := access.Further(r)
 	f.client = follow.Client{
-		Name: grant.Client, Holder: f.slot, Shrink: f.shrink, Lifetime: h.lifetime(),
-		MayRead:   func(name stream.Name) error { return h.allowed(further, access.Read, name) },
-		MayFollow: func() error { return h.allowed(further, op, stream.Name(name)) },
+		Name: grant.Client, Holder: f.slot, Shrink: f.shrink, Lifetime: h.conns.lifetime(),
+		MayRead:   func(name stream.Name) error { return h.auth.allowed(further, access.Read, name) },
+		MayFollow: func() error { return h.auth.allowed(further, op, stream.Name(name)) },
 	}
 	if op == access.Follow {
 		err = f.admitList(r, t.bucket)
-	} else if err = h.checkBucket(r.Context(), t.bucket); err == nil {
+	} else if err = checkBucket(r.Context(), h.buckets, t.bucket); err == nil {
 		err = f.admit(r.Context(), follow.Size{Streams: 1})
 	}
 	if err == nil {
@@ -101,7 +115,7 @@ func (h *Handler) followStreams(w http.ResponseWriter, r *http.Request, t target
 // admitList reads the streams in the body of a request. Those that the client may not read take no slot, and the names for
 // their error events count as a response.
 func (f *followRequest) admitList(r *http.Request, bucket string) error {
-	b := f.h.newBody(f.grant.Client)
+	b := f.h.bodies.newBody(f.grant.Client)
 	defer b.release(true)
 	if err := b.read(r, maxFollowList); err != nil {
 		return err
@@ -132,7 +146,7 @@ func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) e
 		// Not %w: an invalid name or offset has the status of the list.
 		return fmt.Errorf(`%w: %v; the body is {"streams":[{"stream_id":"a","offset":"-1"}]}`, errFollowList, err)
 	}
-	f.list, err = f.h.follow.List(&f.client, starts)
+	f.list, err = f.h.server.List(&f.client, starts)
 	return err
 }
 
@@ -145,7 +159,7 @@ func (f *followRequest) admit(ctx context.Context, size follow.Size) error {
 	}
 	if n := size.Slots(); n > 0 && !f.slot.take(ctx, n) {
 		return fmt.Errorf("%w: --max-waiters allows %d requests for many streams on this server, and this one counts as %d",
-			feed.ErrTooManyWaiters, f.h.followSlots.Size(), n)
+			feed.ErrTooManyWaiters, f.h.slots.Size(), n)
 	}
 	return nil
 }
@@ -161,11 +175,11 @@ func (f *followRequest) shrink(size follow.Size) {
 // respond begins the response, and returns after the last event.
 func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix string) {
 	h := f.h
-	h.beginLive()
-	defer h.endLive()
+	h.gate.beginLive()
+	defer h.gate.endLive()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(h.stop, cancel)()
+	defer context.AfterFunc(h.gate.stop, cancel)()
 	if !f.grant.Until.IsZero() {
 		defer time.AfterFunc(time.Until(f.grant.Until), cancel).Stop()
 	}
@@ -176,9 +190,9 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 		interrupter
 	}
 	if r.ProtoMajor == 1 {
-		switch raw, err := takeOver(w, h.opts.Now()); {
+		switch raw, err := h.conns.takeOver(w); {
 		case err == nil:
-			to = raw.watch(&h.hangups, cancel)
+			to = h.conns.watch(raw, cancel)
 		case !isUnsupported(err):
 			return
 		}
@@ -198,7 +212,7 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 	})()
 	f.client.Send, f.client.Load, f.client.Reserve = to.send, f.load, f.reserve
 	if f.list == nil {
-		h.follow.Prefix(ctx, &f.client, prefix, f.attributes)
+		h.server.Prefix(ctx, &f.client, prefix, f.attributes)
 		return
 	}
 	if f.grant.Notify != nil {
@@ -224,7 +238,7 @@ func (f *followRequest) reserve(ctx context.Context, bytes int64) (func(), error
 
 // load implements follow.Client.Load.
 func (f *followRequest) load(ctx context.Context, page *store.Page) ([]byte, func(), error) {
-	room, err := f.h.loadEvents(ctx, f.grant.Client, page, maxInteger)
+	room, err := f.h.pages.loadEvents(ctx, f.grant.Client, page, maxInteger)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -13,9 +13,16 @@ type gate struct {
 	inside atomic.Int64
 	shut   atomic.Bool
 	empty  chan struct{} // holds a token when the last one has left the shut gate
+
+	live     atomic.Int64    // open long-polls and SSE connections
+	stop     context.Context // of live readers; done at a drain
+	stopLive func()          // cancels stop and wakes the live readers
 }
 
-func newGate() gate { return gate{empty: make(chan struct{}, 1)} }
+func newGate(tails Tails) *gate {
+	stop, cancel := context.WithCancel(context.Background())
+	return &gate{empty: make(chan struct{}, 1), stop: stop, stopLive: func() { cancel(); tails.WakeAll() }}
+}
 
 // enter counts a request in, unless the gate is shut. It counts first and looks second, so
 // that no request can enter after wait has seen a count of zero.
@@ -48,24 +55,19 @@ func (g *gate) wait(ctx context.Context) error {
 
 // beginLive counts a live reader in. Its request calls it, which an SSE connection over
 // HTTP/1.1 outlives. The caller calls endLive later.
-func (h *Handler) beginLive() {
-	h.live.Add(1)
-	h.gate.inside.Add(1)
+func (g *gate) beginLive() {
+	g.live.Add(1)
+	g.inside.Add(1)
 }
 
-func (h *Handler) endLive() {
-	h.live.Add(-1)
-	h.gate.leave()
+func (g *gate) endLive() {
+	g.live.Add(-1)
+	g.leave()
 }
 
-// LiveReaders is the number of long-polls and SSE connections that are open.
-func (h *Handler) LiveReaders() int { return int(h.live.Load()) }
-
-// Drain refuses new requests with 503, ends live reads cleanly, and returns when all
-// requests are done, or with ctx's error. Keep the listener open until it returns, so that
-// clients get the 503.
-func (h *Handler) Drain(ctx context.Context) error {
-	h.gate.shut.Store(true)
-	h.stopLive()
-	return h.gate.wait(ctx)
+// drain implements Handler.Drain.
+func (g *gate) drain(ctx context.Context) error {
+	g.shut.Store(true)
+	g.stopLive()
+	return g.wait(ctx)
 }

@@ -91,17 +91,6 @@ var (
 	byAffinity  = []string{tokenAffinity}
 )
 
-// setCommon sets the headers of every response. A GET always gets the CORS headers, because
-// caches may share its response with browsers; other requests get them if they have an
-// Origin.
-func (h *Handler) setCommon(head http.Header, r *http.Request) {
-	head["X-Content-Type-Options"] = noSniff
-	head["Cross-Origin-Resource-Policy"] = crossOrigin
-	if r.Method == http.MethodGet || r.Header["Origin"] != nil {
-		h.readers.set(head, r)
-	}
-}
-
 // vary adds request headers to those that the response depends on.
 func vary(head http.Header, names []string) {
 	if known := head["Vary"]; known != nil {

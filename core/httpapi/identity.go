@@ -19,22 +19,27 @@ func parseIdentity(head http.Header, name string) (string, error) {
 	return identity, nil
 }
 
-// identityOf returns a stream's identity, or "" while some members of the cluster cannot enforce it.
-func (h *Handler) identityOf(info *stream.Info) string {
-	if h.opts.Level() < stream.IdentityLevel {
+// identities reports the identities of streams to clients.
+type identities struct {
+	level func() uint64 // the cluster's feature version
+}
+
+// of returns a stream's identity, or "" while some members of the cluster cannot enforce it.
+func (ids identities) of(info *stream.Info) string {
+	if ids.level() < stream.IdentityLevel {
 		return ""
 	}
 	return info.Identity()
 }
 
-func (h *Handler) setIdentity(head http.Header, info *stream.Info) {
-	if identity := h.identityOf(info); identity != "" {
+func (ids identities) set(head http.Header, info *stream.Info) {
+	if identity := ids.of(info); identity != "" {
 		head[hIdentity] = []string{identity}
 	}
 }
 
 // describeCreation sets the headers that tell a stream from others of its name, and from its copies.
-func (h *Handler) describeCreation(head http.Header, info *stream.Info) {
-	h.setIdentity(head, info)
+func (ids identities) describeCreation(head http.Header, info *stream.Info) {
+	ids.set(head, info)
 	head[hCreatedAt] = []string{time.UnixMilli(info.Created).UTC().Format("2006-01-02T15:04:05.000Z")}
 }

@@ -156,7 +156,7 @@ func TestWritesIgnoreTheReadLimitsOfAHandle(t *testing.T) {
 }
 
 func TestEachSubresourceHasRoutes(t *testing.T) {
-	for part := range parts {
+	for part := range New(Options{}).parts {
 		if resourceOf(nil, target{part: part}) == (resource{}) {
 			t.Errorf("the input of %s is not checked", part)
 		}

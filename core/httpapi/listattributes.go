@@ -27,7 +27,7 @@ func wantsAttributes(query url.Values) (bool, error) {
 }
 
 // listWithAttributes responds with as many of the listed streams as fit into a page together with their attributes.
-func (h *Handler) listWithAttributes(w http.ResponseWriter, r *http.Request, client string, list *streamList, listed []stream.Info) error {
+func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request, client string, list *streamList, listed []stream.Info) error {
 	most := min(int64(len(listed))*stream.MaxAttributes, maxListedAttributes)
 	room := share{memory: h.answers, client: client, long: 2*most > smallBody}
 	defer room.release()
@@ -49,14 +49,14 @@ func (h *Handler) listWithAttributes(w http.ResponseWriter, r *http.Request, cli
 
 // addWithAttributes looks up the streams that the client may read, and adds their current states. It adds the others as they
 // were listed, without attributes.
-func (h *Handler) addWithAttributes(ctx context.Context, r *http.Request, list *streamList, listed []stream.Info) error {
+func (h *streamLister) addWithAttributes(ctx context.Context, r *http.Request, list *streamList, listed []stream.Info) error {
 	bytes := 0
 	for batch := range slices.Chunk(listed, follow.AttributeBatch) {
 		names, err := h.readable(r, batch)
 		if err != nil {
 			return err
 		}
-		found := follow.LookUp(ctx, names, h.opts.Present.Head)
+		found := follow.LookUp(ctx, names, h.present.Head)
 		for i := range batch {
 			info := &batch[i]
 			if len(names) == 0 || names[0] != info.Name {
@@ -84,9 +84,9 @@ func (h *Handler) addWithAttributes(ctx context.Context, r *http.Request, list *
 }
 
 // readable returns the names of those streams that the client may read. It fails if the policy cannot tell.
-func (h *Handler) readable(r *http.Request, streams []stream.Info) (names []stream.Name, err error) {
+func (h *streamLister) readable(r *http.Request, streams []stream.Info) (names []stream.Name, err error) {
 	for i := range streams {
-		switch err := h.allowed(r, access.Read, streams[i].Name); {
+		switch err := h.auth.allowed(r, access.Read, streams[i].Name); {
 		case err == nil:
 			names = append(names, streams[i].Name)
 		case !errors.Is(err, access.ErrDenied) && !errors.Is(err, stream.ErrNotFound) && !errors.Is(err, access.ErrUnauthenticated):

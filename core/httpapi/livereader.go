@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -19,35 +18,21 @@ import (
 // liveReader sends a stream to one SSE client: first pages up to the tail, then events. While there is
 // nothing to send it sleeps (feed.Sleeper) and has no goroutine. Its fields belong to the goroutine that
 // woke it, but for timer, due, gone and revoked.
-//
-// Text is never cut inside a character. The bytes of an incomplete one are held back until
-// the rest has arrived or the stream is closed.
 type liveReader struct {
 	// What relay needs comes first: of many readers that have their turn, no cache has any.
-	h        *Handler
-	watch    *feed.Watch
-	direct   syscall.RawConn // takes events without wire; nil if none can
-	present  uint64          // incarnation of the next bytes
-	pos      uint64          // end of the bytes that were read
-	limit    uint64          // most bytes of one data event; 0 without a limit of the client
-	cursor   uint64          // the client's own; 0 if the current interval is right
-	nHeld    int             // bytes before pos that are held back
-	held     [3]byte
-	encoding sse.Encoding
-	silent   bool
-	due      atomic.Bool // the timer fired
-	gone     atomic.Bool // the client hung up
-	revoked  atomic.Bool // the client may no longer read
-
-	records  *sse.Records // nil for a client that reads by offset
-	envelope bool         // records have their numbers
-	lines    bool         // JSON messages are sent as lines, and not as an array
-	most     uint64       // records of one data event; 0 without a limit
+	h       *sseHandler
+	watch   *feed.Watch
+	direct  syscall.RawConn // takes events without wire; nil if none can
+	present uint64          // incarnation of the next bytes
+	silent  bool
+	due     atomic.Bool // the timer fired
+	gone    atomic.Bool // the client hung up
+	revoked atomic.Bool // the client may no longer read
+	enc     eventEncoder
 
 	wire   wire
 	cut    []byte // end of an event before pos, for which the client had no room
 	name   stream.Name
-	info   stream.Info // at the time of the request
 	grant  access.Grant
 	room   share // memory of the data being sent
 	timer  *time.Timer
@@ -56,14 +41,14 @@ type liveReader struct {
 	unwatch func() // ends the calls of revoke; nil if the grant cannot be revoked
 }
 
-// start has the reader run until the client leaves, the stream ends, or h.stop does. startTimer comes
+// start has the reader run until the client leaves, the stream ends, or h.gate.stop does. startTimer comes
 // before it.
 func (r *liveReader) start(w wire, page *store.Page) {
 	r.wire = w
 	if r.grant.Watch != nil {
 		r.unwatch = r.grant.Watch(true, r.revoke)
 	}
-	go func() { r.rest(r.run(r.h.stop, page)) }()
+	go func() { r.rest(r.run(r.h.gate.stop, page)) }()
 }
 
 // rest returns when the reader sleeps or, if it is not idle, has ended.
@@ -78,12 +63,12 @@ func (r *liveReader) rest(idle bool) {
 
 // resume does what the reader was woken for. It returns as run.
 func (r *liveReader) resume() (idle bool) {
-	return r.complete() && !r.over() && r.run(r.h.stop, nil)
+	return r.complete() && !r.over() && r.run(r.h.gate.stop, nil)
 }
 
 // sleep returns true if another goroutine wakes the reader, perhaps before the return.
 func (r *liveReader) sleep() bool {
-	return r.watch.Sleep(r, r.present, r.pos) && !(r.called() && r.watch.Rouse())
+	return r.watch.Sleep(r, r.present, r.enc.pos) && !(r.called() && r.watch.Rouse())
 }
 
 // Wake implements feed.Sleeper.
@@ -102,7 +87,7 @@ func (r *liveReader) ring() {
 }
 
 func (r *liveReader) close() {
-	defer r.h.endLive()
+	defer r.h.gate.endLive()
 	defer r.grant.End()
 	defer r.watch.Close()
 	defer r.wire.end()
@@ -118,7 +103,7 @@ func (r *liveReader) abandon(page *store.Page) {
 	page.Release()
 	r.watch.Close()
 	r.grant.End()
-	r.h.endLive()
+	r.h.gate.endLive()
 }
 
 // run sends all that there is: pages from this one on, and then events. Without a page it begins with
@@ -127,7 +112,7 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 	for first := true; ; first = false {
 		caughtUp := page == nil
 		if page != nil {
-			before := r.pos
+			before := r.enc.pos
 			more := r.sendPage(ctx, page, first)
 			caughtUp = page.AtTail && (page.Info.Age == 0 || page.Next == before) // events may follow an old page
 			page.Release()
@@ -152,29 +137,23 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 // stream.ErrNotFound. The caller releases the page, also after an error.
 func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	r.watch.Mark()
-	q := query{mode: events, from: r.next(), explicit: true, limit: r.limit}
-	page, err := r.h.opts.Reader.Read(ctx, r.name, q.request(store.PieceBytes))
+	q := query{mode: events, from: r.enc.next(), explicit: true, limit: r.enc.limit}
+	page, err := r.h.reader.Read(ctx, r.name, q.request(store.PieceBytes))
 	if err != nil {
 		return nil, err
 	}
-	if page.Info.ID != r.info.ID {
+	if page.Info.ID != r.enc.info.ID {
 		return page, stream.ErrNotFound
 	}
-	r.room, err = r.h.loadEvents(ctx, r.grant.Client, page, r.most)
+	r.room, err = r.h.pages.loadEvents(ctx, r.grant.Client, page, r.enc.most)
 	return page, err
 }
-
-// sent is the position behind the bytes that were sent, where a reconnect would begin.
-func (r *liveReader) sent() uint64 { return r.pos - uint64(r.nHeld) }
-
-// next is sent as an offset.
-func (r *liveReader) next() stream.Offset { return r.info.At(r.sent()) }
 
 // sendPage sends a page. It sends an empty one only if that is the first, to tell the
 // client its offset. It returns false if the connection must end.
 func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool) bool {
 	end := page.Closed()
-	if r.pos == page.Next && !first && !end {
+	if r.enc.pos == page.Next && !first && !end {
 		r.room.release()
 		return true
 	}
@@ -188,19 +167,19 @@ func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool)
 		return false
 	}
 	out = sse.AppendControl(out, sse.Control{
-		Next: r.next(), Cursor: r.nextCursor(), UpToDate: page.UpToDate(), Closed: end, Records: r.records,
+		Next: r.enc.next(), Cursor: r.enc.nextCursor(), UpToDate: page.UpToDate(), Closed: end, Records: r.enc.records,
 	})
 	return r.flush(out) && !end
 }
 
 // appendPage appends a data event with a page, or nothing for an empty one.
 func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
-	r.pos = page.Next
+	r.enc.pos = page.Next
 	switch {
 	case page.From == page.Next:
-		r.nHeld = 0
+		r.enc.nHeld = 0
 		return out, nil
-	case r.most > 0:
+	case r.enc.most > 0:
 		parts, err := whole(ctx, page)
 		if err != nil { // the last record may be incomplete
 			return out, err
@@ -208,13 +187,13 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 		if len(parts) > 1 {
 			parts = [][]byte{bytes.Join(parts, nil)}
 		}
-		return r.appendRecords(out, parts[0], page.From), nil
-	case r.encoding == sse.JSON:
+		return r.enc.appendRecords(out, parts[0], page.From), nil
+	case r.enc.encoding == sse.JSON:
 		return r.appendMessages(ctx, out, page)
 	}
 	parts, err := whole(ctx, page)
-	parts = r.hold(parts, page.Closed())
-	return appendData(out, r.encoding, parts, r.next()), err
+	parts = r.enc.hold(parts, page.Closed())
+	return appendData(out, r.enc.encoding, parts, r.enc.next()), err
 }
 
 // appendMessages appends a data event with JSON messages. A single message may be much
@@ -222,8 +201,8 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 // cannot be read, the client drops the incomplete event.
 func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
 	body := newPageBody(page, false)
-	for out = sse.AppendBegin(out, r.next()); ; {
-		r.count(page.Parts...)
+	for out = sse.AppendBegin(out, r.enc.next()); ; {
+		r.enc.count(page.Parts...)
 		out = sse.AppendJSON(out, body.parts())
 		if page.Last() {
 			return append(out, sse.End...), nil
@@ -261,82 +240,4 @@ func whole(ctx context.Context, page *store.Page) ([][]byte, error) {
 		err = nil
 	}
 	return [][]byte{all}, err
-}
-
-// hold returns parts without the incomplete character at their end, which it keeps.
-func (r *liveReader) hold(parts [][]byte, end bool) [][]byte {
-	r.nHeld = 0
-	if r.encoding != sse.Text || end {
-		return parts
-	}
-	var last []byte
-	for i := len(parts) - 1; i >= 0 && len(last) < len(r.held); i-- {
-		last = slices.Concat(parts[i][max(0, len(parts[i])-len(r.held)):], last)
-	}
-	r.nHeld = store.UnfinishedRune(last)
-	copy(r.held[:], last[len(last)-r.nHeld:])
-	return dropLast(parts, r.nHeld)
-}
-
-// dropLast returns parts without their last n bytes. It does not modify parts.
-func dropLast(parts [][]byte, n int) [][]byte {
-	if n == 0 {
-		return parts
-	}
-	parts = slices.Clone(parts)
-	for n > 0 {
-		last := len(parts) - 1
-		cut := min(n, len(parts[last]))
-		parts[last] = parts[last][:len(parts[last])-cut]
-		n -= cut
-		if len(parts[last]) == 0 {
-			parts = parts[:last]
-		}
-	}
-	return parts
-}
-
-// count counts the records in parts that are sent to a client who reads by record.
-func (r *liveReader) count(parts ...[]byte) {
-	if r.records == nil {
-		return
-	}
-	for _, part := range parts {
-		r.records.Next += stream.CountRecords(part)
-	}
-}
-
-// loadEvents is load for the events of a client. Events with at most so many records are made of a whole page, which takes three
-// times its size. Only a single record is larger than a piece.
-func (h *Handler) loadEvents(ctx context.Context, client string, page *store.Page, most uint64) (share, error) {
-	room, err := h.load(ctx, client, page)
-	if size := page.Next - page.From; err == nil && most > 0 && size > store.PieceBytes {
-		if err = room.raise(ctx, 3*int64(size)); err != nil {
-			room.release()
-		}
-	}
-	return room, err
-}
-
-// appendRecords appends data events with the whole records in stored, which begins at a position. Each has at most
-// r.most records.
-func (r *liveReader) appendRecords(out, stored []byte, at uint64) []byte {
-	for len(stored) > 0 {
-		length, count := stream.SkipJSON(stored, r.most)
-		at += uint64(length)
-		switch {
-		case r.envelope:
-			out = sse.AppendBegin(out, r.info.At(at))
-			out = append(appendEnvelope(out, r.records.Next, stored[:length]), sse.End...)
-		case r.lines:
-			out = sse.AppendData(out, sse.Text, [][]byte{stream.AppendLines(nil, stored[:length])}, r.info.At(at))
-		default:
-			out = sse.AppendData(out, sse.JSON, [][]byte{stored[:length]}, r.info.At(at))
-		}
-		stored = stored[length:]
-		if r.records != nil {
-			r.records.Next += count
-		}
-	}
-	return out
 }

@@ -65,12 +65,15 @@ func startLiveReaderWith(t *testing.T, h *Handler, st *httpapitest.Store, w wire
 	if err != nil {
 		t.Fatal(err)
 	}
-	room, err := h.load(t.Context(), "", page)
+	room, err := h.reads.pages.load(t.Context(), "", page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &liveReader{h: h, room: room, watch: watch, name: nameOf("s"), info: page.Info, present: page.Info.Present(), encoding: sse.EncodingOf(page.Info.ContentType), cursor: cursor}
-	h.beginLive()
+	f := &liveReader{
+		h: h.reads.sse, room: room, watch: watch, name: nameOf("s"), present: page.Info.Present(),
+		enc: eventEncoder{frames: h.reads.sse.frames, info: page.Info, encoding: sse.EncodingOf(page.Info.ContentType), cursor: cursor},
+	}
+	h.gate.beginLive()
 	f.startTimer()
 	e := ending{w, make(chan struct{})}
 	f.start(e, page)

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"ursula/core/base/socket"
@@ -10,8 +9,6 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/sse"
 	"ursula/core/httpapi/writev"
-	"ursula/core/store"
-	"ursula/core/stream"
 )
 
 // ended is the feed.Status of a connection that must end.
@@ -22,11 +19,11 @@ const ended feed.Status = -1
 func (r *liveReader) tail(ctx context.Context) feed.Status {
 	var buffer [usualBatch]*feed.Entry
 	for {
-		entries, status := r.watch.Next(buffer[:0], r.present, r.pos)
+		entries, status := r.watch.Next(buffer[:0], r.present, r.enc.pos)
 		if status != feed.Ready {
 			return status
 		}
-		if r.exceeds(entries) {
+		if r.enc.exceeds(entries) {
 			return feed.Stale
 		}
 		more := r.sendEntries(ctx, entries)
@@ -37,13 +34,6 @@ func (r *liveReader) tail(ctx context.Context) feed.Status {
 	}
 }
 
-// exceeds reports whether an entry is larger than the client's limit.
-func (r *liveReader) exceeds(entries []*feed.Entry) bool {
-	return r.limit > 0 && slices.ContainsFunc(entries, func(e *feed.Entry) bool {
-		return e.To-e.From+uint64(r.nHeld) > r.limit
-	})
-}
-
 // relay sends one event in its shared encoding and sleeps again, without a wait. That is what nearly all
 // wakes are for. It returns false if there is more to do.
 func (r *liveReader) relay() bool {
@@ -51,16 +41,16 @@ func (r *liveReader) relay() bool {
 		return false
 	}
 	var buffer [1]*feed.Entry
-	entries, status := r.watch.Next(buffer[:0], r.present, r.pos)
-	if status != feed.Ready || r.exceeds(entries) {
+	entries, status := r.watch.Next(buffer[:0], r.present, r.enc.pos)
+	if status != feed.Ready || r.enc.exceeds(entries) {
 		return false
 	}
-	shared := r.shared(entries)
+	shared := r.enc.shared(entries)
 	if shared == nil || entries[0].Closed || len(shared.wire) >= writev.Large {
 		return false
 	}
 	n, err := socket.TryWrite(r.direct, shared.wire)
-	r.pos, r.silent = entries[0].To, false
+	r.enc.pos, r.silent = entries[0].To, false
 	if n < len(shared.wire) {
 		r.cut = shared.wire[n:]
 		_ = r.wire.begin(nil) // the connection must not seem to end well now
@@ -77,12 +67,12 @@ func (r *liveReader) complete() bool {
 }
 
 // called reports whether there may be something to do besides events.
-func (r *liveReader) called() bool { return r.due.Load() || r.h.stop.Err() != nil }
+func (r *liveReader) called() bool { return r.due.Load() || r.h.gate.stop.Err() != nil }
 
 // over does what there is to do besides events. It reports whether the connection must end.
 func (r *liveReader) over() bool {
 	switch {
-	case r.h.stop.Err() != nil:
+	case r.h.gate.stop.Err() != nil:
 		return !r.leave()
 	case r.due.Load():
 		return !r.tick()
@@ -90,19 +80,10 @@ func (r *liveReader) over() bool {
 	return false
 }
 
-// lifetime returns the age at which an SSE connection ends. It varies, so that clients do not reconnect together.
-func (h *Handler) lifetime() time.Duration {
-	age := h.opts.Rotate
-	if spread := int(age / 10 / time.Millisecond); spread > 0 {
-		age -= time.Duration(h.opts.Random(spread)) * time.Millisecond
-	}
-	return age
-}
-
 func (r *liveReader) startTimer() {
-	age := within(r.h.lifetime(), r.grant)
+	age := within(r.h.conns.lifetime(), r.grant)
 	r.rotate = time.Now().Add(age)
-	r.timer = time.AfterFunc(min(age, r.h.opts.Heartbeat/2), r.ring)
+	r.timer = time.AfterFunc(min(age, r.h.heartbeat/2), r.ring)
 }
 
 // within returns d, or the time until the client's credential expires if that is shorter.
@@ -119,6 +100,16 @@ func (r *liveReader) hangUp() {
 	r.timer.Reset(0)
 }
 
+// revoke is called by the policy. The first call makes the timer fire, so that the reader ends
+// between two events. Later calls fail a send that waits for the client.
+func (r *liveReader) revoke() {
+	if !r.revoked.Swap(true) {
+		r.timer.Reset(0)
+	} else if stalled, ok := r.wire.(interrupter); ok {
+		stalled.Interrupt()
+	}
+}
+
 // tick runs twice per heartbeat, and when the client has left. It sends a comment if nothing was sent since the last
 // tick, so that a silence is no longer than a heartbeat and sending needs no clock. It
 // returns false when the connection has reached its age, or its grant is revoked.
@@ -128,7 +119,7 @@ func (r *liveReader) tick() bool {
 	if left <= 0 {
 		return r.leave()
 	}
-	r.timer.Reset(min(left, r.h.opts.Heartbeat/2))
+	r.timer.Reset(min(left, r.h.heartbeat/2))
 	if r.gone.Load() { // after Reset, which may have undone that of hangUp
 		return false
 	}
@@ -139,19 +130,19 @@ func (r *liveReader) tick() bool {
 		r.silent = true
 		return true
 	}
-	return r.flush(sse.AppendOpenID(r.h.buffers.Get(0), r.next()))
+	return r.flush(sse.AppendOpenID(r.h.buffers.Get(0), r.enc.next()))
 }
 
 // leave tells the client to reconnect soon. It returns false.
 func (r *liveReader) leave() bool {
-	r.flush(sse.AppendOpenID(append(r.h.buffers.Get(0), sse.Last...), r.next()))
+	r.flush(sse.AppendOpenID(append(r.h.buffers.Get(0), sse.Last...), r.enc.next()))
 	return false
 }
 
-// sendEntries sends entries, which begin at r.pos.
+// sendEntries sends entries, which begin at r.enc.pos.
 func (r *liveReader) sendEntries(ctx context.Context, entries []*feed.Entry) bool {
-	if shared := r.shared(entries); shared != nil {
-		r.pos, r.silent = entries[0].To, false
+	if shared := r.enc.shared(entries); shared != nil {
+		r.enc.pos, r.silent = entries[0].To, false
 		return r.wire.send(shared.wire) == nil && !entries[0].Closed
 	}
 	size := batchSize(entries)
@@ -161,22 +152,9 @@ func (r *liveReader) sendEntries(ctx context.Context, entries []*feed.Entry) boo
 	}
 	out := r.h.buffers.Get(size)
 	for i, e := range entries {
-		out = r.appendEntry(out, e, i == len(entries)-1)
+		out = r.enc.appendEntry(out, e, i == len(entries)-1)
 	}
 	return r.flush(out) && !entries[len(entries)-1].Closed
-}
-
-// shared returns the encoding that readers share if the client can take it for entries: for a single one,
-// unless bytes are held back or the client needs its own cursor. An entry without data has none: it may end
-// a fork where that diverges, with an offset of the source.
-func (r *liveReader) shared(entries []*feed.Entry) *frame {
-	if r.records != nil || r.lines || len(entries) > 1 || r.nHeld > 0 || entries[0].To == entries[0].From {
-		return nil
-	}
-	if f := r.frame(entries[0]); f.held == 0 && r.sharesCursor() {
-		return f
-	}
-	return nil
 }
 
 // batchSize estimates the encoded size of entries.
@@ -186,64 +164,6 @@ func batchSize(entries []*feed.Entry) int {
 		size += len(e.Data)*3/2 + eventOverhead
 	}
 	return size
-}
-
-func (r *liveReader) frame(e *feed.Entry) *frame {
-	if r.info.Legacy() {
-		return e.Shared(r.h.legacy[r.encoding]).(*frame)
-	}
-	return e.Shared(r.h.encoders[r.encoding]).(*frame)
-}
-
-// appendEntry appends a data event and the client's own control event. It appends
-// nothing if all of the entry is held back.
-func (r *liveReader) appendEntry(out []byte, e *feed.Entry, newest bool) []byte {
-	shared := r.frame(e)
-	before := r.sent()
-	r.pos = e.To
-	switch {
-	case r.most > 0:
-		out = r.appendRecords(out, e.Data, e.From)
-	case r.nHeld == 0 && shared.held == 0:
-		r.count(e.Data)
-		out = append(out, shared.wire[:shared.control]...)
-	default:
-		text := r.join(&e.Event)
-		out = appendData(out, r.encoding, text, r.next())
-	}
-	if r.sent() > before || e.Closed {
-		out = sse.AppendControl(out, sse.Control{Next: r.next(), Cursor: r.nextCursor(), UpToDate: newest, Closed: e.Closed, Records: r.records})
-	}
-	return out
-}
-
-// join returns the bytes held back and the event's text, without an incomplete character at
-// its end, which it holds back.
-func (r *liveReader) join(e *stream.Event) [][]byte {
-	text := append(r.held[:r.nHeld:r.nHeld], e.Data...)
-	r.nHeld = 0
-	if !e.Closed {
-		r.nHeld = store.UnfinishedRune(text)
-	}
-	whole := len(text) - r.nHeld
-	copy(r.held[:], text[whole:])
-	return [][]byte{text[:whole]}
-}
-
-// sharesCursor reports whether the client can take the cursor of shared frames: it has none
-// of its own, or one that is older than the current interval.
-func (r *liveReader) sharesCursor() bool {
-	if r.cursor > 0 && r.cursor < r.h.interval() {
-		r.cursor = 0
-	}
-	return r.cursor == 0
-}
-
-func (r *liveReader) nextCursor() uint64 {
-	if r.sharesCursor() {
-		return r.h.interval()
-	}
-	return r.cursor
 }
 
 // flush sends out and returns it to the pool. It reports whether the client is still there.

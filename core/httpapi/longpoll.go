@@ -17,16 +17,28 @@ const maxPoll = 1 << 20
 // usualBatch is the number of events for which a live reader has room without allocating.
 const usualBatch = 8
 
-// longPoll serves a GET in long-poll mode.
-func (h *Handler) longPoll(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
-	watch, err := h.opts.Tails.Watch(name)
+// longPoller serves long-polls.
+type longPoller struct {
+	reader   store.Reader
+	tails    Tails
+	isTail   func(stream.Name, stream.Offset) bool // Options.IsTail
+	timeout  time.Duration
+	gate     *gate
+	pages    *pageWriter
+	cachings *cachings
+	cursors  cursors
+}
+
+// serve serves a GET in long-poll mode.
+func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
+	watch, err := h.tails.Watch(name)
 	if err != nil {
 		return err
 	}
 	defer watch.Close()
-	h.beginLive()
-	defer h.endLive()
-	timeout := time.NewTimer(within(min(h.opts.LongPoll, cmp.Or(q.timeout, h.opts.LongPoll)), q.grant))
+	h.gate.beginLive()
+	defer h.gate.endLive()
+	timeout := time.NewTimer(within(min(h.timeout, cmp.Or(q.timeout, h.timeout)), q.grant))
 	defer timeout.Stop()
 	w, stop := untilRevoked(w, q.grant, func() { timeout.Reset(0) })
 	defer stop()
@@ -37,11 +49,11 @@ func (h *Handler) longPoll(w http.ResponseWriter, r *http.Request, name stream.N
 	defer page.Release()
 	if q.records.by != byOffset {
 		if !page.Closed() {
-			w.Header()[hStreamCursor] = formatCursor(h.nextCursor(q.cursor, page.Next))
+			w.Header()[hStreamCursor] = formatCursor(h.cursors.next(q.cursor, page.Next))
 		}
-		return h.writeRecords(w, r, page, q)
+		return h.pages.writeRecords(w, r, page, q)
 	}
-	room, err := h.load(r.Context(), q.grant.Client, page)
+	room, err := h.pages.load(r.Context(), q.grant.Client, page)
 	if err != nil {
 		return err
 	}
@@ -53,11 +65,11 @@ func (h *Handler) longPoll(w http.ResponseWriter, r *http.Request, name stream.N
 // poll waits for a page with data or the end of the stream. It returns an empty page at the
 // timeout and at a drain. If nothing is expected to follow the client's offset, it waits before it
 // reads: either way, the page shows the stream as it was during the request.
-func (h *Handler) poll(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time, name stream.Name, read store.ReadRequest) (*store.Page, error) {
-	last := !read.Now && h.opts.IsTail(name, read.From) && !h.woken(ctx, watch, timeout)
+func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time, name stream.Name, read store.ReadRequest) (*store.Page, error) {
+	last := !read.Now && h.isTail(name, read.From) && !h.woken(ctx, watch, timeout)
 	for {
 		read.Since = watch.Mark()
-		page, err := h.opts.Reader.Read(ctx, name, read)
+		page, err := h.reader.Read(ctx, name, read)
 		if err != nil || last || page.Next > page.From || page.Closed() {
 			return page, err
 		}
@@ -73,13 +85,13 @@ func (h *Handler) poll(ctx context.Context, watch *feed.Watch, timeout <-chan ti
 }
 
 // woken waits for any event. It returns false at the timeout and at a drain.
-func (h *Handler) woken(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time) bool {
+func (h *longPoller) woken(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time) bool {
 	select {
 	case <-watch.Changed():
 	case <-ctx.Done():
 	case <-timeout:
 		return false
-	case <-h.stop.Done():
+	case <-h.gate.stop.Done():
 		return false
 	}
 	return true
@@ -87,7 +99,7 @@ func (h *Handler) woken(ctx context.Context, watch *feed.Watch, timeout <-chan t
 
 // await waits at the tail, where page ends, and adds the next events to page. It returns
 // stale if the stream must be read instead, also because the events have more than most bytes.
-func (h *Handler) await(ctx context.Context, watch *feed.Watch, page *store.Page, most uint64, timeout <-chan time.Time) (stale bool, err error) {
+func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.Page, most uint64, timeout <-chan time.Time) (stale bool, err error) {
 	var buffer [usualBatch]*feed.Entry
 	for {
 		entries, status := watch.Next(buffer[:0], page.Info.Present(), page.Next)
@@ -105,7 +117,7 @@ func (h *Handler) await(ctx context.Context, watch *feed.Watch, page *store.Page
 		case <-watch.Changed():
 		case <-timeout:
 			return false, nil
-		case <-h.stop.Done():
+		case <-h.gate.stop.Done():
 			return false, nil
 		case <-ctx.Done():
 			return false, ctx.Err()
@@ -121,18 +133,18 @@ func extend(page *store.Page, entries []*feed.Entry) {
 	}
 }
 
-func (h *Handler) writePoll(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, q *query) {
+func (h *longPoller) writePoll(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, q *query) {
 	head := w.Header()
 	setPosition(head, page)
 	describeStart(head, &page.Info, q)
 	if !page.Closed() {
-		head[hStreamCursor] = formatCursor(h.nextCursor(q.cursor, page.Next))
+		head[hStreamCursor] = formatCursor(h.cursors.next(q.cursor, page.Next))
 	}
 	head["Cache-Control"] = h.cachings.of(head, q).control(q, page)
 	if page.Next == page.From {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	h.setTag(head, r, page, q)
-	h.writePage(w, r, page, room, q.lines)
+	h.pages.setTag(head, r, page, q)
+	h.pages.writePage(w, r, page, room, q.lines)
 }

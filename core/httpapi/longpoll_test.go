@@ -73,7 +73,7 @@ func TestLongPollBetweenReadAndWait(t *testing.T) {
 		},
 		{
 			"drain",
-			func(t *testing.T, s *server) { s.h.stopLive() },
+			func(t *testing.T, s *server) { s.h.gate.stopLive() },
 			func(s *server, r reply) {
 				s.expect(r, 204, hStreamNextOffset, offset(3), hStreamUpToDate, "true", hStreamClosed, "")
 			},
@@ -104,7 +104,7 @@ func TestLongPollAtAKnownTail(t *testing.T) {
 				s.t.Error(err)
 			}
 		}, 404, ""},
-		{"drain", func(s *server) { s.h.stopLive() }, 204, offset(3)},
+		{"drain", func(s *server) { s.h.gate.stopLive() }, 204, offset(3)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var s *server
@@ -173,12 +173,12 @@ func TestCursors(t *testing.T) {
 	now := time.Unix(cursorEpoch+20*1000, 0)
 	h := newHandler(httpapitest.New(), func(o *Options) { o.Now = func() time.Time { return now } })
 	for client, want := range map[uint64]uint64{0: 1000, 1: 1000, 999: 1000} {
-		if got := h.nextCursor(client, 7); got != want {
+		if got := h.reads.polls.cursors.next(client, 7); got != want {
 			t.Errorf("cursor after %d is %d, want %d", client, got, want)
 		}
 	}
 	for client := uint64(1000); client < 1100; client++ {
-		if got := h.nextCursor(client, 7); got <= client || got > client+maxJitter {
+		if got := h.reads.polls.cursors.next(client, 7); got <= client || got > client+maxJitter {
 			t.Errorf("cursor after %d is %d", client, got)
 		}
 	}
@@ -193,9 +193,9 @@ func TestCursorsMeet(t *testing.T) {
 	h := newHandler(httpapitest.New(), func(o *Options) { o.Now = func() time.Time { return time.Unix(cursorEpoch, 0) } })
 	met := 0
 	for late := range uint64(100) {
-		ahead := h.nextCursor(late, 0)
+		ahead := h.reads.polls.cursors.next(late, 0)
 		for position := range uint64(20) {
-			late, ahead = h.nextCursor(late, position), h.nextCursor(ahead, position)
+			late, ahead = h.reads.polls.cursors.next(late, position), h.reads.polls.cursors.next(ahead, position)
 		}
 		if late == ahead {
 			met++

@@ -42,7 +42,7 @@ func status(t *testing.T, conn net.Conn) int {
 // hold takes n bytes of the memory for bodies, as a long body or short ones do.
 func hold(t *testing.T, s *server, n int64, long bool) *share {
 	t.Helper()
-	held := &share{memory: s.h.bodies, long: long}
+	held := &share{memory: s.h.appends.bodies.memory, long: long}
 	if err := held.raise(t.Context(), n); err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestStalledBodiesGiveWay(t *testing.T) {
 			first <- line
 		}()
 	}
-	for s.h.bodies.large.Free() > 0 { // until all have come as far as they will
+	for s.h.appends.bodies.memory.large.Free() > 0 { // until all have come as far as they will
 		runtime.Gosched()
 	}
 	for range 4 {

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"slices"
@@ -38,12 +37,20 @@ func (set taker) finish(room *share) {
 	}
 }
 
+// pageWriter loads pages within the memory budget of responses, and writes them to clients.
+type pageWriter struct {
+	answers      *memory
+	pieceBytes   int64
+	uncompressed bool
+	errs         errorWriter
+}
+
 // load takes memory for a page and reads its first piece, while an error can still be sent
 // as one. The caller releases the share.
-func (h *Handler) load(ctx context.Context, client string, page *store.Page) (share, error) {
+func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) (share, error) {
 	size := int64(page.Next - page.From)
-	s := share{memory: h.answers, client: client, long: size > smallBody}
-	err := s.raise(ctx, min(size, h.opts.PieceBytes))
+	s := share{memory: p.answers, client: client, long: size > smallBody}
+	err := s.raise(ctx, min(size, p.pieceBytes))
 	if err == nil {
 		err = page.Advance(ctx)
 	}
@@ -54,12 +61,39 @@ func (h *Handler) load(ctx context.Context, client string, page *store.Page) (sh
 	return s, nil
 }
 
+// loadEvents is load for the events of a client. Events with at most so many records are made of a whole page, which takes three
+// times its size. Only a single record is larger than a piece.
+func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, most uint64) (share, error) {
+	room, err := p.load(ctx, client, page)
+	if size := page.Next - page.From; err == nil && most > 0 && size > store.PieceBytes {
+		if err = room.raise(ctx, 3*int64(size)); err != nil {
+			room.release()
+		}
+	}
+	return room, err
+}
+
+// setTag sets the page's entity tag, a weak one for a compressed response.
+func (p *pageWriter) setTag(head http.Header, r *http.Request, page *store.Page, q *query) {
+	tag := pageTag(page, q)
+	if p.isCompressible(page) {
+		vary(head, byEncoding)
+		if p.compresses(r, page) {
+			tag = "W/" + tag
+		}
+	}
+	if page.Info.JSON {
+		vary(head, byAccept)
+	}
+	head["Etag"] = []string{tag}
+}
+
 // writePage writes a page piece by piece, beginning with the loaded one. The length is sent
 // first, and the connection breaks where the rest cannot be read, so a client never takes a
 // part for the whole page.
-func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, lines bool) {
+func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, lines bool) {
 	body := newPageBody(page, lines)
-	if h.compresses(r, page) {
+	if p.compresses(r, page) {
 		body.compressor = newCompressor()
 	}
 	parts := body.parts()
@@ -79,18 +113,10 @@ func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, page *store.
 		case err == io.EOF:
 			return
 		case err != nil:
-			h.abort(r, err)
+			p.errs.abort(r, err)
 		}
 		parts = body.parts()
 	}
-}
-
-// abort breaks the connection of a response that cannot be completed.
-func (h *Handler) abort(r *http.Request, err error) {
-	if !errors.Is(err, context.Canceled) {
-		h.opts.Logger.WarnContext(r.Context(), "response cannot be completed", "path", r.URL.Path, "error", err)
-	}
-	panic(http.ErrAbortHandler)
 }
 
 // messageEnd follows each message in a JSON stream.

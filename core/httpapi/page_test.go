@@ -144,7 +144,7 @@ func TestRoomForAnswers(t *testing.T) {
 	s.create("large", "text/plain", strings.Repeat("x", 1<<20))
 	s.create("small", "text/plain", strings.Repeat("x", smallBody))
 	tag := s.do("HEAD", "large", "").header.Get(hStreamNextOffset)
-	taken := share{memory: s.h.answers, long: true}
+	taken := share{memory: s.h.reads.pages.answers, long: true}
 	defer taken.release()
 	if err := taken.raise(t.Context(), 1<<20); err != nil {
 		t.Fatal(err)

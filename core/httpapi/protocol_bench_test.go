@@ -111,9 +111,10 @@ func (nowhere) end()               {}
 
 func benchmarkFanOut(b *testing.B, own bool) {
 	st := httpapitest.New()
-	f := &liveReader{h: newHandler(st, nil), wire: nowhere{}, info: stream.Info{ID: 1}, encoding: sse.Text}
+	h := newHandler(st, nil).reads.sse
+	f := &liveReader{h: h, wire: nowhere{}, enc: eventEncoder{frames: h.frames, info: stream.Info{ID: 1}, encoding: sse.Text}}
 	if own {
-		f.cursor = 1 << 60
+		f.enc.cursor = 1 << 60
 	}
 	w, err := st.Watch("v1/s")
 	if err != nil {
@@ -125,7 +126,7 @@ func benchmarkFanOut(b *testing.B, own bool) {
 	entries, _ := w.Next(nil, 1, 0)
 	b.ReportAllocs()
 	for b.Loop() {
-		f.pos = 0
+		f.enc.pos = 0
 		f.sendEntries(b.Context(), entries)
 	}
 }

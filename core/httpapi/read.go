@@ -1,89 +1,44 @@
 package httpapi
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
-	"time"
 
+	"ursula/core/base/fair"
+	"ursula/core/feed"
 	"ursula/core/httpapi/access"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
 
-// head serves HEAD.
-func (h *Handler) head(w http.ResponseWriter, r *http.Request, t target) error {
-	info, err := h.opts.Reader.Head(r.Context(), t.name)
-	if err != nil {
-		return err
-	}
-	head := w.Header()
-	setContentType(head, info.ContentType)
-	head["Cache-Control"] = noStore
-	setOffset(head, info.At(info.Tail))
-	setAge(head, &info)
-	if info.Closed {
-		head[hStreamClosed] = yes
-	}
-	setExpiry(head, info.Expiry)
-	h.describeCreation(head, &info)
-	describeHistory(head, &info)
-	setSnapshot(head, &info)
-	status, err := headStatus(w, r, &info)
-	if err == nil {
-		w.WriteHeader(status)
-	}
-	return err
-}
+// readHandler serves GET and HEAD of streams. It serves catch-up reads itself, and admits live reads and passes them on.
+type readHandler struct {
+	reader    store.Reader
+	present   store.Reader
+	locator   *locator
+	pages     *pageWriter
+	pageBytes int64
+	cachings  *cachings
+	advisor   *resumeAdvisor
+	ids       identities
 
-// setAge says how old an answer is that no node vouches for now.
-func setAge(head http.Header, info *stream.Info) {
-	if info.Age > 0 {
-		setUint(head, "Age", uint64(info.Age))
-	}
-}
-
-func setExpiry(head http.Header, expiry stream.Expiry) {
-	switch {
-	case expiry.ExpiresAt != 0:
-		at := time.UnixMilli(expiry.ExpiresAt).UTC()
-		head[hStreamExpiresAt] = []string{at.Format("2006-01-02T15:04:05.999Z07:00")}
-	case expiry.TTL >= 0:
-		setUint(head, hStreamTTL, uint64(expiry.TTL))
-	}
-}
-
-// delete serves DELETE.
-func (h *Handler) delete(w http.ResponseWriter, r *http.Request, t target) error {
-	condition, err := ifMatch(r.Header)
-	if err != nil {
-		return err
-	}
-	identity, err := parseIdentity(r.Header, hIdentityMatch)
-	if err != nil {
-		return err
-	}
-	if condition != nil || identity != "" {
-		h.deleteIf(w, r, &stream.Command{Op: stream.OpDelete, Name: t.name, If: condition, Identity: identity})
-		return nil
-	}
-	if err := h.opts.Writer.Delete(r.Context(), t.name); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	liveSlots *fair.Budget
+	polls     *longPoller
+	sse       *sseHandler
 }
 
 // get serves GET, and ends the grant with the response.
-func (h *Handler) get(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
+func (h *readHandler) get(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
 	err := h.read(w, r, t, grant)
-	h.suggestBootstrap(w, r, t, err)
-	return h.suggestResume(w, r, t, err)
+	h.advisor.suggestBootstrap(w, r, t, err)
+	return h.advisor.suggestResume(w, r, t, err)
 }
 
 // read serves GET.
-func (h *Handler) read(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) (err error) {
+func (h *readHandler) read(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) (err error) {
 	q, err := parseQuery(r.URL.RawQuery)
 	defer func() {
 		if err != nil || q.mode != events { // a live reader may outlast this call, and ends the grant itself
@@ -105,19 +60,27 @@ func (h *Handler) read(w http.ResponseWriter, r *http.Request, t target, grant a
 	return h.followRetention(r, &q, func(current *stream.Info) error { return h.readOnce(w, r, &q, current) })
 }
 
+// admitLive gives a long-poll or an SSE connection its slot, until the grant ends. The error wraps feed.ErrTooManyWaiters.
+func (h *readHandler) admitLive(ctx context.Context, grant *access.Grant) error {
+	if !newSlot(h.liveSlots, grant).take(ctx, 1) {
+		return fmt.Errorf("%w: --max-waiters allows %d on this server, and all are in use", feed.ErrTooManyWaiters, h.liveSlots.Size())
+	}
+	return nil
+}
+
 // readOnce makes one attempt at a GET in any of its three modes. current is as in followRetention.
-func (h *Handler) readOnce(w http.ResponseWriter, r *http.Request, q *query, current *stream.Info) error {
+func (h *readHandler) readOnce(w http.ResponseWriter, r *http.Request, q *query, current *stream.Info) error {
 	name := q.target.name
 	if q.records.by != byOffset {
-		if err := h.findRecord(r.Context(), name, q, r.Header, current); err != nil {
+		if err := h.locator.findRecord(r.Context(), name, q, r.Header, current); err != nil {
 			return err
 		}
 	}
 	switch q.mode {
 	case events:
-		return h.events(w, r, name, q)
+		return h.sse.serve(w, r, name, q)
 	case longPoll:
-		return h.longPoll(w, r, name, q)
+		return h.polls.serve(w, r, name, q)
 	}
 	w, stop := untilRevoked(w, q.grant, nil)
 	defer stop()
@@ -125,12 +88,12 @@ func (h *Handler) readOnce(w http.ResponseWriter, r *http.Request, q *query, cur
 }
 
 // catchUp serves a GET without live mode: a page up to the tail, PageBytes or the client's limit.
-func (h *Handler) catchUp(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
-	most := uint64(h.opts.PageBytes)
+func (h *readHandler) catchUp(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
+	most := uint64(h.pageBytes)
 	if q.records.by != byOffset {
 		most = maxRecordPage
 	}
-	page, err := h.opts.Reader.Read(r.Context(), name, q.request(most))
+	page, err := h.reader.Read(r.Context(), name, q.request(most))
 	if err != nil {
 		return err
 	}
@@ -139,46 +102,51 @@ func (h *Handler) catchUp(w http.ResponseWriter, r *http.Request, name stream.Na
 		return err
 	}
 	if q.records.by != byOffset {
-		return h.writeRecords(w, r, page, q)
+		return h.pages.writeRecords(w, r, page, q)
 	}
 	if known := r.Header["If-None-Match"]; len(known) > 0 && !q.now && matches(known, pageTag(page, q)) {
 		h.describe(w.Header(), r, page, q)
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	}
-	room, err := h.load(r.Context(), q.grant.Client, page)
+	room, err := h.pages.load(r.Context(), q.grant.Client, page)
 	if err != nil {
 		return err
 	}
 	defer room.release()
 	h.describe(w.Header(), r, page, q)
-	h.writePage(w, r, page, &room, q.lines)
+	h.pages.writePage(w, r, page, &room, q.lines)
 	return nil
 }
 
+// checkPage checks the If-Match header of a catch-up read. It may list the tag of the page or that of the stream.
+func (h *readHandler) checkPage(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
+	tags, err := headerTags(r.Header, hIfMatch)
+	if err != nil || tags == nil || tags[0] == stream.AnyTag || slices.Contains(tags, pageTag(page, q)) {
+		return err
+	}
+	version := page.Info.Version()
+	if q.limit > 0 && !version.Closed { // an edge may have read the page from a checkpoint, whose tail is old
+		info, err := h.reader.Head(r.Context(), q.target.name)
+		if err != nil {
+			return err
+		}
+		version = info.Version()
+	}
+	if err = streamCondition(tags).Check(version.Tag()); err != nil {
+		setETag(w.Header(), version.Tag())
+	}
+	return err
+}
+
 // describe sets the headers of a catch-up response.
-func (h *Handler) describe(head http.Header, r *http.Request, page *store.Page, q *query) {
+func (h *readHandler) describe(head http.Header, r *http.Request, page *store.Page, q *query) {
 	setPosition(head, page)
 	describeStart(head, &page.Info, q)
 	head["Cache-Control"] = h.cachings.of(head, q).control(q, page)
 	if !q.now {
-		h.setTag(head, r, page, q)
+		h.pages.setTag(head, r, page, q)
 	}
-}
-
-// setTag sets the page's entity tag, a weak one for a compressed response.
-func (h *Handler) setTag(head http.Header, r *http.Request, page *store.Page, q *query) {
-	tag := pageTag(page, q)
-	if h.isCompressible(page) {
-		vary(head, byEncoding)
-		if h.compresses(r, page) {
-			tag = "W/" + tag
-		}
-	}
-	if page.Info.JSON {
-		vary(head, byAccept)
-	}
-	head["Etag"] = []string{tag}
 }
 
 // setPosition sets the headers about the page's end.
@@ -244,13 +212,13 @@ func (q *query) relative() bool { return q.earliest() || q.records.by == fromTai
 // followRetention calls serve, which returns an error only before it responds. If retention passed the start of a
 // relative read between planning and reading, it calls serve again with the stream's current state; the first call gets nil.
 // Every further attempt requires another trim.
-func (h *Handler) followRetention(r *http.Request, q *query, serve func(current *stream.Info) error) error {
+func (h *readHandler) followRetention(r *http.Request, q *query, serve func(current *stream.Info) error) error {
 	var first stream.Offset
 	for err := serve(nil); ; {
 		if !isTrimmed(err) || !q.relative() {
 			return err
 		}
-		info, failed := h.opts.Present.Head(r.Context(), q.target.name)
+		info, failed := h.present.Head(r.Context(), q.target.name)
 		switch {
 		case failed != nil && q.earliest(): // without nodes, the object store's 410 stands
 			return err
@@ -262,36 +230,6 @@ func (h *Handler) followRetention(r *http.Request, q *query, serve func(current 
 		first = info.At(info.First)
 		err = serve(&info)
 	}
-}
-
-// goneOffsetError is stream.ErrForeignOffset with the offset at which the client can resume.
-type goneOffsetError struct{ resume stream.Offset }
-
-func (e goneOffsetError) Error() string {
-	return fmt.Sprintf("offset is of another stream, such as a deleted one of the same name, or of data that a restore lost; "+
-		"discard what you read after offset %s and resume there", e.resume)
-}
-
-// Unwrap returns the sentinel.
-func (goneOffsetError) Unwrap() error { return stream.ErrForeignOffset }
-
-// suggestResume tells a client whose offset is not one of the stream where to resume. It returns the
-// error to respond with.
-func (h *Handler) suggestResume(w http.ResponseWriter, r *http.Request, t target, err error) error {
-	if !errors.Is(err, stream.ErrForeignOffset) {
-		return err
-	}
-	q, failed := parseQuery(r.URL.RawQuery)
-	if failed != nil || q.mode == events && q.resume(r.Header) != nil {
-		return err
-	}
-	info, failed := h.opts.Present.Head(r.Context(), t.name)
-	if failed != nil {
-		return err
-	}
-	resume := info.Resume(q.from)
-	setOffset(w.Header(), resume)
-	return goneOffsetError{resume}
 }
 
 // wantsLines reports whether an Accept header prefers JSON messages as lines (NDJSON) to an array. It has to name

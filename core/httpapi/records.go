@@ -176,47 +176,6 @@ func (q *query) checkRecords() error {
 	return nil
 }
 
-// findRecord sets the offset of the first record that q asks for. The Last-Event-ID of an EventSource, which is an
-// offset, comes before the record in the URL. current is the stream's state if an earlier attempt was overtaken by retention.
-func (h *Handler) findRecord(ctx context.Context, name stream.Name, q *query, head http.Header, current *stream.Info) (err error) {
-	if h.opts.Records == nil {
-		return store.ErrElsewhere
-	}
-	var info stream.Info
-	if current != nil {
-		info = *current
-	} else {
-		info, err = h.opts.Present.Head(ctx, name) // a checkpoint may lack records that the client has read
-	}
-	if err == nil && !info.Counted {
-		err = stream.ErrUncounted
-	}
-	if err != nil {
-		return err
-	}
-	if id, _ := header(head, hLastEventID); id != "" && q.mode == events {
-		if err = q.resume(head); err == nil {
-			q.from = info.Resolve(q.from)
-			err = info.Check(q.from)
-		}
-		if err == nil && q.from.Position <= info.Tail {
-			q.records.first, err = h.opts.Records.Seek(ctx, &info, stream.Seek{Number: q.from.Position, ByPosition: true})
-		}
-		return err
-	}
-	first, err := q.records.in(&info)
-	if err != nil {
-		return &recordError{err, info}
-	}
-	if current != nil && q.mode != catchUp { // a live reader skips nothing that was appended since, and is retained
-		first = max(info.FirstRecord, min(first, q.records.first))
-	}
-	q.records.first = first
-	position, err := h.opts.Records.Seek(ctx, &info, stream.Seek{Number: q.records.first})
-	q.from = info.At(position)
-	return err
-}
-
 // in returns the first record that a query asks for in a stream.
 func (r *recordQuery) in(info *stream.Info) (uint64, error) {
 	first := info.FirstRecord
@@ -243,9 +202,9 @@ const (
 
 // writeRecords responds with the whole records of a page, up to the client's limit. It reads the page first, because the
 // headers say how many there are.
-func (h *Handler) writeRecords(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
+func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
 	size := int64(page.Next - page.From)
-	room := share{memory: h.answers, client: q.grant.Client, long: size > smallBody}
+	room := share{memory: p.answers, client: q.grant.Client, long: size > smallBody}
 	defer room.release()
 	if err := room.raise(r.Context(), size); err != nil {
 		return err

@@ -364,8 +364,8 @@ func TestEnvelopesOfAnUnreadableRecord(t *testing.T) {
 func TestALargeRecordAsAnEvent(t *testing.T) {
 	s := serve(t, func(o *Options) { o.BodyWait = time.Millisecond })
 	s.create("s", "application/json", `["`+strings.Repeat("x", 1<<20)+`"]`)
-	taken := s.h.answers.large.Claim("", nil)
-	if !taken.TryGrow(s.h.answers.large.Size() - 1<<20) {
+	taken := s.h.reads.pages.answers.large.Claim("", nil)
+	if !taken.TryGrow(s.h.reads.pages.answers.large.Size() - 1<<20) {
 		t.Fatal("the memory is not free")
 	}
 	defer taken.Release()

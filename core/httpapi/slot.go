@@ -2,13 +2,11 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"ursula/core/base/fair"
-	"ursula/core/feed"
 	"ursula/core/httpapi/access"
 )
 
@@ -97,12 +95,4 @@ func (s *slot) release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.released = true
-}
-
-// admitLive gives a long-poll or an SSE connection its slot, until the grant ends. The error wraps feed.ErrTooManyWaiters.
-func (h *Handler) admitLive(ctx context.Context, grant *access.Grant) error {
-	if !newSlot(h.liveSlots, grant).take(ctx, 1) {
-		return fmt.Errorf("%w: --max-waiters allows %d on this server, and all are in use", feed.ErrTooManyWaiters, h.liveSlots.Size())
-	}
-	return nil
 }

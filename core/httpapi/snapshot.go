@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -25,21 +26,32 @@ var (
 	errNeededSnapshot = errors.New("the newest snapshot cannot be deleted: publish another one")
 )
 
-// serveSnapshot serves the snapshots of a stream.
-func (h *Handler) serveSnapshot(w http.ResponseWriter, r *http.Request, t target) error {
+// snapshotHandler publishes and reads stream snapshots.
+type snapshotHandler struct {
+	auth    authorizer
+	writer  store.Writer
+	present store.Reader
+	locator *locator
+	bodies  *bodyPool
+	pages   *pageWriter
+	public  publicURL
+}
+
+// serve serves the snapshots of a stream.
+func (h *snapshotHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
-		return h.grantedRead(w, r, &t, func(w http.ResponseWriter) error { return h.readSnapshot(w, r, t) })
+		return h.auth.grantedRead(w, r, &t, func(w http.ResponseWriter) error { return h.readSnapshot(w, r, t) })
 	case http.MethodPut:
-		return h.granted(r, access.Append, &t, func() error { return h.publish(w, r, t) })
+		return h.auth.granted(r, access.Append, &t, func() error { return h.publish(w, r, t) })
 	case http.MethodDelete:
-		return h.granted(r, access.Append, &t, func() error { return h.deleteSnapshot(r, t) })
+		return h.auth.granted(r, access.Append, &t, func() error { return h.deleteSnapshot(r, t) })
 	}
 	return notAllowed(w, "GET, HEAD, PUT, DELETE, OPTIONS")
 }
 
 // publish serves PUT of a snapshot.
-func (h *Handler) publish(w http.ResponseWriter, r *http.Request, t target) error {
+func (h *snapshotHandler) publish(w http.ResponseWriter, r *http.Request, t target) error {
 	contentType, err := parseContentType(r.Header)
 	if err != nil {
 		return err
@@ -48,12 +60,12 @@ func (h *Handler) publish(w http.ResponseWriter, r *http.Request, t target) erro
 	if found && match == "" {
 		return fmt.Errorf("%w: Stream-Snapshot-Match is empty", errHeader)
 	}
-	info, at, err := h.position(r, t)
+	info, at, err := h.locator.position(r, t)
 	if err != nil {
 		return err
 	}
-	b := h.newBody(t.client)
-	if err := b.read(r, h.opts.MaxBody); err != nil {
+	b := h.bodies.newBody(t.client)
+	if err := b.read(r, h.bodies.maxBody); err != nil {
 		b.release(true)
 		return err
 	}
@@ -63,7 +75,7 @@ func (h *Handler) publish(w http.ResponseWriter, r *http.Request, t target) erro
 		b.release(true)
 		return errSnapshotDigest
 	}
-	result, err := h.opts.Writer.Change(r.Context(), &stream.Command{
+	result, err := h.writer.Change(r.Context(), &stream.Command{
 		Op: stream.OpPublish, Name: t.name, ID: info.ID, Data: b.data, Snapshot: p, Replaces: match,
 	})
 	b.release(err == nil)
@@ -88,7 +100,7 @@ func snapshotDigest(contentType string, content []byte) string {
 }
 
 // readSnapshot serves the snapshot at an offset, or redirects to the newest one.
-func (h *Handler) readSnapshot(w http.ResponseWriter, r *http.Request, t target) error {
+func (h *snapshotHandler) readSnapshot(w http.ResponseWriter, r *http.Request, t target) error {
 	if t.at == "" && !r.URL.Query().Has("record") {
 		return h.redirect(w, r, t)
 	}
@@ -96,12 +108,12 @@ func (h *Handler) readSnapshot(w http.ResponseWriter, r *http.Request, t target)
 	if err != nil {
 		return err
 	}
-	page, err := h.snapshotPage(r, &info)
+	page, err := snapshotPage(r.Context(), h.present, &info)
 	if err != nil {
 		return err
 	}
 	defer page.Release()
-	room, err := h.load(r.Context(), t.client, page)
+	room, err := h.pages.load(r.Context(), t.client, page)
 	if err != nil {
 		return err
 	}
@@ -112,38 +124,22 @@ func (h *Handler) readSnapshot(w http.ResponseWriter, r *http.Request, t target)
 	setOffset(head, info.At(info.Snapshot.At))
 	describeRetained(head, &info)
 	head[hStreamUpToDate] = boolean(info.Snapshot.At == info.Tail)
-	h.writePage(w, r, page, &room, false)
+	h.pages.writePage(w, r, page, &room, false)
 	return nil
 }
 
 // snapshotAt returns a stream that has a snapshot at the offset in the URL, and errNoSnapshot for any other offset, also of a
 // deleted stream of the same name.
-func (h *Handler) snapshotAt(r *http.Request, t target) (info stream.Info, err error) {
-	info, at, err := h.position(r, t)
+func (h *snapshotHandler) snapshotAt(r *http.Request, t target) (info stream.Info, err error) {
+	info, at, err := h.locator.position(r, t)
 	if errors.Is(err, stream.ErrForeignOffset) || err == nil && (info.Snapshot == nil || info.Snapshot.At != at) {
 		err = errNoSnapshot
 	}
 	return info, err
 }
 
-// snapshotPage returns the whole content of a stream's snapshot, or errNoSnapshot if another one has taken its place.
-func (h *Handler) snapshotPage(r *http.Request, info *stream.Info) (*store.Page, error) {
-	page, err := h.opts.Present.Read(r.Context(), info.Name.Snapshot(), store.ReadRequest{Max: stream.MaxOffset})
-	switch {
-	case errors.Is(err, stream.ErrNotFound):
-		return nil, errNoSnapshot
-	case err != nil:
-		return nil, err
-	case page.Info.ID != info.Snapshot.ID:
-		page.Release()
-		return nil, errNoSnapshot
-	}
-	page.Info.ContentType = info.Snapshot.ContentType
-	return page, nil
-}
-
-func (h *Handler) redirect(w http.ResponseWriter, r *http.Request, t target) error {
-	info, err := h.opts.Present.Head(r.Context(), t.name)
+func (h *snapshotHandler) redirect(w http.ResponseWriter, r *http.Request, t target) error {
+	info, err := h.present.Head(r.Context(), t.name)
 	switch {
 	case err != nil:
 		return err
@@ -154,13 +150,13 @@ func (h *Handler) redirect(w http.ResponseWriter, r *http.Request, t target) err
 	head["Cache-Control"] = noStore
 	setSnapshot(head, &info)
 	describeRetained(head, &info)
-	head["Location"] = []string{h.publicBase(r) + t.subresource(partSnapshot, info.At(info.Snapshot.At).String(), r.URL.RawQuery)}
+	head["Location"] = []string{h.public.base(r) + t.subresource(partSnapshot, info.At(info.Snapshot.At).String(), r.URL.RawQuery)}
 	w.WriteHeader(http.StatusTemporaryRedirect)
 	return nil
 }
 
 // deleteSnapshot refuses: a stream has one snapshot, the newest one, which new clients need.
-func (h *Handler) deleteSnapshot(r *http.Request, t target) error {
+func (h *snapshotHandler) deleteSnapshot(r *http.Request, t target) error {
 	if _, err := h.snapshotAt(r, t); err != nil {
 		return err
 	}
@@ -173,4 +169,20 @@ func setSnapshot(head http.Header, info *stream.Info) {
 		head[hSnapshotOffset] = []string{info.At(info.Snapshot.At).String()}
 		head[hSnapshotDigest] = []string{info.Snapshot.Digest}
 	}
+}
+
+// snapshotPage returns the whole content of a stream's snapshot, or errNoSnapshot if another one has taken its place.
+func snapshotPage(ctx context.Context, present store.Reader, info *stream.Info) (*store.Page, error) {
+	page, err := present.Read(ctx, info.Name.Snapshot(), store.ReadRequest{Max: stream.MaxOffset})
+	switch {
+	case errors.Is(err, stream.ErrNotFound):
+		return nil, errNoSnapshot
+	case err != nil:
+		return nil, err
+	case page.Info.ID != info.Snapshot.ID:
+		page.Release()
+		return nil, errNoSnapshot
+	}
+	page.Info.ContentType = info.Snapshot.ContentType
+	return page, nil
 }

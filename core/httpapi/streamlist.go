@@ -1,11 +1,11 @@
 package httpapi
 
 import (
-	"context"
 	"encoding/json"
 	"net/http"
 
 	"ursula/core/httpapi/access"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -39,15 +39,21 @@ func (l *streamList) add(d streamDocument) {
 	l.Streams, l.Count, l.Next = append(l.Streams, d), l.Count+1, d.Stream
 }
 
-// listStreams serves the list of a bucket's streams.
-func (h *Handler) listStreams(w http.ResponseWriter, r *http.Request, t target) error {
-	switch {
-	case isFollow(r):
-		return h.followStreams(w, r, t)
-	case operation(r.Method) != access.Read:
+// streamLister lists the streams of a bucket.
+type streamLister struct {
+	auth    authorizer
+	buckets Buckets
+	present store.Reader
+	answers *memory
+	ids     identities
+}
+
+// serve serves the list of a bucket's streams.
+func (h *streamLister) serve(w http.ResponseWriter, r *http.Request, t target) error {
+	if operation(r.Method) != access.Read {
 		return notAllowed(w, "GET, HEAD, POST, OPTIONS")
 	}
-	q, err := h.askList(w, r, access.ReadAll, t.bucket+"/"+r.URL.Query().Get("prefix")+anySuffix)
+	q, err := askList(h.auth, w, r, access.ReadAll, t.bucket+"/"+r.URL.Query().Get("prefix")+anySuffix)
 	if err != nil {
 		return err
 	}
@@ -55,11 +61,11 @@ func (h *Handler) listStreams(w http.ResponseWriter, r *http.Request, t target) 
 	if err != nil {
 		return err
 	}
-	if err := h.checkBucket(r.Context(), t.bucket); err != nil {
+	if err := checkBucket(r.Context(), h.buckets, t.bucket); err != nil {
 		return err
 	}
 	above := t.bucket + "/"
-	found, more, err := h.opts.Buckets.Streams(r.Context(), above+q.prefix, stream.Name(above+q.after), q.limit)
+	found, more, err := h.buckets.Streams(r.Context(), above+q.prefix, stream.Name(above+q.after), q.limit)
 	if err != nil {
 		return err
 	}
@@ -76,18 +82,10 @@ func (h *Handler) listStreams(w http.ResponseWriter, r *http.Request, t target) 
 // anySuffix turns a prefix into the pattern of all names that begin with it.
 const anySuffix = "**"
 
-// checkBucket returns an error unless a bucket exists.
-func (h *Handler) checkBucket(ctx context.Context, bucket string) (err error) {
-	if bucket != stream.DefaultBucket {
-		_, err = h.opts.Buckets.Get(ctx, bucket)
-	}
-	return err
-}
-
 // entryOf returns a stream's entry in a listing.
-func (h *Handler) entryOf(i *stream.Info) streamDocument {
+func (h *streamLister) entryOf(i *stream.Info) streamDocument {
 	d := describeStream(i)
-	d.Identity = h.identityOf(i)
+	d.Identity = h.ids.of(i)
 	return d
 }
 

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -35,19 +36,6 @@ const (
 	partStreams     = "streams"      // of a bucket
 	partBuckets     = "buckets"      // of the server
 )
-
-// parts is the table of subresources. A row asks the access policy before it reads a body or
-// acts; its errors are as in route. A subresource without a row is not found.
-var parts = map[string]func(h *Handler, w http.ResponseWriter, r *http.Request, t target) error{
-	partBatch:       (*Handler).appendBatch,
-	partAttributes:  (*Handler).attributes,
-	partTransaction: (*Handler).transaction,
-	partSnapshot:    (*Handler).serveSnapshot,
-	partRetention:   (*Handler).serveRetention,
-	partBootstrap:   (*Handler).serveBootstrap,
-	partStreams:     (*Handler).listStreams,
-	partBuckets:     (*Handler).listBuckets,
-}
 
 // ofStreams are the subresources at the end of a stream's path. No stream below an affinity
 // key has such a name.
@@ -247,4 +235,29 @@ func setLocation(head http.Header, r *http.Request, base string, t target) {
 		head["Cache-Control"] = noStore
 	}
 	head["Location"] = []string{location}
+}
+
+// streamName returns the name of a percent-decoded path below Root.
+func streamName(path string) (stream.Name, error) {
+	if len(stream.DefaultBucket)+1+len(path) > stream.MaxNameBytes {
+		return "", errLongName
+	}
+	return stream.MakeName(stream.DefaultBucket, path)
+}
+
+// publicURL is Options.PublicURL. It may be empty.
+type publicURL string
+
+// base returns the server's URL for clients.
+func (u publicURL) base(r *http.Request) string {
+	return cmp.Or(strings.TrimSuffix(string(u), "/"), base(r))
+}
+
+// base returns the server's URL as the client sees it, also through a trusted proxy
+// (package proxies).
+func base(r *http.Request) string {
+	if r.TLS != nil || r.URL.Scheme == "https" {
+		return "https://" + r.Host
+	}
+	return "http://" + r.Host
 }

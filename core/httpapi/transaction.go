@@ -20,32 +20,32 @@ const maxOperations = 64
 var errTransaction = errors.New("invalid transaction")
 
 // transaction serves POST to an affinity key: appends to streams below it, all or none.
-func (h *Handler) transaction(w http.ResponseWriter, r *http.Request, t target) error {
+func (a *appender) transaction(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPost {
 		return notAllowed(w, "POST, OPTIONS")
 	}
 	c := stream.Command{Op: stream.OpTransaction, Name: t.name + "/" + partTransaction}
-	grant, err := Ask(h.opts.Access, r, access.Append, string(c.Name))
+	grant, err := a.auth.ask(r, access.Append, string(c.Name))
 	if err != nil {
 		return err
 	}
 	defer grant.End()
-	b := h.newBody(grant.Client)
-	if err := h.transactionBody(&c, b, r, t); err != nil {
+	b := a.bodies.newBody(grant.Client)
+	if err := a.transactionBody(&c, b, r, t); err != nil {
 		b.release(true)
 		return err
 	}
-	result, err := h.opts.Writer.Change(r.Context(), &c)
+	result, err := a.writer.Change(r.Context(), &c)
 	if err != nil {
 		b.release(false)
-		h.fail(w, r, err, result)
+		a.errs.fail(w, r, err, result)
 		return nil
 	}
 	answers := make([]frameAnswer, len(result.Parts))
-	ctx, cancel := context.WithTimeout(r.Context(), h.opts.BodyWait) // for all duplicates together
+	ctx, cancel := context.WithTimeout(r.Context(), a.lookupWait) // for all duplicates together
 	defer cancel()
 	for i := range answers {
-		h.alignDuplicate(ctx, &c.Appends[i], &result.Parts[i])
+		a.alignDuplicate(ctx, &c.Appends[i], &result.Parts[i])
 		answers[i] = acknowledge(&c.Appends[i], &result.Parts[i])
 	}
 	b.release(true)
@@ -67,13 +67,13 @@ func acknowledge(c *stream.Command, result *stream.Result) frameAnswer {
 }
 
 // transactionBody reads the appends of a transaction, and asks about each one's stream.
-func (h *Handler) transactionBody(c *stream.Command, b *body, r *http.Request, t target) error {
+func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, t target) error {
 	contentType, err := parseContentType(r.Header)
 	if err == nil && !stream.IsJSON(contentType) {
 		err = fmt.Errorf("%w: it needs Content-Type: application/json, not %q", errTransaction, contentType)
 	}
 	if err == nil {
-		err = b.read(r, h.opts.MaxBody)
+		err = b.read(r, a.bodies.maxBody)
 	}
 	if err != nil {
 		return err
@@ -82,11 +82,11 @@ func (h *Handler) transactionBody(c *stream.Command, b *body, r *http.Request, t
 	if err != nil {
 		return err
 	}
-	c.Appends, c.Data = make([]stream.Command, len(operations)), h.buffers.Get(len(b.data))
+	c.Appends, c.Data = make([]stream.Command, len(operations)), b.pool.buffers.Get(len(b.data))
 	ends := make([]int, len(operations))
 	for i := range operations {
 		if c.Appends[i], err = operations[i].command(t); err == nil {
-			err = h.allowed(r, access.Append, c.Appends[i].Name)
+			err = a.auth.allowed(r, access.Append, c.Appends[i].Name)
 		}
 		if err == nil {
 			c.Data, err = operations[i].store(c.Data)
@@ -100,7 +100,7 @@ func (h *Handler) transactionBody(c *stream.Command, b *body, r *http.Request, t
 	for i, end := range ends {
 		c.Appends[i].Data, start = c.Data[start:end:end], end
 	}
-	h.buffers.Put(b.data)
+	b.pool.buffers.Put(b.data)
 	b.data = c.Data
 	return nil
 }

@@ -118,7 +118,7 @@ func TestTransactionsThatAreRefused(t *testing.T) {
 
 // An operation can be thirty times as large in memory as in a body.
 func TestTooManyOperationsAreNotDecoded(t *testing.T) {
-	b := serve(t, nil).h.newBody("")
+	b := serve(t, nil).h.appends.bodies.newBody("")
 	defer b.release(false)
 	b.data = []byte(`{"operations":[` + strings.Repeat("{},", 1<<20) + `{}]}`)
 	var before, after runtime.MemStats

@@ -43,19 +43,6 @@ func (c rawWire) end() {
 	_ = c.conn.Close()
 }
 
-// watch has gone called when the client closes the connection: by the goroutine that watches for all
-// clients, or by one of its own for connections that are no sockets.
-func (c rawWire) watch(all *socket.Hangups, gone func()) rawWire {
-	raw, err := c.conn.Socket()
-	if err == nil {
-		c.hangup, err = all.Watch(raw, gone)
-	}
-	if err != nil {
-		go c.awaitEnd(gone)
-	}
-	return c
-}
-
 // awaitEnd drops all bytes that the client sends, and calls gone at the end.
 func (c rawWire) awaitEnd(gone func()) {
 	defer gone()
@@ -67,6 +54,36 @@ func (c rawWire) awaitEnd(gone func()) {
 	}
 }
 
+// sseConns holds the state that all SSE connections share, both those of one stream and those that follow many.
+type sseConns struct {
+	hangups socket.Hangups // of clients over HTTP/1.1
+	rotate  time.Duration
+	now     func() time.Time
+	random  func(n int) int
+}
+
+// lifetime returns the age at which an SSE connection ends. It varies, so that clients do not reconnect together.
+func (s *sseConns) lifetime() time.Duration {
+	age := s.rotate
+	if spread := int(age / 10 / time.Millisecond); spread > 0 {
+		age -= time.Duration(s.random(spread)) * time.Millisecond
+	}
+	return age
+}
+
+// watch has gone called when the client closes the connection: by the goroutine that watches for all
+// clients, or by one of its own for connections that are no sockets.
+func (s *sseConns) watch(c rawWire, gone func()) rawWire {
+	raw, err := c.conn.Socket()
+	if err == nil {
+		c.hangup, err = s.hangups.Watch(raw, gone)
+	}
+	if err != nil {
+		go c.awaitEnd(gone)
+	}
+	return c
+}
+
 // takeOver hijacks the connection and writes the head of a response without chunks, which
 // ends with the connection. If this process dies, the kernel closes the connection, and the
 // client sees a complete response and reconnects. A broken chunked response would look like
@@ -74,13 +91,13 @@ func (c rawWire) awaitEnd(gone func()) {
 // reset.
 //
 // The error is http.ErrNotSupported if the connection cannot be hijacked, as with HTTP/2.
-func takeOver(w http.ResponseWriter, now time.Time) (c rawWire, err error) {
+func (s *sseConns) takeOver(w http.ResponseWriter) (c rawWire, err error) {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return c, err
 	}
 	head := w.Header()
-	head["Date"] = []string{now.UTC().Format(http.TimeFormat)}
+	head["Date"] = []string{s.now().UTC().Format(http.TimeFormat)}
 	head["Connection"] = []string{"close"}
 	var b bytes.Buffer
 	b.WriteString("HTTP/1.1 200 OK\r\n")

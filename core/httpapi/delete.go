@@ -1,0 +1,45 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// deleter deletes streams.
+type deleter struct {
+	writer store.Writer
+	errs   errorWriter
+}
+
+// delete serves DELETE.
+func (h *deleter) delete(w http.ResponseWriter, r *http.Request, t target) error {
+	condition, err := ifMatch(r.Header)
+	if err != nil {
+		return err
+	}
+	identity, err := parseIdentity(r.Header, hIdentityMatch)
+	if err != nil {
+		return err
+	}
+	if condition != nil || identity != "" {
+		h.deleteIf(w, r, &stream.Command{Op: stream.OpDelete, Name: t.name, If: condition, Identity: identity})
+		return nil
+	}
+	if err := h.writer.Delete(r.Context(), t.name); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// deleteIf serves a DELETE with a condition or an identity.
+func (h *deleter) deleteIf(w http.ResponseWriter, r *http.Request, c *stream.Command) {
+	result, err := h.writer.Change(r.Context(), c)
+	if err != nil {
+		h.errs.fail(w, r, err, result)
+		return
+	}
+	w.WriteHeader(http.StatusNoContent)
+}

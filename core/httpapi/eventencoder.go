@@ -1,0 +1,196 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+
+	"ursula/core/feed"
+	"ursula/core/httpapi/sse"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// eventEncoder encodes a stream as events for one SSE client, and tracks the client's position. It does no I/O.
+//
+// Text is never cut inside a character. The bytes of an incomplete one are held back until
+// the rest has arrived or the stream is closed.
+type eventEncoder struct {
+	frames   *frameEncoders
+	pos      uint64 // end of the bytes that were read
+	limit    uint64 // most bytes of one data event; 0 without a limit of the client
+	cursor   uint64 // the client's own; 0 if the current interval is right
+	nHeld    int    // bytes before pos that are held back
+	held     [3]byte
+	encoding sse.Encoding
+	envelope bool // records have their numbers
+	lines    bool // JSON messages are sent as lines, and not as an array
+
+	records *sse.Records // nil for a client that reads by offset
+	most    uint64       // records of one data event; 0 without a limit
+	info    stream.Info  // at the time of the request
+}
+
+// describeData names the content type of the data in events, after any base64 is decoded.
+func (enc *eventEncoder) describeData(head http.Header) {
+	contentType := sendable(enc.info.ContentType)
+	switch {
+	case enc.envelope:
+		contentType = typeEnvelope
+	case enc.lines:
+		contentType = typeLines
+	}
+	head[hDataContentType] = []string{contentType}
+	if enc.info.JSON {
+		vary(head, byAccept)
+	}
+}
+
+// sent is the position behind the bytes that were sent, where a reconnect would begin.
+func (enc *eventEncoder) sent() uint64 { return enc.pos - uint64(enc.nHeld) }
+
+// next is sent as an offset.
+func (enc *eventEncoder) next() stream.Offset { return enc.info.At(enc.sent()) }
+
+// exceeds reports whether an entry is larger than the client's limit.
+func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
+	return enc.limit > 0 && slices.ContainsFunc(entries, func(e *feed.Entry) bool {
+		return e.To-e.From+uint64(enc.nHeld) > enc.limit
+	})
+}
+
+// shared returns the encoding that readers share if the client can take it for entries: for a single one,
+// unless bytes are held back or the client needs its own cursor. An entry without data has none: it may end
+// a fork where that diverges, with an offset of the source.
+func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
+	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
+		return nil
+	}
+	if f := enc.frame(entries[0]); f.held == 0 && enc.sharesCursor() {
+		return f
+	}
+	return nil
+}
+
+func (enc *eventEncoder) frame(e *feed.Entry) *frame {
+	if enc.info.Legacy() {
+		return e.Shared(enc.frames.legacy[enc.encoding]).(*frame)
+	}
+	return e.Shared(enc.frames.current[enc.encoding]).(*frame)
+}
+
+// appendEntry appends a data event and the client's own control event. It appends
+// nothing if all of the entry is held back.
+func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []byte {
+	shared := enc.frame(e)
+	before := enc.sent()
+	enc.pos = e.To
+	switch {
+	case enc.most > 0:
+		out = enc.appendRecords(out, e.Data, e.From)
+	case enc.nHeld == 0 && shared.held == 0:
+		enc.count(e.Data)
+		out = append(out, shared.wire[:shared.control]...)
+	default:
+		text := enc.join(&e.Event)
+		out = appendData(out, enc.encoding, text, enc.next())
+	}
+	if enc.sent() > before || e.Closed {
+		out = sse.AppendControl(out, sse.Control{Next: enc.next(), Cursor: enc.nextCursor(), UpToDate: newest, Closed: e.Closed, Records: enc.records})
+	}
+	return out
+}
+
+// join returns the bytes held back and the event's text, without an incomplete character at
+// its end, which it holds back.
+func (enc *eventEncoder) join(e *stream.Event) [][]byte {
+	text := append(enc.held[:enc.nHeld:enc.nHeld], e.Data...)
+	enc.nHeld = 0
+	if !e.Closed {
+		enc.nHeld = store.UnfinishedRune(text)
+	}
+	whole := len(text) - enc.nHeld
+	copy(enc.held[:], text[whole:])
+	return [][]byte{text[:whole]}
+}
+
+// hold returns parts without the incomplete character at their end, which it keeps.
+func (enc *eventEncoder) hold(parts [][]byte, end bool) [][]byte {
+	enc.nHeld = 0
+	if enc.encoding != sse.Text || end {
+		return parts
+	}
+	var last []byte
+	for i := len(parts) - 1; i >= 0 && len(last) < len(enc.held); i-- {
+		last = slices.Concat(parts[i][max(0, len(parts[i])-len(enc.held)):], last)
+	}
+	enc.nHeld = store.UnfinishedRune(last)
+	copy(enc.held[:], last[len(last)-enc.nHeld:])
+	return dropLast(parts, enc.nHeld)
+}
+
+// dropLast returns parts without their last n bytes. It does not modify parts.
+func dropLast(parts [][]byte, n int) [][]byte {
+	if n == 0 {
+		return parts
+	}
+	parts = slices.Clone(parts)
+	for n > 0 {
+		last := len(parts) - 1
+		cut := min(n, len(parts[last]))
+		parts[last] = parts[last][:len(parts[last])-cut]
+		n -= cut
+		if len(parts[last]) == 0 {
+			parts = parts[:last]
+		}
+	}
+	return parts
+}
+
+// count counts the records in parts that are sent to a client who reads by record.
+func (enc *eventEncoder) count(parts ...[]byte) {
+	if enc.records == nil {
+		return
+	}
+	for _, part := range parts {
+		enc.records.Next += stream.CountRecords(part)
+	}
+}
+
+// appendRecords appends data events with the whole records in stored, which begins at a position. Each has at most
+// enc.most records.
+func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
+	for len(stored) > 0 {
+		length, count := stream.SkipJSON(stored, enc.most)
+		at += uint64(length)
+		switch {
+		case enc.envelope:
+			out = sse.AppendBegin(out, enc.info.At(at))
+			out = append(appendEnvelope(out, enc.records.Next, stored[:length]), sse.End...)
+		case enc.lines:
+			out = sse.AppendData(out, sse.Text, [][]byte{stream.AppendLines(nil, stored[:length])}, enc.info.At(at))
+		default:
+			out = sse.AppendData(out, sse.JSON, [][]byte{stored[:length]}, enc.info.At(at))
+		}
+		stored = stored[length:]
+		if enc.records != nil {
+			enc.records.Next += count
+		}
+	}
+	return out
+}
+
+// sharesCursor reports whether the client can take the cursor of shared frames: it has none
+// of its own, or one that is older than the current interval.
+func (enc *eventEncoder) sharesCursor() bool {
+	if enc.cursor > 0 && enc.cursor < enc.frames.cursors.interval() {
+		enc.cursor = 0
+	}
+	return enc.cursor == 0
+}
+
+func (enc *eventEncoder) nextCursor() uint64 {
+	if enc.sharesCursor() {
+		return enc.frames.cursors.interval()
+	}
+	return enc.cursor
+}

@@ -1,0 +1,78 @@
+package httpapi
+
+import (
+	"ursula/core/httpapi/sse"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// frame is an encoded event: a data event and a control event in one slice. All readers
+// share it, so it never changes.
+type frame struct {
+	wire    []byte
+	control int // index of the control event; 0 without data
+	held    int // bytes of an incomplete character at the end of text, left out
+}
+
+// encoder returns a *frame.
+type encoder func(*stream.Event) any
+
+// frameEncoders encodes the frames that live readers share.
+type frameEncoders struct {
+	current, legacy [3]encoder // by sse.Encoding; legacy is for streams with legacy offsets
+	cursors         cursors
+}
+
+func newFrameEncoders(c cursors) *frameEncoders {
+	return &frameEncoders{current: newEncoders(c.interval, false), legacy: newEncoders(c.interval, true), cursors: c}
+}
+
+// newEncoders returns the encoder of each sse.Encoding. Control events carry the current
+// interval as their cursor, and legacy offsets if the stream has them.
+func newEncoders(interval func() uint64, legacy bool) [3]encoder {
+	var encoders [3]encoder
+	for i := range encoders {
+		encoders[i] = func(e *stream.Event) any {
+			if legacy {
+				withLegacy := *e
+				withLegacy.ID, e = stream.LegacyIncarnation, &withLegacy
+			}
+			return encodeFrame(e, sse.Encoding(i), interval())
+		}
+	}
+	return encoders
+}
+
+func encodeFrame(e *stream.Event, encoding sse.Encoding, cursor uint64) *frame {
+	f := &frame{}
+	if encoding == sse.Text && !e.Closed {
+		f.held = store.UnfinishedRune(e.Data)
+	}
+	next := stream.Offset{Position: e.To - uint64(f.held), Incarnation: e.ID}
+	f.wire = appendData(make([]byte, 0, frameSize(e, encoding)), encoding, [][]byte{e.Data[:len(e.Data)-f.held]}, next)
+	f.control = len(f.wire)
+	f.wire = sse.AppendControl(f.wire, sse.Control{Next: next, Cursor: cursor, UpToDate: true, Closed: e.Closed})
+	return f
+}
+
+// frameSize estimates a frame's size; few frames are larger.
+func frameSize(e *stream.Event, encoding sse.Encoding) int {
+	n := len(e.Data) + len(e.Data)/16
+	if encoding == sse.Base64 {
+		n = (len(e.Data)+2)/3*4 + 4
+	}
+	return n + eventOverhead
+}
+
+// eventOverhead is about the size of a data event and its control event without data.
+const eventOverhead = 300
+
+// appendData appends a data event, or nothing without bytes.
+func appendData(dst []byte, encoding sse.Encoding, parts [][]byte, next stream.Offset) []byte {
+	for _, part := range parts {
+		if len(part) > 0 {
+			return sse.AppendData(dst, encoding, parts, next)
+		}
+	}
+	return dst
+}

@@ -1,0 +1,102 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// locator translates the offsets and record numbers in requests into positions of a stream.
+type locator struct {
+	present store.Reader
+	records store.Seeker // nil if reads by record need another server
+}
+
+// position returns a stream, and the position of the offset, or the record, that a subresource's URL names.
+func (l *locator) position(r *http.Request, t target) (info stream.Info, at uint64, err error) {
+	if record := r.URL.Query().Get("record"); t.at == "" && record != "" {
+		return l.positionOfRecord(r, t, record)
+	}
+	offset, err := stream.ParseOffset(t.at)
+	if err != nil {
+		return info, 0, err
+	}
+	if info, err = l.present.Head(r.Context(), t.name); err != nil {
+		return info, 0, err
+	}
+	return info, info.Resolve(offset).Position, info.Check(offset)
+}
+
+func (l *locator) positionOfRecord(r *http.Request, t target, record string) (info stream.Info, at uint64, err error) {
+	n, err := number(record, "record")
+	if err != nil {
+		return info, 0, err
+	}
+	info, err = l.present.Head(r.Context(), t.name)
+	switch {
+	case err != nil:
+		return info, 0, err
+	case !info.Counted:
+		return info, 0, stream.ErrUncounted
+	case n < info.FirstRecord:
+		return info, 0, stream.ErrTrimmed
+	}
+	at, err = l.records.Seek(r.Context(), &info, stream.Seek{Number: n})
+	return info, at, err
+}
+
+// findRecord sets the offset of the first record that q asks for. The Last-Event-ID of an EventSource, which is an
+// offset, comes before the record in the URL. current is the stream's state if an earlier attempt was overtaken by retention.
+func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, head http.Header, current *stream.Info) (err error) {
+	if l.records == nil {
+		return store.ErrElsewhere
+	}
+	var info stream.Info
+	if current != nil {
+		info = *current
+	} else {
+		info, err = l.present.Head(ctx, name) // a checkpoint may lack records that the client has read
+	}
+	if err == nil && !info.Counted {
+		err = stream.ErrUncounted
+	}
+	if err != nil {
+		return err
+	}
+	if id, _ := header(head, hLastEventID); id != "" && q.mode == events {
+		if err = q.resume(head); err == nil {
+			q.from = info.Resolve(q.from)
+			err = info.Check(q.from)
+		}
+		if err == nil && q.from.Position <= info.Tail {
+			q.records.first, err = l.records.Seek(ctx, &info, stream.Seek{Number: q.from.Position, ByPosition: true})
+		}
+		return err
+	}
+	first, err := q.records.in(&info)
+	if err != nil {
+		return &recordError{err, info}
+	}
+	if current != nil && q.mode != catchUp { // a live reader skips nothing that was appended since, and is retained
+		first = max(info.FirstRecord, min(first, q.records.first))
+	}
+	q.records.first = first
+	position, err := l.records.Seek(ctx, &info, stream.Seek{Number: q.records.first})
+	q.from = info.At(position)
+	return err
+}
+
+// endOfRecords returns the offset after the records of a result, unless the stream no longer has them.
+func (l *locator) endOfRecords(ctx context.Context, name stream.Name, result *stream.Result) (end stream.Offset, ok bool) {
+	if l.records == nil || ctx.Err() != nil {
+		return end, false
+	}
+	info, err := l.present.Head(ctx, name)
+	if err != nil || info.Check(result.Next) != nil || result.Records.To < info.FirstRecord || result.Records.To > info.Records {
+		return end, false
+	}
+	position, err := l.records.Seek(ctx, &info, stream.Seek{Number: result.Records.To})
+	return info.At(position), err == nil
+}

@@ -1,0 +1,76 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// resumeAdvisor adds headers to the error response of a read that tell the client where to continue.
+type resumeAdvisor struct {
+	present store.Reader
+	public  publicURL
+}
+
+// goneOffsetError is stream.ErrForeignOffset with the offset at which the client can resume.
+type goneOffsetError struct{ resume stream.Offset }
+
+func (e goneOffsetError) Error() string {
+	return fmt.Sprintf("offset is of another stream, such as a deleted one of the same name, or of data that a restore lost; "+
+		"discard what you read after offset %s and resume there", e.resume)
+}
+
+// Unwrap returns the sentinel.
+func (goneOffsetError) Unwrap() error { return stream.ErrForeignOffset }
+
+// suggestResume tells a client whose offset is not one of the stream where to resume. It returns the
+// error to respond with.
+func (a *resumeAdvisor) suggestResume(w http.ResponseWriter, r *http.Request, t target, err error) error {
+	if !errors.Is(err, stream.ErrForeignOffset) {
+		return err
+	}
+	q, failed := parseQuery(r.URL.RawQuery)
+	if failed != nil || q.mode == events && q.resume(r.Header) != nil {
+		return err
+	}
+	info, failed := a.present.Head(r.Context(), t.name)
+	if failed != nil {
+		return err
+	}
+	resume := info.Resume(q.from)
+	setOffset(w.Header(), resume)
+	return goneOffsetError{resume}
+}
+
+// suggestBootstrap tells a client that reads what the stream no longer retains where to go on: at a snapshot and what follows
+// it, or at the earliest retained offset.
+func (a *resumeAdvisor) suggestBootstrap(w http.ResponseWriter, r *http.Request, t target, err error) {
+	if !isTrimmed(err) {
+		return
+	}
+	info, failed := a.present.Head(r.Context(), t.name)
+	if failed != nil {
+		return
+	}
+	head := w.Header()
+	setSnapshot(head, &info)
+	describeRetained(head, &info)
+	explainTrimmed(head, err, info.At(info.First))
+	head["Link"] = []string{"<" + a.public.base(r) + t.subresource(partBootstrap, "", tokenQuery(r)) + `>; rel="alternate"`}
+}
+
+// explainTrimmed says which offset is the earliest one that the stream retains, if err is about that.
+func explainTrimmed(head http.Header, err error, first stream.Offset) {
+	if isTrimmed(err) {
+		head["Cache-Control"] = noStore
+		setOffset(head, first)
+	}
+}
+
+// isTrimmed reports whether a client asked for an offset or a record that the stream no longer retains.
+func isTrimmed(err error) bool {
+	return errors.Is(err, stream.ErrTrimmed) || errors.Is(err, errTrimmed)
+}
