@@ -78,6 +78,6 @@ func (l leader) DriveHere(context.Context, stream.Name, *stream.Fork) (stream.Re
 // elsewhere is a group whose replica knows its leader.
 type elsewhere struct{ forward.Local }
 
-func (elsewhere) Leads() bool                       { return false }
-func (elsewhere) Leader() (string, <-chan struct{}) { return "leader", nil }
-func (elsewhere) Succeeded(string) <-chan struct{}  { return nil }
+func (elsewhere) Leads() bool                           { return false }
+func (elsewhere) Leader() (string, <-chan struct{})     { return "leader", nil }
+func (elsewhere) LeaderReplaced(string) <-chan struct{} { return nil }
