@@ -54,19 +54,12 @@ func allowed(policy access.Policy, next http.Handler) http.Handler {
 
 // refuseAccess responds with the refusal of a policy.
 func refuseAccess(w http.ResponseWriter, err error) {
-	p := problem.Problem{Status: http.StatusForbidden, Code: "not-allowed", Detail: err.Error()}
-	switch {
-	case errors.Is(err, access.ErrHidden):
-		p = problem.Problem{Status: http.StatusNotFound, Code: "not-found", Detail: errPath.Error()}
-	case errors.Is(err, access.ErrUnauthenticated):
-		p.Status, p.Code = http.StatusUnauthorized, "unauthenticated"
-	case errors.Is(err, access.ErrUnverifiable):
-		p.Status, p.Code = http.StatusServiceUnavailable, "issuer-unavailable"
-	case errors.Is(err, access.ErrThrottled):
-		p.Status, p.Code = http.StatusTooManyRequests, "too-many-requests"
+	if errors.Is(err, access.ErrHidden) {
+		problem.Write(w, errorTable.Match(errPath).Problem(errPath.Error()))
+		return
 	}
-	access.Explain(w.Header(), err)
-	problem.Write(w, p)
+	rule := problem.Access(problem.Otherwise(http.StatusForbidden, "not-allowed")).Match(err)
+	problem.WriteError(w, err, rule.Problem(err.Error()))
 }
 
 // embedded reports whether a page of another site loads this as a part of itself.

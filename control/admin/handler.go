@@ -340,59 +340,41 @@ var (
 // ErrGroup says that there is no such group.
 var ErrGroup = errors.New("no such group")
 
-// answers is the one table from errors to what the client sees. The first line
-// whose error is in the chain counts.
-func answers() []struct {
-	err    error
-	status int
-	code   string
-} {
-	return []struct {
-		err    error
-		status int
-		code   string
-	}{
-		{errBody, http.StatusBadRequest, "invalid-request"},
-		{errTooBig, http.StatusRequestEntityTooLarge, "body-too-large"},
-		{errMethod, http.StatusMethodNotAllowed, "method-not-allowed"},
-		{errPath, http.StatusNotFound, "not-found"},
-		{errQuery, http.StatusBadRequest, "invalid-request"},
-		{ErrGroup, http.StatusNotFound, "no-such-group"},
-		{errNoVoter, http.StatusConflict, "not-a-voter"},
-		{errNoLead, http.StatusConflict, "may-not-lead"},
-		{errRuns, http.StatusConflict, "member-runs"},
-		{errBoot, http.StatusConflict, "another-process"},
-		{errSecret, http.StatusUnauthorized, "secret-needed"},
-		{manifest.ErrBackupName, http.StatusBadRequest, "invalid-request"},
-		{manifest.ErrBackupExists, http.StatusConflict, "backup-exists"},
-		{manifest.ErrNoBackup, http.StatusNotFound, "no-such-backup"},
-		{manifest.ErrNone, http.StatusConflict, "no-manifest"},
-		{ErrNoFormerStore, http.StatusNotFound, "no-such-store"},
-		{moving.ErrNeeded, http.StatusConflict, "store-needed"},
-		{membership.ErrInvalid, http.StatusBadRequest, "invalid-member"},
-		{membership.ErrUnknown, http.StatusNotFound, "no-such-member"},
-		{membership.ErrExists, http.StatusConflict, "member-exists"},
-		{membership.ErrFull, http.StatusConflict, "too-many-members"},
-		{membership.ErrStore, http.StatusConflict, "store-not-shared"},
-		{membership.ErrState, http.StatusConflict, "wrong-state"},
-		{membership.ErrTooFew, http.StatusConflict, "too-few-members"},
-	}
+// errorTable maps the errors of the admin API to statuses and codes.
+var errorTable = problem.Table{
+	problem.On(errBody, http.StatusBadRequest, "invalid-request"),
+	problem.On(errTooBig, http.StatusRequestEntityTooLarge, "body-too-large"),
+	problem.On(errMethod, http.StatusMethodNotAllowed, "method-not-allowed"),
+	problem.On(errPath, http.StatusNotFound, "not-found"),
+	problem.On(errQuery, http.StatusBadRequest, "invalid-request"),
+	problem.On(ErrGroup, http.StatusNotFound, "no-such-group"),
+	problem.On(errNoVoter, http.StatusConflict, "not-a-voter"),
+	problem.On(errNoLead, http.StatusConflict, "may-not-lead"),
+	problem.On(errRuns, http.StatusConflict, "member-runs"),
+	problem.On(errBoot, http.StatusConflict, "another-process"),
+	problem.On(errSecret, http.StatusUnauthorized, "secret-needed"),
+	problem.On(manifest.ErrBackupName, http.StatusBadRequest, "invalid-request"),
+	problem.On(manifest.ErrBackupExists, http.StatusConflict, "backup-exists"),
+	problem.On(manifest.ErrNoBackup, http.StatusNotFound, "no-such-backup"),
+	problem.On(manifest.ErrNone, http.StatusConflict, "no-manifest"),
+	problem.On(ErrNoFormerStore, http.StatusNotFound, "no-such-store"),
+	problem.On(moving.ErrNeeded, http.StatusConflict, "store-needed"),
+	problem.On(membership.ErrInvalid, http.StatusBadRequest, "invalid-member"),
+	problem.On(membership.ErrUnknown, http.StatusNotFound, "no-such-member"),
+	problem.On(membership.ErrExists, http.StatusConflict, "member-exists"),
+	problem.On(membership.ErrFull, http.StatusConflict, "too-many-members"),
+	problem.On(membership.ErrStore, http.StatusConflict, "store-not-shared"),
+	problem.On(membership.ErrState, http.StatusConflict, "wrong-state"),
+	problem.On(membership.ErrTooFew, http.StatusConflict, "too-few-members"),
+	problem.Otherwise(http.StatusServiceUnavailable, "unavailable"),
 }
 
-// refuse answers with the problem that an error stands for. One that the table
-// does not know is the cluster's, such as no majority: it may pass, and the
-// operator is told what it is.
+// refuse responds with the problem for err. An error without a rule of its own comes from the
+// cluster, such as a lost quorum. It may be temporary, and the operator gets its text.
 func (h *handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	for _, a := range answers() {
-		if errors.Is(err, a.err) {
-			if a.status == http.StatusUnauthorized {
-				w.Header().Set("WWW-Authenticate", "Bearer")
-			}
-			problem.Write(w, problem.Problem{Status: a.status, Code: a.code, Detail: err.Error()})
-			return
-		}
+	rule := errorTable.Match(err)
+	if rule.Err == nil {
+		h.Log.Warn("admin request failed", "method", r.Method, "path", r.URL.Path, "error", err)
 	}
-	h.Log.Warn("admin request failed", "method", r.Method, "path", r.URL.Path, "error", err)
-	w.Header().Set("Retry-After", "1")
-	problem.Write(w, problem.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: err.Error()})
+	problem.WriteError(w, err, rule.Problem(err.Error()))
 }

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/placement"
 	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/problem"
 )
 
 // servers serves the page about what the cluster does.
@@ -33,15 +33,8 @@ func (c *Console) servers(w http.ResponseWriter, r *http.Request) {
 // mayAdminister returns the status and the cause of a refusal, or 0.
 func (c *Console) mayAdminister(r *http.Request) (int, error) {
 	grant, err := c.Access.Allow(r, access.Administer, r.URL.Path)
-	switch {
-	case errors.Is(err, access.ErrUnauthenticated):
-		return http.StatusUnauthorized, err
-	case errors.Is(err, access.ErrUnverifiable):
-		return http.StatusServiceUnavailable, err
-	case errors.Is(err, access.ErrThrottled):
-		return http.StatusTooManyRequests, err
-	case err != nil:
-		return http.StatusForbidden, err
+	if err != nil {
+		return problem.Access(problem.Otherwise(http.StatusForbidden, "not-allowed")).Match(err).Status, err
 	}
 	grant.End()
 	if c.Public && !grant.Private {

@@ -75,7 +75,7 @@ func (a *appender) carryOutBatch(w http.ResponseWriter, r *http.Request, b *body
 	if len(c.Data) > 0 {
 		result, err = a.writer.Append(r.Context(), c)
 	}
-	if err != nil && isTemporary(answerTo(err).status) {
+	if err != nil && isTemporary(errorTable.Match(err).Status) {
 		b.release(false)
 		return err
 	}
@@ -109,8 +109,8 @@ type frameAnswer struct {
 }
 
 func (a *frameAnswer) refuse(err error) {
-	answer := answerTo(err)
-	a.Status, a.Code, a.Error = answer.status, answer.code, answer.detail(err)
+	p := problemOf(err)
+	a.Status, a.Code, a.Error = p.Status, p.Code, p.Detail
 }
 
 // unframe replaces a body of frames, each behind its length, by their data in stored form. Messages that are no JSON are

@@ -1,7 +1,7 @@
 // Package httpapi serves the Durable Streams Protocol over HTTP.
 //
 // It has the verbs, headers, query parameters and limits of requests, paging and
-// caching, long-poll and Server-Sent Events, and the one table from errors to status
+// caching, long-poll and Server-Sent Events, and the table from its errors to status
 // codes (errors.go). PROTOCOL.md is the specification; docs/reference/protocol-notes.md lists the
 // choices that it leaves open. docs/use/extensions.md has what is served beside it, such as
 // buckets, snapshots and transactions.

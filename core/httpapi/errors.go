@@ -7,7 +7,6 @@ import (
 	"net/http"
 
 	"ursula/core/feed"
-	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/problem"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
@@ -31,102 +30,81 @@ var (
 	errConnections = errors.New("the connection limit is reached, and no connection is idle")
 )
 
-// answer is the response to an error.
-type answer struct {
-	err    error
-	status int
-	code   string
-}
-
-// answers is the one table from errors to status codes. The first row whose error is in
-// the chain counts. The error's text becomes the detail.
-var answers = [...]answer{
-	{stream.ErrNotFound, http.StatusNotFound, "stream-not-found"},
-	{stream.ErrNoBucket, http.StatusNotFound, "bucket-not-found"},
-	{stream.ErrBucketNotEmpty, http.StatusConflict, "bucket-not-empty"},
-	{namespace.ErrExists, http.StatusConflict, "bucket-exists"},
-	{namespace.ErrTooMany, http.StatusTooManyRequests, "too-many-buckets"},
-	{namespace.ErrSettings, http.StatusBadRequest, "invalid-settings"},
-	{stream.ErrBucketFull, http.StatusTooManyRequests, "bucket-full"},
-	{namespace.ErrInUse, http.StatusServiceUnavailable, "unavailable"},
-	{stream.ErrGone, http.StatusGone, "stream-gone"},
-	{stream.ErrClosed, http.StatusConflict, "stream-closed"},
-	{stream.ErrExists, http.StatusConflict, "stream-exists"},
-	{stream.ErrContentType, http.StatusConflict, "content-type-mismatch"},
-	{stream.ErrSequence, http.StatusConflict, "sequence-regression"},
-	{stream.ErrStaleEpoch, http.StatusForbidden, "producer-epoch-stale"},
-	{stream.ErrSequenceGap, http.StatusConflict, "producer-sequence-gap"},
-	{stream.ErrEpochStart, http.StatusBadRequest, "producer-epoch-start"},
-	{stream.ErrTooManyTemporaryProducers, http.StatusTooManyRequests, "too-many-temporary-producers"},
-	{stream.ErrTooManyProducers, http.StatusTooManyRequests, "too-many-producers"},
-	{stream.ErrTooManyStreams, http.StatusTooManyRequests, "too-many-streams"},
-	{stream.ErrForkConflict, http.StatusConflict, "fork-source-deleted"},
-	{stream.ErrForkDepth, http.StatusConflict, "fork-too-deep"},
-	{stream.ErrForkSize, http.StatusRequestEntityTooLarge, "fork-too-large"},
-	{stream.ErrRecordMatch, http.StatusPreconditionFailed, "record-mismatch"},
-	{stream.ErrPrecondition, http.StatusPreconditionFailed, "precondition-failed"},
-	{stream.ErrIdentity, http.StatusPreconditionFailed, "identity-mismatch"},
-	{stream.ErrUncounted, http.StatusBadRequest, "records-not-numbered"},
-	{errTrimmed, http.StatusGone, "record-gone"},
-	{errBeyondRecord, http.StatusBadRequest, "record-beyond-tail"},
-	{stream.ErrPending, http.StatusServiceUnavailable, "fork-pending"},
-	{stream.ErrFull, http.StatusConflict, "stream-full"},
-	{stream.ErrBeyondTail, http.StatusBadRequest, "offset-beyond-tail"},
-	{stream.ErrOffset, http.StatusBadRequest, "invalid-offset"},
-	{stream.ErrForeignOffset, http.StatusGone, "offset-gone"},
-	{stream.ErrTrimmed, http.StatusGone, "offset-not-retained"},
-	{stream.ErrRetention, http.StatusConflict, "retention-regression"},
-	{stream.ErrNoSnapshot, http.StatusConflict, "no-snapshot"},
-	{stream.ErrSnapshotMatch, http.StatusConflict, "snapshot-mismatch"},
-	{stream.ErrSnapshotAhead, http.StatusConflict, "snapshot-ahead"},
-	{stream.ErrSnapshotOld, http.StatusConflict, "snapshot-outdated"},
-	{errNoSnapshot, http.StatusNotFound, "snapshot-not-found"},
-	{errSnapshotDigest, http.StatusBadRequest, "snapshot-damaged"},
-	{errNeededSnapshot, http.StatusConflict, "snapshot-needed"},
-	{stream.ErrName, http.StatusBadRequest, "invalid-path"},
-	{errBucketName, http.StatusBadRequest, "invalid-bucket"},
-	{stream.ErrJSON, http.StatusBadRequest, "invalid-json"},
-	{stream.ErrDeepJSON, http.StatusBadRequest, "json-too-deep"},
-	{stream.ErrEmptyArray, http.StatusBadRequest, "empty-array"},
-	{errTransaction, http.StatusBadRequest, "invalid-transaction"},
-	{errFollowList, http.StatusBadRequest, "invalid-stream-list"},
-	{errAttributes, http.StatusBadRequest, "invalid-attributes"},
-	{errLongName, http.StatusRequestURITooLong, "path-too-long"},
-	{errParameter, http.StatusBadRequest, "invalid-parameter"},
-	{store.ErrNoSeqRange, http.StatusBadRequest, "invalid-header"},
-	{errHeader, http.StatusBadRequest, "invalid-header"},
-	{errEmptyBody, http.StatusBadRequest, "empty-body"},
-	{errFrames, http.StatusBadRequest, "invalid-frames"},
-	{errTooManyFrames, http.StatusRequestEntityTooLarge, "too-many-frames"},
-	{errBodyTooLong, http.StatusRequestEntityTooLarge, "body-too-large"},
-	{errBodyBroken, http.StatusBadRequest, "body-incomplete"},
-	{errBodySlow, http.StatusRequestTimeout, "body-timeout"},
-	{errCoding, http.StatusUnsupportedMediaType, "unsupported-encoding"},
-	{errGzip, http.StatusBadRequest, "invalid-encoding"},
-	{errNoRoute, http.StatusNotFound, "not-found"},
-	{access.ErrDenied, http.StatusForbidden, "not-allowed"},
-	{access.ErrUnauthenticated, http.StatusUnauthorized, "unauthenticated"},
-	{access.ErrUnverifiable, http.StatusServiceUnavailable, "issuer-unavailable"},
-	{access.ErrThrottled, http.StatusTooManyRequests, "too-many-requests"},
-	{errOrigin, http.StatusForbidden, "origin-not-allowed"},
-	{errMethod, http.StatusMethodNotAllowed, "method-not-allowed"},
-	{feed.ErrTooManyWaiters, http.StatusTooManyRequests, "too-many-waiters"},
-	{store.ErrTooManyRequests, http.StatusTooManyRequests, "too-many-requests"},
-	{errConnections, http.StatusServiceUnavailable, "too-many-connections"},
-	{errDraining, http.StatusServiceUnavailable, "draining"},
-	{store.ErrUnavailable, http.StatusServiceUnavailable, "unavailable"},
-	{context.DeadlineExceeded, http.StatusServiceUnavailable, "unavailable"},
-	{context.Canceled, http.StatusServiceUnavailable, "unavailable"},
-}
-
-func answerTo(err error) answer {
-	for _, a := range answers {
-		if errors.Is(err, a.err) {
-			return a
-		}
-	}
-	return answer{err, http.StatusInternalServerError, "internal"}
-}
+// errorTable maps the errors of the protocol to statuses and codes. Other errors get status 500.
+var errorTable = problem.Access(
+	problem.On(stream.ErrNotFound, http.StatusNotFound, "stream-not-found"),
+	problem.On(stream.ErrNoBucket, http.StatusNotFound, "bucket-not-found"),
+	problem.On(stream.ErrBucketNotEmpty, http.StatusConflict, "bucket-not-empty"),
+	problem.On(namespace.ErrExists, http.StatusConflict, "bucket-exists"),
+	problem.On(namespace.ErrTooMany, http.StatusTooManyRequests, "too-many-buckets"),
+	problem.On(namespace.ErrSettings, http.StatusBadRequest, "invalid-settings"),
+	problem.On(stream.ErrBucketFull, http.StatusTooManyRequests, "bucket-full"),
+	problem.On(namespace.ErrInUse, http.StatusServiceUnavailable, "unavailable"),
+	problem.On(stream.ErrGone, http.StatusGone, "stream-gone"),
+	problem.On(stream.ErrClosed, http.StatusConflict, "stream-closed"),
+	problem.On(stream.ErrExists, http.StatusConflict, "stream-exists"),
+	problem.On(stream.ErrContentType, http.StatusConflict, "content-type-mismatch"),
+	problem.On(stream.ErrSequence, http.StatusConflict, "sequence-regression"),
+	problem.On(stream.ErrStaleEpoch, http.StatusForbidden, "producer-epoch-stale"),
+	problem.On(stream.ErrSequenceGap, http.StatusConflict, "producer-sequence-gap"),
+	problem.On(stream.ErrEpochStart, http.StatusBadRequest, "producer-epoch-start"),
+	problem.On(stream.ErrTooManyTemporaryProducers, http.StatusTooManyRequests, "too-many-temporary-producers"),
+	problem.On(stream.ErrTooManyProducers, http.StatusTooManyRequests, "too-many-producers"),
+	problem.On(stream.ErrTooManyStreams, http.StatusTooManyRequests, "too-many-streams"),
+	problem.On(stream.ErrForkConflict, http.StatusConflict, "fork-source-deleted"),
+	problem.On(stream.ErrForkDepth, http.StatusConflict, "fork-too-deep"),
+	problem.On(stream.ErrForkSize, http.StatusRequestEntityTooLarge, "fork-too-large"),
+	problem.On(stream.ErrRecordMatch, http.StatusPreconditionFailed, "record-mismatch"),
+	problem.On(stream.ErrPrecondition, http.StatusPreconditionFailed, "precondition-failed"),
+	problem.On(stream.ErrIdentity, http.StatusPreconditionFailed, "identity-mismatch"),
+	problem.On(stream.ErrUncounted, http.StatusBadRequest, "records-not-numbered"),
+	problem.On(errTrimmed, http.StatusGone, "record-gone"),
+	problem.On(errBeyondRecord, http.StatusBadRequest, "record-beyond-tail"),
+	problem.On(stream.ErrPending, http.StatusServiceUnavailable, "fork-pending"),
+	problem.On(stream.ErrFull, http.StatusConflict, "stream-full"),
+	problem.On(stream.ErrBeyondTail, http.StatusBadRequest, "offset-beyond-tail"),
+	problem.On(stream.ErrOffset, http.StatusBadRequest, "invalid-offset"),
+	problem.On(stream.ErrForeignOffset, http.StatusGone, "offset-gone"),
+	problem.On(stream.ErrTrimmed, http.StatusGone, "offset-not-retained"),
+	problem.On(stream.ErrRetention, http.StatusConflict, "retention-regression"),
+	problem.On(stream.ErrNoSnapshot, http.StatusConflict, "no-snapshot"),
+	problem.On(stream.ErrSnapshotMatch, http.StatusConflict, "snapshot-mismatch"),
+	problem.On(stream.ErrSnapshotAhead, http.StatusConflict, "snapshot-ahead"),
+	problem.On(stream.ErrSnapshotOld, http.StatusConflict, "snapshot-outdated"),
+	problem.On(errNoSnapshot, http.StatusNotFound, "snapshot-not-found"),
+	problem.On(errSnapshotDigest, http.StatusBadRequest, "snapshot-damaged"),
+	problem.On(errNeededSnapshot, http.StatusConflict, "snapshot-needed"),
+	problem.On(stream.ErrName, http.StatusBadRequest, "invalid-path"),
+	problem.On(errBucketName, http.StatusBadRequest, "invalid-bucket"),
+	problem.On(stream.ErrJSON, http.StatusBadRequest, "invalid-json"),
+	problem.On(stream.ErrDeepJSON, http.StatusBadRequest, "json-too-deep"),
+	problem.On(stream.ErrEmptyArray, http.StatusBadRequest, "empty-array"),
+	problem.On(errTransaction, http.StatusBadRequest, "invalid-transaction"),
+	problem.On(errFollowList, http.StatusBadRequest, "invalid-stream-list"),
+	problem.On(errAttributes, http.StatusBadRequest, "invalid-attributes"),
+	problem.On(errLongName, http.StatusRequestURITooLong, "path-too-long"),
+	problem.On(errParameter, http.StatusBadRequest, "invalid-parameter"),
+	problem.On(store.ErrNoSeqRange, http.StatusBadRequest, "invalid-header"),
+	problem.On(errHeader, http.StatusBadRequest, "invalid-header"),
+	problem.On(errEmptyBody, http.StatusBadRequest, "empty-body"),
+	problem.On(errFrames, http.StatusBadRequest, "invalid-frames"),
+	problem.On(errTooManyFrames, http.StatusRequestEntityTooLarge, "too-many-frames"),
+	problem.On(errBodyTooLong, http.StatusRequestEntityTooLarge, "body-too-large"),
+	problem.On(errBodyBroken, http.StatusBadRequest, "body-incomplete"),
+	problem.On(errBodySlow, http.StatusRequestTimeout, "body-timeout"),
+	problem.On(errCoding, http.StatusUnsupportedMediaType, "unsupported-encoding"),
+	problem.On(errGzip, http.StatusBadRequest, "invalid-encoding"),
+	problem.On(errNoRoute, http.StatusNotFound, "not-found"),
+	problem.On(errOrigin, http.StatusForbidden, "origin-not-allowed"),
+	problem.On(errMethod, http.StatusMethodNotAllowed, "method-not-allowed"),
+	problem.On(feed.ErrTooManyWaiters, http.StatusTooManyRequests, "too-many-waiters"),
+	problem.On(store.ErrTooManyRequests, http.StatusTooManyRequests, "too-many-requests"),
+	problem.On(errConnections, http.StatusServiceUnavailable, "too-many-connections"),
+	problem.On(errDraining, http.StatusServiceUnavailable, "draining"),
+	problem.On(store.ErrUnavailable, http.StatusServiceUnavailable, "unavailable"),
+	problem.On(context.DeadlineExceeded, http.StatusServiceUnavailable, "unavailable"),
+	problem.On(context.Canceled, http.StatusServiceUnavailable, "unavailable"),
+)
 
 // errorWriter responds with errors, and logs those that are the server's fault.
 type errorWriter struct{ log *slog.Logger }
@@ -134,7 +112,7 @@ type errorWriter struct{ log *slog.Logger }
 // fail responds with err, and with the headers that the protocol wants for some errors.
 // They come from the result.
 func (e errorWriter) fail(w http.ResponseWriter, r *http.Request, err error, result stream.Result) {
-	if isTemporary(answerTo(err).status) && isReconnect(r) {
+	if isTemporary(errorTable.Match(err).Status) && isReconnect(r) {
 		tryLater(w)
 		return
 	}
@@ -182,31 +160,30 @@ func explainProducer(head http.Header, refused *stream.ProducerError) {
 
 // writeProblem writes the problem document for err and returns its status.
 func writeProblem(w http.ResponseWriter, err error) int {
-	a := answerTo(err)
-	if isTemporary(a.status) {
+	p := problemOf(err)
+	switch {
+	case p.Status == http.StatusTooManyRequests:
 		w.Header()["Retry-After"] = soon
-	}
-	if a.err == errConnections {
+	case p.Status == http.StatusUnsupportedMediaType:
+		w.Header()["Accept-Encoding"] = accepted
+	case errors.Is(err, errConnections):
 		w.Header().Set("Connection", "close")
 	}
-	if a.status == http.StatusUnsupportedMediaType {
-		w.Header()["Accept-Encoding"] = accepted
-	}
-	access.Explain(w.Header(), err)
-	problem.Write(w, problem.Problem{Status: a.status, Code: a.code, Detail: a.detail(err)})
-	return a.status
+	problem.WriteError(w, err, p)
+	return p.Status
 }
 
-// detail returns the text of err for clients. Errors that are not in the table stay in the
-// log, because they may name files and addresses.
-func (a answer) detail(err error) string {
-	switch {
-	case a.status == http.StatusInternalServerError:
-		return ""
-	case a.err == context.DeadlineExceeded, a.err == context.Canceled:
-		return store.ErrUnavailable.Error()
+// problemOf describes err for clients. The text of an error that is not in the table stays in the
+// log, because it may name files and addresses.
+func problemOf(err error) problem.Problem {
+	rule := errorTable.Match(err)
+	switch rule.Err {
+	case nil:
+		return rule.Problem("")
+	case context.DeadlineExceeded, context.Canceled:
+		return rule.Problem(store.ErrUnavailable.Error())
 	}
-	return err.Error()
+	return rule.Problem(err.Error())
 }
 
 // abort breaks the connection of a response that cannot be completed.

@@ -21,8 +21,8 @@ func TestEveryCodeIsInTheDocs(t *testing.T) {
 			}
 		}
 	}
-	for _, a := range answers {
-		if row := fmt.Sprint(a.status, " ", a.code); !documented[row] {
+	for _, a := range errorTable {
+		if row := fmt.Sprint(a.Status, " ", a.Code); !documented[row] {
 			t.Errorf("docs/reference/protocol-notes.md lacks %s", row)
 		}
 	}

@@ -29,11 +29,11 @@ func newFollowServer(o *Options) *follow.Server {
 			if errors.Is(err, access.ErrHidden) {
 				err = stream.ErrNotFound
 			}
-			a := answerTo(err)
-			if a.status == http.StatusInternalServerError {
+			p := problemOf(err)
+			if p.Status == http.StatusInternalServerError {
 				o.Logger.Error("following a stream failed", "stream", string(name), "error", err)
 			}
-			return follow.Problem{Status: a.status, Code: a.code, Detail: a.detail(err), Temporary: isTemporary(a.status)}
+			return follow.Problem{Status: p.Status, Code: p.Code, Detail: p.Detail, Temporary: isTemporary(p.Status)}
 		},
 	})
 }

@@ -29,18 +29,18 @@ func own() []error {
 
 // Every error that storage gives is answered alike, whichever node gave it.
 func TestErrorsKeepTheirStatusBetweenNodes(t *testing.T) {
-	for _, a := range answers {
-		if slices.Contains(own(), a.err) {
+	for _, a := range errorTable {
+		if slices.Contains(own(), a.Err) {
 			continue
 		}
-		for _, err := range []error{a.err, fmt.Errorf("because: %w", a.err)} {
+		for _, err := range []error{a.Err, fmt.Errorf("because: %w", a.Err)} {
 			here, there := httptest.NewRecorder(), httptest.NewRecorder()
 			writeProblem(here, err)
 			writeProblem(there, forwarded(t, err))
-			if there.Code != a.status || here.Code != a.status {
-				t.Errorf("%v: %d from here and %d from another node, want %d", err, here.Code, there.Code, a.status)
+			if there.Code != a.Status || here.Code != a.Status {
+				t.Errorf("%v: %d from here and %d from another node, want %d", err, here.Code, there.Code, a.Status)
 			}
-			if got, want := there.Header().Get("Retry-After"), here.Header().Get("Retry-After"); got != want || (want != "") != isTemporary(a.status) {
+			if got, want := there.Header().Get("Retry-After"), here.Header().Get("Retry-After"); got != want || (want != "") != isTemporary(a.Status) {
 				t.Errorf("%v: Retry-After is %q from here and %q from another node", err, want, got)
 			}
 		}

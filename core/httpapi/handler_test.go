@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"ursula/core/feed"
+	"ursula/core/httpapi/problem"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -90,14 +92,14 @@ func TestAnswers(t *testing.T) {
 	s := serve(t, nil)
 	var fail error
 	s.store.Before = func(string, stream.Name) error { return fail }
-	for _, a := range append(answers[:], answer{errors.New("secret"), 500, "internal"}) {
-		fail = fmt.Errorf("group 7: %w", a.err)
+	for _, a := range append(slices.Clone(errorTable), problem.On(errors.New("secret"), 500, "internal")) {
+		fail = fmt.Errorf("group 7: %w", a.Err)
 		r := s.do("POST", "s", "x", "Content-Type", "text/plain")
-		if r.status != a.status || !strings.Contains(r.body, `"code":"`+a.code+`"`) {
-			t.Errorf("%v: %d %s", a.err, r.status, r.body)
+		if r.status != a.Status || !strings.Contains(r.body, `"code":"`+a.Code+`"`) {
+			t.Errorf("%v: %d %s", a.Err, r.status, r.body)
 		}
-		if retry := r.header.Get("Retry-After") != ""; retry != (a.status == 503 || a.status == 429) {
-			t.Errorf("%v: Retry-After %v", a.err, retry)
+		if retry := r.header.Get("Retry-After") != ""; retry != (a.Status == 503 || a.Status == 429) {
+			t.Errorf("%v: Retry-After %v", a.Err, retry)
 		}
 		if strings.Contains(r.body, "secret") {
 			t.Errorf("an internal error is told: %s", r.body)

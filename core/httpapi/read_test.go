@@ -115,7 +115,7 @@ func FuzzQuery(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw string) {
 		q, err := parseQuery(raw)
 		if err != nil {
-			if status := answerTo(err).status; status != 400 {
+			if status := errorTable.Match(err).Status; status != 400 {
 				t.Errorf("%q: status %d", raw, status)
 			}
 			return

@@ -1,7 +1,7 @@
 // Package control serves the paths below "{root}/__ds/": subscriptions, their leases and
 // callbacks, and the public keys of webhook signatures (PROTOCOL.md 6 and 7).
 //
-// It has the JSON forms of requests and responses, and the one table from refusals to
+// It has the JSON forms of requests and responses, and the table from its errors to
 // status and error codes. Every error response is a problem document with the member
 // "error": {"code", "message", ...}. Package subscription stores and drives the
 // subscriptions.
@@ -186,72 +186,42 @@ var (
 	errPath    = errors.New("no such control path")
 )
 
-// answer is a line of the table.
-type answer struct {
-	err    error
-	status int
-	code   string
-}
-
-// answers is the one table from refusals to responses. The first line whose error is in the
-// chain counts.
-func answers() []answer {
-	return []answer{
-		{errTooMany, http.StatusRequestEntityTooLarge, "TOO_MANY_STREAMS"},
-		{errBody, http.StatusBadRequest, "INVALID_REQUEST"},
-		{errBearer, http.StatusUnauthorized, "TOKEN_INVALID"},
-		{errMethod, http.StatusMethodNotAllowed, "METHOD_NOT_ALLOWED"},
-		{errPath, http.StatusNotFound, "NOT_FOUND"},
-		{access.ErrDenied, http.StatusForbidden, "NOT_ALLOWED"},
-		{access.ErrUnauthenticated, http.StatusUnauthorized, "UNAUTHENTICATED"},
-		{access.ErrUnverifiable, http.StatusServiceUnavailable, "ISSUER_UNAVAILABLE"},
-		{access.ErrThrottled, http.StatusTooManyRequests, "TOO_MANY_REQUESTS"},
-		{stream.ErrNotFound, http.StatusNotFound, "STREAM_NOT_FOUND"},
-		{webhook.ErrRejected, http.StatusBadRequest, "WEBHOOK_URL_REJECTED"},
-		{wake.ErrInvalidOffset, http.StatusConflict, "INVALID_OFFSET"},
-		{wake.ErrInvalid, http.StatusBadRequest, "INVALID_REQUEST"},
-		{wake.ErrNoPending, http.StatusConflict, "NO_PENDING_WORK"},
-		{wake.ErrFenced, http.StatusConflict, "FENCED"},
-		{keys.ErrTokenExpired, http.StatusUnauthorized, "TOKEN_EXPIRED"},
-		{keys.ErrTokenInvalid, http.StatusUnauthorized, "TOKEN_INVALID"},
-		{subscription.ErrNotFound, http.StatusNotFound, "SUBSCRIPTION_NOT_FOUND"},
-		{subscription.ErrExists, http.StatusConflict, "SUBSCRIPTION_ALREADY_EXISTS"},
-		{subscription.ErrLimit, http.StatusTooManyRequests, "LIMIT_EXCEEDED"},
-	}
-}
+// errorTable maps errors to statuses and codes. The member "error" has the same code in upper case
+// with underscores, such as TOO_MANY_STREAMS.
+var errorTable = problem.Access(
+	problem.On(errTooMany, http.StatusRequestEntityTooLarge, "too-many-streams"),
+	problem.On(errBody, http.StatusBadRequest, "invalid-request"),
+	problem.On(errBearer, http.StatusUnauthorized, "token-invalid"),
+	problem.On(errMethod, http.StatusMethodNotAllowed, "method-not-allowed"),
+	problem.On(errPath, http.StatusNotFound, "not-found"),
+	problem.On(stream.ErrNotFound, http.StatusNotFound, "stream-not-found"),
+	problem.On(webhook.ErrRejected, http.StatusBadRequest, "webhook-url-rejected"),
+	problem.On(wake.ErrInvalidOffset, http.StatusConflict, "invalid-offset"),
+	problem.On(wake.ErrInvalid, http.StatusBadRequest, "invalid-request"),
+	problem.On(wake.ErrNoPending, http.StatusConflict, "no-pending-work"),
+	problem.On(wake.ErrFenced, http.StatusConflict, "fenced"),
+	problem.On(keys.ErrTokenExpired, http.StatusUnauthorized, "token-expired"),
+	problem.On(keys.ErrTokenInvalid, http.StatusUnauthorized, "token-invalid"),
+	problem.On(subscription.ErrNotFound, http.StatusNotFound, "subscription-not-found"),
+	problem.On(subscription.ErrExists, http.StatusConflict, "subscription-already-exists"),
+	problem.On(subscription.ErrLimit, http.StatusTooManyRequests, "limit-exceeded"),
+	problem.Otherwise(http.StatusServiceUnavailable, "unavailable"),
+)
 
 // refuse responds with the problem for an error. An error that is not in the table is the
 // server's: the response allows a retry, and the log has the reason.
 func (h *handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	status, code, members := classify(err)
-	detail := err.Error()
-	if status >= http.StatusInternalServerError && !errors.Is(err, access.ErrUnverifiable) {
+	rule, detail, members := errorTable.Match(err), err.Error(), make(map[string]any)
+	if held, ok := errors.AsType[*wake.HeldError](err); ok {
+		rule = problem.On(held, http.StatusConflict, "already-claimed")
+		members["current_holder"], members["generation"] = held.Holder, held.Generation
+	}
+	if rule.Err == nil {
 		h.options.Log.Warn("control request failed", "method", r.Method, "path", r.URL.Path, "error", err)
-		w.Header().Set("Retry-After", "1")
 		detail = "the subscription cannot be reached now"
 	}
-	if status == http.StatusUnauthorized {
-		w.Header().Set("WWW-Authenticate", "Bearer")
-	}
-	access.Explain(w.Header(), err)
-	members["code"], members["message"] = code, detail
-	problem.Write(w, problem.Problem{
-		Status: status, Code: strings.ToLower(strings.ReplaceAll(code, "_", "-")), Detail: detail,
-		Extra: map[string]any{"error": members},
-	})
-}
-
-// classify returns the status, the code, and further members of the error object.
-func classify(err error) (status int, code string, members map[string]any) {
-	members = make(map[string]any)
-	if held := new(wake.HeldError); errors.As(err, &held) {
-		members["current_holder"], members["generation"] = held.Holder, held.Generation
-		return http.StatusConflict, "ALREADY_CLAIMED", members
-	}
-	for _, a := range answers() {
-		if errors.Is(err, a.err) {
-			return a.status, a.code, members
-		}
-	}
-	return http.StatusServiceUnavailable, "UNAVAILABLE", members
+	members["code"], members["message"] = strings.ToUpper(strings.ReplaceAll(rule.Code, "-", "_")), detail
+	p := rule.Problem(detail)
+	p.Extra = map[string]any{"error": members}
+	problem.WriteError(w, err, p)
 }

@@ -1,5 +1,5 @@
 // Package problem writes RFC 9457 problem documents, the body of every error response, with
-// the headers that all of them have. Its callers decide which error is which problem.
+// the headers that all of them have. Each API lists its errors in a Table, which maps them to problems.
 package problem
 
 import (

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"ursula/core/httpapi/problem"
 	"ursula/core/objstore"
 	"ursula/core/objstore/peerstore"
 )
@@ -89,22 +90,19 @@ var (
 // fail answers with an error, as text: it ends in a peer's log.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	s.log.Debug("object request failed", "method", r.Method, "path", r.URL.Path, "err", err)
-	http.Error(w, err.Error(), status(err))
+	http.Error(w, err.Error(), errorTable.Match(err).Status)
 }
 
-// status is the one table from errors to status codes.
-func status(err error) int {
-	switch {
-	case errors.Is(err, objstore.ErrNotFound):
-		return http.StatusNotFound
-	case errors.Is(err, objstore.ErrKey), errors.Is(err, errSize), errors.Is(err, errRange), errors.Is(err, ErrDigest):
-		return http.StatusBadRequest
-	case errors.Is(err, errLarge):
-		return http.StatusRequestEntityTooLarge
-	case errors.Is(err, errBusy), errors.Is(err, context.Canceled):
-		return http.StatusServiceUnavailable
-	}
-	return http.StatusInternalServerError
+// errorTable maps errors to statuses. Other errors get status 500. The responses are plain text and have no codes.
+var errorTable = problem.Table{
+	{Err: objstore.ErrNotFound, Status: http.StatusNotFound},
+	{Err: objstore.ErrKey, Status: http.StatusBadRequest},
+	{Err: errSize, Status: http.StatusBadRequest},
+	{Err: errRange, Status: http.StatusBadRequest},
+	{Err: ErrDigest, Status: http.StatusBadRequest},
+	{Err: errLarge, Status: http.StatusRequestEntityTooLarge},
+	{Err: errBusy, Status: http.StatusServiceUnavailable},
+	{Err: context.Canceled, Status: http.StatusServiceUnavailable},
 }
 
 // get sends an object or a span of it, and only its size to a HEAD request.
