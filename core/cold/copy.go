@@ -5,14 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"time"
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
 	"ursula/core/objstore"
-	"ursula/core/stream"
 )
 
 // maxGap is how many bytes between two pieces of an object are read and thrown away, rather than to
@@ -189,109 +186,4 @@ func scatter(part []byte, at uint64, pieces []piece) []piece {
 		pieces = pieces[1:]
 	}
 	return pieces
-}
-
-const (
-	// examineDays is in how many days each object is examined once. The bytes of streams that
-	// were deleted until then go.
-	examineDays = 3
-	// maxExamined bounds the objects that are examined with the same frozen state.
-	maxExamined = 64
-)
-
-// examined is what is known about the objects of a group.
-type examined struct {
-	day   int64    // the present one, in days since 1970; 0 before the first look
-	left  []uint64 // objects to look at today
-	marks compaction.Marks
-	all   bool // the next look is at all objects, whatever their day
-	clean bool // the objects were examined, and no stream needs a stale one that can be read
-}
-
-func dayOf(now time.Time) int64 { return now.Unix() / (24 * 60 * 60) }
-
-// due reports whether another day has begun since the last look, or all objects are to be examined.
-func (e *examined) due(now time.Time) bool { return e.all || e.day != 0 && e.day != dayOf(now) }
-
-// examineAll has all objects of a group examined as soon as this node leads it.
-func (r *replica) examineAll() { r.examined.all, r.compactAt = true, time.Time{} }
-
-// tables lists the objects that have the tables of the group's root, if there is one.
-func (r *replica) tables() []uint64 {
-	if r.published == nil {
-		return nil
-	}
-	return tablesOf(&r.published.root)
-}
-
-// begin lists the objects of a day. All leaders come to the same ones, so that none has to know what
-// another one did.
-func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64) {
-	day := dayOf(now)
-	if day == e.day && !e.all {
-		return
-	}
-	objects := append(state.Objects(), tables...)
-	slices.Sort(objects)
-	unfinished := e.left // sorted; those that were not reached on their day keep their turn
-	e.left = slices.DeleteFunc(slices.Compact(objects), func(object uint64) bool {
-		_, late := slices.BinarySearch(unfinished, object)
-		return !e.all && !late && object%examineDays != uint64(day%examineDays)
-	})
-	e.day, e.all, e.clean = day, false, false
-	e.marks.Spared = make(map[uint64]bool) // they may have been repaired
-	stale := make(map[uint64]bool)
-	maps.Copy(stale, e.marks.Stale)
-	maps.DeleteFunc(stale, func(object uint64, _ bool) bool { return state.ObjectSize(object) == 0 })
-	e.marks.Stale = stale
-}
-
-// examine looks for objects with deleted or trimmed bytes, or with a table that the manifest does
-// not need any more.
-func (f *Flusher) examine(ctx context.Context, r *replica, l look) {
-	tables, from := r.tables(), source{f.store, r.ID()}
-	objects := r.examined.left[:min(len(r.examined.left), maxExamined)]
-	var stale, unreadable []uint64
-	f.beside(func() error {
-		defer l.pin.Release()
-		defer l.state.Release()
-		ctx := objstore.ReadOnce(ctx)
-		for _, object := range objects {
-			index, err := from.index(ctx, object, l.state.ObjectSize(object))
-			if err != nil && !lost(err) {
-				return err
-			}
-			if err != nil {
-				unreadable = append(unreadable, object)
-			} else if isStale(index, l.state, slices.Contains(tables, object)) {
-				stale = append(stale, object)
-			}
-		}
-		return l.state.Err()
-	}, func(err error) {
-		if err != nil {
-			f.pauseCompaction(ctx, r, err)
-			return
-		}
-		r.examined.left = r.examined.left[len(objects):]
-		for _, object := range unreadable {
-			r.examined.marks.Spared[object] = true
-			r.renew = r.renew || slices.Contains(tables, object)
-		}
-		for _, object := range stale {
-			r.examined.marks.Stale[object] = true
-			r.renew = r.renew || slices.Contains(tables, object)
-		}
-		f.Kick()
-	})
-}
-
-// isStale says that an object has bytes that must go.
-func isStale(index *coldobject.Index, state *stream.Snapshot, hasTable bool) bool {
-	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
-		if e.Name == tableName {
-			return !hasTable
-		}
-		return !state.Needs(e.Name, e.ID, e.From)
-	})
 }

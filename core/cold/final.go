@@ -32,18 +32,18 @@ var errUnverified = errors.New("the object store has not answered since this nod
 // It needs no quorum and proposes nothing: the root may name objects that the group's state never
 // hears of. The next leader treats them as orphans once it has written a checkpoint of its own.
 func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
-	if f.manifest == nil || len(terms) == 0 {
+	if f.options.Manifest == nil || len(terms) == 0 {
 		return nil
 	}
 	if f.claim.Load() == nil {
 		return errUnverified
 	}
-	f.refresh()
+	f.replicas.refresh()
 	var all errgroup.Group
 	all.SetLimit(finalAtOnce)
 	var mu sync.Mutex
 	var failed []uint32
-	for _, r := range slices.Backward(f.replicas) { // a group that was split waits for the root of its child
+	for _, r := range slices.Backward(f.replicas.all) { // a group that was split waits for the root of its child
 		if term := terms[r.ID()]; term != 0 {
 			all.Go(func() error {
 				if !f.finish(ctx, r, term) {
@@ -63,18 +63,17 @@ func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 }
 
 // finish writes the final checkpoint of one group, and reports whether nothing is left to do for
-// this node. It uses a flusher of its own, because a flusher belongs to one goroutine.
+// this node. It uses a checkpointer of its own, because a checkpointer belongs to one goroutine.
 func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
-	own := NewFlusher(Options{
-		Store: f.store, Reader: f.reader, Budget: f.budget, Logger: f.log, Manifest: f.manifest, ObjectBytes: f.objectBytes,
-		Compress: f.compress,
-	})
-	own.claim.Store(f.claim.Load())
+	o, count := f.options, new(flushCounters)
+	o.Trace = noTrace
+	own := newCheckpointer(&o, &f.claim, newUploader(&o, &f.claim, count), count)
 	group := &stoppedGroup{Group: r.Group, term: term}
-	last := &replica{Group: group, published: r.published}
+	last := newReplica(group, o.Logger, count)
+	last.published = r.published
 	pauses := backoff.Backoff{Schedule: backoff.Schedule{First: 250 * time.Millisecond}}
 	for ctx.Err() == nil {
-		err := own.claimRoot(ctx, last, term)
+		err := own.roots.claimRoot(ctx, last, term)
 		if errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrBehind) {
 			return true // a later leader has the group
 		}

@@ -25,14 +25,13 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/dirty"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -68,106 +67,98 @@ type Options struct {
 	Trace func(ctx context.Context, group uint32) (context.Context, func())
 }
 
-// Flusher keeps a node's hot bytes within their budget. Run does the work on
-// one goroutine, and evicts on a second; the other methods may be called concurrently with it.
-type Flusher struct {
-	store       objstore.Store
-	reader      *Reader
-	budget      *Budget
-	log         *slog.Logger
-	objectBytes int64
-	scanEvery   time.Duration
-	manifest    *Manifest
-	compaction  Compaction // zero: none
-	compress    func(group uint32) bool
-	movable     func(group uint32) int
-	scrubs      scrubs
-	digests     func(ctx context.Context, group uint32, left func(stream.Name)) error
-	trace       func(ctx context.Context, group uint32) (context.Context, func())
-	claim       atomic.Pointer[claim] // nil until the object store is the cluster's own
-	kick        chan struct{}
-	retry       chan struct{}
-	count       flushCounters
-	evictNext   atomic.Uint64 // where the next round of evicting begins
+// traceFunc is the type of Options.Trace.
+type traceFunc = func(ctx context.Context, group uint32) (context.Context, func())
 
-	mu     sync.Mutex
-	groups map[uint32]Group
-	dirty  bool // groups changed since refresh
+func noTrace(ctx context.Context, _ uint32) (context.Context, func()) { return ctx, func() {} }
 
-	// The rest belongs to Run's goroutine. Putting and deleting pause on their
-	// own: on a full disk deleting is what helps.
-	puts        backoff.Gate
-	deletes     backoff.Gate
-	helpless    backoff.Gate // pressed, and nothing to be done about it
-	replicas    []*replica   // by ID
-	publishNext int          // where the next round of checkpoints begins
-	scanAt      time.Time    // when to look for orphans again
-
-	task  *task // of a compaction; nil if there is none under way
-	parts backupParts
-}
-
-// replica is what the flusher remembers of a group between two looks at it.
-type replica struct {
-	Group
-	rest      backoff.Gate // after proposals that failed
-	published *published   // nil while this node may not write the manifest
-	retired   *retired
-	scanned   bool      // orphans were looked for since it leads
-	scans     int       // how often
-	compactAt time.Time // when to look at its objects again
-	planned   uint64    // position in the log at which there was nothing to compact
-	plannedAt time.Time
-	examined  examined
-	numbered  bool // a compaction's object has a number, and is not committed yet
-	renew     bool // the manifest needs new tables: the present ones lie beside bytes that must go
-
-	plainSizes plainSizes
-
-	moved    map[uint64]time.Time // without a manifest: until when objects stay whose ranges were copied elsewhere
-	fenced   uint64               // number of the last fence
-	scrub    *scrub               // nil if none is under way
-	scrubbed uint64               // ticket of the last complete one
-}
-
-// NewFlusher returns a Flusher without groups. It does nothing until Run.
-func NewFlusher(o Options) *Flusher {
+func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.Trace == nil {
-		o.Trace = func(ctx context.Context, _ uint32) (context.Context, func()) { return ctx, func() {} }
+		o.Trace = noTrace
 	}
-	return &Flusher{
-		store: o.Store, reader: o.Reader, budget: o.Budget, log: o.Logger,
-		objectBytes: cmp.Or(o.ObjectBytes, DefaultObjectBytes),
-		scanEvery:   cmp.Or(o.ScanEvery, DefaultScanEvery),
-		manifest:    o.Manifest.orDefault(),
-		compaction:  compactionOf(&o),
-		compress:    o.Compress,
-		movable:     o.Movable,
-		digests:     o.ScrubDigests,
-		trace:       o.Trace,
-		kick:        make(chan struct{}, 1),
-		retry:       make(chan struct{}, 1),
-		groups:      make(map[uint32]Group),
+	o.Manifest = o.Manifest.orDefault()
+	o.ObjectBytes = cmp.Or(o.ObjectBytes, DefaultObjectBytes)
+	o.ScanEvery = cmp.Or(o.ScanEvery, DefaultScanEvery)
+	return o
+}
+
+// Flusher runs the jobs that write to and delete from a node's object store. Run calls them in turn on one goroutine, so they
+// need no locks, and evicts on a second. The other methods may be called concurrently with Run.
+type Flusher struct {
+	options  Options               // with defaults
+	claim    atomic.Pointer[claim] // nil until the object store is the cluster's own
+	kick     chan struct{}
+	retry    chan struct{}
+	count    flushCounters
+	scrubs   scrubs
+	replicas *replicaSet
+	evictor  *evictor
+
+	// The rest belongs to Run's goroutine.
+	uploads   *uploader
+	tasks     *taskRunner
+	reclaimer *reclaimer
+	publisher *publisher // nil without a manifest
+	backups   *backupLoader
+	compactor *compactor
+	sweeper   *sweeper
+	scrubber  *scrubber
+}
+
+// NewFlusher returns a Flusher without groups. It does nothing until Run.
+func NewFlusher(o Options) *Flusher {
+	o = o.withDefaults()
+	f := &Flusher{options: o, kick: make(chan struct{}, 1), retry: make(chan struct{}, 1)}
+	f.replicas = &replicaSet{log: o.Logger, count: &f.count, groups: make(map[uint32]Group)}
+	f.evictor = &evictor{budget: o.Budget, groups: f.replicas.known, count: &f.count}
+	f.uploads = newUploader(&o, &f.claim, &f.count)
+	f.tasks = &taskRunner{kick: f.Kick}
+	f.reclaimer = &reclaimer{budget: o.Budget, replicas: f.replicas, evictor: f.evictor, uploads: f.uploads, trace: o.Trace}
+	var checkpoints *checkpointer
+	if o.Manifest != nil {
+		checkpoints = newCheckpointer(&o, &f.claim, f.uploads, &f.count)
+		roots := checkpoints.roots
+		f.reclaimer.roots = roots
+		f.publisher = &publisher{
+			replicas: f.replicas, uploads: f.uploads, roots: roots, checkpoints: checkpoints, relieve: f.reclaimer.relieve,
+			backups: &backupWriter{store: o.Store, claim: &f.claim, roots: roots, checkpoints: checkpoints, log: o.Logger, kick: f.Kick},
+		}
 	}
+	f.backups = &backupLoader{store: o.Store, manifest: o.Manifest, claim: &f.claim, replicas: f.replicas, tasks: f.tasks, log: o.Logger}
+	f.compactor = &compactor{
+		settings: compactionOf(&o), hasManifest: o.Manifest != nil, store: o.Store, reader: o.Reader, replicas: f.replicas,
+		uploads: f.uploads, tasks: f.tasks, movable: o.Movable, log: o.Logger, count: &f.count, kick: f.Kick,
+	}
+	f.sweeper = &sweeper{
+		store: o.Store, manifest: o.Manifest, reader: o.Reader, replicas: f.replicas, scanEvery: o.ScanEvery, count: &f.count,
+		relieve: f.reclaimer.relieve, kick: f.Kick, puts: &f.uploads.puts, deletes: storeGate{log: o.Logger},
+	}
+	f.scrubber = &scrubber{
+		store: o.Store, requests: &f.scrubs, replicas: f.replicas, uploads: f.uploads, checkpoints: checkpoints, backups: f.backups,
+		tasks: f.tasks, digests: o.ScrubDigests, relieve: f.reclaimer.relieve,
+	}
+	return f
 }
 
 // Add makes a group known, in place of one with the same ID.
 func (f *Flusher) Add(g Group) {
-	f.mu.Lock()
-	f.groups[g.ID()], f.dirty = g, true
-	f.mu.Unlock()
+	f.replicas.add(g)
 	f.Kick()
 }
 
 // Remove forgets a group. A call to it that is under way may still end later.
 func (f *Flusher) Remove(group uint32) {
-	f.mu.Lock()
-	delete(f.groups, group)
-	f.dirty = true
-	f.mu.Unlock()
+	f.replicas.remove(group)
+	f.Kick()
+}
+
+// Claimed tells the flusher that the object store is the cluster's own. Until then, if there is a
+// manifest, the flusher puts nothing there.
+func (f *Flusher) Claimed(roots objstore.Conditional, store manifest.Identity) {
+	f.claim.Store(&claim{roots, store})
 	f.Kick()
 }
 
@@ -176,7 +167,7 @@ func (f *Flusher) Remove(group uint32) {
 // garbage. It never waits.
 func (f *Flusher) Kick() {
 	dirty.Wake(f.kick)
-	f.budget.checkFull()
+	f.options.Budget.checkFull()
 }
 
 // Retry ends the pauses that failures started. Call it when there is reason to
@@ -185,23 +176,32 @@ func (f *Flusher) Retry() { dirty.Wake(f.retry) }
 
 // Run works until ctx is done, and returns after the step under way ended.
 func (f *Flusher) Run(ctx context.Context) {
-	f.scanAt = time.Now().Add(f.scanEvery)
-	defer f.abandonCompaction()
+	f.sweeper.scanAt = time.Now().Add(f.options.ScanEvery)
+	defer f.tasks.abandon()
 	var evicting sync.WaitGroup
 	defer evicting.Wait()
-	evicting.Go(func() { f.evict(ctx) })
+	evicting.Go(func() { f.evictor.run(ctx) })
 	for ctx.Err() == nil {
-		f.refresh()
-		f.relieve(ctx)
-		if f.manifest != nil {
-			f.publish(ctx)
+		f.replicas.refresh()
+		f.reclaimer.relieve(ctx)
+		if f.publisher != nil {
+			f.publisher.publish(ctx)
 		}
-		if f.compaction.Interval != 0 {
-			f.scrub(ctx)
-			f.compact(ctx)
+		if f.compactor.settings.Interval != 0 {
+			f.scrubber.scrub(ctx)
+			f.advanceTask(ctx)
 		}
-		f.sweep(ctx)
+		f.sweeper.sweep(ctx)
 		f.wait(ctx)
+	}
+}
+
+// advanceTask completes the background task if its requests have returned, or starts the next one. Reading a backup has priority over compaction.
+func (f *Flusher) advanceTask(ctx context.Context) {
+	if f.tasks.busy() {
+		f.tasks.poll()
+	} else if !f.backups.readBackups(ctx) {
+		f.compactor.beginCompaction(ctx)
 	}
 }
 
@@ -211,7 +211,7 @@ func (f *Flusher) wait(ctx context.Context) {
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
-	case <-f.budget.Wake():
+	case <-f.options.Budget.Wake():
 	case <-f.kick:
 	case <-f.retry:
 		f.endPauses()
@@ -222,18 +222,27 @@ func (f *Flusher) wait(ctx context.Context) {
 // nextTimer is when the first pause under way, or the time until the next look
 // for orphans, ends.
 func (f *Flusher) nextTimer() time.Time {
-	now, next := time.Now(), f.scanAt
+	now := time.Now()
+	next := f.sweeper.nextDue(now)
 	for _, pause := range f.pauses() {
-		if pause.Closed(now) && pause.Until.Before(next) {
-			next = pause.Until
+		if pause.Closed(now) {
+			next = earlier(next, pause.Until)
 		}
 	}
-	for _, at := range []time.Time{f.nextPublished(now), f.nextCompaction(now), f.nextScrub(now)} {
-		if !at.IsZero() && at.Before(next) {
-			next = at
-		}
+	if f.publisher != nil {
+		next = earlier(next, f.publisher.nextDue(now))
 	}
-	return next
+	next = earlier(next, f.backups.nextDue(now))
+	next = earlier(next, f.compactor.nextDue(now))
+	return earlier(next, f.scrubber.nextDue(now))
+}
+
+// earlier returns the earlier of two times. The zero time means never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 func (f *Flusher) endPauses() {
@@ -243,30 +252,11 @@ func (f *Flusher) endPauses() {
 }
 
 func (f *Flusher) pauses() []*backoff.Gate {
-	all := []*backoff.Gate{&f.puts, &f.deletes, &f.helpless}
-	for _, r := range f.replicas {
+	all := []*backoff.Gate{&f.uploads.puts.Gate, &f.sweeper.deletes.Gate, &f.reclaimer.helpless}
+	for _, r := range f.replicas.all {
 		all = append(all, &r.rest)
 	}
 	return all
-}
-
-// refresh brings replicas in line with the groups that are known now.
-func (f *Flusher) refresh() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !f.dirty {
-		return
-	}
-	f.dirty = false
-	old := make(map[Group]*replica, len(f.replicas))
-	for _, r := range f.replicas {
-		old[r.Group] = r
-	}
-	f.replicas = f.replicas[:0:0]
-	for _, id := range slices.Sorted(maps.Keys(f.groups)) {
-		g := f.groups[id]
-		f.replicas = append(f.replicas, cmp.Or(old[g], &replica{Group: g, moved: make(map[uint64]time.Time)}))
-	}
 }
 
 // FlushStats counts what a Flusher did since it was made.

@@ -2,14 +2,11 @@ package cold
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
-	"ursula/core/objstore"
 	"ursula/core/stream"
 )
 
@@ -46,19 +43,6 @@ func (m *Manifest) orDefault() *Manifest {
 	return &settled
 }
 
-// claim is the right to write the manifest of a store.
-type claim struct {
-	roots objstore.Conditional
-	store manifest.Identity
-}
-
-// Claimed tells the flusher that the object store is the cluster's own. Until then, if there is a
-// manifest, the flusher puts nothing there.
-func (f *Flusher) Claimed(roots objstore.Conditional, store manifest.Identity) {
-	f.claim.Store(&claim{roots, store})
-	f.Kick()
-}
-
 // published is what the object store says of a group while this node leads it.
 type published struct {
 	writer   *manifest.Writer
@@ -73,69 +57,6 @@ type published struct {
 	unneeded   map[string]time.Time // objects that neither the root nor the state needs, and when they may go
 
 	backups map[manifest.BackupID]*backupPin // what named backups need
-}
-
-// lead claims the root of a group, and reports whether this node may write it. Before that
-// it must neither write nor delete: another node may still lead.
-func (f *Flusher) lead(ctx context.Context, r *replica, term uint64) bool {
-	return f.claimRoot(ctx, r, term) == nil
-}
-
-// claimRoot is lead with the reason for a failure, which it has handled.
-func (f *Flusher) claimRoot(ctx context.Context, r *replica, term uint64) error {
-	if r.published != nil && r.published.term == term {
-		return nil
-	}
-	c := f.claim.Load()
-	p := &published{
-		writer: manifest.NewWriter(c.roots, c.store, r.ID()).WithLineage(r.Lineage), term: term,
-		unneeded: make(map[string]time.Time), backups: make(map[manifest.BackupID]*backupPin),
-	}
-	var err error
-	if p.root, err = p.writer.Claim(ctx, term); err != nil {
-		f.publishFailed(ctx, r, term, err)
-		return err
-	}
-	p.base.Index = p.root.Applied // 0 without a checkpoint of this history
-	r.published, r.scanned, r.scans = p, false, 0
-	r.Claimed(ctx, term, p.writer.Replaced())
-	return nil
-}
-
-// mayFlush reports whether a leader may put objects. It claims the root first, because another
-// history has other objects under the same keys. A damaged root, which waits for the operator,
-// does not hold up flushes.
-func (f *Flusher) mayFlush(ctx context.Context, r *replica) bool {
-	if f.manifest == nil {
-		return true
-	}
-	// Copies of a directory claim the first group first, so that one of them gets all groups.
-	if first := f.replicas[0]; first != r && !first.rest.Closed(time.Now()) {
-		if term := first.Term(); term != 0 {
-			f.lead(ctx, first, term)
-		}
-	}
-	term := r.Term()
-	if term == 0 || ctx.Err() != nil {
-		return false
-	}
-	err := f.claimRoot(ctx, r, term)
-	return err == nil && r.Term() == term || errors.Is(err, manifest.ErrDamaged)
-}
-
-// publishFailed starts a pause. A leader that was fenced in its own term, and leads still, has
-// an old state.
-func (f *Flusher) publishFailed(ctx context.Context, r *replica, term uint64, err error) {
-	r.published = nil
-	final := errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, manifest.ErrBehind)
-	if final && r.Confirm(ctx) == nil && r.Term() == term {
-		f.manifest.Outdated(err)
-	}
-	if errors.Is(err, objstore.ErrUnavailable) {
-		f.fails(ctx, &f.puts, "write the manifest", err)
-		return
-	}
-	f.commitFailed(r, err)
 }
 
 // succeed notes that the object store has a new root, made from a cut, and which objects neither it
@@ -196,34 +117,4 @@ func (p *published) deletable(now time.Time, pinned backupPins, most int) (keys 
 		}
 	}
 	return keys
-}
-
-// nextPublished is when the next checkpoint, or an object that is not needed, is due; zero for
-// never. What waits for something else than time does not count.
-func (f *Flusher) nextPublished(now time.Time) (next time.Time) {
-	sooner := func(at time.Time) {
-		if next.IsZero() || at.Before(next) {
-			next = at
-		}
-	}
-	for _, r := range f.replicas {
-		if r.published == nil || r.rest.Closed(now) || r.numbered {
-			continue
-		}
-		if !f.mayNotPut(now) {
-			sooner(r.published.due)
-		}
-		if _, pin := f.nextUnread(r, now); pin != nil && f.task == nil {
-			sooner(pin.readAt)
-		}
-		if r.retired == nil && !f.deletes.Closed(now) {
-			pinned := r.pinned()
-			for key, at := range r.published.unneeded {
-				if !pinned.keeps(key) {
-					sooner(at)
-				}
-			}
-		}
-	}
-	return next
 }

@@ -35,11 +35,11 @@ func keptTables(tables []manifest.Table) int {
 }
 
 // hasTables reports whether the objects with a root's tables exist. If the store does not answer, so does the checkpoint.
-func (f *Flusher) hasTables(ctx context.Context, root *manifest.Root) bool {
+func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool {
 	for _, object := range tablesOf(root) {
 		key := coldobject.ID{Group: root.Group, Object: object}.Key()
-		objstore.Forget(f.store, key) // a cache may remember an object that is gone
-		if _, err := f.store.Stat(ctx, key); errors.Is(err, objstore.ErrNotFound) {
+		objstore.Forget(cp.store, key) // a cache may remember an object that is gone
+		if _, err := cp.store.Stat(ctx, key); errors.Is(err, objstore.ErrNotFound) {
 			return false
 		}
 	}
@@ -48,9 +48,9 @@ func (f *Flusher) hasTables(ctx context.Context, root *manifest.Root) bool {
 
 // storeCut writes the bytes of a cut that are only in memory, and a table with its entries. The table also has the
 // rows of some earlier ones, as far as the cut does not replace them.
-func (f *Flusher) storeCut(ctx context.Context, r *replica, cut *stream.Cut, earlier []manifest.Table) (manifest.Table, error) {
-	t := tableBuilder{layout: layout{flusher: f, replica: r}}
-	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), f.store, r.ID(), earlier))
+func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cut, merged []manifest.Table) (manifest.Table, error) {
+	t := tableBuilder{layout: layout{uploads: cp.uploads, replica: r}}
+	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), merged))
 	defer stop()
 	old, err, more := next()
 	// copyOld adds the earlier rows before a name, or all of them, and skips that of the name.
@@ -95,10 +95,10 @@ type tableBuilder struct {
 
 func (t *tableBuilder) add(ctx context.Context, name string, entry []byte) error {
 	t.writer.Add(name, entry)
-	if int64(t.writer.Size()) < max(t.layout.flusher.objectBytes, manifest.BlockSize) {
+	if int64(t.writer.Size()) < max(t.layout.uploads.objectBytes, manifest.BlockSize) {
 		return nil
 	}
-	own := layout{flusher: t.layout.flusher, replica: t.layout.replica}
+	own := layout{uploads: t.layout.uploads, replica: t.layout.replica}
 	t.place(&own)
 	return own.store(ctx)
 }

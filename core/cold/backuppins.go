@@ -1,0 +1,239 @@
+package cold
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/stream"
+	"ursula/core/stream/slot"
+)
+
+// backupPin is what a group's leader knows about the objects that one backup needs.
+type backupPin struct {
+	keys   map[string]bool // nil until the backup has been read
+	readAt time.Time       // earliest time of the next attempt to read it
+	err    error           // why the last attempt failed
+}
+
+// backupPins decides which unreferenced objects of a group stay for named backups.
+type backupPins struct {
+	notes []BackupNote
+	read  map[manifest.BackupID]*backupPin
+}
+
+// pinned returns the pins of the backups that the group has now.
+func (r *replica) pinned() backupPins { return backupPins{r.Backups(), r.published.backups} }
+
+// keeps reports whether any backup may need the object under a key.
+func (p backupPins) keeps(key string) bool {
+	return slices.ContainsFunc(p.notes, func(n BackupNote) bool { return p.keptBy(n, key) })
+}
+
+// keptBy reports whether one backup may need an object. Until the backup has been read, it keeps every object up to the number
+// in its note, and until it is made, all objects.
+func (p backupPins) keptBy(n BackupNote, key string) bool {
+	if n.To == 0 {
+		return true
+	}
+	if id, ok := coldobject.ParseAnyKey(key); !ok || id.Object > n.To {
+		return false
+	}
+	pin := p.read[n.BackupID]
+	return pin == nil || pin.keys == nil || pin.keys[key]
+}
+
+// backupLoader reads named backups in the background, to learn which objects they need.
+type backupLoader struct {
+	store    objstore.Store
+	manifest *Manifest // nil without a manifest: no group has a claimed root then
+	claim    *atomic.Pointer[claim]
+	replicas *replicaSet
+	tasks    *taskRunner
+	log      *slog.Logger
+	parts    backupParts
+}
+
+// nextDue returns when the next backup is to be read, or the zero time if none waits only for its time.
+func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
+	for _, r := range l.replicas.all {
+		if !r.canPublish(now) {
+			continue
+		}
+		if _, pin := l.nextUnread(r, now); pin != nil && !l.tasks.busy() {
+			next = earlier(next, pin.readAt)
+		}
+	}
+	return next
+}
+
+// nextUnread returns the backup of a group that is to be read first, or a nil pin. A backup is read only if
+// it holds back an object.
+//
+// The first attempt waits for the grace period. A former leader of release 0.2 may still overwrite the group's part with
+// an earlier root, and the part that stays decides what the backup needs.
+func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
+	pins := r.pinned()
+	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
+		return !slices.ContainsFunc(pins.notes, func(n BackupNote) bool { return n.BackupID == id })
+	})
+	for _, n := range pins.notes {
+		if n.To == 0 || n.Gone {
+			continue
+		}
+		pin := pins.read[n.BackupID]
+		if pin == nil {
+			pin = &backupPin{readAt: now.Add(l.manifest.Grace)}
+			pins.read[n.BackupID] = pin
+		}
+		if pin.keys != nil || next != nil && !pin.readAt.Before(next.readAt) {
+			continue
+		}
+		for key := range r.published.unneeded {
+			if pins.keptBy(n, key) {
+				note, next = n, pin
+				break
+			}
+		}
+	}
+	return note, next
+}
+
+// readBackups starts a task that reads a backup, if one is due, and reports whether it did.
+func (l *backupLoader) readBackups(ctx context.Context) bool {
+	now := time.Now()
+	for _, r := range l.replicas.all {
+		if r.published == nil {
+			continue
+		}
+		n, pin := l.nextUnread(r, now)
+		if pin == nil || now.Before(pin.readAt) {
+			continue
+		}
+		var keys map[string]bool
+		l.tasks.start(func() (err error) {
+			keys, err = l.parts.neededOf(ctx, l.claim.Load(), l.store, n, r.ID())
+			return err
+		}, func(err error) {
+			pin.keys, pin.err, pin.readAt = keys, err, time.Now().Add(l.manifest.Interval)
+			if err != nil && ctx.Err() == nil && !errors.Is(err, errIncomplete) {
+				l.log.Warn("cannot read a backup; it keeps all older objects for now", "backup", n.Name, "group", r.ID(), "err", err)
+			}
+		})
+		return true
+	}
+	return false
+}
+
+// hasOnlyLiveDigests reports whether a group's part of a backup is known to have no bytes in digests that a state does not keep. It
+// reads each table by itself, because rows that newer tables replace count too.
+func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, group uint32, state *stream.Snapshot) bool {
+	if l.parts.load(ctx, l.claim.Load(), n, group) != nil {
+		return false
+	}
+	part := l.parts.part(group)
+	if part == nil {
+		return true // the group is younger than the backup
+	}
+	for _, table := range part.Root.Tables {
+		for row, err := range manifest.Rows(objstore.ReadOnce(ctx), l.store, group, []manifest.Table{table}) {
+			if err != nil {
+				return false
+			}
+			if len(row.Entry) == 0 {
+				continue // a tombstone
+			}
+			if e, err := stream.DecodeEntry(row.Entry); err != nil || !state.DigestIsNeeded(e) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+var errIncomplete = errors.New("the store does not have all parts of the backup")
+
+// backupParts caches the parts of the backup that was read last, because the groups of a node ask for the same one in a row.
+// Only the task under way uses it.
+type backupParts struct {
+	id    manifest.BackupID
+	parts []*manifest.BackupPart
+	until time.Time
+}
+
+// partsCacheTime is how long cached parts are used.
+const partsCacheTime = time.Minute
+
+// neededOf returns the keys that a group must keep for a backup: all that its own part needs, including borrowed objects, and
+// its own objects that the parts of groups split from it need. Those groups keep their references as long as they need them, but a
+// restore forgets the references that no live stream uses.
+func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, n BackupNote, group uint32) (map[string]bool, error) {
+	if err := c.load(ctx, of, n, group); err != nil {
+		return nil, err
+	}
+	keys, own := make(map[string]bool), c.part(group)
+	if own == nil {
+		return keys, nil // the group is younger than the backup
+	}
+	for _, part := range c.parts {
+		if part != own && !mayBorrow(&of.store, &part.Root, &own.Root) {
+			continue
+		}
+		needed, err := NeededBy(ctx, objects, &part.Root)
+		if err != nil {
+			return nil, err
+		}
+		for key := range needed {
+			if id, _ := coldobject.ParseAnyKey(key); part == own || id.Group == group {
+				keys[key] = true
+			}
+		}
+	}
+	return keys, nil
+}
+
+// load reads the parts of a backup. They must cover all slots: while objects move to another store, parts arrive one by one, and
+// a missing one must not count as one that needs nothing.
+func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group uint32) error {
+	if own := c.part(group); c.id == n.BackupID && time.Now().Before(c.until) && own != nil && own.To == n.To {
+		return nil
+	}
+	parts, err := manifest.ReadBackupParts(ctx, of.roots, n.BackupID)
+	if err != nil {
+		return err
+	}
+	covered := make([]bool, slot.Count(uint32(of.store.Groups)))
+	for _, part := range parts {
+		of.store.ShareOf(part.Root.Group, part.Root.Share).EachSlot(func(s uint32) { covered[s] = true })
+	}
+	if slices.Contains(covered, false) {
+		return errIncomplete
+	}
+	*c = backupParts{n.BackupID, parts, time.Now().Add(partsCacheTime)}
+	return nil
+}
+
+func (c *backupParts) part(group uint32) *manifest.BackupPart {
+	for _, part := range c.parts {
+		if part.Root.Group == group {
+			return part
+		}
+	}
+	return nil
+}
+
+// mayBorrow reports whether a group may have been split from another one, directly or not.
+func mayBorrow(store *manifest.Identity, borrower, lender *manifest.Root) bool {
+	if borrower.Group <= lender.Group || int(borrower.Group) < store.Groups {
+		return false
+	}
+	ours, theirs := store.ShareOf(lender.Group, lender.Share), store.ShareOf(borrower.Group, borrower.Share)
+	return !theirs.Empty() && (ours.Empty() || ours.Root == theirs.Root)
+}

@@ -1,0 +1,66 @@
+package cold
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+)
+
+// claim is the right to write the manifest of a store.
+type claim struct {
+	roots objstore.Conditional
+	store manifest.Identity
+}
+
+// rootClaimer claims the roots of the groups that this node leads, and drops a claim when a write to the manifest fails.
+type rootClaimer struct {
+	claim    *atomic.Pointer[claim]
+	puts     *storeGate
+	outdated func(error) // see Manifest.Outdated
+}
+
+// lead claims the root of a group, and reports whether this node may write it. Before that
+// it must neither write nor delete: another node may still lead.
+func (rc *rootClaimer) lead(ctx context.Context, r *replica, term uint64) bool {
+	return rc.claimRoot(ctx, r, term) == nil
+}
+
+// claimRoot is lead with the reason for a failure, which it has handled.
+func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) error {
+	if r.published != nil && r.published.term == term {
+		return nil
+	}
+	c := rc.claim.Load()
+	p := &published{
+		writer: manifest.NewWriter(c.roots, c.store, r.ID()).WithLineage(r.Lineage), term: term,
+		unneeded: make(map[string]time.Time), backups: make(map[manifest.BackupID]*backupPin),
+	}
+	var err error
+	if p.root, err = p.writer.Claim(ctx, term); err != nil {
+		rc.publishFailed(ctx, r, term, err)
+		return err
+	}
+	p.base.Index = p.root.Applied // 0 without a checkpoint of this history
+	r.published, r.sweep.scanned, r.sweep.scans = p, false, 0
+	r.Claimed(ctx, term, p.writer.Replaced())
+	return nil
+}
+
+// publishFailed starts a pause. A leader that was fenced in its own term, and leads still, has
+// an old state.
+func (rc *rootClaimer) publishFailed(ctx context.Context, r *replica, term uint64, err error) {
+	r.published = nil
+	final := errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, manifest.ErrBehind)
+	if final && r.Confirm(ctx) == nil && r.Term() == term {
+		rc.outdated(err)
+	}
+	if errors.Is(err, objstore.ErrUnavailable) {
+		rc.puts.fails(ctx, "write the manifest", err)
+		return
+	}
+	r.commitFailed(err)
+}

@@ -1,0 +1,112 @@
+package cold
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/stream"
+)
+
+// NeededBy returns the keys of all objects that a root needs: its tables, its metadata entries and the
+// bytes of its streams. It reads the tables.
+func NeededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) (map[string]bool, error) {
+	numbers := make(map[uint64]bool)
+	err := manifest.Each(objstore.ReadOnce(ctx), objects, root, func(name string, entry []byte) error {
+		e, err := stream.DecodeEntry(entry)
+		if err != nil {
+			return fmt.Errorf("entry of %q: %w", name, err)
+		}
+		for _, object := range e.Objects() {
+			numbers[object] = true
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the tables of group %d: %w", root.Group, err)
+	}
+	keys := make(map[string]bool, len(numbers))
+	for object := range numbers {
+		keys[coldobject.Of(root.Group, object).Key()] = true
+	}
+	for _, key := range root.Keys() {
+		keys[key] = true
+	}
+	return keys, nil
+}
+
+// Inventory finds the objects that a store lacks. It lists each group's objects once, so it is only valid for
+// roots that were written before its first use.
+type Inventory struct {
+	objects objstore.Store
+	listed  map[string]bool // prefixes
+	present map[string]bool // keys
+}
+
+// NewInventory returns an inventory of a store. It makes no request yet.
+func NewInventory(objects objstore.Store) *Inventory {
+	return &Inventory{objects: objects, listed: make(map[string]bool), present: make(map[string]bool)}
+}
+
+// Missing returns the sorted keys of the objects that a root needs and the store lacks. If a table is missing or
+// damaged, the objects that it names are unknown, and only the root's own objects are returned.
+func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string, error) {
+	own := slices.Compact(slices.Sorted(slices.Values(root.Keys())))
+	if missing, err := v.absent(ctx, own); err != nil || len(missing) > 0 {
+		return missing, err
+	}
+	needed, err := NeededBy(ctx, v.objects, root)
+	if lost(err) {
+		return own, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return v.absent(ctx, slices.Sorted(maps.Keys(needed)))
+}
+
+// absent uses listings, because a request for each object would hold up the flusher. A listing can miss an
+// object that moves between stores meanwhile, so absences are confirmed until one proves to be real.
+func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string, err error) {
+	for _, key := range keys {
+		id, _ := coldobject.ParseAnyKey(key)
+		prefix := coldobject.Prefix(id.Group)
+		if key == id.PrivateKey() {
+			prefix = coldobject.PrivatePrefix + prefix
+		}
+		if err := v.list(ctx, prefix); err != nil {
+			return nil, err
+		}
+		if !v.present[key] && len(missing) == 0 {
+			objstore.Source{Store: v.objects, Key: key}.Forget() // a cache may remember an object that is gone
+			if _, err := v.objects.Stat(ctx, key); err == nil {
+				v.present[key] = true
+			} else if !errors.Is(err, objstore.ErrNotFound) {
+				return nil, err
+			}
+		}
+		if !v.present[key] {
+			missing = append(missing, key)
+		}
+	}
+	return missing, nil
+}
+
+func (v *Inventory) list(ctx context.Context, prefix string) error {
+	if v.listed[prefix] {
+		return nil
+	}
+	for object, err := range v.objects.List(objstore.ListAll(ctx), prefix) {
+		if err != nil {
+			return err
+		}
+		v.present[object.Key] = true
+	}
+	v.listed[prefix] = true
+	return nil
+}

@@ -1,0 +1,100 @@
+package cold
+
+import (
+	"cmp"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ursula/core/base/backoff"
+)
+
+// replica is the state that the flusher's jobs keep for one group. It belongs to the goroutine of Flusher.Run.
+type replica struct {
+	Group
+	log   *slog.Logger
+	count *flushCounters
+
+	rest      backoff.Gate // after proposals that failed
+	published *published   // nil while this node may not write the manifest
+	numbered  bool         // a compaction's object has a number, and is not committed yet
+	renew     bool         // the manifest needs new tables: the present ones lie beside bytes that must go
+
+	sweep      sweepState
+	compaction compactionState
+	scrub      *scrub // nil if none is under way
+	scrubbed   uint64 // ticket of the last complete one
+}
+
+func newReplica(g Group, log *slog.Logger, count *flushCounters) *replica {
+	return &replica{Group: g, log: log, count: count, sweep: sweepState{moved: make(map[uint64]time.Time)}}
+}
+
+// commitFailed counts a failure and starts or extends the group's backoff.
+func (r *replica) commitFailed(err error) {
+	r.count.commitFailures.Add(1)
+	if r.rest.Fail(time.Now()) {
+		r.log.Warn("group does not take part in flushing for now", "group", r.ID(), "err", err)
+	}
+}
+
+// canPublish reports whether this node has claimed the group's root, and neither a backoff nor a compaction's upload blocks the group.
+func (r *replica) canPublish(now time.Time) bool {
+	return r.published != nil && !r.rest.Closed(now) && !r.numbered
+}
+
+// replicaSet holds the groups of a Flusher. add, remove and known are safe for concurrent use.
+type replicaSet struct {
+	log   *slog.Logger
+	count *flushCounters
+
+	mu     sync.Mutex
+	groups map[uint32]Group
+	dirty  bool // groups changed since refresh
+
+	all []*replica // sorted by ID, as of the last refresh; belongs to the goroutine of Flusher.Run
+}
+
+func (s *replicaSet) add(g Group) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.groups[g.ID()], s.dirty = g, true
+}
+
+func (s *replicaSet) remove(group uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.groups, group)
+	s.dirty = true
+}
+
+// known returns the groups in the order of their IDs.
+func (s *replicaSet) known() (groups []Group) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(s.groups)) {
+		groups = append(groups, s.groups[id])
+	}
+	return groups
+}
+
+// refresh brings replicas in line with the groups that are known now.
+func (s *replicaSet) refresh() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.dirty {
+		return
+	}
+	s.dirty = false
+	old := make(map[Group]*replica, len(s.all))
+	for _, r := range s.all {
+		old[r.Group] = r
+	}
+	s.all = s.all[:0:0]
+	for _, id := range slices.Sorted(maps.Keys(s.groups)) {
+		g := s.groups[id]
+		s.all = append(s.all, cmp.Or(old[g], newReplica(g, s.log, s.count)))
+	}
+}

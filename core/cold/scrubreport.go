@@ -1,0 +1,65 @@
+package cold
+
+import (
+	"maps"
+	"slices"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/stream"
+)
+
+// ScrubReport says how far the scrub of a group is, and what still holds deleted bytes after it.
+type ScrubReport struct {
+	Group   uint32
+	Done    bool
+	Waiting string // what it waits for, until it is done
+
+	Forked  Sample   // deleted or trimmed streams whose bytes forks keep
+	Expired Sample   // streams in their grace period
+	Digests Sample   // streams whose digest keeps trimmed bytes, because not all members can remove them
+	Damaged Sample   // keys of objects that cannot be read, and so not be rewritten
+	Backups []string // names of the backups that keep objects with deleted bytes
+	Lent    int      // references of other groups to its objects; if those return some, another scrub deletes more
+
+	ticket uint64
+}
+
+// Sample is a count with the first few names.
+type Sample struct {
+	Count int
+	Names []string
+}
+
+// maxSample bounds the names of a Sample.
+const maxSample = 5
+
+func (s *Sample) add(name string) {
+	if s.Count++; len(s.Names) < maxSample {
+		s.Names = append(s.Names, name)
+	}
+}
+
+func (r *ScrubReport) describe(state *stream.Snapshot, unreadable map[uint64]bool) {
+	r.Forked, r.Expired, r.Damaged, r.Lent = Sample{}, Sample{}, Sample{}, state.Lent()
+	state.EachRetained(func(name stream.Name, why stream.Retention) {
+		if why == stream.ForForks {
+			r.Forked.add(string(name))
+		} else {
+			r.Expired.add(string(name))
+		}
+	})
+	for _, object := range slices.Sorted(maps.Keys(unreadable)) {
+		if state.ObjectSize(object) != 0 {
+			r.Damaged.add(coldobject.Of(r.Group, object).Key())
+		}
+	}
+}
+
+// blame adds the backups that keep any of some objects.
+func (r *ScrubReport) blame(pins backupPins, keys []string) {
+	for _, n := range pins.notes {
+		if !slices.Contains(r.Backups, n.Name) && slices.ContainsFunc(keys, func(key string) bool { return pins.keptBy(n, key) }) {
+			r.Backups = append(slices.Clip(r.Backups), n.Name)
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package cold
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// scrubLease is how long after the last call of Scrub or Scrubbed a node that becomes a group's leader still starts a scrub.
+const scrubLease = time.Minute
+
+// scrubs passes requests for scrubs to the flusher's goroutine, and reports back.
+type scrubs struct {
+	mu         sync.Mutex
+	ticket     uint64 // of the newest request
+	until      time.Time
+	examineAll bool
+	reports    map[uint32]ScrubReport
+}
+
+// Scrub asks for the removal of all deleted bytes from the objects of the groups that this node leads, without waiting for the
+// grace period of objects. It returns at once, with a ticket for Scrubbed.
+func (f *Flusher) Scrub() (ticket uint64) {
+	defer f.Kick()
+	s := &f.scrubs
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ticket++
+	s.until = time.Now().Add(scrubLease)
+	return s.ticket
+}
+
+// Scrubbed returns the reports of the scrubs that began after a ticket was issued, in the order of groups. As long as it is
+// called, groups that this node comes to lead are scrubbed, too.
+func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
+	defer f.Kick()
+	s := &f.scrubs
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.until = time.Now().Add(scrubLease)
+	for _, group := range slices.Sorted(maps.Keys(s.reports)) {
+		if r := s.reports[group]; r.ticket >= ticket {
+			reports = append(reports, r)
+		}
+	}
+	return reports
+}
+
+// ExamineAll has all objects of each group examined once this node leads it, and not only those of the day. Call it when the
+// node may have missed days. It never waits.
+func (f *Flusher) ExamineAll() {
+	defer f.Kick()
+	f.scrubs.mu.Lock()
+	defer f.scrubs.mu.Unlock()
+	f.scrubs.examineAll = true
+}
+
+// wanted returns the ticket that groups must have been scrubbed for, 0 for none, and whether ExamineAll was called since the
+// last time.
+func (s *scrubs) wanted(now time.Time) (ticket uint64, examineAll bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now.Before(s.until) {
+		ticket = s.ticket
+	}
+	examineAll, s.examineAll = s.examineAll, false
+	return ticket, examineAll
+}
+
+func (s *scrubs) note(r ScrubReport) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.reports == nil {
+		s.reports = make(map[uint32]ScrubReport)
+	}
+	s.reports[r.Group] = r
+}

@@ -1,0 +1,49 @@
+package cold
+
+import ()
+
+// task is a step of a compaction: requests to the object store, which run beside the flusher, and what
+// the flusher does then.
+type task struct {
+	ended chan error
+	then  func(error)
+}
+
+// taskRunner runs one task at a time, so that slow requests do not block Flusher.Run. Compactions, scrubs and reads of backups share it.
+type taskRunner struct {
+	kick func()
+	task *task // nil if none is running
+}
+
+// busy reports whether a task has been started and not yet completed by poll.
+func (t *taskRunner) busy() bool { return t.task != nil }
+
+// start runs requests on a new goroutine. A later poll calls then with the result. The runner must not be busy.
+func (t *taskRunner) start(requests func() error, then func(error)) {
+	started := &task{make(chan error, 1), then}
+	t.task = started
+	go func() {
+		started.ended <- requests()
+		t.kick()
+	}()
+}
+
+// poll completes the task if its requests have returned. The runner must be busy.
+func (t *taskRunner) poll() {
+	select {
+	case err := <-t.task.ended:
+		then := t.task.then
+		t.task = nil
+		then(err)
+		t.kick() // for the next task
+	default:
+	}
+}
+
+// abandon waits for the requests of the task, if any, and discards the result. An object that they put is an orphan.
+func (t *taskRunner) abandon() {
+	if t.task != nil {
+		<-t.task.ended
+		t.task = nil
+	}
+}

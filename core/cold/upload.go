@@ -1,0 +1,141 @@
+package cold
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/base/backoff"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
+	"ursula/core/stream"
+)
+
+// uploader builds cold objects, puts them into the object store and commits their locations.
+type uploader struct {
+	store       objstore.Store
+	claim       *atomic.Pointer[claim] // nil without a manifest: puts need no claim then
+	objectBytes int64                  // target payload of an object
+	compress    func(group uint32) bool
+	count       *flushCounters
+	puts        storeGate
+}
+
+func newUploader(o *Options, c *atomic.Pointer[claim], count *flushCounters) *uploader {
+	u := &uploader{store: o.Store, objectBytes: o.ObjectBytes, compress: o.Compress, count: count, puts: storeGate{log: o.Logger}}
+	if o.Manifest != nil {
+		u.claim = c
+	}
+	return u
+}
+
+// mayNotPut says that the object store fails, or is not known to be the cluster's own.
+func (u *uploader) mayNotPut(now time.Time) bool {
+	return u.claim != nil && u.claim.Load() == nil || u.puts.Closed(now)
+}
+
+// storeObject puts ranges into a cold object and commits their places. After an error, of which it
+// takes care, the places may still be committed later.
+func (u *uploader) storeObject(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
+	s, command, err := u.pack(coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
+	if err != nil {
+		r.commitFailed(err)
+		return err
+	}
+	if len(command.Ranges) == 0 { // only a table
+		r.published.unproposed = append(r.published.unproposed, s.ID.Key())
+		return u.put(ctx, s.ID.Key(), s)
+	}
+	if err := u.put(ctx, s.ID.Key(), s); err != nil {
+		return err
+	}
+	return u.commit(ctx, r, command)
+}
+
+func (u *uploader) put(ctx context.Context, key string, o *coldobject.Object) error {
+	if err := u.store.Put(ctx, key, o.Parts...); err != nil {
+		u.putFailed(ctx, key, err)
+		return err
+	}
+	u.puts.works()
+	return nil
+}
+
+// commit makes the group's state refer to an object. If that fails the object
+// stays: the proposal may yet be applied. The next leader knows.
+func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush) error {
+	if err := r.Commit(ctx, command); err != nil {
+		r.commitFailed(err)
+		return err
+	}
+	r.rest.Succeed()
+	u.count.objects.Add(1)
+	u.count.objectBytes.Add(command.Size)
+	u.count.streamBytes.Add(payload(command))
+	return nil
+}
+
+// putFailed deletes what may be left of an object that was never proposed, and
+// that therefore nothing can ever refer to.
+func (u *uploader) putFailed(ctx context.Context, key string, err error) {
+	if deleted := u.store.Delete(ctx, key); deleted != nil {
+		err = errors.Join(err, deleted)
+	}
+	u.puts.fails(ctx, "put", err)
+}
+
+// rangesOf returns chunks as ranges of a cold object.
+func rangesOf(chunks []Chunk) []coldobject.Range {
+	ranges := make([]coldobject.Range, len(chunks))
+	for i, c := range chunks {
+		ranges[i] = coldobject.Range{Name: c.Name, ID: c.ID, From: c.From, To: c.To, Parts: c.Parts, Ends: recordEnds(&c)}
+	}
+	return ranges
+}
+
+// pack makes a cold object of ranges, and the command that records it.
+func (u *uploader) pack(id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, stream.Flush, error) {
+	s, err := coldobject.Build(id, ranges)
+	if err != nil {
+		return nil, stream.Flush{}, err
+	}
+	if u.compress != nil && u.compress(id.Group) {
+		s.Compress()
+	}
+	command := stream.Flush{Object: id.Object, Size: s.Size, Ranges: make([]stream.FlushedRange, 0, len(ranges))}
+	for i, r := range ranges {
+		if r.Name != tableName {
+			command.Ranges = append(command.Ranges, stream.FlushedRange{Name: r.Name, ID: r.ID, From: r.From, To: r.To, Offset: s.Offsets[i]})
+		}
+	}
+	return s, command, nil
+}
+
+func payload(f stream.Flush) int64 {
+	var n uint64
+	for _, r := range f.Ranges {
+		n += r.To - r.From
+	}
+	return int64(n)
+}
+
+// storeGate is the backoff of one kind of request to the object store. It logs the start and the end of an outage.
+type storeGate struct {
+	backoff.Gate
+	log *slog.Logger
+}
+
+// fails starts a pause, unless the failure is only that Run ends.
+func (g *storeGate) fails(ctx context.Context, op string, err error) {
+	if ctx.Err() == nil && g.Fail(time.Now()) {
+		g.log.Error("cold store fails; nothing is lost, trying again with pauses", "op", op, "err", err)
+	}
+}
+
+func (g *storeGate) works() {
+	if g.Succeed() {
+		g.log.Info("cold store works again")
+	}
+}
