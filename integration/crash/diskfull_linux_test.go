@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"testing"
 
-	"ursula/integration/crash/audit"
-	"ursula/integration/crash/record"
 	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
@@ -73,9 +71,10 @@ func againInNamespace(t *testing.T) {
 func diskFull(t *testing.T, dir string) {
 	args := append(smallFlags(), "--groups", "1", "--cold-compress", "off") // the appends must fill the disk
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Dir: filepath.Join(dir, "data"), Args: args})
-	w := &fullDisk{t: t, client: wire.New(server.URL()), size: largeAppend, ballast: filepath.Join(dir, "ballast")}
-	w.kept = w.create("full/kept")
-	victim := w.create("full/victim")
+	const victim = "full/victim"
+	w := newFullDisk(t, server, "full/kept", largeAppend)
+	w.ballast = filepath.Join(dir, "ballast")
+	w.create(victim)
 	w.appendUntilAccepted()
 
 	w.fill(dir)
@@ -90,10 +89,7 @@ func diskFull(t *testing.T, dir string) {
 	if !server.Alive() {
 		t.Fatal("the server died of the full disk")
 	}
-	server.Kill()
-	w.client.Forget()
-	server.Restart()
-	audit.AfterCrash(t, w.client, []*record.Stream{w.kept, victim})
+	w.requireKeptAfterKill()
 }
 
 // requireShed wants what every refusal for want of room must be.

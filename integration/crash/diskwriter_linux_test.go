@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/crash/audit"
-	"ursula/integration/crash/record"
+	"ursula/integration/chaos/clients"
+	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
 
@@ -20,26 +20,31 @@ const again = 50 * time.Millisecond
 // fullDisk is one writer on a disk that is filled and freed.
 type fullDisk struct {
 	t       *testing.T
-	client  *wire.Client
+	server  *harness.Server
+	node    *wire.Client
+	session *clients.Session
+	client  *clients.Client
 	ballast string
-	kept    *record.Stream
-	size    int // of an append
-	seq     int
+	kept    string // the stream that it appends to
+	size    int    // of an append
 }
 
-func (w *fullDisk) create(name string) *record.Stream {
+// newFullDisk creates the writer's stream.
+func newFullDisk(t *testing.T, server *harness.Server, stream string, size int) *fullDisk {
+	t.Helper()
+	w := &fullDisk{t: t, server: server, node: wire.New(server.URL()), session: clients.NewSession(), kept: stream, size: size}
+	w.client = w.session.ClientOf(w.node)
+	w.create(stream)
+	return w
+}
+
+func (w *fullDisk) create(stream string) {
 	w.t.Helper()
-	stream := record.NewStream(name, nil)
-	stream.Creation.Ask()
 	w.until("create", func() wire.Reply {
-		reply, err := w.client.Create(w.t.Context(), name, nil)
-		if err != nil {
-			w.t.Fatalf("create: %v", err)
-		}
+		reply, err := w.client.Create(w.t.Context(), stream)
+		must(w.t, err)
 		return reply
 	})
-	stream.Creation.Acknowledge()
-	return stream
 }
 
 // fill writes ballast until the disk has ballastLeaves bytes left.
@@ -64,16 +69,8 @@ func (w *fullDisk) free() {
 
 func (w *fullDisk) append() wire.Reply {
 	w.t.Helper()
-	id := record.ID{Writer: 1, Seq: w.seq}
-	w.seq++
-	send := w.kept.Send(id)
-	reply, err := w.client.Append(w.t.Context(), w.kept.Name, record.Payload(id, w.size))
-	if err != nil {
-		w.t.Fatalf("append: %v", err)
-	}
-	if reply.OK() {
-		send.Acknowledge(reply.Next())
-	}
+	reply, err := w.client.Append(w.t.Context(), w.kept, w.size)
+	must(w.t, err)
 	return reply
 }
 
@@ -121,19 +118,26 @@ func (w *fullDisk) until(what string, do func() wire.Reply) {
 
 func (w *fullDisk) requireReads() {
 	w.t.Helper()
-	head, err := w.client.Head(w.t.Context(), w.kept.Name)
+	head, err := w.client.Head(w.t.Context(), w.kept)
 	if err != nil || head.Status != http.StatusOK {
 		w.t.Fatalf("HEAD on a full disk: %v, %v", head, err)
 	}
-	audit.Streams(w.t, w.client, []*record.Stream{w.kept})
+	must(w.t, w.session.Verify(w.t.Context(), w.node))
 }
 
-func (w *fullDisk) remove(stream *record.Stream) {
+func (w *fullDisk) requireKeptAfterKill() {
 	w.t.Helper()
-	stream.Removal.Ask()
-	reply, err := w.client.Delete(w.t.Context(), stream.Name)
+	w.server.Kill()
+	w.node.Forget()
+	w.server.Restart()
+	w.session.Crashed()
+	must(w.t, w.session.Verify(w.t.Context(), w.node))
+}
+
+func (w *fullDisk) remove(stream string) {
+	w.t.Helper()
+	reply, err := w.client.Delete(w.t.Context(), stream)
 	if err != nil || !reply.OK() {
 		w.t.Fatalf("DELETE on a full disk: %v, %v", reply, err)
 	}
-	stream.Removal.Acknowledge()
 }

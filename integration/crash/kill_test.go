@@ -8,9 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/crash/audit"
-	"ursula/integration/crash/load"
-	"ursula/integration/crash/record"
+	"ursula/integration/chaos/clients"
 	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
@@ -19,7 +17,6 @@ const (
 	longestLife  = 700 * time.Millisecond // of a server under load
 	longestStart = 40 * time.Millisecond  // until a kill that hits the recovery
 	recoveryKill = 4                      // one life in so many dies while it recovers
-	livingAtMost = 60
 )
 
 // TestKillUnderLoad kills the server at random moments, some of them
@@ -31,52 +28,55 @@ func TestKillUnderLoad(t *testing.T) {
 	requireCold(t, filepath.Join(server.Dir(), "cold"))
 }
 
-// killUnderLoad kills a server so often, and checks all that it has kept. It returns what there
-// is to keep.
-func killUnderLoad(t *testing.T, server *harness.Server, kills int) []*record.Stream {
+// killUnderLoad kills a server so often, and checks the history of its clients.
+func killUnderLoad(t *testing.T, server *harness.Server, kills int) *clients.Crowd {
 	t.Helper()
 	return killAndChange(t, server, kills, func(*rand.Rand) {})
 }
 
 // killAndChange is killUnderLoad with something that changes while the server is dead.
-func killAndChange(t *testing.T, server *harness.Server, kills int, change func(*rand.Rand)) []*record.Stream {
+func killAndChange(t *testing.T, server *harness.Server, kills int, change func(*rand.Rand)) *clients.Crowd {
 	t.Helper()
 	seed := seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
-	client := wire.New(server.URL())
-	world := load.NewWorld(client, "kill", livingAtMost)
-	crew := load.NewCrew(world, load.Cast{
-		Producers: 12, Plain: 8, Creators: 2, Closers: 1, Deleters: 1, Forkers: 1, Readers: 6,
-	}, seed)
-
+	crowd := clients.NewWith(clients.Options{Seed: seed, Nodes: []*wire.Client{wire.New(server.URL())}, Bulk: 5000, Owners: 8})
+	within(t, crowd.Prepare)
 	round := 0
-	for ; (round < kills || !worked(world.Tally()) && round < 10*kills) && !t.Failed(); round++ { // a busy machine needs more
-		workUntilKilled(t.Context(), server, crew, random)
+	for ; (round < kills || !worked(crowd) && round < 10*kills) && !t.Failed(); round++ { // a busy machine needs more
+		workUntilKilled(t.Context(), server, crowd, random)
 		change(random)
 		restart(server, random)
-		audit.AfterCrash(t, client, world.Streams())
+		within(t, crowd.Crashed)
 	}
-	if err := crew.Finish(t.Context()); err != nil {
-		t.Fatalf("answer what is owed: %v", err)
+	if t.Logf("%d kills, %v", round, crowd.Done()); !worked(crowd) {
+		t.Error("a kind of change never happened, so nothing is proved about it")
 	}
-	audit.Streams(t, client, world.Streams())
-	requireWork(t, world, round)
-	return world.Streams()
+	within(t, crowd.Finish)
+	must(t, crowd.Check())
+	return crowd
 }
 
-// requireWork refuses a run in which something was never put to the test.
-func requireWork(t *testing.T, world *load.World, rounds int) {
+// within runs a step of the clients that repeats its requests until they are answered.
+func within(t *testing.T, step func(context.Context) error) {
 	t.Helper()
-	tally := world.Tally()
-	t.Logf("%d kills, %d streams, %+v", rounds, len(world.Streams()), tally)
-	if !worked(tally) {
-		t.Error("one of these never happened, so nothing is proved about it")
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
+	defer cancel()
+	if err := step(ctx); err != nil {
+		t.Error(err) // the history may tell why
 	}
+}
+
+// requireKept checks that a server has everything that the clients have written.
+func requireKept(t *testing.T, crowd *clients.Crowd, server *harness.Server) {
+	t.Helper()
+	within(t, func(ctx context.Context) error { return crowd.Successor(ctx, server.URL()) })
+	must(t, crowd.Check())
 }
 
 // worked reports whether every kind of change has happened.
-func worked(tally load.Tally) bool {
-	return tally.Appends > 0 && tally.Forks > 0 && tally.Closures > 0 && tally.Deletions > 0
+func worked(crowd *clients.Crowd) bool {
+	done := crowd.Done()
+	return done["append"] > 0 && done["fork"] > 0 && done["close"] > 0 && done["delete"] > 0
 }
 
 // requireCold refuses a run in which no bytes ever left memory.
@@ -95,8 +95,8 @@ func requireCold(t *testing.T, dir string) {
 	t.Logf("%d cold objects at the end", objects)
 }
 
-// workUntilKilled returns when the server is dead and the crew has noticed.
-func workUntilKilled(ctx context.Context, server *harness.Server, crew *load.Crew, random *rand.Rand) {
+// workUntilKilled returns when the server is dead and the clients have stopped.
+func workUntilKilled(ctx context.Context, server *harness.Server, crowd *clients.Crowd, random *rand.Rand) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// The moment of death is the fault that is injected here, so it is a time.
@@ -106,7 +106,7 @@ func workUntilKilled(ctx context.Context, server *harness.Server, crew *load.Cre
 		<-server.Exited()
 		cancel()
 	}()
-	crew.Run(ctx)
+	crowd.Run(ctx)
 	<-server.Exited()
 }
 

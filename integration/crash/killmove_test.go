@@ -10,10 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"ursula/integration/crash/audit"
 	"ursula/integration/harness"
 	"ursula/integration/s3server"
-	"ursula/integration/wire"
 )
 
 // TestKillWhileObjectsMove starts each life of a server with another store for cold objects,
@@ -27,14 +25,14 @@ func TestKillWhileObjectsMove(t *testing.T) {
 	other := t.TempDir()
 	stores := []string{"", "dir:" + other, first.URL, second.URL}
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: args, Env: first.Env})
-	streams := killAndChange(t, server, s3Kills(), func(random *rand.Rand) {
+	crowd := killAndChange(t, server, s3Kills(), func(random *rand.Rand) {
 		server.WithArgs(append(args[:len(args):len(args)], "--cold", stores[random.IntN(len(stores))])...)
 	})
 	server.Kill()
 	server.WithArgs(append(args, "--cold", "local")...).Restart()
 	awaitMoves(t, server)
 	harness.Await(t, server.PurgeFormerStores) // until the server has saved its admin secret
-	audit.Streams(t, wire.New(server.URL()), streams)
+	requireKept(t, crowd, server)
 	requireCold(t, filepath.Join(server.Dir(), "cold"))
 	for _, dir := range []string{other, first.Dir, second.Dir} {
 		requireNoCold(t, dir)

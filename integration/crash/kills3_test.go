@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/crash/audit"
 	"ursula/integration/harness"
 	"ursula/integration/rebuild"
 	"ursula/integration/s3proxy"
@@ -32,7 +31,7 @@ func TestKillUnderLoadWithS3(t *testing.T) {
 	store := s3.NewStore(t, proxy.URL)
 	args := append(smallFlags(), "--cold-interval", "200ms", "--cold-grace", "1ms")
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: store.Serve(args...), Env: store.Env})
-	streams := killUnderLoad(t, server, s3Kills())
+	crowd := killUnderLoad(t, server, s3Kills())
 	requireCold(t, store.Dir)
 	proxy.Set() // each lost answer pauses the checkpoints of all groups
 	rebuild.AwaitCheckpoints(t, wire.New(server.URL()), store)
@@ -42,7 +41,7 @@ func TestKillUnderLoadWithS3(t *testing.T) {
 	}
 	interruptRestores(t, store)
 	restored := rebuild.Start(t, store, harness.Config{Engine: "raft-wal", Args: args})
-	audit.Streams(t, wire.New(restored.URL()), streams)
+	requireKept(t, crowd, restored)
 }
 
 // interruptRestores kills restores until one is done in the time that it has: while they take

@@ -2,8 +2,7 @@
 // and killed again and again, with a full disk, and with readers that must never
 // be given bytes that a crash then takes back.
 //
-// It owns the schedule of faults. What is sent is package load's matter, what
-// was promised package record's, reading back package audit's. Seeds are
+// It owns the schedule of faults. Package clients sends the requests, and package linear checks their history. Seeds are
 // printed; URSULA_TEST_SEED repeats one.
 package crash
 
@@ -26,6 +25,13 @@ func TestMain(m *testing.M) { harness.Main(m) }
 func smallFlags() []string {
 	return []string{
 		"--groups", "4", "--hot-bytes", "4MiB", "--segment-bytes", "1MiB", "--long-poll-timeout", "500ms",
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -3,11 +3,12 @@ package crash
 import (
 	"context"
 	"strconv"
+	"sync"
 	"testing"
 
-	"ursula/integration/crash/audit"
-	"ursula/integration/crash/record"
+	"ursula/integration/chaos/clients"
 	"ursula/integration/harness"
+	"ursula/integration/linear"
 	"ursula/integration/wire"
 )
 
@@ -23,39 +24,39 @@ func TestReadersNeverSeeUnsyncedBytes(t *testing.T) {
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: smallFlags()})
 	client := wire.New(server.URL())
 	for round := range unsyncedKills {
-		stream := record.NewStream("unsynced/"+strconv.Itoa(round), nil)
-		stream.Creation.Ask()
-		if reply, err := client.Create(t.Context(), stream.Name, nil); err != nil || !reply.OK() {
+		session, stream := clients.NewSession(), "unsynced/"+strconv.Itoa(round)
+		if reply, err := session.ClientOf(client).Create(t.Context(), stream); err != nil || !reply.OK() {
 			t.Fatalf("create: %v, %v", reply, err)
 		}
-		stream.Creation.Acknowledge()
-		killUponSight(t, server, client, stream, round+1)
+		killUponSight(t, server, session, client, stream, round+1)
 		server.Restart()
-		audit.AfterCrash(t, client, []*record.Stream{stream})
+		session.Crashed()
+		must(t, session.Verify(t.Context(), client))
 	}
 }
 
 // killUponSight appends from several writers until a reader has seen count
 // appends, and kills the server in the reader's goroutine at that moment.
-func killUponSight(t *testing.T, server *harness.Server, client *wire.Client, stream *record.Stream, count int) {
+func killUponSight(t *testing.T, server *harness.Server, session *clients.Session, client *wire.Client, stream string, count int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	tail, err := client.Follow(ctx, stream.Name, "-1")
+	tail, err := client.Follow(ctx, stream, "-1")
 	if err != nil {
 		t.Fatalf("follow: %v", err)
 	}
 	defer tail.Close()
-	const writers = 4
-	done := make(chan struct{}, writers)
-	for writer := range writers {
-		go func() {
-			defer func() { done <- struct{}{} }()
-			appendUntilDead(ctx, client, stream, writer)
-		}()
+	var writers sync.WaitGroup
+	for range 4 {
+		writer := session.ClientOf(client)
+		writers.Go(func() {
+			for err := error(nil); err == nil; {
+				_, err = writer.Append(ctx, stream, linear.MinSize)
+			}
+		})
 	}
 	var seen []byte
-	for len(seen) < count*record.MinPayload {
+	for len(seen) < count*linear.MinSize {
 		batch, err := tail.Next()
 		seen = append(seen, batch.Data...)
 		if err != nil {
@@ -65,23 +66,7 @@ func killUponSight(t *testing.T, server *harness.Server, client *wire.Client, st
 	}
 	server.Kill()
 	cancel()
-	for range writers {
-		<-done
-	}
+	writers.Wait()
 	client.Forget()
-	stream.Saw(seen)
-}
-
-func appendUntilDead(ctx context.Context, client *wire.Client, stream *record.Stream, writer int) {
-	for seq := 0; ; seq++ {
-		id := record.ID{Writer: writer, Seq: seq}
-		send := stream.Send(id)
-		reply, err := client.Append(ctx, stream.Name, record.Payload(id, record.MinPayload))
-		if err != nil {
-			return
-		}
-		if reply.OK() {
-			send.Acknowledge(reply.Next())
-		}
-	}
+	session.Saw(stream, seen)
 }

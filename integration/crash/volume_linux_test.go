@@ -7,10 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"ursula/integration/crash/audit"
-	"ursula/integration/crash/record"
 	"ursula/integration/harness"
-	"ursula/integration/wire"
+	"ursula/integration/linear"
 )
 
 // TestAVolumeThatWasFull fills small volumes under a server with default settings, several
@@ -30,18 +28,14 @@ func fillAgain(t *testing.T, dir string, size int64) {
 	args := []string{"--cold-compress", "off"} // the appends must fill the volume
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Dir: filepath.Join(dir, "data"), Args: args})
 	for round := range harness.Scale(3, 4) {
-		w := &fullDisk{t: t, client: wire.New(server.URL()), size: int(size / 1000)}
-		w.kept = w.create(fmt.Sprintf("full/kept-%d", round))
+		w := newFullDisk(t, server, fmt.Sprintf("full/kept-%d", round), min(int(size/1000), linear.MaxSize))
 		w.appendUntilAccepted()
 		taken := w.appendUntilFull(size / 3)
 		if t.Logf("round %d: %d of %d MiB", round, taken>>20, size>>20); taken < size/3 {
 			t.Errorf("only %d bytes were taken", taken)
 		}
 		if round == 1 {
-			server.Kill()
-			w.client.Forget()
-			server.Restart()
-			audit.AfterCrash(t, w.client, []*record.Stream{w.kept})
+			w.requireKeptAfterKill()
 		}
 		w.requireReads()
 		w.remove(w.kept)

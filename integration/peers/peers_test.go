@@ -13,8 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ursula/integration/crash/audit"
-	"ursula/integration/crash/record"
+	"ursula/integration/chaos/clients"
 	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
@@ -32,52 +31,39 @@ func TestMain(m *testing.M) { harness.Main(m) }
 func TestAppendsDuringCreation(t *testing.T) {
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{})
-	client := wire.New(server.URL())
+	node, session := wire.New(server.URL()), clients.NewSession()
 	var group errgroup.Group
-	streams := make([]*record.Stream, crowd)
-	for i := range streams {
-		stream := record.NewStream(fmt.Sprintf("crowd/%d", i), nil)
-		streams[i] = stream
-		group.Go(func() error { return create(t, client, stream) })
-		for writer := range earlyWriters {
-			group.Go(func() error { return appendEarly(t, client, stream, writer) })
+	for i := range crowd {
+		stream := fmt.Sprintf("crowd/%d", i)
+		group.Go(func() error { return create(t, session.ClientOf(node), stream) })
+		for range earlyWriters {
+			group.Go(func() error { return appendEarly(t, session.ClientOf(node), stream) })
 		}
 	}
 	if err := group.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	audit.Streams(t, client, streams)
+	if err := session.Verify(t.Context(), node); err != nil {
+		t.Error(err)
+	}
 }
 
-func create(t *testing.T, client *wire.Client, stream *record.Stream) error {
-	stream.Creation.Ask()
-	reply, err := client.Create(t.Context(), stream.Name, nil)
-	if err != nil {
-		return fmt.Errorf("create %s: %w", stream.Name, err)
+func create(t *testing.T, client *clients.Client, stream string) error {
+	if reply, err := client.Create(t.Context(), stream); err != nil || reply.Status != http.StatusCreated {
+		return fmt.Errorf("create %s: %v, %v", stream, reply, err)
 	}
-	if reply.Status != http.StatusCreated {
-		return fmt.Errorf("create %s: %v", stream.Name, reply)
-	}
-	stream.Creation.Acknowledge()
 	return nil
 }
 
 // appendEarly sends appends until the first that is accepted.
-func appendEarly(t *testing.T, client *wire.Client, stream *record.Stream, writer int) error {
-	for seq := 0; ; seq++ {
-		id := record.ID{Writer: writer, Seq: seq}
-		send := stream.Send(id)
-		reply, err := client.Append(t.Context(), stream.Name, record.Payload(id, 256))
+func appendEarly(t *testing.T, client *clients.Client, stream string) error {
+	for {
+		reply, err := client.Append(t.Context(), stream, 256)
 		switch {
-		case err != nil:
-			return fmt.Errorf("append to %s: %w", stream.Name, err)
-		case reply.OK():
-			send.Acknowledge(reply.Next())
+		case err == nil && reply.OK():
 			return nil
-		case reply.Status == http.StatusNotFound:
-			send.Refuse()
-		default:
-			return fmt.Errorf("append to %s: %v", stream.Name, reply)
+		case err != nil || reply.Status != http.StatusNotFound:
+			return fmt.Errorf("append to %s: %v, %v", stream, reply, err)
 		}
 	}
 }
