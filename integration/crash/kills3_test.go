@@ -1,6 +1,8 @@
 package crash
 
 import (
+	"math/rand/v2"
+	"net/http"
 	"testing"
 	"time"
 
@@ -27,13 +29,13 @@ func TestKillUnderLoadWithS3(t *testing.T) {
 	harness.Parallel(t)
 	s3 := s3server.Start(t)
 	proxy := s3proxy.Start(t, s3)
-	proxy.Set(s3proxy.Rule{Op: s3proxy.Put, Key: "/g0", Fault: s3proxy.Every(4, s3proxy.LoseAnswer())})
+	proxy.Set(s3proxy.Rule{Op: s3proxy.Put, Key: "/g0", Fault: oneIn(4, s3proxy.LoseAnswer())})
 	store := s3.NewStore(t, proxy.URL)
 	args := append(smallFlags(), "--cold-interval", "200ms", "--cold-grace", "1ms")
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: store.Serve(args...), Env: store.Env})
 	crowd := killUnderLoad(t, server, s3Kills())
 	requireCold(t, store.Dir)
-	proxy.Set() // each lost answer pauses the checkpoints of all groups
+	// Answers are still lost. Each pauses the checkpoints of all groups, and no group may starve for that.
 	rebuild.AwaitCheckpoints(t, wire.New(server.URL()), store)
 	server.Kill()
 	if n := rebuild.Verify(t, store); n > underWay {
@@ -42,6 +44,17 @@ func TestKillUnderLoadWithS3(t *testing.T) {
 	interruptRestores(t, store)
 	restored := rebuild.Start(t, store, harness.Config{Engine: "raft-wal", Args: args})
 	requireKept(t, crowd, restored)
+}
+
+// oneIn applies a fault to random requests. With a fixed period it could hit the same step of the same group's checkpoint forever.
+func oneIn(n int, fault s3proxy.Fault) s3proxy.Fault {
+	return func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if rand.IntN(n) == 0 {
+			fault(w, r, store)
+			return
+		}
+		store.ServeHTTP(w, r)
+	}
 }
 
 // interruptRestores kills restores until one is done in the time that it has: while they take
