@@ -1,7 +1,7 @@
 // Package page makes the pages of a stream that core/store asks for.
 //
 // A Planner says where a range of a stream lies: in memory, in cold objects, or in the
-// source of a fork. The package reads these places one after the other, and hands
+// source of a fork. The package reads these places in order, and hands
 // the bytes on in pieces of bounded size, so that a page may be larger than memory.
 //
 // Invariants: a piece has the bytes of its range, verified and in order; nothing is
@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sync"
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
@@ -115,12 +116,45 @@ func (p *piece) read(ctx context.Context, r *Range) error {
 		return err
 	}
 	defer plan.release()
-	for i := range plan.Spans {
-		if err := p.span(ctx, r, &plan, &plan.Spans[i]); err != nil || p.full {
-			return err
+	for spans := plan.Spans; len(spans) > 0 && err == nil && !p.full; {
+		if n := leadingSmall(spans); n > 1 {
+			err, spans = p.small(ctx, *r, plan.Objects, spans[:n]), spans[n:]
+		} else {
+			err, spans = p.span(ctx, r, &plan, &spans[0]), spans[1:]
 		}
 	}
-	return nil
+	return err
+}
+
+// parallelSpans is how many small cold spans are read at a time. Each takes one or two blocks of memory during its read.
+const parallelSpans = 4
+
+// leadingSmall returns how many of the first spans are cold and small, up to parallelSpans.
+func leadingSmall(spans []stream.Span) (n int) {
+	for n < min(len(spans), parallelSpans) && spans[n].Cold != nil && spans[n].To-spans[n].From <= copied {
+		n++
+	}
+	return n
+}
+
+// small reads small cold spans in parallel. A piece can have hundreds of them, each in another object, and lookAhead
+// only helps later pieces.
+func (p *piece) small(ctx context.Context, r Range, objects Objects, spans []stream.Span) error {
+	parts, errs := make([]piece, len(spans)), make([]error, len(spans))
+	var reads sync.WaitGroup
+	for i := range spans {
+		parts[i].reader = p.reader
+		reads.Go(func() { errs[i] = parts[i].cold(ctx, &r, objects, &spans[i]) })
+	}
+	reads.Wait()
+	for i, part := range parts { // their bytes are copies, so there is nothing to release
+		if errs[i] != nil || p.full {
+			break
+		}
+		p.Parts, p.Ends = append(p.Parts, part.Parts...), append(p.Ends, part.Ends...)
+		p.to, p.full = part.to, part.full
+	}
+	return cmp.Or(errs...)
 }
 
 func (p *piece) span(ctx context.Context, r *Range, plan *Plan, s *stream.Span) error {
@@ -210,7 +244,7 @@ type Plan struct {
 	Objects Objects  // that the cold spans name; nil if there are none
 }
 
-// Objects reads cold objects that a plan names. *cold.Pin implements it.
+// Objects reads cold objects that a plan names. *cold.Pin implements it. Reads may be concurrent.
 type Objects interface {
 	// ReadSpan returns length verified bytes. An error that wraps objstore.ErrNotFound
 	// says that the plan is outdated.

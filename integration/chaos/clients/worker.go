@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"ursula/integration/linear"
@@ -95,11 +94,7 @@ func (n *notebook) complete(o *linear.Op, reply wire.Reply, err error) {
 
 // call sends a request with a timeout. A cluster that has been healthy for some time must answer it.
 func (p *person) call(ctx context.Context, node int, what string, send request) (wire.Reply, error) {
-	limit := timeout
-	if strings.HasPrefix(what, string(linear.Read)+" ") {
-		limit *= 2 // a stream may be in a hundred cold objects, and the first read of each takes two requests
-	}
-	limited, cancel := context.WithTimeout(ctx, limit)
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	reply, err := send(limited, p.world.nodes[node-1])
 	if failed := reply.Unsure() || errors.Is(err, context.DeadlineExceeded); failed && ctx.Err() == nil && p.world.notes.settled() {
