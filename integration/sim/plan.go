@@ -53,7 +53,9 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	c.Limits.CacheStreams = 1 + int(seed%4) // nearly every operation on an idle stream meets a miss
 	c.Hot.Bytes = pick[int64](r, 256<<10, 512<<10, 4<<20)
 	if p.StoreLatency > time.Millisecond {
-		// A burst appends 200 KB while the flusher writes a checkpoint there. A smaller budget rightly refuses some.
+		// Bytes leave memory only after they are in the store, and no flush runs during a checkpoint: about five requests,
+		// or 75 to 150 ms here. A burst appends over 200 KB in that time, and only half of the budget is above the flush
+		// watermark. A smaller budget must refuse appends with 503, which the clients would report as an outage.
 		c.Hot.Bytes = max(c.Hot.Bytes, 1<<20)
 	}
 	c.Cold.Interval = pick(r, 3*time.Second, 10*time.Second, time.Minute)
