@@ -6,6 +6,8 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"ursula/core/objstore/observed"
 )
 
 // figure is a value of the snapshot and how it is told. The exporter makes its
@@ -29,156 +31,189 @@ func catalog(edge bool) []figure {
 	if edge {
 		return all
 	}
-	return slices.Concat(all, stateFigures(), journalFigures(), flushFigures(), coldFigures())
+	return slices.Concat(all, stateFigures(), journalFigures(), flushFigures(), coldFigures(), deprecatedFigures())
 }
 
 func clientFigures() []figure {
 	return []figure{
 		{"ursula.ready", "", false, "1 while /readyz is 200, else 0.",
-			func(s *Snapshot) int64 { return s.Ready }},
+			func(s *Snapshot) int64 { return oneIf(s.Ready) }},
 		{"ursula.live.readers", "{reader}", false, "Open long-polls and SSE connections.",
-			func(s *Snapshot) int64 { return s.Readers.Live }},
+			func(s *Snapshot) int64 { return s.LiveReaders }},
 		{"ursula.tail.watches", "{watch}", false, "Watches of stream tails, by live readers and others.",
-			func(s *Snapshot) int64 { return s.Readers.Watches }},
+			func(s *Snapshot) int64 { return s.TailWatches }},
 		{"ursula.connections", "{connection}", false, "Open connections of clients.",
-			func(s *Snapshot) int64 { return s.Connections.Open }},
+			func(s *Snapshot) int64 { return int64(s.Connections.Open) }},
 		{"ursula.connections.limit", "{connection}", false, "Maximum number of open client connections.",
-			func(s *Snapshot) int64 { return s.Connections.Limit }},
+			func(s *Snapshot) int64 { return s.ConnectionLimit }},
 		{"ursula.connections.evicted", "{connection}", true, "Connections closed to make room for new ones: idle, or of the client that has most.",
-			func(s *Snapshot) int64 { return s.Connections.Evicted }},
+			func(s *Snapshot) int64 { return int64(s.Connections.Evicted) }},
 		{"ursula.connections.refused", "{connection}", true, "Connections above the limit that were answered 503.",
-			func(s *Snapshot) int64 { return s.Connections.Refused }},
+			func(s *Snapshot) int64 { return int64(s.Connections.Refused) }},
 		{"ursula.access.refused", "{request}", true, "Requests denied by access control: 401, 403, 404 for hidden streams, and 429.",
-			func(s *Snapshot) int64 { return s.Refused }},
+			func(s *Snapshot) int64 { return s.AccessRefused }},
 		{"ursula.issuer.keys_missing", "", false, "1 while the server has no keys of the identity provider and refuses all of its tokens, else 0.",
-			func(s *Snapshot) int64 { return s.KeysMissing }},
+			func(s *Snapshot) int64 { return oneIf(s.KeysMissing) }},
 	}
 }
 
 func stateFigures() []figure {
 	return []figure{
 		{"ursula.groups", "{group}", false, "Groups on this server.",
-			func(s *Snapshot) int64 { return s.Groups }},
+			func(s *Snapshot) int64 { return int64(s.Node.Groups) }},
 		{"ursula.groups.leading", "{group}", false, "Groups that this server leads.",
-			func(s *Snapshot) int64 { return s.Leading }},
+			func(s *Snapshot) int64 { return int64(s.Node.Leading) }},
 		{"ursula.streams", "{stream}", false, "Streams in the groups on this server.",
-			func(s *Snapshot) int64 { return s.Streams }},
+			func(s *Snapshot) int64 { return int64(s.Node.Streams) }},
 		{"ursula.streams.limit", "{stream}", false, "Number of streams at which creating another one gets 429.",
 			func(s *Snapshot) int64 { return s.StreamLimit }},
 		{"ursula.streams.expired", "{stream}", false, "Expired streams that are kept in case the clock is wrong.",
-			func(s *Snapshot) int64 { return s.Expired }},
+			func(s *Snapshot) int64 { return int64(s.Node.Expired) }},
 		{"ursula.streams.cached", "{stream}", false, "Entries of streams in memory, including tombstones.",
-			func(s *Snapshot) int64 { return s.Index.Cached }},
+			func(s *Snapshot) int64 { return s.Node.Cached }},
 		{"ursula.index", bytes, false, "Disk space of the stream index.",
-			func(s *Snapshot) int64 { return s.Index.Bytes }},
+			func(s *Snapshot) int64 { return s.Node.Index.Bytes }},
 		{"ursula.index.reads", "{read}", true, "Lookups in a table of the stream index.",
-			func(s *Snapshot) int64 { return s.Index.Reads }},
+			func(s *Snapshot) int64 { return int64(s.Node.Index.Reads) }},
 		{"ursula.index.repairs", "{repair}", true, "Times that a group's damaged stream index was repaired.",
-			func(s *Snapshot) int64 { return s.Index.Repairs }},
+			func(s *Snapshot) int64 { return s.Node.Repairs }},
 		{"ursula.clock.jumps", "{jump}", true, "Times that the clock jumped, or differed from another server's, by more than a minute.",
-			func(s *Snapshot) int64 { return s.ClockJumps }},
+			func(s *Snapshot) int64 { return int64(s.Node.ClockJumps) }},
 		{"ursula.subscriptions", "{subscription}", false, "Subscriptions that this server drives.",
-			func(s *Snapshot) int64 { return s.Subscriptions.Driven }},
+			func(s *Snapshot) int64 { return int64(s.Subscriptions.Driven) }},
 		{"ursula.subscriptions.failed", "{subscription}", false, "Subscriptions that this server drives and that cannot do their work.",
-			func(s *Snapshot) int64 { return s.Subscriptions.Failed }},
+			func(s *Snapshot) int64 { return int64(s.Subscriptions.Failed) }},
 		{"ursula.hot", bytes, false, "Memory that holds recent bytes of streams.",
-			func(s *Snapshot) int64 { return s.Memory.Hot }},
+			func(s *Snapshot) int64 { return s.Node.Hot }},
 		{"ursula.hot.limit", bytes, false, "Hot bytes at which appends get 503.",
-			func(s *Snapshot) int64 { return s.Memory.Limit }},
+			func(s *Snapshot) int64 { return s.HotLimit }},
 		{"ursula.unflushed", bytes, false, "Hot bytes not yet flushed to the object store.",
-			func(s *Snapshot) int64 { return s.Memory.Unflushed }},
+			func(s *Snapshot) int64 { return s.Node.Pending }},
 	}
 }
 
 func journalFigures() []figure {
 	return []figure{
 		{"ursula.journal.segments", "{segment}", false, "Journal segments on disk.",
-			func(s *Snapshot) int64 { return s.Journal.Segments }},
+			func(s *Snapshot) int64 { return int64(s.Node.Journal.Segments) }},
 		{"ursula.journal.disk", bytes, false, "Size of all journal segments, prepared ones included.",
-			func(s *Snapshot) int64 { return s.Journal.Disk }},
+			func(s *Snapshot) int64 { return s.Node.JournalDisk }},
 		{"ursula.journal.live", bytes, false, "Journal records that a restart would still need.",
-			func(s *Snapshot) int64 { return s.Journal.Live }},
+			func(s *Snapshot) int64 { return s.Node.JournalLive }},
 		{"ursula.journal.records", "{record}", true, "Records written to the journal.",
-			func(s *Snapshot) int64 { return s.Journal.Records }},
+			func(s *Snapshot) int64 { return int64(s.Node.Journal.Records) }},
 	}
 }
 
 func flushFigures() []figure {
 	return []figure{
 		{"ursula.flush.objects", "{object}", true, "Objects written by flushes.",
-			func(s *Snapshot) int64 { return s.Cold.FlushedObjects }},
+			func(s *Snapshot) int64 { return int64(s.Node.Flush.Objects) }},
 		{"ursula.flush.object", bytes, true, "Size of the objects written by flushes.",
-			func(s *Snapshot) int64 { return s.Cold.FlushedBytes }},
+			func(s *Snapshot) int64 { return int64(s.Node.Flush.ObjectBytes) }},
 		{"ursula.flush.stream", bytes, true, "Stream bytes written by flushes.",
-			func(s *Snapshot) int64 { return s.Cold.FlushedStream }},
+			func(s *Snapshot) int64 { return int64(s.Node.Flush.StreamBytes) }},
 		{"ursula.compaction.objects", "{object}", true, "Objects written by compaction.",
-			func(s *Snapshot) int64 { return s.Cold.CompactedObjects }},
+			func(s *Snapshot) int64 { return int64(s.Node.Flush.Compactions) }},
 		{"ursula.compaction.stream", bytes, true, "Stream bytes copied by compaction.",
-			func(s *Snapshot) int64 { return s.Cold.CompactedStream }},
+			func(s *Snapshot) int64 { return int64(s.Node.Flush.CompactedBytes) }},
 		{"ursula.flush.commit.failures", "{failure}", true, "Flushes and sweeps whose commit failed or has an unknown outcome.",
-			func(s *Snapshot) int64 { return s.Cold.CommitFailures }},
+			func(s *Snapshot) int64 { return int64(s.Node.Flush.CommitFailures) }},
 		{"ursula.evicted", bytes, true, "Hot bytes evicted from memory after they were flushed.",
-			func(s *Snapshot) int64 { return s.Cold.Evicted }},
+			func(s *Snapshot) int64 { return int64(s.Node.Flush.EvictedBytes) }},
 	}
 }
 
 func coldFigures() []figure {
 	return []figure{
 		{"ursula.cold.objects", "{object}", false, "Cold objects referenced by this server's groups.",
-			func(s *Snapshot) int64 { return s.Cold.Objects }},
+			func(s *Snapshot) int64 { return int64(s.Node.Objects) }},
 		{"ursula.cold", bytes, false, "Size of the cold objects referenced by this server's groups.",
-			func(s *Snapshot) int64 { return s.Cold.Bytes }},
+			func(s *Snapshot) int64 { return s.Node.Cold }},
 		{"ursula.cold.damaged", "{read}", true, "Reads that found a cold object damaged or missing.",
-			func(s *Snapshot) int64 { return s.Cold.Damaged }},
+			func(s *Snapshot) int64 { return s.Node.Damaged }},
 		{"ursula.cold.moving", "{object}", false, "Objects still to be copied from a former object store.",
-			func(s *Snapshot) int64 { return s.Cold.Moving }},
+			func(s *Snapshot) int64 { return s.ObjectsToMove }},
 		{"ursula.sweep.deleted", "{object}", true, "Unreferenced objects that were deleted.",
-			func(s *Snapshot) int64 { return s.Cold.Deleted }},
+			func(s *Snapshot) int64 { return int64(s.Node.Flush.Deleted) }},
 		{"ursula.sweep.orphans", "{object}", true, "Deleted objects that no group had ever referenced.",
-			func(s *Snapshot) int64 { return s.Cold.Orphans }},
+			func(s *Snapshot) int64 { return int64(s.Node.Flush.Orphans) }},
 	}
 }
 
 func storeFigures() []figure {
 	return []figure{
 		{"ursula.store.reads", "{call}", true, "Reads of objects, of parts of them, and of their sizes.",
-			func(s *Snapshot) int64 { return s.Store.Reads }},
+			func(s *Snapshot) int64 { return int64(s.Store[observed.Get].Count + s.Store[observed.Stat].Count) }},
 		{"ursula.store.read", bytes, true, "Bytes read from the object store.",
-			func(s *Snapshot) int64 { return s.Store.ReadBytes }},
+			func(s *Snapshot) int64 { return int64(s.Store[observed.Get].Bytes) }},
 		{"ursula.store.puts", "{call}", true, "Objects put into the object store.",
-			func(s *Snapshot) int64 { return s.Store.Puts }},
+			func(s *Snapshot) int64 { return int64(s.Store[observed.Put].Count) }},
 		{"ursula.store.put", bytes, true, "Bytes put into the object store.",
-			func(s *Snapshot) int64 { return s.Store.PutBytes }},
+			func(s *Snapshot) int64 { return int64(s.Store[observed.Put].Bytes) }},
 		{"ursula.store.deletes", "{call}", true, "Deletions in the object store.",
-			func(s *Snapshot) int64 { return s.Store.Deletes }},
+			func(s *Snapshot) int64 { return int64(s.Store[observed.Delete].Count) }},
 		{"ursula.store.lists", "{call}", true, "Listings of the object store.",
-			func(s *Snapshot) int64 { return s.Store.Lists }},
+			func(s *Snapshot) int64 { return int64(s.Store[observed.List].Count) }},
 		{"ursula.store.failures", "{failure}", true, "Calls to the object store that failed.",
-			func(s *Snapshot) int64 { return s.Store.Failures }},
+			func(s *Snapshot) int64 { return s.Store.Failures() }},
 		{"ursula.store.s3", "", false, "1 if the object store is in S3, which charges for requests, else 0.",
-			func(s *Snapshot) int64 { return s.Store.S3 }},
+			func(s *Snapshot) int64 { return oneIf(s.S3) }},
 	}
 }
 
 func copiesFigures() []figure {
 	return []figure{
 		{"ursula.cold.cache.memory", bytes, false, "Memory used to cache cold objects from S3.",
-			func(s *Snapshot) int64 { return s.Copies.Memory }},
+			func(s *Snapshot) int64 { return s.Cache.MemoryBytes }},
 		{"ursula.cold.cache.disk", bytes, false, "Disk space used to cache cold objects from S3.",
-			func(s *Snapshot) int64 { return s.Copies.Disk }},
+			func(s *Snapshot) int64 { return s.Cache.DiskBytes }},
 		{"ursula.cold.cache.memory.reads", "{read}", true, "Reads of cold objects answered from memory.",
-			func(s *Snapshot) int64 { return s.Copies.FromMemory }},
+			func(s *Snapshot) int64 { return int64(s.Cache.Memory.Count) }},
 		{"ursula.cold.cache.disk.reads", "{read}", true, "Reads of cold objects answered from the disk.",
-			func(s *Snapshot) int64 { return s.Copies.FromDisk }},
+			func(s *Snapshot) int64 { return int64(s.Cache.Disk.Count) }},
 		{"ursula.cold.cache.misses", "{read}", true, "Reads of cold objects that had to wait for S3.",
-			func(s *Snapshot) int64 { return s.Copies.Missed }},
+			func(s *Snapshot) int64 { return int64(s.Cache.Waits.Count + s.Cache.Alone) }},
 		{"ursula.cold.cache.read", bytes, true, "Bytes answered from memory and the disk.",
-			func(s *Snapshot) int64 { return s.Copies.ReadBytes }},
+			func(s *Snapshot) int64 { return int64(s.Cache.Memory.Bytes + s.Cache.Disk.Bytes) }},
 		{"ursula.cold.cache.hedges", "{request}", true, "Hedged requests to S3, sent because the first was slow.",
-			func(s *Snapshot) int64 { return s.Copies.Hedges }},
+			func(s *Snapshot) int64 { return int64(s.Cache.Hedges) }},
 		{"ursula.cold.cache.disk.failures", "{failure}", true, "Failed reads and writes of the disk cache.",
-			func(s *Snapshot) int64 { return s.Copies.DiskFailures }},
+			func(s *Snapshot) int64 { return int64(s.Cache.DiskFailures) }},
 	}
+}
+
+func healthMetrics(edge bool) []figure {
+	all := []figure{
+		{"ursula.health.problems", "{problem}", false, "Problems with the object store and certificates that this server reports.",
+			func(s *Snapshot) int64 { return s.Health.Problems }},
+		{"ursula.store.failing", "", false, "1 while requests of this server to the object store keep failing, else 0.",
+			func(s *Snapshot) int64 { return s.Health.StoreFailing }},
+		{"ursula.certificate.remaining", "s", false, "Time until the first TLS certificate of this server expires. Absent without TLS.",
+			func(s *Snapshot) int64 { return s.Health.CertificateRemaining }},
+		{"ursula.certificate.expiring", "", false, "1 if a TLS certificate has expired or should have been renewed by now, else 0.",
+			func(s *Snapshot) int64 { return s.Health.CertificateExpiring }},
+	}
+	if edge {
+		return all
+	}
+	return append(all, []figure{
+		{"ursula.store.lag", "s", false, "Age of the oldest change that is not in the object store, in the groups that this node leads.",
+			func(s *Snapshot) int64 { return s.Health.Lag }},
+		{"ursula.store.lag.limit", "s", false, "Lag above which checkpoints are overdue; 0 without checkpoints.",
+			func(s *Snapshot) int64 { return s.Health.LagLimit }},
+		{"ursula.store.missing.objects", "{object}", false, "Cold objects that are needed and known to be missing or damaged.",
+			func(s *Snapshot) int64 { return s.Health.MissingObjects }},
+		{"ursula.store.damaged.roots", "{root}", false, "Manifest roots of groups that this node leads that are missing or damaged.",
+			func(s *Snapshot) int64 { return s.Health.DamagedRoots }},
+	}...)
+}
+
+func oneIf(condition bool) int64 {
+	if condition {
+		return 1
+	}
+	return 0
 }
 
 // observe makes an instrument of each figure. They share one

@@ -15,7 +15,6 @@
 // Which request is traced is decided before the SDK is asked: for one that is not,
 // it would make a span without an effect, a context and a copy of the request.
 //
-// A process that opens no Telemetry pays nothing: no other package calls this
-// one. The package does not know streams, groups, files or paths; it is told
-// figures and the names of routes.
+// A process that opens no Telemetry pays nothing: no component calls this package.
+// It reads the components' own Stats types, and knows nothing else about them.
 package otel

@@ -13,6 +13,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+
+	"ursula/infra/rpc/transport"
 )
 
 // server is a handler behind the middleware, its snapshot, and a port to scrape.
@@ -115,46 +117,36 @@ func (s *server) scrape() map[string]*dto.MetricFamily {
 	return families
 }
 
-// numbered returns a snapshot whose fields are 1, 2, 3 ..., and how many it has.
-func numbered() (s Snapshot, fields int64) {
-	var fill func(reflect.Value)
-	fill = func(v reflect.Value) {
+// number gives each integer in v a value of its own, such that no sum of two is a third, and sets each bool.
+func number(v reflect.Value, count *int64) {
+	switch v.Kind() {
+	case reflect.Struct:
 		for i := range v.NumField() {
-			if f := v.Field(i); f.Kind() == reflect.Struct {
-				fill(f)
-			} else {
-				fields++
-				f.SetInt(fields)
-			}
+			number(v.Field(i), count)
 		}
+	case reflect.Array, reflect.Slice:
+		for i := range v.Len() {
+			number(v.Index(i), count)
+		}
+	case reflect.Bool:
+		v.SetBool(true)
+	case reflect.Int, reflect.Int64, reflect.Uint64:
+		*count++
+		v.Set(reflect.ValueOf(1_000_000 + *count**count).Convert(v.Type()))
 	}
-	fill(reflect.ValueOf(&s).Elem())
-	return s, fields
 }
 
-// numberedCluster returns a cluster whose fields are 1, 2, 3 ..., with one peer whose
-// figures go on from there.
-func numberedCluster() (c Cluster) {
-	number := int64(0)
-	var fill func(reflect.Value)
-	fill = func(v reflect.Value) {
-		for i := range v.NumField() {
-			switch f := v.Field(i); f.Kind() {
-			case reflect.Struct:
-				fill(f)
-			case reflect.Int64:
-				number++
-				f.SetInt(number)
-			}
-		}
-	}
-	fill(reflect.ValueOf(&c).Elem())
-	p := Peer{ID: "2", Links: []Link{{Class: "log", Up: true}, {Class: "call"}}}
-	fill(reflect.ValueOf(&p).Elem())
-	for i := range p.Links {
-		fill(reflect.ValueOf(&p.Links[i]).Elem())
-	}
-	c.Peers = []Peer{p}
+func numbered() (s Snapshot) {
+	number(reflect.ValueOf(&s).Elem(), new(int64))
+	return s
+}
+
+// numberedCluster has one peer, of whose two links only the first is connected.
+func numberedCluster() Cluster {
+	c := Cluster{Peers: []transport.PeerStatus{{ID: "2", Links: make([]transport.LinkStatus, 2)}}}
+	number(reflect.ValueOf(&c).Elem(), new(int64))
+	links := c.Peers[0].Links
+	links[0].Class, links[1].Class, links[1].Connected = transport.ClassLog, transport.ClassCall, false
 	return c
 }
 
@@ -164,7 +156,7 @@ func busy(t *testing.T) *server { return busyOf(t, false) }
 func busyOf(t *testing.T, edge bool) *server {
 	t.Helper()
 	s := newServerOf(t, edge, func(w http.ResponseWriter, _ *http.Request) {})
-	snapshot, _ := numbered()
+	snapshot := numbered()
 	s.snapshot.Store(&snapshot)
 	cluster := numberedCluster()
 	s.cluster.Store(&cluster)

@@ -86,7 +86,7 @@ func BenchmarkSynced(b *testing.B) {
 }
 
 func BenchmarkScrape(b *testing.B) {
-	snapshot, _ := numbered()
+	snapshot := numbered()
 	telemetry := openQuiet(b, snapshot)
 	r := httptest.NewRequest(http.MethodGet, "/metrics", nil)
 	for b.Loop() {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/node"
 	"ursula/infra/otel/oteltest"
 )
 
@@ -15,7 +16,7 @@ import (
 func pushing(t *testing.T, c *oteltest.Collector, every time.Duration, log *slog.Logger) *Telemetry {
 	t.Helper()
 	return opened(t, Options{
-		Snapshot: func() (Snapshot, bool) { return Snapshot{Streams: 7}, true }, Routes: byQuery(), Logger: log,
+		Snapshot: func() (Snapshot, bool) { return Snapshot{Node: node.Stats{Streams: 7}}, true }, Routes: byQuery(), Logger: log,
 		Traces: TraceOptions{Endpoint: c.URL(), Instance: "n1"}, Push: every,
 	})
 }

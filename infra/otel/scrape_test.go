@@ -2,6 +2,7 @@ package otel
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -10,56 +11,108 @@ import (
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
+
+	"ursula/core/node"
+	"ursula/core/objstore/observed"
 )
 
-// TestFiguresComeFromTheirFields numbers the fields of a snapshot and compares
-// what comes out with a table of where each figure should come from.
-func TestFiguresComeFromTheirFields(t *testing.T) {
-	s, fields := numbered()
-	m, c, j := &s.Memory, &s.Cold, &s.Journal
-	want := map[string]int64{
-		"ursula_groups": s.Groups, "ursula_groups_leading": s.Leading, "ursula_streams": s.Streams,
-		"ursula_streams_expired": s.Expired, "ursula_clock_jumps_total": s.ClockJumps,
-		"ursula_streams_cached": s.Index.Cached, "ursula_index_bytes": s.Index.Bytes,
-		"ursula_index_reads_total": s.Index.Reads, "ursula_index_repairs_total": s.Index.Repairs,
-		"ursula_streams_limit": s.StreamLimit, "ursula_ready": s.Ready,
-		"ursula_hot_bytes": m.Hot, "ursula_hot_limit_bytes": m.Limit, "ursula_unflushed_bytes": m.Unflushed,
-		"ursula_evicted_bytes_total": c.Evicted,
-		"ursula_connections":         s.Connections.Open, "ursula_connections_limit": s.Connections.Limit,
-		"ursula_connections_evicted_total": s.Connections.Evicted, "ursula_connections_refused_total": s.Connections.Refused,
-		"ursula_access_refused_total": s.Refused, "ursula_issuer_keys_missing": s.KeysMissing,
-		"ursula_subscriptions": s.Subscriptions.Driven, "ursula_subscriptions_failed": s.Subscriptions.Failed,
-		"ursula_live_readers": s.Readers.Live, "ursula_tail_watches": s.Readers.Watches,
-		"ursula_journal_segments": j.Segments, "ursula_journal_records_total": j.Records,
-		"ursula_journal_disk_bytes": j.Disk, "ursula_journal_live_bytes": j.Live,
-		"ursula_cold_objects": c.Objects, "ursula_cold_bytes": c.Bytes,
-		"ursula_cold_damaged_total": c.Damaged, "ursula_cold_moving": c.Moving,
-		"ursula_store_reads_total": s.Store.Reads, "ursula_store_read_bytes_total": s.Store.ReadBytes,
-		"ursula_store_puts_total": s.Store.Puts, "ursula_store_put_bytes_total": s.Store.PutBytes,
-		"ursula_store_deletes_total": s.Store.Deletes, "ursula_store_lists_total": s.Store.Lists,
-		"ursula_store_failures_total": s.Store.Failures, "ursula_store_s3": s.Store.S3,
-		"ursula_cold_cache_memory_bytes": s.Copies.Memory, "ursula_cold_cache_disk_bytes": s.Copies.Disk,
-		"ursula_cold_cache_memory_reads_total": s.Copies.FromMemory, "ursula_cold_cache_disk_reads_total": s.Copies.FromDisk,
-		"ursula_cold_cache_misses_total": s.Copies.Missed, "ursula_cold_cache_read_bytes_total": s.Copies.ReadBytes,
-		"ursula_cold_cache_hedges_total": s.Copies.Hedges, "ursula_cold_cache_disk_failures_total": s.Copies.DiskFailures,
-		"ursula_flush_objects_total": c.FlushedObjects, "ursula_flush_object_bytes_total": c.FlushedBytes,
-		"ursula_flush_stream_bytes_total": c.FlushedStream,
-		"ursula_compaction_objects_total": c.CompactedObjects, "ursula_compaction_stream_bytes_total": c.CompactedStream,
-		"ursula_flush_commit_failures_total": c.CommitFailures,
-		"ursula_sweep_deleted_total":         c.Deleted, "ursula_sweep_orphans_total": c.Orphans,
+// TestReleasedMetricsComeFromTheirFields gives each field of a snapshot its own value, and checks
+// which of them each released metric reports.
+func TestReleasedMetricsComeFromTheirFields(t *testing.T) {
+	s := numbered()
+	n, f, c, h := &s.Node, &s.Node.Flush, &s.Cache, &s.Health
+	get, stat, put, del, list := s.Store[observed.Get], s.Store[observed.Stat], s.Store[observed.Put], s.Store[observed.Delete], s.Store[observed.List]
+	checkSeries(t, busy(t), map[string]any{
+		"ursula_groups":                         n.Groups,
+		"ursula_groups_leading":                 n.Leading,
+		"ursula_streams":                        n.Streams,
+		"ursula_streams_expired":                n.Expired,
+		"ursula_streams_cached":                 n.Cached,
+		"ursula_streams_limit":                  s.StreamLimit,
+		"ursula_clock_jumps_total":              n.ClockJumps,
+		"ursula_index_bytes":                    n.Index.Bytes,
+		"ursula_index_reads_total":              n.Index.Reads,
+		"ursula_index_repairs_total":            n.Repairs,
+		"ursula_hot_bytes":                      n.Hot,
+		"ursula_hot_limit_bytes":                s.HotLimit,
+		"ursula_unflushed_bytes":                n.Pending,
+		"ursula_evicted_bytes_total":            f.EvictedBytes,
+		"ursula_connections":                    s.Connections.Open,
+		"ursula_connections_limit":              s.ConnectionLimit,
+		"ursula_connections_evicted_total":      s.Connections.Evicted,
+		"ursula_connections_refused_total":      s.Connections.Refused,
+		"ursula_access_refused_total":           s.AccessRefused,
+		"ursula_subscriptions":                  s.Subscriptions.Driven,
+		"ursula_subscriptions_failed":           s.Subscriptions.Failed,
+		"ursula_live_readers":                   s.LiveReaders,
+		"ursula_tail_watches":                   s.TailWatches,
+		"ursula_journal_segments":               n.Journal.Segments,
+		"ursula_journal_records_total":          n.Journal.Records,
+		"ursula_journal_disk_bytes":             n.JournalDisk,
+		"ursula_journal_live_bytes":             n.JournalLive,
+		"ursula_cold_objects":                   n.Objects,
+		"ursula_cold_bytes":                     n.Cold,
+		"ursula_cold_damaged_total":             n.Damaged,
+		"ursula_cold_moving":                    s.ObjectsToMove,
+		"ursula_store_reads_total":              get.Count + stat.Count,
+		"ursula_store_read_bytes_total":         get.Bytes,
+		"ursula_store_puts_total":               put.Count,
+		"ursula_store_put_bytes_total":          put.Bytes,
+		"ursula_store_deletes_total":            del.Count,
+		"ursula_store_lists_total":              list.Count,
+		"ursula_store_failures_total":           get.Failures + stat.Failures + put.Failures + del.Failures + list.Failures,
+		"ursula_cold_cache_memory_bytes":        c.MemoryBytes,
+		"ursula_cold_cache_disk_bytes":          c.DiskBytes,
+		"ursula_cold_cache_memory_reads_total":  c.Memory.Count,
+		"ursula_cold_cache_disk_reads_total":    c.Disk.Count,
+		"ursula_cold_cache_misses_total":        c.Waits.Count + c.Alone,
+		"ursula_cold_cache_read_bytes_total":    c.Memory.Bytes + c.Disk.Bytes,
+		"ursula_cold_cache_hedges_total":        c.Hedges,
+		"ursula_cold_cache_disk_failures_total": c.DiskFailures,
+		"ursula_flush_objects_total":            f.Objects,
+		"ursula_flush_object_bytes_total":       f.ObjectBytes,
+		"ursula_flush_stream_bytes_total":       f.StreamBytes,
+		"ursula_flush_commit_failures_total":    f.CommitFailures,
+		"ursula_compaction_objects_total":       f.Compactions,
+		"ursula_compaction_stream_bytes_total":  f.CompactedBytes,
+		"ursula_sweep_deleted_total":            f.Deleted,
+		"ursula_sweep_orphans_total":            f.Orphans,
+		"ursula_health_problems":                h.Problems,
+		"ursula_store_failing":                  h.StoreFailing,
+		"ursula_store_lag_seconds":              h.Lag,
+		"ursula_store_lag_limit_seconds":        h.LagLimit,
+		"ursula_store_missing_objects":          h.MissingObjects,
+		"ursula_store_damaged_roots":            h.DamagedRoots,
+		"ursula_certificate_remaining_seconds":  h.CertificateRemaining,
+		"ursula_certificate_expiring":           h.CertificateExpiring,
+		"ursula_cold_reads_total":               n.Reads.Reads,
+		"ursula_cold_read_bytes_total":          n.Reads.Bytes,
+		"ursula_cold_index_reads_total":         n.Reads.Indexes,
+		"ursula_cold_read_failures_total":       n.Reads.Failures,
+		"ursula_flush_put_failures_total":       put.Failures,
+		"ursula_sweep_failures_total":           del.Failures + list.Failures,
+	})
+}
 
-		"ursula_health_problems": s.Health.Problems, "ursula_store_failing": s.Health.StoreFailing,
-		"ursula_store_lag_seconds": s.Health.Lag, "ursula_store_lag_limit_seconds": s.Health.LagLimit,
-		"ursula_store_missing_objects": s.Health.MissingObjects, "ursula_store_damaged_roots": s.Health.DamagedRoots,
-		"ursula_certificate_remaining_seconds": s.Health.CertificateRemaining, "ursula_certificate_expiring": s.Health.CertificateExpiring,
+func TestFlagsComeFromTheirFields(t *testing.T) {
+	s := newServer(t, nil)
+	for name, snapshot := range map[string]Snapshot{
+		"ursula_ready": {Ready: true}, "ursula_store_s3": {S3: true}, "ursula_issuer_keys_missing": {KeysMissing: true},
+	} {
+		s.snapshot.Store(&snapshot)
+		want := map[string]any{"ursula_ready": 0, "ursula_store_s3": 0, "ursula_issuer_keys_missing": 0}
+		want[name] = 1
+		checkSeries(t, s, want)
 	}
-	if int64(len(want)) != fields {
-		t.Errorf("%d figures of %d fields", len(want), fields)
-	}
-	families := busy(t).scrape()
+}
+
+// checkSeries scrapes s, and compares the named series with integers of any type.
+func checkSeries(t *testing.T, s *server, want map[string]any) {
+	t.Helper()
+	all := seriesOf(s.scrape())
 	for name, value := range want {
-		if got := single(t, families[name]); got != float64(value) {
-			t.Errorf("%s is field %v, want field %d", name, got, value)
+		if got, ok := all[name]; !ok || fmt.Sprint(int64(got)) != fmt.Sprint(value) {
+			t.Errorf("%s is %v (present: %v), want %v", name, got, ok, value)
 		}
 	}
 }
@@ -102,8 +155,12 @@ func TestNames(t *testing.T) {
 // TestFiguresMove scrapes twice and changes the figures between.
 func TestFiguresMove(t *testing.T) {
 	s := newServer(t, func(http.ResponseWriter, *http.Request) {})
-	for _, streams := range []int64{3, 2} {
-		s.snapshot.Store(&Snapshot{Streams: streams, Journal: Journal{Records: 10 - streams}})
+	for _, n := range []node.Stats{{Streams: 3}, {Streams: 2}} {
+		streams := n.Streams
+		for range 10 - streams {
+			n.Journal.Records++
+		}
+		s.snapshot.Store(&Snapshot{Node: n})
 		families := s.scrape()
 		if got := single(t, families["ursula_streams"]); got != float64(streams) {
 			t.Errorf("ursula_streams is %v, want %d", got, streams)

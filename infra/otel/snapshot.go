@@ -1,120 +1,78 @@
 package otel
 
-// Snapshot is what a server holds at an instant and has done since it started.
-// Bytes are bytes and the rest are counts.
+import (
+	"ursula/core/httpapi/conns"
+	"ursula/core/node"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/objstore/observed"
+	"ursula/core/objstore/peerstore"
+	"ursula/core/subscription"
+	"ursula/infra/natsd"
+	"ursula/infra/rpc/rafttransport"
+	"ursula/infra/rpc/transport"
+)
+
+// Snapshot is the state of a server at one scrape. It holds the statistics of each component in
+// that component's own type, so a counter that is added there needs only a row in catalog.go.
 type Snapshot struct {
-	Groups      int64 // here
-	Leading     int64 // groups that this server leads
-	Streams     int64 // in the groups here
-	StreamLimit int64 // streams from which on creations are refused
-	Expired     int64 // expired streams that are kept beside them
-	ClockJumps  int64 // against its own past and other nodes'
-	Ready       int64 // 1 if this server takes requests, else 0
+	Node          node.Stats
+	Store         observed.Stats
+	Cache         blockcache.Stats // zero unless the object store is in S3
+	Connections   conns.Stats
+	Subscriptions subscription.Stats
+	Health        Health
 
-	Memory  Memory
-	Index   Index
-	Cold    Cold
-	Store   Store
-	Health  Health
-	Copies  Copies
-	Journal Journal
-	Readers Readers
+	Ready       bool // the server accepts requests
+	S3          bool // the object store is in S3
+	KeysMissing bool // no key of the identity provider is known
 
-	Subscriptions Subscriptions
-
-	Connections Connections
-	Refused     int64 // requests that clients may not make; only grows
-	KeysMissing int64 // 1 while no key of the identity provider is known
+	StreamLimit     int64 // number of streams at which creations are refused
+	HotLimit        int64 // hot bytes at which appends are refused
+	ConnectionLimit int64
+	LiveReaders     int64 // open long-polls and SSE connections
+	TailWatches     int64 // by live readers and others
+	AccessRefused   int64 // requests denied since the start
+	ObjectsToMove   int64 // objects still to be copied from a former store
 }
 
-// Index describes the stream index and its cache.
-type Index struct {
-	Cached  int64 // entries in memory
-	Bytes   int64 // on disk
-	Reads   int64
-	Repairs int64
+// Health describes problems with a server's object store and certificates. Flags are 0 or 1.
+type Health struct {
+	Problems       int64
+	StoreFailing   int64
+	Lag, LagLimit  int64 // seconds
+	MissingObjects int64
+	DamagedRoots   int64
+
+	CertificateRemaining int64 // seconds, or Absent
+	CertificateExpiring  int64
 }
 
-// Memory is what streams take of it.
-type Memory struct {
-	Hot       int64 // stream bytes in memory
-	Limit     int64 // hot bytes at which appends are refused
-	Unflushed int64 // hot bytes that are not in the cold store yet
+// Absent is the value of a metric that is left out of a scrape.
+const Absent = -1 << 63
+
+// Cluster is like Snapshot, for the statistics that only members and edges have. Its rows are in clustercatalog.go.
+type Cluster struct {
+	Node  node.ClusterStats
+	Peers []transport.PeerStatus // few: each adds several series
+
+	// Only members have these.
+	Snapshots       rafttransport.SnapshotStats
+	Mirror          peerstore.MirrorStats
+	Tails           natsd.Stats
+	TailsUsed       int64 // tail events that reached readers before the local replica had them
+	Unserved        int64 // groups without a reachable leader
+	Lag             int64 // largest lag of a local replica, in log entries
+	Moving          int64 // groups whose replicas are being reassigned, or are about to be
+	Splitting       int64 // groups that are about to split
+	UnderReplicated int64 // groups with fewer reachable replicas than configured
+
+	Edge Edge
 }
 
-// Cold is the cold store's content and its traffic. All but Objects, Bytes and Moving
-// only grow.
-type Cold struct {
-	Objects int64
-	Bytes   int64
-	Moving  int64 // objects that still have to come from a former store
-
-	FlushedObjects int64
-	FlushedBytes   int64 // of those objects
-	FlushedStream  int64 // stream bytes in them
-
-	CompactedObjects int64 // objects that took the place of others
-	CompactedStream  int64 // stream bytes in them
-
-	Evicted int64 // bytes that left memory because they are cold
-
-	Deleted int64 // objects that nothing referred to any more
-	Orphans int64 // objects that no state ever knew
-
-	Damaged        int64 // reads of damaged objects
-	CommitFailures int64
-}
-
-// Store is what was asked of the object store. All of it only grows.
-type Store struct {
-	Reads     int64
-	ReadBytes int64
-	Puts      int64
-	PutBytes  int64
-	Deletes   int64
-	Lists     int64
-	Failures  int64 // of all calls
-	S3        int64 // 1 if the store is there, else 0
-}
-
-// Copies are those that the server keeps of objects in S3. All but Memory and Disk only grow.
-type Copies struct {
-	Memory int64 // bytes that they take
-	Disk   int64
-
-	FromMemory int64 // reads
-	FromDisk   int64
-	Missed     int64 // reads that the store had to answer
-	ReadBytes  int64 // from both
-
-	Hedges       int64
-	DiskFailures int64
-}
-
-// Journal is what the journals of all shards hold. Records only grows.
-type Journal struct {
-	Segments int64
-	Disk     int64 // bytes of files
-	Live     int64 // bytes of records that are still needed
-	Records  int64 // written
-}
-
-// Connections are those of clients. Evicted and Refused only grow.
-type Connections struct {
-	Open    int64
-	Limit   int64 // that may be open at a time
-	Evicted int64 // idle ones that were closed for others
-	Refused int64 // above the limit
-}
-
-// Subscriptions are those that the server drives.
-type Subscriptions struct {
-	Driven int64
-	Failed int64 // that cannot do their work
-}
-
-// Readers are those who wait at a tail.
-type Readers struct {
-	Live    int64 // open long-polls and SSE connections
-	Watches int64 // of stream tails, by live readers and others
+// Edge describes an edge's view of its cluster.
+type Edge struct {
+	Members     int64
+	ViewAge     int64 // seconds since the member list last arrived
+	Hearing     bool  // the edge is notified of all changes
+	DirectReads int64 // reads that needed no member
 }

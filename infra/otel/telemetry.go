@@ -29,12 +29,10 @@ type Options struct {
 	// Cluster is the same of a member of a cluster; it returns false on a standalone
 	// node, and may be nil.
 	Cluster func() (Cluster, bool)
-	// The function Deprecated returns the counts that only deprecated metrics need. It is called after Snapshot returned true, and may be nil.
-	Deprecated func() Deprecated
-	Edge       bool // this server is an edge: it has no figures of what nodes keep
-	Routes     Routes
-	Logger     *slog.Logger // for scrapes that fail, and for a collector that does
-	Traces     TraceOptions
+	Edge    bool // this server is an edge: it has no figures of what nodes keep
+	Routes  Routes
+	Logger  *slog.Logger // for scrapes that fail, and for a collector that does
+	Traces  TraceOptions
 	// Push is how often metrics are sent to the collector of the traces; 0: never. Scrapes
 	// work in any case.
 	Push time.Duration
@@ -100,9 +98,6 @@ func (t *Telemetry) instrument(o *Options) (err error) {
 		return err
 	}
 	if err := t.spans.observe(meter); err != nil {
-		return err
-	}
-	if err := observeDeprecated(meter, o); err != nil {
 		return err
 	}
 	if err := observe(meter, clusterCatalog(o.Edge), o.Cluster); err != nil {

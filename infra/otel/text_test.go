@@ -11,15 +11,17 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/node"
 	"ursula/infra/otel/oteltest"
+	"ursula/infra/rpc/transport"
 )
 
 func TestInvalidTextLosesNoBatch(t *testing.T) {
 	t.Setenv("OTEL_RESOURCE_ATTRIBUTES", "zone=caf%E9")
 	c := oteltest.Start(t)
 	telemetry := opened(t, Options{
-		Snapshot: func() (Snapshot, bool) { return Snapshot{Streams: 7}, true },
-		Cluster:  func() (Cluster, bool) { return Cluster{Peers: []Peer{{ID: "\xff"}}}, true },
+		Snapshot: func() (Snapshot, bool) { return Snapshot{Node: node.Stats{Streams: 7}}, true },
+		Cluster:  func() (Cluster, bool) { return Cluster{Peers: []transport.PeerStatus{{ID: "\xff"}}}, true },
 		Routes:   byQuery(), Logger: discard(), Traces: TraceOptions{Endpoint: c.URL(), Sample: 1}, Push: time.Hour,
 	})
 	ask(telemetry, "GET", "/good", "", 200)

@@ -12,7 +12,6 @@ import (
 	"ursula/core/node"
 	"ursula/core/subscription"
 	"ursula/core/subscription/webhook"
-	"ursula/infra/otel"
 	"ursula/infra/rpc/transport"
 )
 
@@ -66,11 +65,11 @@ func (d *subscriptions) followLeadership(ctx context.Context, log *slog.Logger) 
 }
 
 // stats returns the numbers for the metrics. An edge drives no subscriptions.
-func (d *subscriptions) stats() otel.Subscriptions {
+func (d *subscriptions) stats() subscription.Stats {
 	if d.manager == nil {
-		return otel.Subscriptions{}
+		return subscription.Stats{}
 	}
-	return otel.Subscriptions(d.manager.Stats())
+	return d.manager.Stats()
 }
 
 func (d *subscriptions) close() {

@@ -10,13 +10,7 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/cold"
 	"ursula/core/httpapi/access"
-	"ursula/core/node"
-	"ursula/core/objstore/blockcache"
-	"ursula/core/objstore/observed"
-	"ursula/core/storage/journal"
-	"ursula/infra/otel"
 )
 
 // openServer opens everything behind the public listener.
@@ -115,39 +109,6 @@ func TestMetricsOfARunningServer(t *testing.T) {
 	}
 }
 
-// TestTell gives every figure of a node that is told a number of its own.
-func TestTell(t *testing.T) {
-	got := tell(node.Stats{
-		Groups: 1, Leading: 2, Streams: 3, Expired: 25, ClockJumps: 26, Hot: 4, Pending: 5, Objects: 6, Cold: 7,
-		JournalDisk: 8, JournalLive: 9, Journal: journal.Stats{Records: 10, Segments: 11},
-		Flush: cold.FlushStats{Objects: 12, ObjectBytes: 13, StreamBytes: 14, EvictedBytes: 15,
-			CommitFailures: 17, Deleted: 19, Orphans: 20},
-		Damaged: 21,
-	})
-	want := otel.Snapshot{
-		Groups: 1, Leading: 2, Streams: 3, Expired: 25, ClockJumps: 26,
-		Memory: otel.Memory{Hot: 4, Unflushed: 5},
-		Cold: otel.Cold{Objects: 6, Bytes: 7, FlushedObjects: 12, FlushedBytes: 13, FlushedStream: 14, Evicted: 15,
-			CommitFailures: 17, Deleted: 19, Orphans: 20, Damaged: 21},
-		Journal: otel.Journal{Disk: 8, Live: 9, Records: 10, Segments: 11},
-	}
-	if got != want {
-		t.Errorf("told %+v, want %+v", got, want)
-	}
-}
-
-func TestTellStore(t *testing.T) {
-	calls := observed.Stats{
-		observed.Get: {Count: 20, Bytes: 23, Failures: 1000}, observed.Stat: {Count: 2, Failures: 5},
-		observed.Put:    {Count: 24, Bytes: 26, Failures: 200},
-		observed.Delete: {Count: 27, Failures: 30}, observed.List: {Count: 28, Failures: 4},
-	}
-	want := otel.Store{Reads: 22, ReadBytes: 23, Puts: 24, PutBytes: 26, Deletes: 27, Lists: 28, Failures: 1239}
-	if got := tellStore(calls); got != want {
-		t.Errorf("told %+v, want %+v", got, want)
-	}
-}
-
 // TestMetricsBeforeTheNode scrapes a server whose storage is not open yet.
 func TestMetricsBeforeTheNode(t *testing.T) {
 	s := newTestServer(config.Default(), slog.New(slog.DiscardHandler))
@@ -204,18 +165,5 @@ func TestTheAdminPortOfAServerThatCloses(t *testing.T) {
 		if w.Code != want {
 			t.Errorf("%s: %d, want %d", path, w.Code, want)
 		}
-	}
-}
-
-// TestTellCopies gives every figure of the cache a number of its own.
-func TestTellCopies(t *testing.T) {
-	got := tellCopies(blockcache.Stats{
-		Memory: blockcache.Reads{Count: 1, Bytes: 2}, Disk: blockcache.Reads{Count: 3, Bytes: 4},
-		Waits: blockcache.Reads{Count: 5, Bytes: 6}, Alone: 7, Requests: 8, Hedges: 9, LoadedBytes: 10,
-		DiskFailures: 11, MemoryBytes: 12, DiskBytes: 13,
-	})
-	want := otel.Copies{Memory: 12, Disk: 13, FromMemory: 1, FromDisk: 3, Missed: 12, ReadBytes: 6, Hedges: 9, DiskFailures: 11}
-	if got != want {
-		t.Errorf("%+v, want %+v", got, want)
 	}
 }

@@ -30,6 +30,14 @@ type Calls struct {
 	Failures int64 // calls that the store did not carry out
 }
 
+// Failures returns the number of failed calls of all operations.
+func (s Stats) Failures() (n int64) {
+	for _, calls := range s {
+		n += int64(calls.Failures)
+	}
+	return n
+}
+
 // The list prices of S3 in dollars for each request (docs/operate/costs.md). Deletions are free.
 const (
 	writePrice = 5.0 / 1e6 // PUT, POST, LIST
