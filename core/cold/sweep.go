@@ -88,7 +88,8 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 // object store.
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
-	if r.sweep.scanned || r.published != nil && !r.published.current {
+	// A flush between the deletions may have dropped the claim of the root.
+	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
 		return collected
 	}
 	s.scan(ctx, r)
