@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 )
@@ -40,6 +42,7 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 		} else if n.To, n.BackupDamage = w.backUpTo(ctx, r, n.BackupID); n.To == 0 {
 			return false
 		}
+		buggify.Delay("cold: before a step of a backup is recorded")
 		if err := r.NoteBackup(ctx, n); err != nil {
 			r.commitFailed(err)
 			return false
@@ -65,6 +68,12 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 		part.BackupDamage = manifest.BackupDamage{Missing: len(missing), FirstMissing: missing[0]}
 		w.log.Error("a backup needs objects that the store lacks", "backup", id.Name, "group", r.ID(), "objects", len(missing), "first", missing[0])
 	}
+	if invariants.Enabled {
+		for _, object := range tablesOf(&part.Root) {
+			invariants.Check(object <= part.To, "a backup's bound covers the objects with its tables")
+		}
+	}
+	buggify.Delay("cold: between a backup's checkpoint and its part")
 	if err := manifest.AdvanceBackup(ctx, w.claim.Load().roots, id, &part); err != nil {
 		w.backupFailed(ctx, r, err)
 		return 0, manifest.BackupDamage{}

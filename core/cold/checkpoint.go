@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -48,6 +50,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	}
 	cut := r.Cut(base)
 	defer cut.Release()
+	buggify.Delay("cold: between freezing the state and writing its checkpoint")
 	if !cp.mayPublish(ctx, r, cut) {
 		p.due = time.Now().Add(heirPause)
 		return false
@@ -67,6 +70,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	}
 	table, err := cp.storeCut(ctx, r, cut, merged)
 	if err != nil {
+		invariants.Mark("cold: a checkpoint is abandoned before its root is written")
 		r.renew = r.renew || lost(err) || errors.Is(err, manifest.ErrDamaged) // an earlier table cannot be read
 		return false
 	}
@@ -83,7 +87,15 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 		}
 	}
 	r.markFinal(&next)
-	if err := p.writer.Write(ctx, next); err != nil {
+	invariants.Check(len(next.Tables) <= max(1+maxDeltas, len(p.root.Tables)), "a checkpoint adds no table to a root that has the maximum")
+	buggify.Delay("cold: between a checkpoint's tables and its root")
+	err = p.writer.Write(ctx, next)
+	buggify.Delay("cold: after the write of a root")
+	if err == nil && buggify.Fail("cold: a root is written, but the store seems unavailable") {
+		err = objstore.ErrUnavailable
+	}
+	if err != nil {
+		invariants.Mark("cold: the write of a root has an unknown outcome or is refused")
 		cp.roots.publishFailed(ctx, r, p.term, err)
 		return false
 	}

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 )
@@ -41,9 +43,11 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 	}
 	var err error
 	if p.root, err = p.writer.Claim(ctx, term); err != nil {
+		invariants.Mark("cold: the claim of a root fails")
 		rc.publishFailed(ctx, r, term, err)
 		return err
 	}
+	buggify.Delay("cold: after the claim of a root")
 	p.base.Index = p.root.Applied // 0 without a checkpoint of this history
 	r.published, r.sweep.scanned, r.sweep.scans = p, false, 0
 	r.Claimed(ctx, term, p.writer.Replaced())

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"ursula/core/base/buggify"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
 	"ursula/core/objstore"
@@ -139,6 +140,7 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l look) {
 		if plan, err = c.affordable(r.ID(), plan, marks.Stale); err != nil {
 			return err
 		}
+		buggify.Delay("cold: between planning a compaction and reading its ranges")
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
@@ -219,7 +221,7 @@ func (c *compactor) keepMoved(r *replica, objects []uint64) {
 
 // commitRanges has the state take the new places. There may be more to do then.
 func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream.Flush) {
-	if err := r.Commit(ctx, command); err != nil {
+	if err := r.commitObject(ctx, command); err != nil {
 		r.commitFailed(err)
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"ursula/core/base/invariants"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/stream"
@@ -74,6 +75,12 @@ func (p *published) succeed(root manifest.Root, cut *stream.Cut, from time.Time)
 		}
 	}
 	p.unproposed = nil
+	if invariants.Enabled {
+		for _, key := range named {
+			_, released := p.unneeded[key]
+			invariants.Check(!released, "a new root names no object that is scheduled for deletion")
+		}
+	}
 }
 
 // releaseGarbage notes objects that nothing needs, of a cut that has the same streams as the root.

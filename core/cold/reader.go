@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 
 	"ursula/core/base/buffer"
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/base/lru"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
@@ -72,6 +74,7 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 	if size > coldobject.MaxRead {
 		return nil, fmt.Errorf("read span of %d bytes: %w", length, coldobject.ErrLimit)
 	}
+	buggify.Delay("cold: between a read plan and the read of its object")
 	space := coldobject.Space(at.Offset, size)
 	buf := r.buffers.Get(space)[:space]
 	parts, err := r.blocks.Read(ctx, r.source(p.id(at.Object)), p.id(at.Object), at.Offset, size, buf)
@@ -199,6 +202,7 @@ func (p *pins) leave(group uint32, e *era) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e.readers--
+	invariants.Check(e.readers >= 0, "a pin is released once")
 	p.settle(group)
 }
 

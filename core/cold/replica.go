@@ -2,6 +2,8 @@ package cold
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -9,6 +11,8 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/buggify"
+	"ursula/core/stream"
 )
 
 // replica is the state that the flusher's jobs keep for one group. It belongs to the goroutine of Flusher.Run.
@@ -30,6 +34,22 @@ type replica struct {
 
 func newReplica(g Group, log *slog.Logger, count *flushCounters) *replica {
 	return &replica{Group: g, log: log, count: count, sweep: sweepState{moved: make(map[uint64]time.Time)}}
+}
+
+// errInjected is the error of the failure points that model a proposal with an unknown outcome.
+var errInjected = errors.New("injected failure of a proposal")
+
+// commitObject proposes the locations of an uploaded object's ranges. After an error they may still be applied.
+func (r *replica) commitObject(ctx context.Context, command stream.Flush) error {
+	buggify.Delay("cold: between an upload and its commit")
+	if buggify.Fail("cold: the commit of an object is lost") && !r.isFinal() {
+		return errInjected
+	}
+	err := r.Commit(ctx, command)
+	if buggify.Fail("cold: the response to the commit of an object is lost") && !r.isFinal() {
+		return errInjected
+	}
+	return err
 }
 
 // commitFailed counts a failure and starts or extends the group's backoff.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -121,6 +123,10 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 		if id, ok := coldobject.ParseKey(key); ok && id.Group != r.ID() {
 			continue // Sweep gives it back
 		}
+		if invariants.Enabled && r.published != nil {
+			r.checkUnneeded(key)
+		}
+		buggify.Delay("cold: before the deletion of garbage")
 		if !s.remove(ctx, key) {
 			return true
 		}
@@ -129,6 +135,17 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	}
 	s.forget(ctx, r)
 	return true
+}
+
+// checkUnneeded asserts that neither the root nor the leader's state needs an object.
+func (r *replica) checkUnneeded(key string) {
+	invariants.Check(!slices.Contains(r.published.root.Keys(), key), "the root names no object that is deleted")
+	if id, ok := coldobject.ParseKey(key); ok {
+		// Only a leader's state is known to be current, so the term is checked before and after reading it.
+		term := r.published.term
+		needed := r.Term() == term && r.Refers(id.In(r.ID())) && r.Term() == term
+		invariants.Check(!needed, "no stream has bytes in an object that is deleted")
+	}
 }
 
 // forget has the group's state forget garbage that is deleted.
@@ -143,6 +160,11 @@ func (s *sweeper) forget(ctx context.Context, r *replica) {
 		}
 	}
 	if r.sweep.retired = nil; len(deleted) == 0 {
+		return
+	}
+	buggify.Delay("cold: between deleting garbage and recording that")
+	if buggify.Fail("cold: the proposal that records deleted garbage is lost") {
+		r.commitFailed(errInjected)
 		return
 	}
 	if err := r.Sweep(ctx, deleted); err != nil {
@@ -190,6 +212,7 @@ func (s *sweeper) scan(ctx context.Context, r *replica) {
 		s.deletes.fails(ctx, "list", err)
 		return
 	}
+	buggify.Delay("cold: between listing orphans and releasing them")
 	for i, key := range orphans {
 		switch {
 		case s.manifest != nil:
@@ -220,6 +243,7 @@ func (s *sweeper) orphans(ctx context.Context, r *replica) (keys []string, err e
 				return nil, err
 			}
 			if id, ok := coldobject.ParseAnyKey(object.Key); ok && r.isOrphan(id.Object) {
+				invariants.Mark("cold: a scan finds an orphan")
 				keys = append(keys, object.Key)
 			}
 		}
@@ -250,6 +274,7 @@ func (r *replica) fence(ctx context.Context) error {
 	if err := r.Commit(ctx, stream.Flush{Object: object}); err != nil {
 		return err
 	}
+	buggify.Delay("cold: after the commit of a fence")
 	r.sweep.fenced, r.sweep.scanned = object, false
 	return r.Sweep(ctx, []uint64{object})
 }

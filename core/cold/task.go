@@ -1,6 +1,8 @@
 package cold
 
-import ()
+import (
+	"ursula/core/base/invariants"
+)
 
 // task is a step of a compaction: requests to the object store, which run beside the flusher, and what
 // the flusher does then.
@@ -20,6 +22,7 @@ func (t *taskRunner) busy() bool { return t.task != nil }
 
 // start runs requests on a new goroutine. A later poll calls then with the result. The runner must not be busy.
 func (t *taskRunner) start(requests func() error, then func(error)) {
+	invariants.Check(!t.busy(), "one background task runs at a time")
 	started := &task{make(chan error, 1), then}
 	t.task = started
 	go func() {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -39,6 +41,7 @@ func (u *uploader) mayNotPut(now time.Time) bool {
 // storeObject puts ranges into a cold object and commits their places. After an error, of which it
 // takes care, the places may still be committed later.
 func (u *uploader) storeObject(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
+	invariants.Check(!r.numbered, "a group stores no object between the numbering and the commit of a compaction's object")
 	s, command, err := u.pack(coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
 	if err != nil {
 		r.commitFailed(err)
@@ -55,6 +58,7 @@ func (u *uploader) storeObject(ctx context.Context, r *replica, object uint64, c
 }
 
 func (u *uploader) put(ctx context.Context, key string, o *coldobject.Object) error {
+	buggify.Delay("cold: between numbering an object and its upload")
 	if err := u.store.Put(ctx, key, o.Parts...); err != nil {
 		u.putFailed(ctx, key, err)
 		return err
@@ -66,7 +70,8 @@ func (u *uploader) put(ctx context.Context, key string, o *coldobject.Object) er
 // commit makes the group's state refer to an object. If that fails the object
 // stays: the proposal may yet be applied. The next leader knows.
 func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush) error {
-	if err := r.Commit(ctx, command); err != nil {
+	if err := r.commitObject(ctx, command); err != nil {
+		invariants.Mark("cold: the commit of an uploaded object fails")
 		r.commitFailed(err)
 		return err
 	}
@@ -80,6 +85,7 @@ func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush)
 // putFailed deletes what may be left of an object that was never proposed, and
 // that therefore nothing can ever refer to.
 func (u *uploader) putFailed(ctx context.Context, key string, err error) {
+	invariants.Mark("cold: an upload fails, and its remains are deleted")
 	if deleted := u.store.Delete(ctx, key); deleted != nil {
 		err = errors.Join(err, deleted)
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"ursula/core/base/invariants"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/stream/slot"
@@ -210,6 +211,8 @@ func (w *Writer) encode(r *Root) ([]byte, error) {
 }
 
 func (w *Writer) put(ctx context.Context, r *Root, data []byte) error {
+	invariants.Check(r.Epoch > w.present.Epoch || r.Epoch == w.present.Epoch && r.Term >= w.present.Term,
+		"a root never replaces one of a later epoch or term")
 	version, err := putNext(ctx, w.objects, rootKey(w.group), w.version, data)
 	if err == nil {
 		w.present, w.version = *r, version
