@@ -38,7 +38,7 @@ func Joined(id string, list uint64) Goal {
 		}
 		progress := fmt.Sprintf("node %s is %s: a voter of %d of %d groups, catching up in %d",
 			id, m.State, m.Votes, len(s.Groups), m.Learns)
-		if !m.Cold.Whole() {
+		if !m.Cold.Complete() {
 			progress += ", " + m.Cold.String()
 		}
 		return false, progress

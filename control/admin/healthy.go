@@ -89,7 +89,7 @@ func ailing(m placement.MemberStatus, groups int) string {
 		return fmt.Sprintf("has caught up in %d of %d groups", m.CaughtUp, groups)
 	case m.LockedOut():
 		return "has not reached its object store since its start"
-	case !m.Cold.Whole():
+	case !m.Cold.Complete():
 		return m.Cold.String()
 	}
 	return ""

@@ -27,9 +27,9 @@ func (a *Agent) act(ctx context.Context, v View, s Step) error {
 	case Add, Replace, Remove:
 		return a.changeMember(ctx, s, v.Wanted.Peer(s.Peer))
 	case Take:
-		return a.giveLease(ctx, v.Lease, a.Node)
+		return a.setLeaseHolder(ctx, v.Lease, a.Node)
 	case Yield:
-		return a.giveLease(ctx, v.Lease, "")
+		return a.setLeaseHolder(ctx, v.Lease, "")
 	case Roll:
 		return a.roll(ctx, v)
 	case Halt:
@@ -46,7 +46,7 @@ func (a *Agent) act(ctx context.Context, v View, s Step) error {
 
 // identify creates identity.json. Of several agents one wins.
 func (a *Agent) identify(ctx context.Context, v View) error {
-	if err := a.objects.write(ctx, identityKey, "", newIdentity(a.Node, v.Directory)); !lost(err) {
+	if err := a.objects.write(ctx, identityKey, "", newIdentity(a.Node, v.Directory)); !isConflict(err) {
 		return err
 	}
 	return nil
@@ -76,14 +76,14 @@ func (a *Agent) install(ctx context.Context, v View) error {
 	if err := a.Service.Restart(ctx); err != nil {
 		return err
 	}
-	return a.remember(func(s *state) { s.Running = want })
+	return a.updateState(func(s *state) { s.Running = want })
 }
 
 func (a *Agent) replaceFiles(v View, want Release) error {
 	if err := a.Files.Install(want.Program, v.Settings); err != nil {
 		return err
 	}
-	return a.remember(func(s *state) { s.Installed = want })
+	return a.updateState(func(s *state) { s.Installed = want })
 }
 
 func (a *Agent) changeMember(ctx context.Context, s Step, p membership.Peer) error {
@@ -102,10 +102,10 @@ func (a *Agent) changeMember(ctx context.Context, s Step, p membership.Peer) err
 	return err
 }
 
-// giveLease makes a node the holder of the restart lease, unless the lease has changed since it was seen.
-func (a *Agent) giveLease(ctx context.Context, seen Lease, holder string) error {
-	err := a.objects.write(ctx, leaseKey, a.lease.version, Lease{Holder: holder, Beat: seen.Beat + 1})
-	if lost(err) {
+// setLeaseHolder makes a node the holder of the restart lease, unless the lease has changed since it was seen.
+func (a *Agent) setLeaseHolder(ctx context.Context, seen Lease, holder string) error {
+	err := a.objects.write(ctx, leaseKey, a.lease.version, Lease{Holder: holder, Heartbeat: seen.Heartbeat + 1})
+	if isConflict(err) {
 		return nil // the next look shows to whom
 	}
 	return err
@@ -124,24 +124,24 @@ func (a *Agent) roll(ctx context.Context, v View) error {
 	defer file.Close()
 	plan, unfinished, err := a.plan()
 	if err == nil && !unfinished {
-		plan, err = a.begin(v, file)
+		plan, err = a.beginRollout(v, file)
 	}
 	if err != nil {
 		return err
 	}
-	err = a.carryOut(ctx, plan, file.Save)
+	err = a.runRollout(ctx, plan, file.Save)
 	if stuck := new(rollout.StuckError); errors.As(err, &stuck) {
-		a.say("rollout waits to %s node %s: %s", stuck.Step.Do, a.Node, stuck.Why)
+		a.logProgress("rollout waits to %s node %s: %s", stuck.Step.Do, a.Node, stuck.Why)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return a.remember(func(s *state) { s.Running = s.Installed })
+	return a.updateState(func(s *state) { s.Running = s.Installed })
 }
 
-// begin puts the files in place that the next process gets, and plans to end the present one.
-func (a *Agent) begin(v View, file *rollout.File) (rollout.Plan, error) {
+// beginRollout puts the files in place that the next process gets, and plans to end the present one.
+func (a *Agent) beginRollout(v View, file *rollout.File) (rollout.Plan, error) {
 	self := a.self()
 	self.Boot = v.Status.Boot
 	plan := rollout.New([]rollout.Node{self}, "the service")
@@ -151,20 +151,20 @@ func (a *Agent) begin(v View, file *rollout.File) (rollout.Plan, error) {
 	return plan, file.Save(plan)
 }
 
-func (a *Agent) carryOut(ctx context.Context, p rollout.Plan, save func(rollout.Plan) error) error {
+func (a *Agent) runRollout(ctx context.Context, p rollout.Plan, save func(rollout.Plan) error) error {
 	client, err := a.client()
 	if err != nil {
 		return err
 	}
 	e := rollout.Executor{
 		Cluster: client, Nodes: process{rollout.Processes{Secret: a.Disk.Secret()}, a.Service}, Save: save,
-		Say: func(progress string) { a.say("rollout: %s", progress) }, Timeout: stepTimeout, Pause: a.Busy / 4,
+		Progress: func(progress string) { a.logProgress("rollout: %s", progress) }, Timeout: stepTimeout, Pause: a.Busy / 4,
 	}
 	return e.Run(ctx, p)
 }
 
-// say logs progress, unless it said the same before.
-func (a *Agent) say(format string, args ...any) {
+// logProgress logs progress, unless it said the same before.
+func (a *Agent) logProgress(format string, args ...any) {
 	if line := fmt.Sprintf(format, args...); line != a.progress {
 		a.progress = line
 		a.Log.Info(line)

@@ -89,17 +89,17 @@ type Agent struct {
 	Options
 	objects objects
 	state   state
-	lease   observed // the lease as it was seen last
+	lease   observedLease // the lease as it was seen last
 	alarm   atomic.Bool
 
-	halted   string    // the recovery attempt that the process was stopped for
-	missed   time.Time // when the program could not be fetched last
-	renewed  time.Time // when the certificates were looked at last
-	edges    string    // the secret with the certificate of edges that was looked at last
-	shared   time.Time // when it was
-	decided  string    // by the last look
-	since    time.Time // that it decides the same
-	progress string    // of a rollout, as it was logged last
+	halted       string    // the recovery attempt that the process was stopped for
+	fetchFailed  time.Time // when the program could not be fetched last
+	renewed      time.Time // when the certificates were looked at last
+	edges        string    // the secret with the certificate of edges that was looked at last
+	edgesRenewed time.Time // when it was
+	decision     string    // by the last look
+	since        time.Time // that it decides the same
+	progress     string    // of a rollout, as it was logged last
 }
 
 // New returns an agent that has done nothing yet.
@@ -128,30 +128,30 @@ func (a *Agent) Run(ctx context.Context) error {
 func (a *Agent) step(ctx context.Context) (Step, error) {
 	lock, err := a.FS.Lock(path.Join(a.State, lockFile))
 	if errors.Is(err, vfs.ErrLocked) {
-		a.note(Step{Do: Wait, Why: "ursula agent recover is running on this machine"})
+		a.logDecision(Step{Do: Wait, Why: "ursula agent recover is running on this machine"})
 		return Step{Do: Wait}, nil
 	}
 	if err != nil { // a full or read-only disk must not keep the node down
-		a.say("cannot lock the agent's directory, continuing without: %v", err)
+		a.logProgress("cannot lock the agent's directory, continuing without: %v", err)
 	} else {
 		defer lock.Close()
 	}
-	v, err := a.look(ctx)
+	v, err := a.observe(ctx)
 	if err != nil {
-		a.note(Step{Do: Wait, Why: err.Error()})
-		return Step{}, errors.Join(err, a.keep(ctx))
+		a.logDecision(Step{Do: Wait, Why: err.Error()})
+		return Step{}, errors.Join(err, a.startIfDown(ctx))
 	}
 	s := Decide(v)
-	a.note(s)
+	a.logDecision(s)
 	if err := a.act(ctx, v, s); err != nil && ctx.Err() == nil {
-		a.say("cannot %s: %v; trying again", s.Do, err)
+		a.logProgress("cannot %s: %v; trying again", s.Do, err)
 		return s, err
 	}
 	return s, nil
 }
 
-// keep starts a member whose process is down, although the bucket cannot be read.
-func (a *Agent) keep(ctx context.Context) error {
+// startIfDown starts a member whose process is down, although the bucket cannot be read.
+func (a *Agent) startIfDown(ctx context.Context) error {
 	if j, err := a.journal(); err != nil || j.Stage != "" || a.halted != "" {
 		return err
 	}
@@ -165,13 +165,13 @@ func (a *Agent) keep(ctx context.Context) error {
 	return a.Service.Start(ctx)
 }
 
-// note logs each new decision once, and raises the alarm about one that does not pass.
-func (a *Agent) note(s Step) {
+// logDecision logs each new decision once, and raises the alarm about one that does not pass.
+func (a *Agent) logDecision(s Step) {
 	now := time.Now()
 	said := string(s.Do) + s.Peer + s.Why
-	changed := said != a.decided
+	changed := said != a.decision
 	if changed {
-		a.decided, a.since = said, now
+		a.decision, a.since = said, now
 		a.Log.Info("agent: "+s.Why, "step", s.Do, "peer", s.Peer)
 	}
 	alarm := s.Alarm || s.Do != Idle && now.Sub(a.since) > a.AlarmAfter
@@ -185,8 +185,8 @@ func (a *Agent) client() (*admin.Client, error) {
 	return admin.NewClient(a.Disk.Secret(), a.Admin)
 }
 
-// lost reports whether another agent was faster.
-func lost(err error) bool { return errors.Is(err, objstore.ErrConflict) }
+// isConflict reports whether another agent was faster.
+func isConflict(err error) bool { return errors.Is(err, objstore.ErrConflict) }
 
 // Files in the agent's directory.
 const (
@@ -219,8 +219,8 @@ func (a *Agent) load() error {
 	return nil
 }
 
-// remember changes the state, durably.
-func (a *Agent) remember(change func(*state)) error {
+// updateState changes the state, durably.
+func (a *Agent) updateState(change func(*state)) error {
 	next := a.state
 	change(&next)
 	if next == a.state {
@@ -245,8 +245,8 @@ func (a *Agent) plan() (p rollout.Plan, unfinished bool, err error) {
 	return p, err == nil && p.Next() >= 0, err
 }
 
-// observed is the lease as this agent saw it. Its age is measured by the agent's own clock.
-type observed struct {
+// observedLease is the lease as this agent saw it. Its age is measured by the agent's own clock.
+type observedLease struct {
 	version objstore.Version
 	since   time.Time
 }

@@ -45,7 +45,7 @@ func TestAMemberStartsWithoutTheBucket(t *testing.T) {
 	if _, err := a.step(t.Context()); err == nil || m.starts != 0 {
 		t.Errorf("a machine without program was started %d times (%v)", m.starts, err)
 	}
-	if err := a.remember(func(s *state) { s.Installed.Settings = "some" }); err != nil {
+	if err := a.updateState(func(s *state) { s.Installed.Settings = "some" }); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := a.step(t.Context()); err == nil || m.starts != 1 {

@@ -36,7 +36,7 @@ type Step struct {
 // Decide returns the next step towards what is wanted. It is safe to do a step twice, and to
 // be killed in the middle of it.
 func Decide(v View) Step {
-	for _, decide := range []func(View) *Step{recovering, misplaced, occupied, join, change, release, run, settle} {
+	for _, decide := range []func(View) *Step{recovering, misplaced, occupied, join, changeMembers, release, run, awaitSettled} {
 		if s := decide(v); s != nil {
 			return *s
 		}
@@ -69,8 +69,8 @@ func join(v View) *Step {
 	switch d := v.Directory; {
 	case d.Disk == "":
 		return &Step{Do: Claim, Why: "the data directory is new"}
-	case v.Identity == Identity{} && !d.Begun && v.begun() != "":
-		return wait("there is no identity.json; node %s creates it, which has streams", v.begun())
+	case v.Identity == Identity{} && !d.HasData && v.peerWithData() != "":
+		return wait("there is no identity.json; node %s creates it, which has streams", v.peerWithData())
 	case v.Identity == Identity{}:
 		return &Step{Do: Identify, Why: "there is no identity.json"}
 	case d.Cluster != "":
@@ -79,14 +79,14 @@ func join(v View) *Step {
 		return &Step{Do: Yield, Why: "the machine that had the restart lease is gone"}
 	case v.Identity.Disk == d.Disk:
 		return &Step{Do: Bootstrap, Why: "identity.json names this data directory"}
-	case d.Begun:
+	case d.HasData:
 		return alarm("the data directory has streams of its own, and identity.json names another one")
 	}
-	place, known := v.place()
+	entry, known := v.entry()
 	switch {
 	case !known:
 		return wait("no member of cluster %s has added node %s yet; if that cluster is lost, run ursula agent recover", v.Identity.Cluster, v.Node)
-	case place.Disk != "" && place.Disk != v.Directory.Disk:
+	case entry.Disk != "" && entry.Disk != v.Directory.Disk:
 		return wait("the members have another data directory for node %s; this one takes its place when that does not answer", v.Node)
 	}
 	return nil

@@ -19,7 +19,7 @@ func settled() View {
 		Node: "a", Settings: Settings{"groups": "3"},
 		Wanted:   Wanted{Program: Program{URL: "file:/ursula", SHA256: older}, Nodes: map[string]Node{"a": {}, "b": {}, "c": {}}},
 		Identity: Identity{Node: "a", Disk: "disk-a", Cluster: "one"},
-		Machines: map[string]Machine{}, Directory: Directory{Disk: "disk-a", Cluster: "one", Begun: true},
+		Machines: map[string]Machine{}, Directory: Directory{Disk: "disk-a", Cluster: "one", HasData: true},
 		Fetched: older, Process: Serving,
 	}
 	v.Installed = Release{older, v.Settings.sum()}
@@ -39,7 +39,7 @@ func newcomer() View {
 	v := settled()
 	v.Node, v.Directory, v.Process = "b", Directory{Disk: "disk-new"}, Down
 	v.Installed, v.Running, v.Status = Release{}, Release{}, admin.Status{}
-	v.Machines["a"] = Machine{Disk: "disk-a", List: 4, Members: map[string]Place{"b": {Disk: "disk-b"}}}
+	v.Machines["a"] = Machine{Disk: "disk-a", List: 4, Members: map[string]MemberEntry{"b": {Disk: "disk-b"}}}
 	v.Machines["b"] = Machine{Disk: "disk-new", Program: older}
 	return v
 }
@@ -85,21 +85,21 @@ func TestDecide(t *testing.T) {
 		{"an empty disk", newcomer, func(v *View) { v.Directory = Directory{} }, Claim, "", false},
 		{"no cluster yet", newcomer, func(v *View) { v.Identity = Identity{} }, Identify, "", false},
 		{"identity.json was removed, and another node has streams", newcomer, func(v *View) {
-			v.Identity, v.Machines["a"] = Identity{}, Machine{Disk: "disk-a", Begun: true}
+			v.Identity, v.Machines["a"] = Identity{}, Machine{Disk: "disk-a", HasData: true}
 		}, Wait, "", false},
 		{"identity.json is this node's", newcomer, func(v *View) { v.Identity.Disk = "disk-new" }, Bootstrap, "", false},
 		{"identity.json is of an earlier disk", newcomer, func(v *View) { v.Identity.Node = "b" }, Wait, "", false},
 		{"the lost machine had the restart lease", newcomer, func(v *View) { v.Lease.Holder = "b" }, Yield, "", false},
-		{"streams of another origin", newcomer, func(v *View) { v.Directory.Begun = true }, Wait, "", true},
+		{"streams of another origin", newcomer, func(v *View) { v.Directory.HasData = true }, Wait, "", true},
 		{"the member's disk is another one", newcomer, func(v *View) {}, Wait, "", false},
 		{"nobody tells of members", newcomer, func(v *View) { delete(v.Machines, "a") }, Wait, "", false},
-		{"the members expect an empty disk", newcomer, func(v *View) { v.Machines["a"].Members["b"] = Place{} }, Install, "", false},
+		{"the members expect an empty disk", newcomer, func(v *View) { v.Machines["a"].Members["b"] = MemberEntry{} }, Install, "", false},
 		{"an older list is no news", newcomer, func(v *View) {
-			v.Machines["c"] = Machine{List: 3, Members: map[string]Place{"b": {}}}
+			v.Machines["c"] = Machine{List: 3, Members: map[string]MemberEntry{"b": {}}}
 		}, Wait, "", false},
 
 		{"a node without certificates", newcomer, func(v *View) {
-			v.Wanted.Secret, v.Machines["a"].Members["b"] = "ca", Place{}
+			v.Wanted.Secret, v.Machines["a"].Members["b"] = "ca", MemberEntry{}
 		}, Wait, "", false},
 
 		{"the process is down", settled, func(v *View) { v.Process = Down }, Start, "", false},

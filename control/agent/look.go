@@ -45,7 +45,7 @@ type View struct {
 type Directory struct {
 	Disk    string // its id, "" while it is nobody's
 	Cluster string // "" while it is part of none
-	Begun   bool   // it has held streams
+	HasData bool   // it has held streams
 }
 
 // Release is what a process is started with.
@@ -64,8 +64,8 @@ const (
 	Serving
 )
 
-// first reports whether the node is the one that changes the members: the first that answers.
-func (v View) first() bool {
+// managesMembers reports whether the node is the one that changes the members: the first that answers.
+func (v View) managesMembers() bool {
 	for _, m := range v.Status.Members {
 		if m.Reachable && (m.State == membership.Active || m.State == membership.Draining) {
 			return m.ID == v.Node
@@ -74,8 +74,8 @@ func (v View) first() bool {
 	return false
 }
 
-// begun names another node whose data directory has held streams, "" if there is none.
-func (v View) begun() string {
+// peerWithData names another node whose data directory has held streams, "" if there is none.
+func (v View) peerWithData() string {
 	if ids := v.survivors(); len(ids) > 0 {
 		return ids[0]
 	}
@@ -85,16 +85,16 @@ func (v View) begun() string {
 // foreign reports whether a machine's directory belongs to another cluster than the one in force.
 func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v.Identity.Cluster }
 
-// place is that of this node in the newest member list of the cluster in force. The lists of a
+// memberEntry is that of this node in the newest member list of the cluster in force. The lists of a
 // former cluster may have higher numbers. A report that names no cluster counts unless a list that
 // does name it lacks the reporting directory.
-func (v View) place() (place Place, known bool) {
+func (v View) entry() (entry MemberEntry, known bool) {
 	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
 	newest := v.newestList(func(id string, m Machine) bool {
 		return !v.foreign(m) && (m.Cluster != "" || named.List == 0 || named.Members[id].Disk == m.Disk)
 	})
-	place, known = newest.Members[v.Node]
-	return place, known
+	entry, known = newest.Members[v.Node]
+	return entry, known
 }
 
 func (v View) newestList(counts func(id string, m Machine) bool) (newest Machine) {
@@ -111,14 +111,14 @@ func (v View) newestList(counts func(id string, m Machine) bool) (newest Machine
 func (v View) release() Release {
 	r := Release{Program: v.Installed.Program, Settings: v.Settings.sum()}
 	alone := v.Installed == Release{} || v.Directory.Cluster == ""
-	if lacking := v.lacking(); lacking == "" || alone && lacking != v.Node {
+	if lacking := v.missingProgram(); lacking == "" || alone && lacking != v.Node {
 		r.Program = v.Fetched
 	}
 	return r
 }
 
-// lacking names a machine that does not have the program that is wanted, "" if all have it.
-func (v View) lacking() string {
+// missingProgram names a machine that does not have the program that is wanted, "" if all have it.
+func (v View) missingProgram() string {
 	if v.Fetched != v.Wanted.Program.SHA256 {
 		return v.Node
 	}
@@ -134,12 +134,12 @@ func (v View) lacking() string {
 // shows itself.
 const (
 	leaseTimeout = 5 * time.Minute
-	leaseBeat    = time.Minute
+	leaseRenewal = time.Minute
 )
 
-// look gathers the view. On its way it fetches the program that is wanted and tells the others
+// observe gathers the view. On its way it fetches the program that is wanted and tells the others
 // of this machine: neither keeps the node from being started if it fails.
-func (a *Agent) look(ctx context.Context) (v View, err error) {
+func (a *Agent) observe(ctx context.Context) (v View, err error) {
 	v = View{Node: a.Node, Machines: map[string]Machine{}}
 	if v.Wanted, err = a.wanted(ctx); err != nil {
 		return v, err
@@ -158,7 +158,7 @@ func (a *Agent) look(ctx context.Context) (v View, err error) {
 	if v.Directory, err = a.Disk.Describe(); err != nil {
 		return v, err
 	}
-	if err = a.lookAtLease(ctx, &v); err != nil {
+	if err = a.observeLease(ctx, &v); err != nil {
 		return v, err
 	}
 	if _, v.Rolling, err = a.plan(); err != nil {
@@ -166,9 +166,9 @@ func (a *Agent) look(ctx context.Context) (v View, err error) {
 	}
 	v.Process, v.Status = a.probe(ctx)
 	a.fetch(ctx, v.Wanted.Program)
-	a.secure(ctx, &v)
+	a.refreshCertificates(ctx, &v)
 	v.Fetched, v.Installed, v.Running = a.state.Fetched, a.state.Installed, a.state.Running
-	if err = a.exchange(ctx, &v); err == nil && v.founding() {
+	if err = a.exchangeReports(ctx, &v); err == nil && v.mayBootstrap() {
 		v.Store = a.storeUse(ctx, v.Settings)
 	}
 	return v, err
@@ -184,7 +184,7 @@ func (a *Agent) storeUse(ctx context.Context, s Settings) StoreUse {
 	defer cancel()
 	use, err := a.Cold.Use(ctx, s)
 	if err != nil {
-		a.say("cannot check whether %s is in use: %v", s["cold"], err)
+		a.logProgress("cannot check whether %s is in use: %v", s["cold"], err)
 		return StoreUnused
 	}
 	return use
@@ -198,18 +198,18 @@ func (o *Options) wanted(ctx context.Context) (Wanted, error) {
 	return ParseWanted(text)
 }
 
-func (a *Agent) lookAtLease(ctx context.Context, v *View) error {
+func (a *Agent) observeLease(ctx context.Context, v *View) error {
 	version, err := a.objects.read(ctx, leaseKey, &v.Lease)
 	if err != nil {
 		return err
 	}
 	if version != a.lease.version {
-		a.lease = observed{version, time.Now()}
+		a.lease = observedLease{version, time.Now()}
 	}
 	age := time.Since(a.lease.since)
 	v.Expired = age > leaseTimeout
-	if v.Lease.Holder == a.Node && age > leaseBeat {
-		return a.giveLease(ctx, v.Lease, a.Node)
+	if v.Lease.Holder == a.Node && age > leaseRenewal {
+		return a.setLeaseHolder(ctx, v.Lease, a.Node)
 	}
 	return nil
 }
@@ -218,49 +218,49 @@ func (a *Agent) lookAtLease(ctx context.Context, v *View) error {
 const fetchPause = time.Minute
 
 func (a *Agent) fetch(ctx context.Context, p Program) {
-	if p.SHA256 == a.state.Fetched || time.Since(a.missed) < fetchPause {
+	if p.SHA256 == a.state.Fetched || time.Since(a.fetchFailed) < fetchPause {
 		return
 	}
 	err := a.Files.Fetch(ctx, p)
 	if err == nil {
-		err = a.remember(func(s *state) { s.Fetched = p.SHA256 })
+		err = a.updateState(func(s *state) { s.Fetched = p.SHA256 })
 	}
 	if err != nil {
-		a.missed = time.Now()
-		a.say("cannot fetch the program, going on with the one before: %v", err)
+		a.fetchFailed = time.Now()
+		a.logProgress("cannot fetch the program, going on with the one before: %v", err)
 	}
 }
 
 // certificatePeriod is the time between two looks at the CA. Each costs a request.
 const certificatePeriod = time.Hour
 
-// secure keeps the certificates valid, if the cluster has any.
-func (a *Agent) secure(ctx context.Context, v *View) {
+// refreshCertificates keeps the certificates valid, if the cluster has any.
+func (a *Agent) refreshCertificates(ctx context.Context, v *View) {
 	if v.Wanted.Secret == "" {
 		return
 	}
 	if complete := a.Certificates.Complete(); !complete || time.Since(a.renewed) > certificatePeriod {
 		if err := a.Certificates.Refresh(ctx, v.Wanted.Secret); err != nil {
-			a.say("cannot renew the certificates: %v", err)
+			a.logProgress("cannot renew the certificates: %v", err)
 		} else {
 			a.renewed = time.Now()
 		}
 	}
 	v.Secured = a.Certificates.Complete()
 	maps.Copy(v.Settings, a.Certificates.Settings())
-	a.secureEdges(ctx, v.Wanted)
+	a.refreshEdgeCertificate(ctx, v.Wanted)
 }
 
-// secureEdges keeps the certificate of edges valid, if there is a secret for it.
-func (a *Agent) secureEdges(ctx context.Context, w Wanted) {
-	if w.Edges == "" || w.Edges == a.edges && time.Since(a.shared) < certificatePeriod {
+// refreshEdgeCertificate keeps the certificate of edges valid, if there is a secret for it.
+func (a *Agent) refreshEdgeCertificate(ctx context.Context, w Wanted) {
+	if w.Edges == "" || w.Edges == a.edges && time.Since(a.edgesRenewed) < certificatePeriod {
 		return
 	}
 	if err := a.Certificates.RefreshEdges(ctx, w.Secret, w.Edges); err != nil {
-		a.say("cannot renew the certificate of edges: %v", err)
+		a.logProgress("cannot renew the certificate of edges: %v", err)
 		return
 	}
-	a.edges, a.shared = w.Edges, time.Now()
+	a.edges, a.edgesRenewed = w.Edges, time.Now()
 }
 
 // probe asks the node itself.
@@ -277,13 +277,13 @@ func (o *Options) probe(ctx context.Context) (Process, admin.Status) {
 
 func (o *Options) self() rollout.Node { return rollout.Node{ID: o.Node, Admin: o.Admin} }
 
-// exchange reads what the other machines tell, and tells them of this one.
-func (a *Agent) exchange(ctx context.Context, v *View) error {
+// exchangeReports reads what the other machines tell, and tells them of this one.
+func (a *Agent) exchangeReports(ctx context.Context, v *View) error {
 	for id := range v.Wanted.Nodes {
 		var m Machine
 		version, err := a.objects.read(ctx, machineKey(id), &m)
 		if err == nil && id == a.Node {
-			m, err = a.tell(ctx, version, m, a.machine(v, m))
+			m, err = a.publish(ctx, version, m, a.machine(v, m))
 		}
 		if err != nil {
 			return err
@@ -293,12 +293,12 @@ func (a *Agent) exchange(ctx context.Context, v *View) error {
 	return nil
 }
 
-// tell replaces what was told of this machine before, if that is another.
-func (a *Agent) tell(ctx context.Context, version objstore.Version, told, m Machine) (Machine, error) {
-	if m.Disk == "" || reflect.DeepEqual(m, told) {
+// publish replaces what was told of this machine before, if that is another.
+func (a *Agent) publish(ctx context.Context, version objstore.Version, previous, m Machine) (Machine, error) {
+	if m.Disk == "" || reflect.DeepEqual(m, previous) {
 		return m, nil
 	}
-	if err := a.objects.write(ctx, machineKey(a.Node), version, m); !lost(err) {
+	if err := a.objects.write(ctx, machineKey(a.Node), version, m); !isConflict(err) {
 		return m, err
 	}
 	return m, nil
@@ -306,17 +306,17 @@ func (a *Agent) tell(ctx context.Context, version objstore.Version, told, m Mach
 
 // machine is what to tell of this one. While the process does not serve, the members are those
 // that it told of before, unless another machine did.
-func (a *Agent) machine(v *View, told Machine) Machine {
-	m := Machine{Disk: v.Directory.Disk, Cluster: v.Directory.Cluster, Begun: v.Directory.Begun, Program: a.state.Fetched, Halted: a.halted}
+func (a *Agent) machine(v *View, previous Machine) Machine {
+	m := Machine{Disk: v.Directory.Disk, Cluster: v.Directory.Cluster, HasData: v.Directory.HasData, Program: a.state.Fetched, Halted: a.halted}
 	if v.Process != Serving {
-		if told.Disk == m.Disk {
-			m.List, m.Members = told.List, told.Members
+		if previous.Disk == m.Disk {
+			m.List, m.Members = previous.List, previous.Members
 		}
 		return m
 	}
-	m.List, m.Members = v.Status.MemberList, map[string]Place{}
+	m.List, m.Members = v.Status.MemberList, map[string]MemberEntry{}
 	for _, o := range v.Status.Members {
-		m.Members[o.ID] = Place{o.Disk, o.State}
+		m.Members[o.ID] = MemberEntry{o.Disk, o.State}
 	}
 	return m
 }

@@ -9,36 +9,36 @@ import (
 	"ursula/control/placement"
 )
 
-// change adds members, and replaces and removes them one at a time, while every group has a leader. One agent
+// changeMembers adds members, and replaces and removes them one at a time, while every group has a leader. One agent
 // does it; should two believe that they are to, the member list refuses what is too much.
-func change(v View) *Step {
-	if s := due(v); s != nil && s.Do != Wait {
+func changeMembers(v View) *Step {
+	if s := nextMemberStep(v); s != nil && s.Do != Wait {
 		return s
 	}
 	return nil
 }
 
-// settle says what the members wait for.
-func settle(v View) *Step {
-	if s := due(v); s != nil {
+// awaitSettled says what the members wait for.
+func awaitSettled(v View) *Step {
+	if s := nextMemberStep(v); s != nil {
 		return s
 	}
 	if ok, why := admin.Healthy(v.Status); !ok {
 		return wait("%s", why)
 	}
-	if id := v.lacking(); id != "" && v.Installed.Program != v.Wanted.Program.SHA256 {
+	if id := v.missingProgram(); id != "" && v.Installed.Program != v.Wanted.Program.SHA256 {
 		return wait("node %s does not have the program yet that is wanted", id)
 	}
 	return nil
 }
 
-// due prefers a node for which something can be done to those that wait.
-func due(v View) (waiting *Step) {
-	if v.Process != Serving || !v.first() {
+// nextMemberStep prefers a node for which something can be done to those that wait.
+func nextMemberStep(v View) (waiting *Step) {
+	if v.Process != Serving || !v.managesMembers() {
 		return nil
 	}
 	for _, id := range v.names() {
-		s := v.dueFor(id)
+		s := v.memberStep(id)
 		switch {
 		case s == nil:
 		case s.Do != Wait:
@@ -60,8 +60,8 @@ func (v View) names() []string {
 	return slices.Compact(names)
 }
 
-// dueFor says what is to happen to a node.
-func (v View) dueFor(id string) *Step {
+// memberStep says what is to happen to a node.
+func (v View) memberStep(id string) *Step {
 	s := v.leaving(id)
 	if s == nil {
 		s = v.missing(id)
@@ -69,7 +69,7 @@ func (v View) dueFor(id string) *Step {
 	if s == nil || s.Do == Wait {
 		return s
 	}
-	if why := v.hindrance(s); why != "" {
+	if why := v.blocker(s); why != "" {
 		return wait("to %s node %s: %s", s.Do, id, why)
 	}
 	return s
@@ -112,9 +112,9 @@ func (v View) missing(id string) *Step {
 	return &Step{Do: Replace, Peer: id, Why: "another data directory has come, and the member does not answer"}
 }
 
-// hindrance says why the members cannot change now. Nodes that are added need not wait for each
+// blocker says why the members cannot change now. Nodes that are added need not wait for each
 // other: the cluster makes them voters one after the other.
-func (v View) hindrance(s *Step) string {
+func (v View) blocker(s *Step) string {
 	if leaderless := slices.ContainsFunc(v.Status.Groups, func(g placement.GroupStatus) bool { return g.Leader == "" }); leaderless {
 		_, why := admin.Healthy(v.Status)
 		return "there is no quorum: " + why

@@ -86,7 +86,7 @@ func (o objects) updateRecord(ctx context.Context, change func(*Record) error) e
 		if err := change(&r); err != nil {
 			return err
 		}
-		if err := o.write(ctx, recordKey, version, r); !lost(err) {
+		if err := o.write(ctx, recordKey, version, r); !isConflict(err) {
 			return err
 		}
 	}
@@ -113,25 +113,25 @@ type Identity struct {
 
 // Machine is the content of nodes/NAME.json: what the agent of a node tells the others.
 type Machine struct {
-	Disk    string           `json:"disk"`              // id of the data directory
-	Cluster string           `json:"cluster,omitempty"` // that it belongs to; agents of earlier releases leave it out
-	Halted  string           `json:"halted,omitempty"`  // the recovery attempt that the node is stopped for
-	Begun   bool             `json:"begun,omitempty"`   // it has held streams
-	Program string           `json:"program,omitempty"` // SHA-256 of the newest program that it has
-	List    uint64           `json:"member_list,omitempty"`
-	Members map[string]Place `json:"members,omitempty"` // as of List
+	Disk    string                 `json:"disk"`              // id of the data directory
+	Cluster string                 `json:"cluster,omitempty"` // that it belongs to; agents of earlier releases leave it out
+	Halted  string                 `json:"halted,omitempty"`  // the recovery attempt that the node is stopped for
+	HasData bool                   `json:"begun,omitempty"`   // it has held streams
+	Program string                 `json:"program,omitempty"` // SHA-256 of the newest program that it has
+	List    uint64                 `json:"member_list,omitempty"`
+	Members map[string]MemberEntry `json:"members,omitempty"` // as of List
 }
 
-// Place is a member as the member list has it.
-type Place struct {
+// MemberEntry is a member as the member list has it.
+type MemberEntry struct {
 	Disk  string           `json:"disk,omitempty"`
 	State membership.State `json:"state"`
 }
 
 // Lease is the content of lease.json: the node that may restart, "" for none.
 type Lease struct {
-	Holder string `json:"holder"`
-	Beat   uint64 `json:"beat"` // grows while the holder lives
+	Holder    string `json:"holder"`
+	Heartbeat uint64 `json:"beat"` // grows while the holder lives
 }
 
 // objects are those that agents share.

@@ -152,7 +152,7 @@ func (r *Recovery) replace(ctx context.Context, request Request) error {
 			return err
 		}
 	}
-	v, err := r.look(ctx, request)
+	v, err := r.observe(ctx, request)
 	if err != nil {
 		return err
 	}
@@ -180,8 +180,8 @@ func (r *Recovery) replace(ctx context.Context, request Request) error {
 	return r.finish(ctx, j)
 }
 
-// look gathers the part of the view that Request.check needs, and changes nothing.
-func (r *Recovery) look(ctx context.Context, request Request) (v View, err error) {
+// observe gathers the part of the view that Request.check needs, and changes nothing.
+func (r *Recovery) observe(ctx context.Context, request Request) (v View, err error) {
 	v = View{Node: r.Node}
 	if v.Wanted, err = r.wanted(ctx); err != nil {
 		return v, err
@@ -325,7 +325,7 @@ func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 	// A recovery on another machine must count the new directory as a survivor from now on.
 	version, err := o.read(ctx, machineKey(r.Node), new(Machine))
 	if err == nil {
-		err = o.write(ctx, machineKey(r.Node), version, Machine{Disk: j.Disk, Begun: true})
+		err = o.write(ctx, machineKey(r.Node), version, Machine{Disk: j.Disk, HasData: true})
 	}
 	if err != nil {
 		return err

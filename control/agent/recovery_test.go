@@ -111,7 +111,7 @@ func (s *lostSite) files() map[string]string {
 
 func (s *lostSite) Describe() (Directory, error) {
 	disk, cluster, _ := strings.Cut(s.files()["node.json"], " ")
-	return Directory{Disk: disk, Cluster: cluster, Begun: disk != ""}, nil
+	return Directory{Disk: disk, Cluster: cluster, HasData: disk != ""}, nil
 }
 
 func (s *lostSite) Check(context.Context, Settings, Request, string) error { return nil }
@@ -186,7 +186,7 @@ func (s *lostSite) wantRecovered(n int) {
 	s.t.Helper()
 	id, record := s.identity()
 	var reported Machine
-	if _, err := (objects{s.bucket}).read(s.t.Context(), machineKey("a"), &reported); err != nil || reported.Disk != id.Disk || !reported.Begun {
+	if _, err := (objects{s.bucket}).read(s.t.Context(), machineKey("a"), &reported); err != nil || reported.Disk != id.Disk || !reported.HasData {
 		s.t.Fatalf("killed at change %d: the machine reports %+v (%v)", n, reported, err)
 	}
 	want := setAside()

@@ -52,19 +52,19 @@ func recovering(v View) *Step {
 	return nil
 }
 
-// founding reports whether this node may be about to start a cluster with an empty directory.
-func (v View) founding() bool {
+// mayBootstrap reports whether this node may be about to start a cluster with an empty directory.
+func (v View) mayBootstrap() bool {
 	d := v.Directory
-	if d.Disk == "" || d.Begun || d.Cluster != "" {
+	if d.Disk == "" || d.HasData || d.Cluster != "" {
 		return false
 	}
-	return v.Identity.Disk == d.Disk || v.Identity == Identity{} && v.begun() == ""
+	return v.Identity.Disk == d.Disk || v.Identity == Identity{} && v.peerWithData() == ""
 }
 
 // occupied keeps an empty cluster away from the store of a former one, which its nodes would refuse.
 func occupied(v View) *Step {
 	switch {
-	case !v.founding():
+	case !v.mayBootstrap():
 		return nil
 	case v.Store == StoreHasData:
 		return alarm("%s has the data of an earlier cluster: run ursula agent recover on one machine to restore it, "+

@@ -14,7 +14,7 @@ func (v *View) recovered() {
 
 func TestDecideAroundARecovery(t *testing.T) {
 	pending := Attempt{ID: "attempt", Node: "c"}
-	expected := map[string]Place{"b": {}, "c": {Disk: "disk-recovered"}}
+	expected := map[string]MemberEntry{"b": {}, "c": {Disk: "disk-recovered"}}
 	for _, row := range []struct {
 		name   string
 		view   func() View
@@ -47,7 +47,7 @@ func TestDecideAroundARecovery(t *testing.T) {
 
 		{"the former cluster has a higher member list", newcomer, func(v *View) {
 			v.recovered()
-			v.Machines["a"] = Machine{Disk: "disk-a", Cluster: "one", List: 9, Members: map[string]Place{"b": {Disk: "disk-b"}}}
+			v.Machines["a"] = Machine{Disk: "disk-a", Cluster: "one", List: 9, Members: map[string]MemberEntry{"b": {Disk: "disk-b"}}}
 			v.Machines["c"] = Machine{Disk: "disk-recovered", Cluster: "two", List: 2, Members: expected}
 		}, Install, false},
 		{"an earlier release reported that list", newcomer, func(v *View) {
@@ -59,8 +59,8 @@ func TestDecideAroundARecovery(t *testing.T) {
 			v.Machines["a"] = Machine{Disk: "disk-a", Cluster: "one", List: 9, Members: expected}
 		}, Wait, false},
 		{"a member with an earlier release has the newest list", newcomer, func(v *View) {
-			v.Machines["a"].Members["b"] = Place{}
-			v.Machines["c"] = Machine{Disk: "disk-c", Cluster: "one", List: 3, Members: map[string]Place{"a": {Disk: "disk-a"}, "b": {Disk: "disk-b"}}}
+			v.Machines["a"].Members["b"] = MemberEntry{}
+			v.Machines["c"] = Machine{Disk: "disk-c", Cluster: "one", List: 3, Members: map[string]MemberEntry{"a": {Disk: "disk-a"}, "b": {Disk: "disk-b"}}}
 		}, Install, false},
 		{"a directory of the former cluster is not added", settled, func(v *View) {
 			v.Status.Members, v.Status.Groups[0].Voters = v.Status.Members[:2], []string{"a", "b"}
@@ -74,7 +74,7 @@ func TestDecideAroundARecovery(t *testing.T) {
 		{"the founder clears it", newcomer, func(v *View) { v.Identity.Disk, v.Store = "disk-new", StoreClaimed }, Vacate, false},
 		{"the founder leaves streams alone", newcomer, func(v *View) { v.Identity.Disk, v.Store = "disk-new", StoreHasData }, Wait, true},
 		{"a restored directory continues in the store", newcomer, func(v *View) {
-			v.Identity.Disk, v.Directory.Begun, v.Store = "disk-new", true, StoreHasData
+			v.Identity.Disk, v.Directory.HasData, v.Store = "disk-new", true, StoreHasData
 		}, Bootstrap, false},
 	} {
 		v := row.view()

@@ -128,7 +128,7 @@ func (r Request) checkSurvivors(v View) error {
 
 // hasOwnData reports whether this machine's directory has data that is not given up.
 func (r Request) hasOwnData(v View) bool {
-	return v.Directory.Begun && !v.Record.replaces(v.Directory.Cluster) && !slices.Contains(r.Without, v.Node)
+	return v.Directory.HasData && !v.Record.replaces(v.Directory.Cluster) && !slices.Contains(r.Without, v.Node)
 }
 
 // awaited lists the survivors that the request does not account for.
@@ -142,7 +142,7 @@ func (r Request) awaited(v View) []string {
 func (v View) survivors() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.Machines)), func(id string) bool {
 		m := v.Machines[id]
-		return id == v.Node || !m.Begun || v.Record.replaces(m.Cluster)
+		return id == v.Node || !m.HasData || v.Record.replaces(m.Cluster)
 	})
 }
 

@@ -16,7 +16,7 @@ func survivor() View {
 
 func TestRequestCheck(t *testing.T) {
 	same := func(*View) {}
-	dataOnC := func(v *View) { v.Machines["c"] = Machine{Disk: "disk-c", Cluster: "one", Begun: true} }
+	dataOnC := func(v *View) { v.Machines["c"] = Machine{Disk: "disk-c", Cluster: "one", HasData: true} }
 	empty := func(v *View) { v.Directory, v.Process = Directory{Disk: "disk-new"}, Down }
 	emptyAndDataOnC := func(v *View) { empty(v); dataOnC(v) }
 	pending := func(v *View) { v.Record.Pending = Attempt{ID: "attempt", Node: "c"} }

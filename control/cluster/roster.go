@@ -77,7 +77,7 @@ func (r *Roster) firstVoters() func(group uint32) []string {
 	if len(id.Founders) == 0 {
 		return func(uint32) []string { return nil }
 	}
-	first := placement.Founded(r.Founders(), id.Groups)
+	first := placement.Initial(r.Founders(), id.Groups)
 	return func(group uint32) []string { return first.Of(group, id.Founders) }
 }
 

@@ -28,7 +28,7 @@ func TestFirstVotersDoNotChange(t *testing.T) {
 	for _, id := range ids {
 		founders = append(founders, membership.Founder{ID: id, Disk: "disk " + id, Traits: membership.Traits{Store: "s3://bucket", Replicas: 3}})
 	}
-	first := placement.Founded(founders, 4)
+	first := placement.Initial(founders, 4)
 	moved := placement.Placement{Version: 2, Groups: slices.Clone(first.Groups)}
 	moved.Groups[1] = []string{"1", "3", "4"}
 	if err := errors.Join(members.SetFounders(founders, first), d.Form("c", 4, ids), members.LearnPlacement(moved)); err != nil {

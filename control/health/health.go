@@ -67,7 +67,7 @@ func Start(o Options) *Monitor {
 	}
 	m.running.Go(func() {
 		s.Monitor.Probe(ctx, observed.Probes{
-			Wanted:   func() bool { return s.Location().Shared() && o.Status().WantsProof() },
+			Wanted:   func() bool { return s.Location().Shared() && o.Status().NeedsStoreCheck() },
 			Writable: func() bool { return n != nil && s.Writable() },
 			ReadKey:  manifest.IdentityKey,
 		})

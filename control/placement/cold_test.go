@@ -21,8 +21,8 @@ func TestWhatIsSaidOfColdObjects(t *testing.T) {
 		{Store: "s3://a/b", Moving: true}: {"moves cold objects to s3://a/b", true},
 		{Unseen: 1, Missing: 2, Lost: 2}:  {"looks for cold objects of 1 group", false},
 	} {
-		if got := c.String(); got != want.says || c.Whole() != want.whole {
-			t.Errorf("%+v says %q, whole %v; want %+v", c, got, c.Whole(), want)
+		if got := c.String(); got != want.says || c.Complete() != want.whole {
+			t.Errorf("%+v says %q, whole %v; want %+v", c, got, c.Complete(), want)
 		}
 	}
 }

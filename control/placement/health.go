@@ -93,9 +93,9 @@ func (p *movePlanner) storeMayWork() bool {
 	return reporting <= 1
 }
 
-// WantsProof reports whether a member should verify its store, because another one whose store
+// NeedsStoreCheck reports whether a member should verify its store, because another one whose store
 // fails is looking for somebody to lead its groups.
-func (s Status) WantsProof() bool {
+func (s Status) NeedsStoreCheck() bool {
 	for _, m := range s.Members {
 		if m.Leads > 0 && m.Cold.Store != "" && m.Health.Store == StoreFailing {
 			return true

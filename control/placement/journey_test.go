@@ -50,7 +50,7 @@ func newJourney(seed uint64) *journey {
 	}
 	for id := range uint32(40) {
 		voters := []string{"1", "2", "3", "4", "5"}
-		j.put(placement.Group{ID: id, Leader: voters[id%5], Answers: true, Settled: true, Voters: voters, Open: voters})
+		j.put(placement.Group{ID: id, Leader: voters[id%5], LeaderReported: true, Settled: true, Voters: voters, Open: voters})
 	}
 	return j
 }
@@ -99,7 +99,7 @@ func (j *journey) round(t *testing.T) {
 	}
 	j.carryOut(placement.Moves(j.view, placement.DefaultLimits()))
 	j.view.Members = slices.DeleteFunc(j.view.Members, func(m placement.Member) bool {
-		return m.State == membership.Leaving && j.view.Nowhere(m.ID)
+		return m.State == membership.Leaving && j.view.FullyRemoved(m.ID)
 	})
 }
 

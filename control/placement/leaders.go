@@ -9,7 +9,7 @@ import (
 func (p *movePlanner) evacuate() {
 	for _, g := range p.led() {
 		from := p.member(g.Leader)
-		if !from.mustNotLead() && (p.wants(g, from) || p.awaited(g)) {
+		if !from.mustNotLead() && (p.wants(g, from) || p.lacksVoter(g)) {
 			continue
 		}
 		to, ok := p.candidate(g, func(m Member) bool { return !m.avoided() })
@@ -64,16 +64,16 @@ func (p *movePlanner) transfer(g Group, to, why string) {
 // When there is none, no transfers could.
 func (p *movePlanner) balance() {
 	b := newBalancer(p)
-	for b.level() {
+	for b.step() {
 	}
 }
 
 // leaderBalancer knows members by their positions in able.
 type leaderBalancer struct {
 	*movePlanner
-	able   []string    // members that may lead
-	groups [][][]Group // by leader, and by member that can lead instead
-	moved  map[uint32]bool
+	eligible []string    // members that may lead
+	groups   [][][]Group // by leader, and by member that can lead instead
+	moved    map[uint32]bool
 }
 
 func newBalancer(p *movePlanner) *leaderBalancer {
@@ -81,13 +81,13 @@ func newBalancer(p *movePlanner) *leaderBalancer {
 	position := map[string]int{}
 	for _, m := range p.Members {
 		if m.mayLead() && !m.avoided() {
-			position[m.ID] = len(b.able)
-			b.able = append(b.able, m.ID)
+			position[m.ID] = len(b.eligible)
+			b.eligible = append(b.eligible, m.ID)
 		}
 	}
-	b.groups = make([][][]Group, len(b.able))
+	b.groups = make([][][]Group, len(b.eligible))
 	for from := range b.groups {
-		b.groups[from] = make([][]Group, len(b.able))
+		b.groups[from] = make([][]Group, len(b.eligible))
 	}
 	for _, g := range p.led() {
 		from, counted := position[g.Leader]
@@ -100,9 +100,9 @@ func newBalancer(p *movePlanner) *leaderBalancer {
 	return b
 }
 
-// level moves one leadership along a chain from the member that leads most of those that have one.
-func (b *leaderBalancer) level() bool {
-	from := make([]int, len(b.able))
+// step moves one leadership along a chain from the member that leads most of those that have one.
+func (b *leaderBalancer) step() bool {
+	from := make([]int, len(b.eligible))
 	for i := range from {
 		from[i] = i
 	}
@@ -112,7 +112,7 @@ func (b *leaderBalancer) level() bool {
 			for i, to := range chain[1:] {
 				g := b.groups[chain[i]][to][0]
 				b.moved[g.ID] = true
-				b.transfer(g, b.able[to], "balance")
+				b.transfer(g, b.eligible[to], "balance")
 			}
 			return true
 		}
@@ -120,7 +120,7 @@ func (b *leaderBalancer) level() bool {
 	return false
 }
 
-func (b *leaderBalancer) leading(i int) int { return b.leads[b.able[i]] }
+func (b *leaderBalancer) leading(i int) int { return b.leads[b.eligible[i]] }
 
 // chain returns the shortest way to a member that leads at least two groups less, and of those
 // equally far to the one that leads least; nil if there is none.
@@ -130,8 +130,8 @@ func (b *leaderBalancer) chain(first int) []int {
 		var next []int
 		best := first
 		for _, from := range layer {
-			for to := range b.able {
-				if _, seen := before[to]; seen || !b.any(from, to) {
+			for to := range b.eligible {
+				if _, seen := before[to]; seen || !b.hasGroup(from, to) {
 					continue
 				}
 				before[to] = from
@@ -159,8 +159,8 @@ func chain(before map[int]int, to int) []int {
 	return way
 }
 
-// any says that there is a group left to transfer between two members.
-func (b *leaderBalancer) any(from, to int) bool {
+// hasGroup says that there is a group left to transfer between two members.
+func (b *leaderBalancer) hasGroup(from, to int) bool {
 	left := b.groups[from][to]
 	for len(left) > 0 && b.moved[left[0].ID] {
 		left = left[1:]

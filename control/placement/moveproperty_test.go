@@ -119,7 +119,7 @@ func checkVoters(t *rapid.T, v placement.View, g placement.Group, m placement.Mo
 		t.Fatalf("%v: nobody wants that", m)
 	}
 	voted := slices.Contains(v.Groups[m.Group].Voters, m.Member)
-	if m.Kind == placement.Promote && !about.Cold.Whole() || m.Kind == placement.Remove && voted && about.Reachable && !backed(v, g) {
+	if m.Kind == placement.Promote && !about.Cold.Complete() || m.Kind == placement.Remove && voted && about.Reachable && !backed(v, g) {
 		t.Fatalf("%v: %+v, cold objects are on a minority", m, v.Members)
 	}
 }
@@ -135,7 +135,7 @@ func wanted(v placement.View, group uint32, m placement.Member) bool {
 func backed(v placement.View, g placement.Group) bool {
 	whole := 0
 	for _, id := range g.Voters {
-		if m := find(v, id); m.Reachable && m.Cold.Whole() {
+		if m := find(v, id); m.Reachable && m.Cold.Complete() {
 			whole++
 		}
 	}

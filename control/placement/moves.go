@@ -38,7 +38,7 @@ func Moves(v View, l Limits) []Move {
 	}
 	for _, g := range v.Groups {
 		p.leads[g.Leader]++
-		p.learners[g.Leader] += p.fed(g)
+		p.learners[g.Leader] += p.replicatingLearners(g)
 	}
 	p.evacuate()
 	p.handOff()
@@ -58,11 +58,11 @@ func (p *movePlanner) member(id string) Member {
 // wanted returns the members that are to vote in a group.
 func (p *movePlanner) wanted(g Group) []string { return p.Placement.Of(g.ID, p.staying) }
 
-// fed counts the learners that take the log now and will become voters as soon as
+// replicatingLearners counts the learners that take the log now and will become voters as soon as
 // they can.
-func (p *movePlanner) fed(g Group) (n int) {
+func (p *movePlanner) replicatingLearners(g Group) (n int) {
 	for _, id := range g.Learners {
-		if m := p.member(id); p.wants(g, m) && m.Reachable && !p.settling(g, m) {
+		if m := p.member(id); p.wants(g, m) && m.Reachable && !p.waitsForJoiner(g, m) {
 			n++
 		}
 	}
@@ -143,7 +143,7 @@ func (m Move) Do(ctx context.Context, by Mover) error {
 // changeMembers brings the voters of each group nearer to the placement.
 func (p *movePlanner) changeMembers() {
 	for _, g := range p.led() {
-		if p.changes[g.Leader] >= p.limits.Changes || !p.survives(g.Voters) || !p.placed(g) {
+		if p.changes[g.Leader] >= p.limits.Changes || !p.hasQuorum(g.Voters) || !p.placed(g) {
 			continue
 		}
 		before := len(p.moves)
@@ -162,28 +162,28 @@ func (p *movePlanner) placed(g Group) bool {
 // a voter that does not answer adds nothing but to the majority, so it goes at
 // once; one that still answers goes last, after those that come.
 func (p *movePlanner) changeGroup(g Group) {
-	for _, step := range []func(Group) bool{p.dropDead, p.promote, p.add, p.dropLiving} {
+	for _, step := range []func(Group) bool{p.removeNonVoting, p.promote, p.add, p.removeVoter} {
 		if step(g) {
 			return
 		}
 	}
 }
 
-// dropDead removes a member that is to go and has no say: it does not answer, or
+// removeNonVoting removes a member that is to go and has no say: it does not answer, or
 // does not vote.
-func (p *movePlanner) dropDead(g Group) bool {
+func (p *movePlanner) removeNonVoting(g Group) bool {
 	for _, id := range slices.Concat(g.Voters, g.Learners) {
 		m := p.member(id)
-		if p.wants(g, m) || id == g.Leader || m.Reachable && g.votes(id) || !p.survives(without(g.Voters, id)) {
+		if p.wants(g, m) || id == g.Leader || m.Reachable && g.votes(id) || !p.hasQuorum(without(g.Voters, id)) {
 			continue
 		}
-		p.plan(g, Remove, id, goes(m))
+		p.plan(g, Remove, id, removalReason(m))
 		return true
 	}
 	return false
 }
 
-func goes(m Member) string {
+func removalReason(m Member) string {
 	if m.State == membership.Leaving {
 		return "it leaves"
 	}
@@ -193,8 +193,8 @@ func goes(m Member) string {
 func (p *movePlanner) promote(g Group) bool {
 	for _, id := range g.Learners {
 		m := p.member(id)
-		if p.wants(g, m) && m.Reachable && g.caughtUp(id, p.limits.Lag) && m.Cold.Whole() &&
-			!p.settling(g, m) && p.survives(append(slices.Clone(g.Voters), id)) {
+		if p.wants(g, m) && m.Reachable && g.caughtUp(id, p.limits.Lag) && m.Cold.Complete() &&
+			!p.waitsForJoiner(g, m) && p.hasQuorum(append(slices.Clone(g.Voters), id)) {
 			p.plan(g, Promote, id, "it has caught up")
 			p.learners[g.Leader]--
 			return true
@@ -203,11 +203,11 @@ func (p *movePlanner) promote(g Group) bool {
 	return false
 }
 
-// settling says that a group has a voter that is still joining, and that comes before
+// waitsForJoiner says that a group has a voter that is still joining, and that comes before
 // next, who shall be one too. Until it is active, cold objects are put without
 // counting it; a second one could then make a majority with it that lacks the newest
 // of them. They come in the order of their ids, so that no two wait for each other.
-func (p *movePlanner) settling(g Group, next Member) bool {
+func (p *movePlanner) waitsForJoiner(g Group, next Member) bool {
 	return slices.ContainsFunc(p.Members, func(m Member) bool {
 		return m.State == membership.Joining && m.Reachable && m.ID < next.ID && g.votes(m.ID)
 	})
@@ -227,30 +227,30 @@ func (p *movePlanner) add(g Group) bool {
 	return false
 }
 
-// awaited says that a member that is to vote does not yet.
-func (p *movePlanner) awaited(g Group) bool {
+// lacksVoter says that a member that is to vote does not yet.
+func (p *movePlanner) lacksVoter(g Group) bool {
 	return slices.ContainsFunc(p.wanted(g), func(id string) bool { return !g.votes(id) })
 }
 
-// dropLiving removes a voter that is to go, once those that are to vote do, and those
+// removeVoter removes a voter that is to go, once those that are to vote do, and those
 // who stay have what it may be needed for. While the group splits, the voter needs it until the
 // new group's first state is on its disk.
-func (p *movePlanner) dropLiving(g Group) bool {
-	if p.awaited(g) || g.Into != 0 {
+func (p *movePlanner) removeVoter(g Group) bool {
+	if p.lacksVoter(g) || g.Into != 0 {
 		return false
 	}
 	for _, id := range g.Voters {
 		rest := without(g.Voters, id)
-		if m := p.member(id); !p.wants(g, m) && id != g.Leader && p.survives(rest) && p.backed(rest) {
-			p.plan(g, Remove, id, goes(m))
+		if m := p.member(id); !p.wants(g, m) && id != g.Leader && p.hasQuorum(rest) && p.coldObjectsSafe(rest) {
+			p.plan(g, Remove, id, removalReason(m))
 			return true
 		}
 	}
 	return false
 }
 
-// survives says that a majority of these voters answers.
-func (p *movePlanner) survives(voters []string) bool {
+// hasQuorum says that a majority of these voters answers.
+func (p *movePlanner) hasQuorum(voters []string) bool {
 	answer := 0
 	for _, id := range voters {
 		if p.member(id).Reachable {

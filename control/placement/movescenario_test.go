@@ -188,6 +188,6 @@ func (s *moveStage) show() {
 		fmt.Fprintln(&s.out)
 	}
 	for _, m := range s.view.Members {
-		fmt.Fprintf(&s.out, "%s everywhere=%v nowhere=%v\n", m.ID, s.view.Everywhere(m.ID), s.view.Nowhere(m.ID))
+		fmt.Fprintf(&s.out, "%s everywhere=%v nowhere=%v\n", m.ID, s.view.FullyJoined(m.ID), s.view.FullyRemoved(m.ID))
 	}
 }

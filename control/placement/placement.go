@@ -29,8 +29,8 @@ func (p Placement) Of(group uint32, members []string) []string {
 	return p.Groups[group]
 }
 
-// Founded returns the placement that a cluster of these founders begins with.
-func Founded(founders []membership.Founder, groups int) Placement {
+// Initial returns the placement that a cluster of these founders begins with.
+func Initial(founders []membership.Founder, groups int) Placement {
 	replicas, some := membership.Spread(founders)
 	if !some {
 		return Placement{}
@@ -54,14 +54,14 @@ func First(founders []string, groups, replicas int) Placement {
 	p := Placement{Version: 1, Groups: make([][]string, groups)}
 	for g := range p.Groups {
 		first := g % len(founders)
-		p.Groups[g] = sorted(ring[first : first+copies(uint32(g), replicas, len(founders))])
+		p.Groups[g] = sorted(ring[first : first+replicaCount(uint32(g), replicas, len(founders))])
 	}
 	return p
 }
 
-// copies returns how many of the nodes are to have a group. The cluster cannot do without group 0, which therefore
+// replicaCount returns how many of the nodes are to have a group. The cluster cannot do without group 0, which therefore
 // tolerates two failures if there are five nodes.
-func copies(group uint32, replicas, nodes int) int {
+func replicaCount(group uint32, replicas, nodes int) int {
 	if group == 0 && nodes >= 5 {
 		replicas = max(replicas, 5)
 	}

@@ -13,8 +13,8 @@ import (
 func Plan(v Input, now Placement) (next Placement, why []Change) {
 	next = now
 	if now.Groups != nil {
-		next.Groups = v.list(now.Groups)
-	} else if next.Groups = v.lists(); next.Groups == nil {
+		next.Groups = v.appendSets(now.Groups)
+	} else if next.Groups = v.initialSets(); next.Groups == nil {
 		return now, nil
 	}
 	p := newPlanner(v, next.Groups)
@@ -28,7 +28,7 @@ func Plan(v Input, now Placement) (next Placement, why []Change) {
 	next.Version++
 	next.Groups = slices.Clone(next.Groups)
 	for _, c := range p.changes {
-		next.Groups[c.Group] = p.list(int(c.Group))
+		next.Groups[c.Group] = p.nodeIDs(int(c.Group))
 	}
 	return next, p.changes
 }
@@ -36,15 +36,15 @@ func Plan(v Input, now Placement) (next Placement, why []Change) {
 // Extend adds the groups that a placement with lists does not have yet, on their present voters. Unlike
 // Plan it moves no replica, so it is safe while the members use different stores.
 func Extend(v Input, now Placement) Placement {
-	if lists := v.list(now.Groups); now.Groups != nil && len(lists) > len(now.Groups) {
+	if lists := v.appendSets(now.Groups); now.Groups != nil && len(lists) > len(now.Groups) {
 		return Placement{Version: now.Version + 1, Groups: lists}
 	}
 	return now
 }
 
-// lists returns the first lists of a cluster that has none: the voters of each group. It returns nil if the
+// initialSets returns the first lists of a cluster that has none: the voters of each group. It returns nil if the
 // cluster needs no lists, or if the voters of some group are not known.
-func (v Input) lists() (lists [][]string) {
+func (v Input) initialSets() (initialSets [][]string) {
 	staying := 0
 	for _, n := range v.Nodes {
 		if n.State != membership.Leaving && (n.Ready || n.State != membership.Joining) { // a node that has not come yet may never do
@@ -54,15 +54,15 @@ func (v Input) lists() (lists [][]string) {
 	if v.Replicas == 0 || !v.Shared || staying <= v.Replicas {
 		return nil
 	}
-	if lists = v.list(nil); len(lists) < len(v.Groups) {
+	if initialSets = v.appendSets(nil); len(initialSets) < len(v.Groups) {
 		return nil
 	}
-	return lists
+	return initialSets
 }
 
-// list appends the lists of groups that have none, such as one that came of a split: the voters. It ends before a group
+// appendSets appends the lists of groups that have none, such as one that came of a split: the voters. It ends before a group
 // whose voters are not known.
-func (v Input) list(lists [][]string) [][]string {
+func (v Input) appendSets(lists [][]string) [][]string {
 	lists = slices.Clip(lists)
 	for _, g := range v.Groups[min(len(lists), len(v.Groups)):] {
 		voters := slices.DeleteFunc(sorted(g.Voters), func(id string) bool {
@@ -135,7 +135,7 @@ type planner struct {
 	groups   []group
 	replicas int // of a group
 	staying  int // nodes that do not leave
-	told     int // groups whose load is known
+	reported int // groups whose load is known
 	loads    []load
 	changes  []Change
 }
@@ -162,13 +162,13 @@ func newPlanner(v Input, lists [][]string) *planner {
 		if int(g.ID) >= len(p.groups) || g.Voters == nil {
 			continue
 		}
-		p.told++
+		p.reported++
 		p.groups[g.ID].weight = amounts{1, float64(g.Bytes), float64(g.Streams), g.Appends}
 		if g.Settled {
 			p.groups[g.ID].voters = p.positions(g.Voters)
 		}
 	}
-	p.loads = p.weigh()
+	p.loads = p.nodeLoads()
 	return p
 }
 
@@ -191,16 +191,18 @@ func (p *planner) positions(ids []string) (list []int) {
 	return list
 }
 
-// counts reports whether a node is to have groups.
-func (n Node) counts() bool {
+// holdsGroups reports whether a node is to have groups.
+func (n Node) holdsGroups() bool {
 	return !n.Gone && (n.State == membership.Active || n.State == membership.Draining)
 }
 
-// takes reports whether a node can be given more groups.
-func (n Node) takes() bool { return n.Ready && !n.Full && !n.Gone && n.State == membership.Active }
+// acceptsGroups reports whether a node can be given more groups.
+func (n Node) acceptsGroups() bool {
+	return n.Ready && !n.Full && !n.Gone && n.State == membership.Active
+}
 
-// list returns the ids of a group's nodes.
-func (p *planner) list(g int) []string {
+// nodeIDs returns the ids of a group's nodes.
+func (p *planner) nodeIDs(g int) []string {
 	ids := make([]string, len(p.groups[g].nodes))
 	for i, n := range p.groups[g].nodes {
 		ids[i] = p.nodes[n].ID
@@ -208,8 +210,8 @@ func (p *planner) list(g int) []string {
 	return sorted(ids)
 }
 
-// nobody is the node that an exchange removes or adds if it only does the other.
-const nobody = -1
+// noIndex is the node that an exchange removes or adds if it only does the other.
+const noIndex = -1
 
 // exchange is one node of a group for another, and what comes of it.
 type exchange struct {
@@ -224,10 +226,10 @@ func (x exchange) better(than exchange) bool {
 
 func (p *planner) exchange(g, out, in int) exchange {
 	x := exchange{group: g, out: out, in: in, crowding: p.crowding(g, out, in)}
-	if out != nobody {
+	if out != noIndex {
 		x.cost += p.loads[out].cost(p.groups[g].weight, -1)
 	}
-	if in != nobody {
+	if in != noIndex {
 		x.cost += p.loads[in].cost(p.groups[g].weight, 1)
 	}
 	return x
@@ -236,13 +238,13 @@ func (p *planner) exchange(g, out, in int) exchange {
 // crowding returns how many more pairs of a group's nodes are in one zone after an exchange.
 func (p *planner) crowding(g, out, in int) (more int) {
 	for _, n := range p.groups[g].nodes {
-		if n == out || !p.nodes[n].counts() {
+		if n == out || !p.nodes[n].holdsGroups() {
 			continue
 		}
-		if out != nobody && p.zones[n] == p.zones[out] {
+		if out != noIndex && p.zones[n] == p.zones[out] {
 			more--
 		}
-		if in != nobody && p.zones[n] == p.zones[in] {
+		if in != noIndex && p.zones[n] == p.zones[in] {
 			more++
 		}
 	}
@@ -254,12 +256,12 @@ func (p *planner) do(x exchange, why string) {
 	g := &p.groups[x.group]
 	c := Change{Group: uint32(x.group), Why: why}
 	g.nodes, g.changed = slices.Clone(g.nodes), true
-	if x.out != nobody {
+	if x.out != noIndex {
 		c.Remove = p.nodes[x.out].ID
 		g.nodes = slices.DeleteFunc(g.nodes, func(n int) bool { return n == x.out })
 		p.loads[x.out].add(g.weight, -1)
 	}
-	if x.in != nobody {
+	if x.in != noIndex {
 		c.Add = p.nodes[x.in].ID
 		g.nodes = append(g.nodes, x.in)
 		p.loads[x.in].add(g.weight, 1)
@@ -267,9 +269,9 @@ func (p *planner) do(x exchange, why string) {
 	p.changes = append(p.changes, c)
 }
 
-// free reports whether a node of the group can be exchanged now. The voters have to be the group's nodes. A node that
+// canExchange reports whether a node of the group can be exchanged now. The voters have to be the group's nodes. A node that
 // has not become a voter yet can be exchanged as soon as the others are.
-func (p *planner) free(g, out int) bool {
+func (p *planner) canExchange(g, out int) bool {
 	group := &p.groups[g]
 	for _, n := range group.nodes {
 		if n != out && !slices.Contains(group.voters, n) {
@@ -277,7 +279,7 @@ func (p *planner) free(g, out int) bool {
 		}
 	}
 	return !group.changed && len(group.voters) > 0 &&
-		(len(group.voters) == len(group.nodes) || out != nobody && !slices.Contains(group.voters, out))
+		(len(group.voters) == len(group.nodes) || out != noIndex && !slices.Contains(group.voters, out))
 }
 
 // Forecast returns the cluster and the placement that there would be in the end, if nothing else changed, and all
@@ -297,7 +299,7 @@ func Forecast(v Input, now Placement) (later Input, end Placement, why []fmt.Str
 		split, due := NextSplit(v, next)
 		switch {
 		case due:
-			v, why = v.Divide(split), append(why, split)
+			v, why = v.AfterSplit(split), append(why, split)
 		case next.Version == now.Version:
 			return v, now, why
 		}

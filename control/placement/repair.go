@@ -12,21 +12,21 @@ import (
 func (p *planner) repair(g int) {
 	var kept, lost []int
 	for _, n := range p.groups[g].nodes {
-		if p.nodes[n].counts() {
+		if p.nodes[n].holdsGroups() {
 			kept = append(kept, n)
 		} else {
 			lost = append(lost, n)
 		}
 	}
-	want := copies(uint32(g), p.replicas, p.staying)
-	none, others := []int{nobody}, p.others(g)
+	want := replicaCount(uint32(g), p.replicas, p.staying)
+	none, others := []int{noIndex}, p.candidates(g)
 	switch {
 	case len(lost) > 0 && len(kept) >= want:
-		p.choose(g, lost, none, 1, p.lost)
+		p.choose(g, lost, none, 1, p.lostReason)
 	case len(lost) > 0 && len(others) == 0 && len(kept) >= p.replicas: // group 0 can do with fewer until there is another node for it
-		p.choose(g, p.leaving(lost), none, 1, p.lost)
+		p.choose(g, p.leaving(lost), none, 1, p.lostReason)
 	case len(lost) > 0:
-		p.choose(g, lost, others, len(kept)+1, p.lost)
+		p.choose(g, lost, others, len(kept)+1, p.lostReason)
 	case len(kept) < want:
 		p.choose(g, none, others, len(kept)+1, func(exchange) string {
 			return fmt.Sprintf("it is on %d of %d nodes", len(kept), want)
@@ -50,14 +50,14 @@ func (p *planner) crowded(nodes []int) bool {
 	return false
 }
 
-// others returns the nodes that can be given a group.
-func (p *planner) others(g int) (others []int) {
+// candidates returns the nodes that can be given a group.
+func (p *planner) candidates(g int) (candidates []int) {
 	for n, node := range p.nodes {
-		if node.takes() && !slices.Contains(p.groups[g].nodes, n) {
-			others = append(others, n)
+		if node.acceptsGroups() && !slices.Contains(p.groups[g].nodes, n) {
+			candidates = append(candidates, n)
 		}
 	}
-	return others
+	return candidates
 }
 
 // leaving returns those of the nodes that leave the cluster.
@@ -70,7 +70,7 @@ func (p *planner) leaving(nodes []int) []int {
 func (p *planner) choose(g int, out, in []int, crowding int, why func(exchange) string) {
 	best := exchange{crowding: crowding}
 	for _, o := range out {
-		if !p.free(g, o) {
+		if !p.canExchange(g, o) {
 			continue
 		}
 		for _, i := range in {
@@ -84,7 +84,7 @@ func (p *planner) choose(g int, out, in []int, crowding int, why func(exchange) 
 	}
 }
 
-func (p *planner) lost(x exchange) string {
+func (p *planner) lostReason(x exchange) string {
 	n := p.nodes[x.out]
 	if n.State == membership.Leaving {
 		return "node " + n.ID + " leaves"

@@ -125,15 +125,15 @@ type Cold struct {
 	Moving bool   `json:"moving,omitempty"` // objects that it has elsewhere are still on their way there
 }
 
-// Whole says that the node has every object that can be had.
-func (c Cold) Whole() bool { return c.Unseen == 0 && c.Missing <= c.Lost }
+// Complete says that the node has every object that can be had.
+func (c Cold) Complete() bool { return c.Unseen == 0 && c.Missing <= c.Lost }
 
 // String says what is not as it should be, "" if nothing is.
 func (c Cold) String() string {
 	switch {
 	case c.Unseen > 0:
 		return "looks for cold objects of " + count(c.Unseen, "group")
-	case !c.Whole():
+	case !c.Complete():
 		return "lacks " + count(c.Missing-c.Lost, "cold object") + c.loss(", and ")
 	case c.Moving && c.Lost == 0:
 		return "moves cold objects to " + c.Store
@@ -155,12 +155,12 @@ func count(n int64, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// backed says that those of these voters who lack cold objects, or do not answer,
+// coldObjectsSafe says that those of these voters who lack cold objects, or do not answer,
 // are no majority: every majority then has a member with all objects.
-func (p *movePlanner) backed(voters []string) bool {
+func (p *movePlanner) coldObjectsSafe(voters []string) bool {
 	lacking := 0
 	for _, id := range voters {
-		if m := p.member(id); !m.Reachable || !m.Cold.Whole() {
+		if m := p.member(id); !m.Reachable || !m.Cold.Complete() {
 			lacking++
 		}
 	}

@@ -72,8 +72,8 @@ func TestAViewIsPutTogetherFromReports(t *testing.T) {
 	}
 	v := placement.Assemble(threeMembers(t), placement.Slots{Of: []int{5, 4, 3, 2}, Into: []uint32{0, 3, 0, 0}}, own, reports)
 	want := []placement.Group{
-		{ID: 0, Slots: 5, Leader: "1", Answers: true, Settled: true, Voters: []string{"1", "2"}, Learners: []string{"3"}, Open: []string{"1", "2"}, Load: load, Lag: map[string]uint64{"1": 0, "2": 30}},
-		{ID: 1, Slots: 4, Into: 3, Leader: "2", Answers: true, Settled: true, Voters: []string{"2"}, Open: []string{"1", "2"}, Lag: map[string]uint64{"1": 4, "2": 0}},
+		{ID: 0, Slots: 5, Leader: "1", LeaderReported: true, Settled: true, Voters: []string{"1", "2"}, Learners: []string{"3"}, Open: []string{"1", "2"}, Load: load, Lag: map[string]uint64{"1": 0, "2": 30}},
+		{ID: 1, Slots: 4, Into: 3, Leader: "2", LeaderReported: true, Settled: true, Voters: []string{"2"}, Open: []string{"1", "2"}, Lag: map[string]uint64{"1": 4, "2": 0}},
 		{ID: 2, Slots: 3, Leader: "3", Voters: []string{"1"}},
 	}
 	if !reflect.DeepEqual(v.Groups, want) {
@@ -104,7 +104,7 @@ func TestAViewIsPutTogetherFromReports(t *testing.T) {
 	if !slices.Equal(answered, []bool{true, true, false}) || v.Members[1].Unfit == "" {
 		t.Errorf("members %+v", v.Members)
 	}
-	if v.Everywhere("2") || v.Nowhere("9") {
+	if v.FullyJoined("2") || v.FullyRemoved("9") {
 		t.Error("certain of a group whose leader does not tell")
 	}
 }

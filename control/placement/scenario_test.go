@@ -76,7 +76,7 @@ func (s *stage) do(verb string, args []string) {
 			fmt.Fprintln(&s.out, "no split")
 			break
 		}
-		s.view = s.view.Divide(split)
+		s.view = s.view.AfterSplit(split)
 		fmt.Fprintln(&s.out, split)
 	case "settle":
 		fmt.Fprintf(&s.out, "%d moves\n", s.settle(s.t))

@@ -19,10 +19,10 @@ func (s Split) String() string { return fmt.Sprintf("group %d: split (%s)", s.Gr
 
 // When a group is too large, or groups are too few.
 const (
-	mostStreams = 250_000 // of a group; a split stops their writes for about 0.1 s
-	mostBytes   = 1 << 40 // the same, unless it has fewer streams than fewStreams: a large one cannot be divided
-	fewStreams  = 100
-	perNode     = 4 // groups for each node, at least: with fewer, shares are uneven
+	maxStreams = 250_000 // of a group; a split stops their writes for about 0.1 s
+	maxBytes   = 1 << 40 // the same, unless it has fewer streams than fewStreams: a large one cannot be divided
+	fewStreams = 100
+	perNode    = 4 // groups for each node, at least: with fewer, shares are uneven
 )
 
 // NextSplit returns the most urgent split. There is one at a time, and only on nodes that all answer: it ends when all
@@ -65,9 +65,9 @@ func (p Placement) separate(g GroupLoad) string {
 
 func tooLarge(g GroupLoad) string {
 	switch {
-	case g.Streams > mostStreams:
+	case g.Streams > maxStreams:
 		return fmt.Sprintf("it has %d streams", g.Streams)
-	case g.Bytes > mostBytes && g.Streams >= fewStreams:
+	case g.Bytes > maxBytes && g.Streams >= fewStreams:
 		return fmt.Sprintf("it has %d GiB", g.Bytes>>30)
 	}
 	return ""
@@ -78,7 +78,7 @@ func tooLarge(g GroupLoad) string {
 func (v Input) tooFew(now Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {
-		if n.counts() {
+		if n.holdsGroups() {
 			nodes++
 		}
 	}
@@ -94,19 +94,19 @@ func (v Input) tooFew(now Placement) func(GroupLoad) string {
 	}
 }
 
-// Divide returns the view after a split: the new group has half of the load, or all, and begins on the same nodes.
-func (v Input) Divide(s Split) Input {
+// AfterSplit returns the view after a split: the new group has half of the load, or all, and begins on the same nodes.
+func (v Input) AfterSplit(s Split) Input {
 	v.Groups = slices.Clone(v.Groups)
-	old := &v.Groups[s.Group]
-	made := *old
-	made.ID = uint32(len(v.Groups))
+	parent := &v.Groups[s.Group]
+	child := *parent
+	child.ID = uint32(len(v.Groups))
 	if !s.All {
-		made.Slots, made.Bytes, made.Streams, made.Appends = old.Slots/2, old.Bytes/2, old.Streams/2, old.Appends/2
+		child.Slots, child.Bytes, child.Streams, child.Appends = parent.Slots/2, parent.Bytes/2, parent.Streams/2, parent.Appends/2
 	}
-	old.Slots -= made.Slots
-	old.Bytes -= made.Bytes
-	old.Streams -= made.Streams
-	old.Appends -= made.Appends
-	v.Groups = append(v.Groups, made)
+	parent.Slots -= child.Slots
+	parent.Bytes -= child.Bytes
+	parent.Streams -= child.Streams
+	parent.Appends -= child.Appends
+	v.Groups = append(v.Groups, child)
 	return v
 }

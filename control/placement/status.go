@@ -101,7 +101,7 @@ func (g Group) status() GroupStatus {
 	return s
 }
 
-func (s *MemberStatus) count(g *Group, most uint64) {
+func (s *MemberStatus) count(g *Group, maxLag uint64) {
 	if g.Leader == s.ID {
 		s.Leads++
 	}
@@ -113,7 +113,7 @@ func (s *MemberStatus) count(g *Group, most uint64) {
 	default:
 		return
 	}
-	if g.caughtUp(s.ID, most) {
+	if g.caughtUp(s.ID, maxLag) {
 		s.CaughtUp++
 	}
 	s.Lag = max(s.Lag, g.Lag[s.ID])
@@ -172,18 +172,18 @@ func (s Status) Splitting() (n int) {
 
 // UnderReplicated counts the under-replicated groups.
 func (s Status) UnderReplicated() (n int) {
-	answers := make(map[string]bool, len(s.Members))
+	up := make(map[string]bool, len(s.Members))
 	for _, m := range s.Members {
-		answers[m.ID] = m.Reachable
+		up[m.ID] = m.Reachable
 	}
 	for _, g := range s.Groups {
-		strong := 0
+		reachable := 0
 		for _, id := range g.Voters {
-			if answers[id] {
-				strong++
+			if up[id] {
+				reachable++
 			}
 		}
-		if strong < len(s.wanted(g)) {
+		if reachable < len(s.wanted(g)) {
 			n++
 		}
 	}

@@ -45,8 +45,8 @@ type Group struct {
 	Stored   Stored   // the same
 	Slots    int      // of streams; 0: it has none
 	Into     uint32   // the new group that is about to get slots of this one, 0 for none
-	// Answers says that the leader answered, and itself says that it leads.
-	Answers bool
+	// LeaderReported says that the leader answered, and itself says that it leads.
+	LeaderReported bool
 	// Settled says that the leader itself told, and that the voters and learners
 	// are committed: no later leader can have others without changing them anew.
 	Settled bool
@@ -59,9 +59,9 @@ func (g Group) votes(id string) bool  { return slices.Contains(g.Voters, id) }
 func (g Group) learns(id string) bool { return slices.Contains(g.Learners, id) }
 
 // caughtUp says that a member is at most so many entries behind the leader.
-func (g Group) caughtUp(id string, most uint64) bool {
+func (g Group) caughtUp(id string, maxLag uint64) bool {
 	lag, known := g.Lag[id]
-	return known && lag <= most
+	return known && lag <= maxLag
 }
 
 // View is what a plan is made from. Members and groups are in the order of their
@@ -112,22 +112,22 @@ func (v View) Unserved(own []Replica) (groups []uint32) {
 		follows[o.Group] = o.Leader
 	}
 	for _, g := range v.Groups {
-		if leader, here := follows[g.ID]; !g.Answers || here && leader != g.Leader {
+		if leader, here := follows[g.ID]; !g.LeaderReported || here && leader != g.Leader {
 			groups = append(groups, g.ID)
 		}
 	}
 	return groups
 }
 
-// Everywhere says that the member is a voter of every group that it is to have, for certain. A new
+// FullyJoined says that the member is a voter of every group that it is to have, for certain. A new
 // member that the placement does not name yet is to have none.
-func (v View) Everywhere(id string) bool {
+func (v View) FullyJoined(id string) bool {
 	m := v.member(id)
 	return v.all(func(g Group) bool { return g.votes(id) || m.stays() && !v.wants(g, m) })
 }
 
-// Nowhere says that no group has the member, for certain, and that none is to have it.
-func (v View) Nowhere(id string) bool {
+// FullyRemoved says that no group has the member, for certain, and that none is to have it.
+func (v View) FullyRemoved(id string) bool {
 	named := func(g Group) bool { return v.Placement.Groups != nil && v.wants(g, Member{ID: id}) }
 	return v.all(func(g Group) bool { return !g.votes(id) && !g.learns(id) && !named(g) })
 }
@@ -153,7 +153,7 @@ func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]
 	}
 	a := assembly{led: map[uint32]claim{}, logs: map[uint32]map[string]Log{}}
 	for id, report := range reports {
-		a.take(id, report)
+		a.add(id, report)
 	}
 	replicas := make([]Replica, slots.groups(r.Groups, own, reports))
 	for id := range replicas {
@@ -181,8 +181,8 @@ type assembly struct {
 	logs map[uint32]map[string]Log
 }
 
-// take adds a report. Of two that claim to lead a group, the later term is right.
-func (a *assembly) take(id string, r Report) {
+// add adds a report. Of two that claim to lead a group, the later term is right.
+func (a *assembly) add(id string, r Report) {
 	for _, l := range r.Led {
 		if l.Term > a.led[l.Group].Term {
 			a.led[l.Group] = claim{id, l}
@@ -203,7 +203,7 @@ func (a *assembly) group(own Replica) Group {
 	if !claimed {
 		return Group{ID: own.Group, Leader: own.Leader, Voters: own.Voters, Learners: own.Learners}
 	}
-	g := Group{ID: own.Group, Leader: c.leader, Answers: true, Settled: c.Settled, Voters: c.Voters, Learners: c.Learners, Load: c.Load, Stored: c.Stored}
+	g := Group{ID: own.Group, Leader: c.leader, LeaderReported: true, Settled: c.Settled, Voters: c.Voters, Learners: c.Learners, Load: c.Load, Stored: c.Stored}
 	logs := a.logs[own.Group]
 	g.Lag = make(map[string]uint64, len(logs))
 	for id, l := range logs {
@@ -271,14 +271,14 @@ func (v View) Input(replicas int, shared bool) Input {
 		})
 	}
 	for _, g := range v.Groups {
-		told := GroupLoad{ID: g.ID, Slots: g.Slots}
-		if g.Answers {
-			told = GroupLoad{
+		load := GroupLoad{ID: g.ID, Slots: g.Slots}
+		if g.LeaderReported {
+			load = GroupLoad{
 				ID: g.ID, Settled: g.Settled, Voters: g.Voters, Slots: g.Slots,
 				Bytes: g.Load.Bytes, Streams: g.Load.Streams, Appends: g.Load.Appends,
 			}
 		}
-		p.Groups = append(p.Groups, told)
+		p.Groups = append(p.Groups, load)
 	}
 	return p
 }
@@ -293,13 +293,13 @@ func (s Status) Input() (Input, Placement) {
 		answers[m.ID] = m.Reachable
 	}
 	for _, g := range s.Groups {
-		told := GroupLoad{ID: g.ID, Slots: g.Slots}
+		load := GroupLoad{ID: g.ID, Slots: g.Slots}
 		if answers[g.Leader] {
-			told = GroupLoad{
+			load = GroupLoad{
 				ID: g.ID, Settled: g.Settled, Voters: g.Voters, Slots: g.Slots, Bytes: g.Bytes, Streams: g.Streams, Appends: g.Appends,
 			}
 		}
-		v.Groups = append(v.Groups, told)
+		v.Groups = append(v.Groups, load)
 		if g.Nodes != nil {
 			now.Groups = append(now.Groups, g.Nodes)
 		}

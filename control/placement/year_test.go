@@ -213,7 +213,7 @@ func (y *year) divide(t *testing.T) {
 		y.change(t)
 		var split placement.Split
 		if split, due = placement.NextSplit(y.view, y.now); due {
-			y.view = y.view.Divide(split)
+			y.view = y.view.AfterSplit(split)
 		}
 	}
 	with := 0.0

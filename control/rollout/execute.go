@@ -37,10 +37,10 @@ type Executor struct {
 	Cluster Cluster
 	Nodes   Nodes
 	// Save keeps the plan before anything that depends on it is done.
-	Save    func(Plan) error
-	Say     func(progress string)
-	Timeout time.Duration // for each step
-	Pause   time.Duration // between two looks
+	Save     func(Plan) error
+	Progress func(progress string)
+	Timeout  time.Duration // for each step
+	Pause    time.Duration // between two looks
 }
 
 // StuckError is a step that could not be done in time, or whose action failed.
@@ -78,9 +78,9 @@ func (e *Executor) step(ctx context.Context, p Plan, i int) error {
 	defer cancel()
 	step, started, why := p.Steps[i], false, ""
 	for {
-		v := e.Look(ctx, p, i)
+		v := e.Check(ctx, p, i)
 		if v.Done {
-			e.Say(fmt.Sprintf("[%d/%d] %s node %s: %s", i+1, len(p.Steps), step.Do, step.Node, v.Why))
+			e.Progress(fmt.Sprintf("[%d/%d] %s node %s: %s", i+1, len(p.Steps), step.Do, step.Node, v.Why))
 			return nil
 		}
 		if ctx.Err() == nil {
@@ -106,13 +106,13 @@ func stuck(ctx context.Context, p Plan, i int, why string) error {
 	return &StuckError{p.Steps[i], i, len(p.Steps), why}
 }
 
-// Look judges step i of the plan and changes nothing.
-func (e *Executor) Look(ctx context.Context, p Plan, i int) Verdict {
-	var s Seen
+// Check judges step i of the plan and changes nothing.
+func (e *Executor) Check(ctx context.Context, p Plan, i int) Verdict {
+	var s Observation
 	n := p.node(p.Steps[i].Node)
 	s.Cluster, s.ClusterErr = e.Cluster.Status(ctx)
 	s.Node, s.NodeErr = e.Nodes.Probe(ctx, *n)
-	return Judge(p.Steps[i].Do, *n, p.Command != "", s)
+	return Evaluate(p.Steps[i].Do, *n, p.Command != "", s)
 }
 
 func (e *Executor) act(ctx context.Context, p Plan, v Verb, id string) (err error) {
@@ -124,16 +124,16 @@ func (e *Executor) act(ctx context.Context, p Plan, v Verb, id string) (err erro
 	case Start:
 		err = e.Nodes.Start(ctx, *n, p.Command)
 	case Stop:
-		if err = e.note(ctx, p, n); err == nil {
+		if err = e.recordBoot(ctx, p, n); err == nil {
 			err = e.Nodes.Stop(ctx, *n)
 		}
 	}
 	return err
 }
 
-// note writes down which process is to end, so that after an interruption the next
+// recordBoot writes down which process is to end, so that after an interruption the next
 // one is not taken for it.
-func (e *Executor) note(ctx context.Context, p Plan, n *Node) error {
+func (e *Executor) recordBoot(ctx context.Context, p Plan, n *Node) error {
 	if n.Boot != "" {
 		return nil
 	}

@@ -77,7 +77,7 @@ func (f *fleet) run() error {
 		return err
 	}
 	e := rollout.Executor{
-		Cluster: f, Nodes: f, Say: f.say, Timeout: time.Minute, Pause: time.Second,
+		Cluster: f, Nodes: f, Progress: f.say, Timeout: time.Minute, Pause: time.Second,
 		Save: func(p rollout.Plan) error { return f.act(func() error { return file.Save(p) }) },
 	}
 	return errors.Join(e.Run(ctx, plan), file.Close())

@@ -8,8 +8,8 @@ import (
 	"ursula/control/membership"
 )
 
-// Seen is what a step is judged by.
-type Seen struct {
+// Observation is what a step is judged by.
+type Observation struct {
 	Cluster    admin.Status // by whichever member answered
 	ClusterErr error
 	Node       admin.Status // by the step's node itself
@@ -19,7 +19,7 @@ type Seen struct {
 // down says that the node's process has ended. A host that cannot be reached may have
 // gone with its process, as containers do, if that was asked to end and the others miss
 // it too; but a wrong name or a broken network here is no end of anything.
-func (s Seen) down(n Node) bool {
+func (s Observation) down(n Node) bool {
 	if errors.Is(s.NodeErr, ErrDown) {
 		return true
 	}
@@ -42,9 +42,9 @@ type Verdict struct {
 	Why  string
 }
 
-// Judge says how far a step of node n is. command is whether a command starts
+// Evaluate says how far a step of node n is. command is whether a command starts
 // nodes.
-func Judge(v Verb, n Node, command bool, s Seen) Verdict {
+func Evaluate(v Verb, n Node, command bool, s Observation) Verdict {
 	switch v {
 	case Drain, Undrain:
 		if s.ClusterErr != nil {
@@ -59,7 +59,7 @@ func Judge(v Verb, n Node, command bool, s Seen) Verdict {
 	case Verify:
 		return verified(s, n)
 	case Drain:
-		return turned(s, n, membership.Draining, Drain)
+		return reachedState(s, n, membership.Draining, Drain)
 	case Stop:
 		return stopped(s, n)
 	case Start:
@@ -68,11 +68,11 @@ func Judge(v Verb, n Node, command bool, s Seen) Verdict {
 		ok, why := admin.Restarted(n.ID)(s.Node)
 		return Verdict{Done: ok, Why: why}
 	default:
-		return turned(s, n, membership.Active, Undrain)
+		return reachedState(s, n, membership.Active, Undrain)
 	}
 }
 
-func verified(s Seen, n Node) Verdict {
+func verified(s Observation, n Node) Verdict {
 	if s.ClusterErr != nil {
 		return Verdict{Why: s.ClusterErr.Error()}
 	}
@@ -80,7 +80,7 @@ func verified(s Seen, n Node) Verdict {
 	return Verdict{Done: ok, Why: why}
 }
 
-func turned(s Seen, n Node, to membership.State, by Verb) Verdict {
+func reachedState(s Observation, n Node, to membership.State, by Verb) Verdict {
 	m, ok := s.Cluster.Member(n.ID)
 	switch {
 	case !ok:
@@ -93,7 +93,7 @@ func turned(s Seen, n Node, to membership.State, by Verb) Verdict {
 	return Verdict{Done: true, Why: fmt.Sprintf("node %s is %s", n.ID, m.State)}
 }
 
-func stopped(s Seen, n Node) Verdict {
+func stopped(s Observation, n Node) Verdict {
 	switch {
 	case s.down(n):
 		return Verdict{Done: true, Why: fmt.Sprintf("node %s has ended", n.ID)}
@@ -102,7 +102,7 @@ func stopped(s Seen, n Node) Verdict {
 	case n.Boot != "" && s.Node.Boot != n.Boot:
 		return Verdict{Done: true, Why: fmt.Sprintf("node %s has another process", n.ID)}
 	}
-	for _, v := range []Verdict{verified(s, n), turned(s, n, membership.Draining, Drain)} {
+	for _, v := range []Verdict{verified(s, n), reachedState(s, n, membership.Draining, Drain)} {
 		if !v.Done {
 			return v // it was, before the plan was interrupted
 		}
@@ -110,7 +110,7 @@ func stopped(s Seen, n Node) Verdict {
 	return Verdict{Act: Stop, Why: fmt.Sprintf("node %s runs", n.ID)}
 }
 
-func started(s Seen, n Node, command bool) Verdict {
+func started(s Observation, n Node, command bool) Verdict {
 	switch {
 	case s.down(n) && command:
 		return Verdict{Act: Start, Why: fmt.Sprintf("node %s is down", n.ID)}

@@ -130,24 +130,26 @@ func TestANodeThatDoesNotComeBackHoldsTheRest(t *testing.T) {
 func TestStepsAreJudgedByWhatIsSeen(t *testing.T) {
 	f := newFleet(t)
 	node := rollout.Node{ID: "2", Boot: "1"}
-	seen := func(change func(s *rollout.Seen)) rollout.Seen {
-		s := rollout.Seen{Cluster: f.status(), Node: f.status()}
+	seen := func(change func(s *rollout.Observation)) rollout.Observation {
+		s := rollout.Observation{Cluster: f.status(), Node: f.status()}
 		s.Node.Boot, s.Node.Version = "1", "v2"
 		change(&s)
 		return s
 	}
-	asIs := seen(func(*rollout.Seen) {})
-	ready := seen(func(s *rollout.Seen) { s.Cluster.Members[1].State, s.Cluster.Members[1].Leads = membership.Draining, 0 })
-	blind := seen(func(s *rollout.Seen) { s.ClusterErr = errors.New("timeout") })
-	slow := seen(func(s *rollout.Seen) { s.NodeErr, s.ClusterErr = errors.New("timeout"), errors.New("timeout") })
-	down := seen(func(s *rollout.Seen) { s.NodeErr = rollout.ErrDown })
-	lost := seen(func(s *rollout.Seen) { s.NodeErr = rollout.ErrUnreached })
-	missed := seen(func(s *rollout.Seen) { s.NodeErr, s.Cluster.Members[1].Reachable = rollout.ErrUnreached, false })
-	next := seen(func(s *rollout.Seen) { s.Node.Boot = "2" })
-	gone := seen(func(s *rollout.Seen) { s.Cluster.Members = s.Cluster.Members[:1] })
+	asIs := seen(func(*rollout.Observation) {})
+	ready := seen(func(s *rollout.Observation) {
+		s.Cluster.Members[1].State, s.Cluster.Members[1].Leads = membership.Draining, 0
+	})
+	blind := seen(func(s *rollout.Observation) { s.ClusterErr = errors.New("timeout") })
+	slow := seen(func(s *rollout.Observation) { s.NodeErr, s.ClusterErr = errors.New("timeout"), errors.New("timeout") })
+	down := seen(func(s *rollout.Observation) { s.NodeErr = rollout.ErrDown })
+	lost := seen(func(s *rollout.Observation) { s.NodeErr = rollout.ErrUnreached })
+	missed := seen(func(s *rollout.Observation) { s.NodeErr, s.Cluster.Members[1].Reachable = rollout.ErrUnreached, false })
+	next := seen(func(s *rollout.Observation) { s.Node.Boot = "2" })
+	gone := seen(func(s *rollout.Observation) { s.Cluster.Members = s.Cluster.Members[:1] })
 	for name, c := range map[string]struct {
 		do   rollout.Verb
-		seen rollout.Seen
+		seen rollout.Observation
 		want rollout.Verdict
 	}{
 		"verify":                {rollout.Verify, asIs, rollout.Verdict{Done: true, Why: "all is well"}},
@@ -175,7 +177,7 @@ func TestStepsAreJudgedByWhatIsSeen(t *testing.T) {
 		"undrain, not a member": {rollout.Undrain, gone, rollout.Verdict{Why: "node 2 is not a member any more"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := rollout.Judge(c.do, node, true, c.seen); got != c.want {
+			if got := rollout.Evaluate(c.do, node, true, c.seen); got != c.want {
 				t.Errorf("got %+v", got)
 			}
 		})

@@ -187,7 +187,7 @@ func (o *operator) rollOut(configure func(*Server)) error {
 	executor := rollout.Executor{
 		Cluster: o.Admin(), Nodes: supervisor{rollout.Processes{Secret: secret(o.Nodes())}, o.Cluster, configure},
 		Save: func(rollout.Plan) error { return nil }, Timeout: operatorPatience, Pause: time.Second,
-		Say: func(progress string) {
+		Progress: func(progress string) {
 			o.Logf("rollout: %s", progress)
 			o.load.Burst(o.load.steps / 6)
 		},

@@ -168,7 +168,7 @@ func (d disk) Describe() (agent.Directory, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return agent.Directory{}, nil
 	}
-	return agent.Directory{Disk: id.Disk, Cluster: id.Cluster, Begun: id.Begun}, err
+	return agent.Directory{Disk: id.Disk, Cluster: id.Cluster, HasData: id.Begun}, err
 }
 
 // Claim implements agent.Disk.

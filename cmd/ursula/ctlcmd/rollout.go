@@ -74,7 +74,7 @@ func (r *rolloutFlags) run(name, short string) *cobra.Command {
 			}
 		}
 		executor.Save = func(p rollout.Plan) error { return r.save(cmd.Context(), p) }
-		executor.Say = func(progress string) { fmt.Fprintln(cmd.ErrOrStderr(), progress) }
+		executor.Progress = func(progress string) { fmt.Fprintln(cmd.ErrOrStderr(), progress) }
 		return explain(executor.Run(cmd.Context(), plan))
 	}
 	cmd.Flags().Var(quantity.DurationFlag(&r.timeout, 5*time.Minute), "timeout", "maximum wait for each step")
@@ -135,7 +135,7 @@ func (r *rolloutFlags) status() *cobra.Command {
 		}
 		now := ""
 		if next := plan.Next(); next >= 0 {
-			now = executor.Look(cmd.Context(), plan, next).Why
+			now = executor.Check(cmd.Context(), plan, next).Why
 		}
 		if listing.WantsJSON(cmd) {
 			return listing.JSON(cmd, map[string]any{"plan": plan, "waits_for": now})

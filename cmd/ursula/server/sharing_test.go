@@ -89,7 +89,7 @@ func TestMemberWithoutItsStoreIsNotWhole(t *testing.T) {
 		k.Cold.Store = coldstore.Description{URL: "s3://bucket/prefix", S3: coldstore.S3{Endpoint: nowhere, PathStyle: true}}
 		return k
 	})...) {
-		if cold := s.stores.Peers.Report(); cold.Whole() {
+		if cold := s.stores.Peers.Report(); cold.Complete() {
 			t.Errorf("node %d says %+v", i+1, cold)
 		}
 	}

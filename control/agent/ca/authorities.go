@@ -26,11 +26,11 @@ import (
 const day = 24 * time.Hour
 
 const (
-	life       = 730 * day // of an authority
-	newAfter   = 365 * day // of which the next one is made
-	signsAfter = 30 * day  // so that every node trusts it by then
-	nodeLife   = 30 * day  // of other certificates, each of which is renewed after half of it
-	skew       = time.Hour // by which clocks may differ
+	authorityLifetime   = 730 * day // of an authority
+	rotateAfter         = 365 * day // of which the next one is made
+	signsAfter          = 30 * day  // so that every node trusts it by then
+	certificateLifetime = 30 * day  // of other certificates, each of which is renewed after half of it
+	skew                = time.Hour // by which clocks may differ
 )
 
 // Authority signs nodes. Both fields are PEM.
@@ -56,7 +56,7 @@ func (a Authorities) Renew(now time.Time) (next Authorities, changed bool, err e
 			next, newest = append(next, authority), c.NotBefore
 		}
 	}
-	if now.Sub(newest) < newAfter {
+	if now.Sub(newest) < rotateAfter {
 		return next, len(next) != len(a), nil
 	}
 	fresh, err := newAuthority(now)
@@ -84,7 +84,7 @@ func (a Authorities) Issue(subject pkix.Name, now time.Time) (certificate, key [
 	}
 	template := &x509.Certificate{
 		Subject:   subject,
-		NotBefore: now.Add(-skew), NotAfter: now.Add(nodeLife),
+		NotBefore: now.Add(-skew), NotAfter: now.Add(certificateLifetime),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
@@ -95,7 +95,7 @@ func (a Authorities) Issue(subject pkix.Name, now time.Time) (certificate, key [
 // Due reports whether a node or the edges should get a new certificate.
 func Due(certificate []byte, now time.Time) bool {
 	c, err := parse(certificate)
-	return err != nil || now.After(c.NotAfter.Add(-nodeLife/2))
+	return err != nil || now.After(c.NotAfter.Add(-certificateLifetime/2))
 }
 
 // signer is the newest authority that every node trusts, or the only one that there is.
@@ -138,7 +138,7 @@ func newAuthority(now time.Time) (Authority, error) {
 	}
 	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "ursula nodes, " + now.UTC().Format(time.DateOnly)},
-		NotBefore: now.Add(-skew), NotAfter: now.Add(life),
+		NotBefore: now.Add(-skew), NotAfter: now.Add(authorityLifetime),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	certificate, err := sign(template, template, &private.PublicKey, private)

@@ -45,9 +45,9 @@ var errGone = errors.New("the secret with the CA is gone, and this node has cert
 // Refresh renews what is due: the authorities in the secret, which it creates if there is none,
 // and the files.
 func (f Files) Refresh(ctx context.Context, s Secret, now time.Time) error {
-	all, err := f.share(ctx, s, now)
+	all, err := f.renewAuthorities(ctx, s, now)
 	if errors.Is(err, objstore.ErrConflict) {
-		all, err = f.share(ctx, s, now) // what the other node has written
+		all, err = f.renewAuthorities(ctx, s, now) // what the other node has written
 	}
 	if err != nil {
 		return err
@@ -91,8 +91,8 @@ func parseAuthorities(value []byte) (all Authorities, err error) {
 	return all, nil
 }
 
-// share returns the authorities that there should be now, after it has written them.
-func (f Files) share(ctx context.Context, s Secret, now time.Time) (Authorities, error) {
+// renewAuthorities returns the authorities that there should be now, after it has written them.
+func (f Files) renewAuthorities(ctx context.Context, s Secret, now time.Time) (Authorities, error) {
 	var all Authorities
 	value, version, err := s.Read(ctx)
 	switch {

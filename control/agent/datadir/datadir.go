@@ -29,9 +29,9 @@ const (
 
 const maxJournal = 64 << 10
 
-// stays reports whether an entry belongs to the volume or to this package, and not to the node's
+// reserved reports whether an entry belongs to the volume or to this package, and not to the node's
 // state. A node empties its cache at every start.
-func stays(name string) bool {
+func reserved(name string) bool {
 	return slices.Contains([]string{previousDir, scratchDir, journalFile, journalFile + ".tmp", lockFile, "cache", "lost+found"}, name)
 }
 
@@ -179,7 +179,7 @@ func (d Dir) move(from, to string) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range slices.DeleteFunc(names, stays) {
+	for _, name := range slices.DeleteFunc(names, reserved) {
 		if slices.Contains(taken, name) {
 			return fmt.Errorf("both %s and %s contain %s: move one of the two away", from, to, name)
 		}

@@ -116,7 +116,7 @@ func (b *Bootstrap) begin(d membership.Decision) error {
 	if err := b.Directory.RecordFeatureVersion(membership.InitialFeatureVersion(d.Founders)); err != nil {
 		return err
 	}
-	if err := b.Members.SetFounders(d.Founders, placement.Founded(d.Founders, d.Groups)); err != nil {
+	if err := b.Members.SetFounders(d.Founders, placement.Initial(d.Founders, d.Groups)); err != nil {
 		return err
 	}
 	return b.Directory.Form(d.Cluster, d.Groups, voters)

@@ -8,11 +8,11 @@ import (
 	"ursula/control/placement"
 )
 
-// first writes the member list that the cluster begins with, if this node leads group 0.
+// bootstrap writes the member list that the cluster begins with, if this node leads group 0.
 // Any founder may be elected; a newcomer cannot be, for it has no vote.
-func (k *Reconciler) first(ctx context.Context, own []placement.Replica) (progress bool) {
+func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (progress bool) {
 	defer k.finish()
-	if k.First.Version == 0 || !leads(own, 0) || !k.firstPlacement(ctx) {
+	if k.First.Version == 0 || !leads(own, 0) || !k.bootstrapPlacement(ctx) {
 		return false
 	}
 	return k.update(ctx, "first member list", func(r membership.List) (membership.List, error) {
@@ -23,9 +23,9 @@ func (k *Reconciler) first(ctx context.Context, own []placement.Replica) (progre
 	})
 }
 
-// firstPlacement writes which groups the founders have, as this one knows it from the beginning. It comes before the
+// bootstrapPlacement writes which groups the founders have, as this one knows it from the beginning. It comes before the
 // member list, which says that the cluster has begun.
-func (k *Reconciler) firstPlacement(ctx context.Context) (known bool) {
+func (k *Reconciler) bootstrapPlacement(ctx context.Context) (known bool) {
 	first := k.Members.Placement()
 	if first.Version == 0 {
 		return true
@@ -44,8 +44,8 @@ func (k *Reconciler) firstPlacement(ctx context.Context) (known bool) {
 	return err == nil
 }
 
-// describe corrects what the member list says of this node.
-func (k *Reconciler) describe(ctx context.Context, r membership.List) (progress bool) {
+// updateTraits corrects what the member list says of this node.
+func (k *Reconciler) updateTraits(ctx context.Context, r membership.List) (progress bool) {
 	m, known := r.Find(k.Self)
 	if k.Traits == nil || !known || m.Disk == "" {
 		return false
@@ -56,16 +56,16 @@ func (k *Reconciler) describe(ctx context.Context, r membership.List) (progress 
 	})
 }
 
-// keepMembers writes down what the groups have reached. It changes one member a
+// reconcileMembers writes down what the groups have reached. It changes one member a
 // round; the next round sees the member list that comes of it.
-func (k *Reconciler) keepMembers(ctx context.Context, r membership.List, v placement.View) (progress bool) {
+func (k *Reconciler) reconcileMembers(ctx context.Context, r membership.List, v placement.View) (progress bool) {
 	for _, m := range r.Members {
 		switch {
-		case m.State == membership.Joining && m.Disk != "" && v.Everywhere(m.ID):
+		case m.State == membership.Joining && m.Disk != "" && v.FullyJoined(m.ID):
 			return k.update(ctx, "node "+m.ID+" is active", func(r membership.List) (membership.List, error) {
 				return r.Activate(m.ID, time.Now())
 			})
-		case m.State == membership.Leaving && v.Nowhere(m.ID) && !v.Splitting: // else it may have a group that nobody told of yet
+		case m.State == membership.Leaving && v.FullyRemoved(m.ID) && !v.Splitting: // else it may have a group that nobody told of yet
 			return k.update(ctx, "node "+m.ID+" has left", func(r membership.List) (membership.List, error) {
 				return r.Removed(m, time.Now())
 			})

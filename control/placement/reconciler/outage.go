@@ -13,16 +13,16 @@ import (
 // steps down by itself when it has lost its majority.
 type outage struct {
 	since  map[uint32]time.Time // of groups that are not served
-	looked time.Time            // when that was last seen
+	polled time.Time            // when that was last seen
 	worse  bool                 // another member can serve more groups, or this one can serve none
-	told   bool                 // the log has it
+	logged bool                 // the log has it
 }
 
-// note takes over what a round has seen. A round takes long when a move or a disk does. A
+// observe takes over what a round has seen. A round takes long when a move or a disk does. A
 // group that was not served before a pause longer than gap and is not after it may have
 // been served meanwhile: these are two elections, not one outage.
-func (o *outage) note(own []placement.Replica, v placement.View, now time.Time, gap time.Duration) {
-	if now.Sub(o.looked) > gap {
+func (o *outage) observe(own []placement.Replica, v placement.View, now time.Time, gap time.Duration) {
+	if now.Sub(o.polled) > gap {
 		o.since = nil
 	}
 	since := make(map[uint32]time.Time)
@@ -32,7 +32,7 @@ func (o *outage) note(own []placement.Replica, v placement.View, now time.Time, 
 			since[id] = before
 		}
 	}
-	o.since, o.looked = since, now
+	o.since, o.polled = since, now
 }
 
 // longest returns the group that is not served for longest.
@@ -76,7 +76,7 @@ func (k *Reconciler) longestOutage() time.Duration { return max(k.Outage, 4*k.in
 
 func (k *Reconciler) unserved() string {
 	group, since := k.outage.longest()
-	lasted := k.outage.looked.Sub(since)
+	lasted := k.outage.polled.Sub(since)
 	if since.IsZero() || lasted <= k.longestOutage() || !k.outage.worse {
 		return ""
 	}
@@ -97,15 +97,15 @@ func (k *Reconciler) watch(own []placement.Replica, v placement.View, reports ma
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	k.silence.note(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // a round may take that long
-	k.outage.note(k.voting(own), v, now, k.longestOutage()/2)
+	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // a round may take that long
+	k.outage.observe(k.voting(own), v, now, k.longestOutage()/2)
 	k.outage.worse = k.worse(v, reports)
 	why := k.unserved()
 	switch {
-	case why != "" && !k.outage.told:
+	case why != "" && !k.outage.logged:
 		k.Log.Warn("this node is not ready", "why", why)
-	case why == "" && k.outage.told:
+	case why == "" && k.outage.logged:
 		k.Log.Info("this node is ready again")
 	}
-	k.outage.told = why != ""
+	k.outage.logged = why != ""
 }

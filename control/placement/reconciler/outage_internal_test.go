@@ -22,7 +22,7 @@ func TestOnlyWhatIsSeenAllAlongIsOneOutage(t *testing.T) {
 		k.outage.worse = true
 		begin := time.Now()
 		for passed := time.Duration(0); passed <= 12*time.Second; passed += c.every {
-			k.outage.note(nil, without, begin.Add(passed), k.Outage/2)
+			k.outage.observe(nil, without, begin.Add(passed), k.Outage/2)
 		}
 		if why := k.Unserved(); why != c.want {
 			t.Errorf("%s: it says %q, want %q", c.name, why, c.want)

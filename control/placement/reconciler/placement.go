@@ -10,13 +10,13 @@ import (
 	"ursula/control/placement"
 )
 
-// keepPlacement replaces the placement by the next one, if there is one. The groups have to reach each
+// reconcilePlacement replaces the placement by the next one, if there is one. The groups have to reach each
 // before there is another for them. While members move their cold objects from one store to another no
 // group moves, but the child of a split is still listed: a rollout waits until each group is where it belongs.
-func (k *Reconciler) keepPlacement(ctx context.Context, r records, v placement.View) (progress bool) {
+func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placement.View) (progress bool) {
 	next, why := r.placement, []placement.Change(nil)
 	switch {
-	case r.needless():
+	case r.setsUnneeded():
 		next = placement.Placement{Version: r.placement.Version + 1}
 	case r.list.Replicas() > 0 && r.list.Shared():
 		next, why = placement.Plan(v.Input(r.list.Replicas(), true), r.placement)
@@ -45,15 +45,15 @@ func (k *Reconciler) keepPlacement(ctx context.Context, r records, v placement.V
 	return true
 }
 
-// needless says that the placement has lists, and that the cluster needs none: every member has every group, as
+// setsUnneeded says that the placement has lists, and that the cluster needs none: every member has every group, as
 // in a cluster that is small or shares no store.
-func (r records) needless() bool {
+func (r records) setsUnneeded() bool {
 	return r.placement.Groups != nil && !r.list.Spread() && r.placement.Everywhere(r.list.Settled())
 }
 
-// keepSplits has the next group split that is too large, or of which the nodes need more. The group's leader does so
+// reconcileSplits has the next group split that is too large, or of which the nodes need more. The group's leader does so
 // when it reads the map of slots. During an upgrade, some members could not read what comes of it.
-func (k *Reconciler) keepSplits(ctx context.Context, r records, v placement.View) (progress bool) {
+func (k *Reconciler) reconcileSplits(ctx context.Context, r records, v placement.View) (progress bool) {
 	input := v.Input(r.list.Replicas(), r.list.Shared())
 	input.PerNode = k.PerNode
 	split, due := placement.NextSplit(input, r.placement)
@@ -70,16 +70,16 @@ func (k *Reconciler) keepSplits(ctx context.Context, r records, v placement.View
 	return true
 }
 
-// atOnce bounds how many replicas are opened or dropped at a time.
-const atOnce = 16
+// maxConcurrentReplicas bounds how many replicas are opened or dropped at a time.
+const maxConcurrentReplicas = 16
 
-// keepReplicas opens the replicas that this node is to have, and drops those that their groups
+// reconcileReplicas opens the replicas that this node is to have, and drops those that their groups
 // do without. The groups' leaders do the rest.
-func (k *Reconciler) keepReplicas(ctx context.Context, r records, own []placement.Replica, v placement.View) (progress bool) {
+func (k *Reconciler) reconcileReplicas(ctx context.Context, r records, own []placement.Replica, v placement.View) (progress bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*k.Timeout)
 	defer cancel()
 	var all errgroup.Group
-	all.SetLimit(atOnce)
+	all.SetLimit(maxConcurrentReplicas)
 	begin := func(group uint32, what string, do func() error) {
 		progress = true
 		all.Go(func() error {
@@ -95,7 +95,7 @@ func (k *Reconciler) keepReplicas(ctx context.Context, r records, own []placemen
 	for _, o := range own {
 		has[o.Group] = true
 	}
-	wants := r.share(k.Self)
+	wants := r.assigned(k.Self)
 	for _, g := range v.Groups {
 		switch {
 		case !has[g.ID] && wants(g.ID):
@@ -107,9 +107,9 @@ func (k *Reconciler) keepReplicas(ctx context.Context, r records, own []placemen
 	return all.Wait() == nil && progress
 }
 
-// share returns of which groups a member is to have a replica. One that joins a cluster whose groups are about to
+// assigned returns of which groups a member is to have a replica. One that joins a cluster whose groups are about to
 // be on some of the members waits for its share.
-func (r records) share(id string) func(group uint32) bool {
+func (r records) assigned(id string) func(group uint32) bool {
 	if r.placement.Groups != nil {
 		return func(group uint32) bool { return slices.Contains(r.placement.Of(group, nil), id) }
 	}
@@ -122,5 +122,5 @@ func (r records) share(id string) func(group uint32) bool {
 // up: a member that leaves ends with all it has.
 func (r records) released(g placement.Group, id string) bool {
 	_, known := r.list.Find(id)
-	return known && r.placement.Groups != nil && g.Answers && g.Settled && !slices.Contains(g.Voters, id) && !slices.Contains(g.Learners, id)
+	return known && r.placement.Groups != nil && g.LeaderReported && g.Settled && !slices.Contains(g.Voters, id) && !slices.Contains(g.Learners, id)
 }

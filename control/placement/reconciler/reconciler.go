@@ -224,7 +224,7 @@ func (r records) agreed(reports map[string]placement.Report) bool {
 func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	own, slots, known := k.Groups.View(), k.Groups.Slots(), k.records() // before the reports: see placement.Assemble
 	if known.list.Version == 0 {
-		return k.first(ctx, own)
+		return k.bootstrap(ctx, own)
 	}
 	reports := k.collect(ctx, own, known)
 	view := placement.Assemble(known.list, slots, own, reports)
@@ -233,14 +233,14 @@ func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	var mine []placement.Move
 	if known.upToDate(reports) {
 		mine = k.mine(placement.Moves(view, k.Limits))
-		progress = k.keepReplicas(ctx, known, own, view)
+		progress = k.reconcileReplicas(ctx, known, own, view)
 	}
-	k.show(known.list, view, reports, mine)
-	progress = k.carryOut(ctx, mine) || progress
-	progress = k.describe(ctx, known.list) || progress
+	k.publishStatus(known.list, view, reports, mine)
+	progress = k.execute(ctx, mine) || progress
+	progress = k.updateTraits(ctx, known.list) || progress
 	progress = k.raiseFeatureVersion(ctx, known.list, reports, leads(own, 0)) || progress
 	if leads(own, 0) && known.agreed(reports) {
-		progress = k.keepMembers(ctx, known.list, view) || k.keepSplits(ctx, known, view) || k.keepPlacement(ctx, known, view) || progress
+		progress = k.reconcileMembers(ctx, known.list, view) || k.reconcileSplits(ctx, known, view) || k.reconcilePlacement(ctx, known, view) || progress
 	}
 	k.finish()
 	return progress
@@ -277,9 +277,9 @@ func (k *Reconciler) mine(moves []placement.Move) (mine []placement.Move) {
 	return mine
 }
 
-// carryOut makes the moves, which are of different groups and few by the limits
+// execute makes the moves, which are of different groups and few by the limits
 // of the plan, at the same time. A move that fails shows in the next view.
-func (k *Reconciler) carryOut(ctx context.Context, moves []placement.Move) (progress bool) {
+func (k *Reconciler) execute(ctx context.Context, moves []placement.Move) (progress bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*k.Timeout)
 	defer cancel()
 	var all errgroup.Group
@@ -302,7 +302,7 @@ func (k *Reconciler) carryOut(ctx context.Context, moves []placement.Move) (prog
 	return progress
 }
 
-func (k *Reconciler) show(r membership.List, v placement.View, reports map[string]placement.Report, moves []placement.Move) {
+func (k *Reconciler) publishStatus(r membership.List, v placement.View, reports map[string]placement.Report, moves []placement.Move) {
 	status := placement.Summarize(r, v, k.Limits)
 	for i, m := range status.Members {
 		status.Members[i].Features = reports[m.ID].Features
@@ -336,13 +336,13 @@ func leads(own []placement.Replica, group uint32) bool {
 // silence is since when members have not answered this node.
 type silence struct {
 	since  map[string]time.Time
-	looked time.Time
+	polled time.Time
 }
 
-// note takes over what a round has seen, and marks the members that have been silent for most. As with
+// observe takes over what a round has seen, and marks the members that have been silent for most. As with
 // an outage, a member was not seen to be silent during a pause that is longer than gap.
-func (s *silence) note(members []placement.Member, now time.Time, most, gap time.Duration) {
-	if now.Sub(s.looked) > gap {
+func (s *silence) observe(members []placement.Member, now time.Time, limit, gap time.Duration) {
+	if now.Sub(s.polled) > gap {
 		s.since = nil
 	}
 	since := make(map[string]time.Time)
@@ -354,7 +354,7 @@ func (s *silence) note(members []placement.Member, now time.Time, most, gap time
 		if before, ok := s.since[m.ID]; ok {
 			since[m.ID] = before
 		}
-		members[i].Gone = now.Sub(since[m.ID]) >= most
+		members[i].Gone = now.Sub(since[m.ID]) >= limit
 	}
-	s.since, s.looked = since, now
+	s.since, s.polled = since, now
 }
