@@ -11,7 +11,7 @@ import (
 	"ursula/control/rollout"
 )
 
-// act carries a step out.
+// act executes a step.
 func (a *Agent) act(ctx context.Context, v View, s Step) error {
 	switch s.Do {
 	case Claim:
@@ -44,7 +44,7 @@ func (a *Agent) act(ctx context.Context, v View, s Step) error {
 	return nil
 }
 
-// identify creates identity.json. Of several agents one wins.
+// identify creates identity.json. If several agents race, one wins, and the others return nil.
 func (a *Agent) identify(ctx context.Context, v View) error {
 	if err := a.objects.write(ctx, identityKey, "", newIdentity(a.Node, v.Directory)); !isConflict(err) {
 		return err
@@ -61,8 +61,8 @@ func newIdentity(node string, d Directory) Identity {
 	return id
 }
 
-// install starts the process with what is wanted. A process that served would have been asked
-// to leave first. A plan for an earlier disk is void.
+// install installs the desired release and restarts the process without draining it. A serving member is restarted
+// by roll instead. A rollout plan left over from an earlier data directory is deleted.
 func (a *Agent) install(ctx context.Context, v View) error {
 	want := v.release()
 	if v.Rolling && v.Directory.Cluster == "" {
@@ -102,20 +102,19 @@ func (a *Agent) changeMember(ctx context.Context, s Step, p membership.Peer) err
 	return err
 }
 
-// setLeaseHolder makes a node the holder of the restart lease, unless the lease has changed since it was seen.
+// setLeaseHolder makes a node the holder of the restart lease, unless the lease has changed since it was read.
 func (a *Agent) setLeaseHolder(ctx context.Context, seen Lease, holder string) error {
 	err := a.objects.write(ctx, leaseKey, a.lease.version, Lease{Holder: holder, Heartbeat: seen.Heartbeat + 1})
 	if isConflict(err) {
-		return nil // the next look shows to whom
+		return nil // the next poll shows the new holder
 	}
 	return err
 }
 
-// stepTimeout is how long one step of a rollout may keep the agent from looking around. It is
-// resumed then.
+// stepTimeout is how long one rollout step may block the agent's loop. The step is resumed in the next iteration.
 const stepTimeout = 2 * time.Second
 
-// roll begins the plan for this node, or goes on with it.
+// roll starts or resumes the rollout plan for this node.
 func (a *Agent) roll(ctx context.Context, v View) error {
 	file, err := rollout.Open(a.FS, path.Join(a.State, planFile))
 	if err != nil {
@@ -140,7 +139,7 @@ func (a *Agent) roll(ctx context.Context, v View) error {
 	return a.updateState(func(s *state) { s.Running = s.Installed })
 }
 
-// beginRollout puts the files in place that the next process gets, and plans to end the present one.
+// beginRollout installs the files for the next process, and saves a plan that stops the current one.
 func (a *Agent) beginRollout(v View, file *rollout.File) (rollout.Plan, error) {
 	self := a.self()
 	self.Boot = v.Status.Boot
@@ -163,7 +162,7 @@ func (a *Agent) runRollout(ctx context.Context, p rollout.Plan, save func(rollou
 	return e.Run(ctx, p)
 }
 
-// logProgress logs progress, unless it said the same before.
+// logProgress logs a message, unless it equals the previous one.
 func (a *Agent) logProgress(format string, args ...any) {
 	if line := fmt.Sprintf(format, args...); line != a.progress {
 		a.progress = line
@@ -171,7 +170,7 @@ func (a *Agent) logProgress(format string, args ...any) {
 	}
 }
 
-// process starts the node by its service, and not by a command.
+// process implements rollout.Nodes. It starts the node through its Service instead of a shell command.
 type process struct {
 	rollout.Processes
 	service Service

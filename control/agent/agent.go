@@ -23,49 +23,48 @@ import (
 // Claim and Bootstrap.
 type Disk interface {
 	Describe() (Directory, error)
-	// Claim gives an empty directory its id. It changes nothing about another one.
+	// Claim assigns an id to an empty directory. A directory that has an id keeps it.
 	Claim() error
-	// Bootstrap makes the directory the only member of the new cluster in identity.json,
-	// which the next process begins.
+	// Bootstrap makes the directory the only member of the new cluster in identity.json. The next process starts that
+	// cluster.
 	Bootstrap(Identity, Wanted) error
 	// Secret is the cluster's admin secret, "" while it is not known.
 	Secret() string
 }
 
-// Files are the program and the settings of the process.
+// Files manages the binary and the settings of the node's process.
 type Files interface {
-	// Fetch gets a program that is not in use yet, and makes sure that this machine can run
-	// it. It does nothing if the program is there.
+	// Fetch downloads a binary without installing it, and checks that it runs on this machine. It does nothing if the
+	// binary is already present.
 	Fetch(ctx context.Context, p Program) error
-	// Install puts a fetched program, "" for the one that is there, and settings in place.
+	// Install installs a fetched binary and the settings. If sha256 is "", the current binary stays.
 	Install(sha256 string, s Settings) error
-	// Renew replaces the agent itself once another program is in place. It returns if that
-	// is not so.
+	// Renew replaces the agent's own process if a different binary has been installed. Otherwise it returns.
 	Renew() error
 }
 
-// Certificates are the TLS files of the connections between nodes.
+// Certificates manages the TLS files for connections between nodes.
 type Certificates interface {
-	// Refresh renews the files that are due, by the CA in a secret that all nodes share.
+	// Refresh renews the files that are due, using the CA in the secret that all nodes share.
 	Refresh(ctx context.Context, secret string) error
-	// RefreshEdges renews the certificate of edges in a secret if it is due, by the same CA.
+	// RefreshEdges renews the edges' certificate in the secret named edges if it is due, using the same CA.
 	RefreshEdges(ctx context.Context, secret, edges string) error
-	// Complete reports whether all files are there.
+	// Complete reports whether all files exist.
 	Complete() bool
-	// Settings name the files.
+	// Settings returns the server settings that point to the files.
 	Settings() Settings
 }
 
-// Service starts the process. Both methods return without waiting until it serves.
+// Service starts the node's process. Neither method waits until the process serves.
 type Service interface {
-	Start(ctx context.Context) error // does nothing if it runs
+	Start(ctx context.Context) error // does nothing if the process is running
 	Restart(ctx context.Context) error
 }
 
-// Options are what an Agent works with. All but Own are required.
+// Options configure an Agent. All fields except Own are required.
 type Options struct {
 	Node    string
-	Own     Settings // of this machine, which go before those of the cluster
+	Own     Settings // this machine's settings, which override the cluster's
 	Bucket  objstore.Conditional
 	Wanted  string // key of cluster.json
 	Admin   string // URL of the node's admin port
@@ -77,10 +76,10 @@ type Options struct {
 	Cold    ColdStore
 	Certificates
 	FS         vfs.FS
-	State      string        // directory for what the agent remembers
-	Interval   time.Duration // between two looks while nothing is to do
-	Busy       time.Duration // and otherwise
-	AlarmAfter time.Duration // after which what is waited for raises an alarm
+	State      string        // directory for the agent's own state
+	Interval   time.Duration // time between polls while idle
+	Busy       time.Duration // time between polls otherwise
+	AlarmAfter time.Duration // how long the same step may stay pending before it raises an alarm
 	Log        *slog.Logger
 }
 
@@ -89,29 +88,29 @@ type Agent struct {
 	Options
 	objects objects
 	state   state
-	lease   observedLease // the lease as it was seen last
+	lease   observedLease // the lease as last read
 	alarm   atomic.Bool
 
 	halted       string    // the recovery attempt that the process was stopped for
-	fetchFailed  time.Time // when the program could not be fetched last
-	renewed      time.Time // when the certificates were looked at last
-	edges        string    // the secret with the certificate of edges that was looked at last
-	edgesRenewed time.Time // when it was
-	decision     string    // by the last look
-	since        time.Time // that it decides the same
-	progress     string    // of a rollout, as it was logged last
+	fetchFailed  time.Time // when fetching the binary last failed
+	renewed      time.Time // when the node's certificates were last refreshed
+	edges        string    // the secret in which the edges' certificate was last refreshed
+	edgesRenewed time.Time // when the edges' certificate was last refreshed
+	decision     string    // the latest decision
+	since        time.Time // when that decision was first made
+	progress     string    // the last message of logProgress
 }
 
-// New returns an agent that has done nothing yet.
+// New returns an agent with its saved state loaded. It does nothing until Run is called.
 func New(o Options) (*Agent, error) {
 	a := &Agent{Options: o, objects: objects{o.Bucket}}
 	return a, a.load()
 }
 
-// Alarm reports whether a person is needed. It may be called concurrently with Run.
+// Alarm reports whether an operator needs to intervene. It may be called concurrently with Run.
 func (a *Agent) Alarm() bool { return a.alarm.Load() }
 
-// Run works until ctx ends.
+// Run runs the agent's loop until ctx is canceled.
 func (a *Agent) Run(ctx context.Context) error {
 	for {
 		pause := a.Busy
@@ -124,7 +123,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 }
 
-// step looks, decides and acts once.
+// step runs one iteration: it observes, decides and acts.
 func (a *Agent) step(ctx context.Context) (Step, error) {
 	lock, err := a.FS.Lock(path.Join(a.State, lockFile))
 	if errors.Is(err, vfs.ErrLocked) {
@@ -150,7 +149,8 @@ func (a *Agent) step(ctx context.Context) (Step, error) {
 	return s, nil
 }
 
-// startIfDown starts a member whose process is down, although the bucket cannot be read.
+// startIfDown starts a member's process if it is down. It is the fallback for when observe fails, for example
+// because the object store cannot be read.
 func (a *Agent) startIfDown(ctx context.Context) error {
 	if j, err := a.journal(); err != nil || j.Stage != "" || a.halted != "" {
 		return err
@@ -165,7 +165,8 @@ func (a *Agent) startIfDown(ctx context.Context) error {
 	return a.Service.Start(ctx)
 }
 
-// logDecision logs each new decision once, and raises the alarm about one that does not pass.
+// logDecision logs each new decision once. It raises the alarm if the step asks for one, or has been pending for
+// longer than AlarmAfter.
 func (a *Agent) logDecision(s Step) {
 	now := time.Now()
 	said := string(s.Do) + s.Peer + s.Why
@@ -180,12 +181,12 @@ func (a *Agent) logDecision(s Step) {
 	}
 }
 
-// client reaches the node's own admin port.
+// client returns a client for the admin port of this node.
 func (a *Agent) client() (*admin.Client, error) {
 	return admin.NewClient(a.Disk.Secret(), a.Admin)
 }
 
-// isConflict reports whether another agent was faster.
+// isConflict reports whether a conditional write lost a race with another agent.
 func isConflict(err error) bool { return errors.Is(err, objstore.ErrConflict) }
 
 // Files in the agent's directory.
@@ -194,8 +195,8 @@ const (
 	planFile  = "rollout.json"
 )
 
-// state is what the agent remembers of what it has done to this machine. Without it the
-// process is started anew.
+// state records what the agent has fetched, installed and started on this machine. If the state is lost, the agent
+// reinstalls and restarts the process.
 type state struct {
 	Fetched   string  `json:"fetched"`
 	Installed Release `json:"installed"`
@@ -219,7 +220,7 @@ func (a *Agent) load() error {
 	return nil
 }
 
-// updateState changes the state, durably.
+// updateState applies a change to the state and saves it durably.
 func (a *Agent) updateState(change func(*state)) error {
 	next := a.state
 	change(&next)
@@ -236,7 +237,7 @@ func (a *Agent) updateState(change func(*state)) error {
 	return err
 }
 
-// plan returns the plan that is under way for this node.
+// plan reads this node's rollout plan, and reports whether it has steps left.
 func (a *Agent) plan() (p rollout.Plan, unfinished bool, err error) {
 	p, err = rollout.Read(a.FS, path.Join(a.State, planFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -245,7 +246,8 @@ func (a *Agent) plan() (p rollout.Plan, unfinished bool, err error) {
 	return p, err == nil && p.Next() >= 0, err
 }
 
-// observedLease is the lease as this agent saw it. Its age is measured by the agent's own clock.
+// observedLease is a version of the lease and the time at which this agent first saw it. The lease's age is thus
+// measured on the agent's own clock.
 type observedLease struct {
 	version objstore.Version
 	since   time.Time

@@ -7,34 +7,33 @@ type Verb string
 
 // The verbs.
 const (
-	Idle      Verb = "idle"      // nothing is to do
-	Wait      Verb = "wait"      // for others, or for time; Why says for what
+	Idle      Verb = "idle"      // nothing to do
+	Wait      Verb = "wait"      // wait for the condition in Why
 	Claim     Verb = "claim"     // give the data directory an id
 	Identify  Verb = "identify"  // create identity.json
-	Bootstrap Verb = "bootstrap" // begin the cluster with this node alone
-	Install   Verb = "install"   // put program and settings in place, and start the process with them
-	Start     Verb = "start"     // the process
-	Add       Verb = "add"       // node Peer to the members
-	Replace   Verb = "replace"   // the disk of member Peer
-	Remove    Verb = "remove"    // member Peer
-	Take      Verb = "take"      // the restart lease
+	Bootstrap Verb = "bootstrap" // create the cluster with this node as its only member
+	Install   Verb = "install"   // install the binary and settings, and restart the process
+	Start     Verb = "start"     // start the process
+	Add       Verb = "add"       // add node Peer to the cluster
+	Replace   Verb = "replace"   // replace the disk of member Peer
+	Remove    Verb = "remove"    // remove member Peer
+	Take      Verb = "take"      // acquire the restart lease
 	Roll      Verb = "roll"      // restart the process without downtime
-	Yield     Verb = "yield"     // the restart lease
+	Yield     Verb = "yield"     // release the restart lease
 	Halt      Verb = "halt"      // stop the process for a recovery
-	Retire    Verb = "retire"    // set the data directory of a replaced cluster aside
-	Vacate    Verb = "vacate"    // move the objects of an earlier cluster without streams aside
+	Retire    Verb = "retire"    // set aside the data directory of a replaced cluster
+	Vacate    Verb = "vacate"    // move aside the objects of an earlier cluster that had no streams
 )
 
 // Step is what an agent does next.
 type Step struct {
 	Do    Verb
-	Peer  string // Add, Replace, Remove
+	Peer  string // the node to add, replace or remove
 	Why   string
-	Alarm bool // a person is needed
+	Alarm bool // an operator needs to intervene
 }
 
-// Decide returns the next step towards what is wanted. It is safe to do a step twice, and to
-// be killed in the middle of it.
+// Decide returns the next step towards the desired state. Every step is idempotent, and safe to interrupt.
 func Decide(v View) Step {
 	for _, decide := range []func(View) *Step{recovering, misplaced, occupied, join, changeMembers, release, run, awaitSettled} {
 		if s := decide(v); s != nil {
@@ -52,7 +51,8 @@ func alarm(format string, args ...any) *Step {
 	return &Step{Do: Wait, Why: fmt.Sprintf(format, args...), Alarm: true}
 }
 
-// misplaced looks for a node that has no business here.
+// misplaced raises an alarm if cluster.json does not name this node, or if its data directory belongs to another
+// cluster.
 func misplaced(v View) *Step {
 	_, wanted := v.Wanted.Nodes[v.Node]
 	switch d := v.Directory; {
@@ -64,7 +64,8 @@ func misplaced(v View) *Step {
 	return nil
 }
 
-// join leads a data directory into the cluster: as its first, or when the members expect it.
+// join returns the next step for a data directory that is not in the cluster yet: bootstrap the cluster, or wait
+// until the member list expects the directory.
 func join(v View) *Step {
 	switch d := v.Directory; {
 	case d.Disk == "":
@@ -75,7 +76,7 @@ func join(v View) *Step {
 		return &Step{Do: Identify, Why: "there is no identity.json"}
 	case d.Cluster != "":
 		return nil
-	case v.Lease.Holder == v.Node: // the others replace no member that restarts
+	case v.Lease.Holder == v.Node: // the other agents do not replace a member that holds the lease
 		return &Step{Do: Yield, Why: "the machine that had the restart lease is gone"}
 	case v.Identity.Disk == d.Disk:
 		return &Step{Do: Bootstrap, Why: "identity.json names this data directory"}
@@ -92,7 +93,8 @@ func join(v View) *Step {
 	return nil
 }
 
-// release brings program and settings in force. A member needs the lease for it.
+// release returns the next step towards running the desired binary and settings. A member must hold the restart
+// lease to change them.
 func release(v View) *Step {
 	want := v.release()
 	current := v.Installed == want && v.Running == want
@@ -109,7 +111,7 @@ func release(v View) *Step {
 	case v.Installed == Release{} || v.Directory.Cluster == "":
 		return &Step{Do: Install, Why: "the node is new"}
 	case !mine && v.Lease.Holder != "" && !v.Expired && v.Process == Down:
-		return nil // it runs with what it has until then
+		return nil // start with the installed release until the lease is free
 	case !mine && v.Lease.Holder != "" && !v.Expired:
 		return wait("node %s restarts first", v.Lease.Holder)
 	case !mine:

@@ -1,15 +1,15 @@
-// Package agent keeps the node of one machine in its cluster: it bootstraps or joins the
-// cluster, has lost machines replaced, and brings new programs and settings in force.
+// Package agent manages the node on one machine: it bootstraps or joins the cluster, replaces the members of lost
+// machines, and rolls out new binaries and settings.
 //
 // Invariants:
-//   - only the data directory that identity.json names, or an operator's Recovery, begins a cluster;
+//   - a cluster is bootstrapped only by the data directory that identity.json names, or by an operator's Recovery;
 //   - no data directory is deleted, and one is set aside only if a Recovery has replaced its cluster;
-//   - the members change one at a time, while every group has a leader;
-//   - a member gets another program or other settings only while its agent has the restart lease.
+//   - the members change one at a time, and only while every group has a leader;
+//   - a member's binary or settings change only while its agent holds the restart lease.
 //
-// Decide is pure. The agent carries out one step and looks again. What it knows is in the
-// bucket, in the data directory and in the cluster, so it can be killed at any time.
+// Decide is pure. The agent executes one step and then polls again. All its state is in the object store, the data
+// directory and the cluster, so it can be killed at any time.
 //
-// The package does not know how services are started, where programs are installed, or which
-// store has the objects. DESIGN.md has the reasons.
+// The package does not know how services are started, where binaries are installed, or which object store is used.
+// DESIGN.md has the reasons.
 package agent

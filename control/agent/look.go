@@ -15,46 +15,46 @@ import (
 	"ursula/core/objstore"
 )
 
-// View is all that a step is decided by.
+// View is the input of Decide: everything that the agent has observed.
 type View struct {
 	Node     string
 	Wanted   Wanted
-	Settings Settings // that the node is to have
-	Identity Identity // zero: there is none
+	Settings Settings // the node's desired settings
+	Identity Identity // zero if identity.json does not exist
 	Machines map[string]Machine
 	Lease    Lease
-	Expired  bool // the holder of the lease has not shown itself for long
+	Expired  bool // the holder has not renewed the lease within leaseTimeout
 
-	Record Record   // of recoveries
+	Record Record   // the recovery record
 	Halted string   // the recovery attempt that the process was stopped for
-	Store  StoreUse // only while the node may start a cluster with an empty directory
+	Store  StoreUse // set only if mayBootstrap is true
 
 	Directory Directory
-	Journal   datadir.Journal // of a replacement of the directory's contents
-	Fetched   string          // SHA-256 of the newest program that is here, "" for none
-	Secured   bool            // the certificates are there, if the cluster has any
-	Installed Release         // files that the next process gets; zero: never installed
-	Running   Release         // that the process has for certain
-	Rolling   bool            // a plan for this node is not finished
+	Journal   datadir.Journal // non-zero while the directory's contents are being replaced
+	Fetched   string          // SHA-256 of the last downloaded binary, "" for none
+	Secured   bool            // the cluster uses certificates, and this node has them
+	Installed Release         // the release that the next process will run; zero if none was installed
+	Running   Release         // the release that the process is known to run
+	Rolling   bool            // this node has an unfinished rollout plan
 
 	Process Process
 	Status  admin.Status // when the process is Serving
 }
 
-// Directory is the node's data directory.
+// Directory describes the node's data directory.
 type Directory struct {
-	Disk    string // its id, "" while it is nobody's
-	Cluster string // "" while it is part of none
+	Disk    string // its id, "" until it is claimed
+	Cluster string // "" until it belongs to a cluster
 	HasData bool   // it has held streams
 }
 
-// Release is what a process is started with.
+// Release identifies the binary and settings that a process is started with.
 type Release struct {
-	Program  string `json:"program"`  // SHA-256, "" for one that the agent has not installed
-	Settings string `json:"settings"` // their sum
+	Program  string `json:"program"`  // SHA-256 of the binary; "" if the agent did not install it
+	Settings string `json:"settings"` // checksum of the settings
 }
 
-// Process is how far `ursula serve` is.
+// Process is the state of the `ursula serve` process.
 type Process int
 
 // The states of a process.
@@ -64,7 +64,8 @@ const (
 	Serving
 )
 
-// managesMembers reports whether the node is the one that changes the members: the first that answers.
+// managesMembers reports whether this node's agent is responsible for membership changes. That is the agent of the
+// first reachable member that is active or draining.
 func (v View) managesMembers() bool {
 	for _, m := range v.Status.Members {
 		if m.Reachable && (m.State == membership.Active || m.State == membership.Draining) {
@@ -74,7 +75,7 @@ func (v View) managesMembers() bool {
 	return false
 }
 
-// peerWithData names another node whose data directory has held streams, "" if there is none.
+// peerWithData returns the id of another node whose data directory has held streams, or "" if there is none.
 func (v View) peerWithData() string {
 	if ids := v.survivors(); len(ids) > 0 {
 		return ids[0]
@@ -82,12 +83,12 @@ func (v View) peerWithData() string {
 	return ""
 }
 
-// foreign reports whether a machine's directory belongs to another cluster than the one in force.
+// foreign reports whether a machine's directory belongs to a cluster other than the current one.
 func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v.Identity.Cluster }
 
-// memberEntry is that of this node in the newest member list of the cluster in force. The lists of a
-// former cluster may have higher numbers. A report that names no cluster counts unless a list that
-// does name it lacks the reporting directory.
+// memberEntry returns this node's entry in the newest reported member list of the current cluster. It ignores the
+// lists of former clusters, which may have higher versions. A report without a cluster id is ignored only if the
+// newest list with the current cluster's id lacks the reporter's directory.
 func (v View) entry() (entry MemberEntry, known bool) {
 	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
 	newest := v.newestList(func(id string, m Machine) bool {
@@ -106,8 +107,8 @@ func (v View) newestList(counts func(id string, m Machine) bool) (newest Machine
 	return newest
 }
 
-// release is what the node is to run. A member gets another program when all nodes have it,
-// so that a rollout does not end half way.
+// release returns the release that the node should run. A member switches to a new binary only when all nodes have
+// downloaded it, so that a rollout does not stall halfway.
 func (v View) release() Release {
 	r := Release{Program: v.Installed.Program, Settings: v.Settings.sum()}
 	alone := v.Installed == Release{} || v.Directory.Cluster == ""
@@ -117,7 +118,7 @@ func (v View) release() Release {
 	return r
 }
 
-// missingProgram names a machine that does not have the program that is wanted, "" if all have it.
+// missingProgram returns the id of a node that has not downloaded the desired binary, or "" if all have.
 func (v View) missingProgram() string {
 	if v.Fetched != v.Wanted.Program.SHA256 {
 		return v.Node
@@ -130,15 +131,15 @@ func (v View) missingProgram() string {
 	return ""
 }
 
-// leaseTimeout is how long the holder of the lease may be silent, and leaseBeat how often it
-// shows itself.
+// The holder of the restart lease renews it every leaseRenewal. The lease expires after leaseTimeout without a
+// renewal.
 const (
 	leaseTimeout = 5 * time.Minute
 	leaseRenewal = time.Minute
 )
 
-// observe gathers the view. On its way it fetches the program that is wanted and tells the others
-// of this machine: neither keeps the node from being started if it fails.
+// observe builds the view. It also downloads the desired binary and publishes this machine's report. A failure of
+// either does not keep the node from being started.
 func (a *Agent) observe(ctx context.Context) (v View, err error) {
 	v = View{Node: a.Node, Machines: map[string]Machine{}}
 	if v.Wanted, err = a.wanted(ctx); err != nil {
@@ -174,11 +175,11 @@ func (a *Agent) observe(ctx context.Context) (v View, err error) {
 	return v, err
 }
 
-// storeTimeout bounds the check of the store of cold objects.
+// storeTimeout bounds the check of the object store for cold objects.
 const storeTimeout = 15 * time.Second
 
-// storeUse takes a store that cannot be read for unused: a cluster starts during an outage of its
-// store, and its nodes refuse another cluster's store by themselves.
+// storeUse checks whether the object store is in use. An unreadable store counts as unused, so that a cluster can
+// start during a store outage. This is safe because nodes refuse another cluster's store themselves.
 func (a *Agent) storeUse(ctx context.Context, s Settings) StoreUse {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -214,7 +215,7 @@ func (a *Agent) observeLease(ctx context.Context, v *View) error {
 	return nil
 }
 
-// fetchPause is the time between two attempts to fetch a program.
+// fetchPause is the delay before a failed download of the binary is retried.
 const fetchPause = time.Minute
 
 func (a *Agent) fetch(ctx context.Context, p Program) {
@@ -231,10 +232,10 @@ func (a *Agent) fetch(ctx context.Context, p Program) {
 	}
 }
 
-// certificatePeriod is the time between two looks at the CA. Each costs a request.
+// certificatePeriod is the time between polls of the CA's secret. Each poll costs a request.
 const certificatePeriod = time.Hour
 
-// refreshCertificates keeps the certificates valid, if the cluster has any.
+// refreshCertificates renews the node's certificates when due, if the cluster uses certificates.
 func (a *Agent) refreshCertificates(ctx context.Context, v *View) {
 	if v.Wanted.Secret == "" {
 		return
@@ -251,7 +252,7 @@ func (a *Agent) refreshCertificates(ctx context.Context, v *View) {
 	a.refreshEdgeCertificate(ctx, v.Wanted)
 }
 
-// refreshEdgeCertificate keeps the certificate of edges valid, if there is a secret for it.
+// refreshEdgeCertificate renews the edges' certificate when due, if a secret is configured for it.
 func (a *Agent) refreshEdgeCertificate(ctx context.Context, w Wanted) {
 	if w.Edges == "" || w.Edges == a.edges && time.Since(a.edgesRenewed) < certificatePeriod {
 		return
@@ -263,7 +264,7 @@ func (a *Agent) refreshEdgeCertificate(ctx context.Context, w Wanted) {
 	a.edges, a.edgesRenewed = w.Edges, time.Now()
 }
 
-// probe asks the node itself.
+// probe queries the node's admin port for the state of its process.
 func (o *Options) probe(ctx context.Context) (Process, admin.Status) {
 	s, err := rollout.Processes{}.Probe(ctx, o.self())
 	switch {
@@ -277,7 +278,7 @@ func (o *Options) probe(ctx context.Context) (Process, admin.Status) {
 
 func (o *Options) self() rollout.Node { return rollout.Node{ID: o.Node, Admin: o.Admin} }
 
-// exchangeReports reads what the other machines tell, and tells them of this one.
+// exchangeReports reads the other machines' reports into the view, and publishes this machine's.
 func (a *Agent) exchangeReports(ctx context.Context, v *View) error {
 	for id := range v.Wanted.Nodes {
 		var m Machine
@@ -293,7 +294,7 @@ func (a *Agent) exchangeReports(ctx context.Context, v *View) error {
 	return nil
 }
 
-// publish replaces what was told of this machine before, if that is another.
+// publish writes this machine's report if it differs from the previous one.
 func (a *Agent) publish(ctx context.Context, version objstore.Version, previous, m Machine) (Machine, error) {
 	if m.Disk == "" || reflect.DeepEqual(m, previous) {
 		return m, nil
@@ -304,8 +305,8 @@ func (a *Agent) publish(ctx context.Context, version objstore.Version, previous,
 	return m, nil
 }
 
-// machine is what to tell of this one. While the process does not serve, the members are those
-// that it told of before, unless another machine did.
+// machine builds this machine's report. While the process is not serving, it keeps the member list of the previous
+// report, unless that report came from another data directory.
 func (a *Agent) machine(v *View, previous Machine) Machine {
 	m := Machine{Disk: v.Directory.Disk, Cluster: v.Directory.Cluster, HasData: v.Directory.HasData, Program: a.state.Fetched, Halted: a.halted}
 	if v.Process != Serving {

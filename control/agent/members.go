@@ -9,8 +9,9 @@ import (
 	"ursula/control/placement"
 )
 
-// changeMembers adds members, and replaces and removes them one at a time, while every group has a leader. One agent
-// does it; should two believe that they are to, the member list refuses what is too much.
+// changeMembers returns the next step that adds, replaces or removes a member. Changes require a leader in every
+// group, and replacements and removals happen one at a time. Only one agent makes changes; if two believe that they
+// are responsible, the member list rejects the conflicting change.
 func changeMembers(v View) *Step {
 	if s := nextMemberStep(v); s != nil && s.Do != Wait {
 		return s
@@ -18,7 +19,8 @@ func changeMembers(v View) *Step {
 	return nil
 }
 
-// awaitSettled says what the members wait for.
+// awaitSettled returns a Wait step while a membership change is blocked, the cluster is unhealthy, or a node lacks
+// the desired binary.
 func awaitSettled(v View) *Step {
 	if s := nextMemberStep(v); s != nil {
 		return s
@@ -32,7 +34,8 @@ func awaitSettled(v View) *Step {
 	return nil
 }
 
-// nextMemberStep prefers a node for which something can be done to those that wait.
+// nextMemberStep returns the first membership change that can be made now. Otherwise it returns a Wait step,
+// preferably one with an alarm, or nil if no change is needed.
 func nextMemberStep(v View) (waiting *Step) {
 	if v.Process != Serving || !v.managesMembers() {
 		return nil
@@ -50,7 +53,7 @@ func nextMemberStep(v View) (waiting *Step) {
 	return waiting
 }
 
-// names lists the nodes that are wanted, and the members that are not.
+// names returns the sorted ids of all nodes that are in cluster.json or in the member list.
 func (v View) names() []string {
 	names := slices.Collect(maps.Keys(v.Wanted.Nodes))
 	for _, m := range v.Status.Members {
@@ -60,7 +63,7 @@ func (v View) names() []string {
 	return slices.Compact(names)
 }
 
-// memberStep says what is to happen to a node.
+// memberStep returns the membership change that a node needs, a Wait step if that change is blocked, or nil.
 func (v View) memberStep(id string) *Step {
 	s := v.leaving(id)
 	if s == nil {
@@ -75,8 +78,8 @@ func (v View) memberStep(id string) *Step {
 	return s
 }
 
-// leaving looks for a member that is not wanted any more. One that cluster.json does not name at all
-// stays while it answers: its own agent raises the alarm.
+// leaving returns a Remove step for a member that is no longer wanted. A member that is absent from cluster.json is
+// kept while it is reachable; its own agent raises an alarm.
 func (v View) leaving(id string) *Step {
 	node, named := v.Wanted.Nodes[id]
 	m, there := v.Status.Member(id)
@@ -91,14 +94,15 @@ func (v View) leaving(id string) *Step {
 	return nil
 }
 
-// missing compares a machine that has come with the member of its name.
+// missing returns the step for a machine whose data directory is not in the member list: add the node, or replace
+// the disk of the member with the same name.
 func (v View) missing(id string) *Step {
 	machine := v.Machines[id]
 	m, member := v.Status.Member(id)
 	switch {
-	case machine.Disk == "" || v.Wanted.Nodes[id].Leaving: // none has come, or it goes
+	case machine.Disk == "" || v.Wanted.Nodes[id].Leaving: // no machine has reported, or the node is leaving
 		return nil
-	case v.foreign(machine): // it comes when its agent has set that directory aside
+	case v.foreign(machine): // it can join once its agent has set that directory aside
 		return nil
 	case !member:
 		return &Step{Do: Add, Peer: id, Why: "it has come, and is no member"}
@@ -112,8 +116,8 @@ func (v View) missing(id string) *Step {
 	return &Step{Do: Replace, Peer: id, Why: "another data directory has come, and the member does not answer"}
 }
 
-// blocker says why the members cannot change now. Nodes that are added need not wait for each
-// other: the cluster makes them voters one after the other.
+// blocker returns the reason why a membership change must wait, or "". An addition need not wait for other changes,
+// because the cluster promotes new members one at a time.
 func (v View) blocker(s *Step) string {
 	if leaderless := slices.ContainsFunc(v.Status.Groups, func(g placement.GroupStatus) bool { return g.Leader == "" }); leaderless {
 		_, why := admin.Healthy(v.Status)

@@ -11,8 +11,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// recordKey lies below nodes/, because the machines' role may write there and may neither
-// replace nor delete identity.json.
+// recordKey is under nodes/ because the machines' IAM role may write there. The role may neither replace nor delete
+// identity.json.
 const recordKey = "nodes/recovery/state.json"
 
 // maxReplaced is how many former clusters the record remembers.
@@ -20,7 +20,7 @@ const maxReplaced = 100
 
 // Record is the content of nodes/recovery/state.json: the last recovery, and the one under way.
 type Record struct {
-	// Identity takes the place of identity.json while that names the cluster Overrides.
+	// Identity overrides identity.json as long as that file names the cluster in Overrides.
 	Identity  Identity `json:"identity,omitzero"`
 	Overrides string   `json:"overrides,omitempty"`
 	Source    string   `json:"source,omitempty"` // what the cluster was recovered from
@@ -33,13 +33,13 @@ type Record struct {
 type Attempt struct {
 	ID   string `json:"id"` // random
 	Node string `json:"node"`
-	// Store is the object store's identity before the first build, and Retired where the old cluster's
-	// objects are moved. An attempt inherits both from the one that it repeats or takes over.
+	// Store is the object store's identity before the first build. Retired is the location to which the old cluster's
+	// objects are moved. An attempt inherits both from the attempt that it repeats or takes over.
 	Store   string `json:"store,omitempty"`
 	Retired string `json:"retired,omitempty"`
 }
 
-// identity returns the identity in force, given the content of identity.json.
+// identity returns the effective identity, given the content of identity.json.
 func (r Record) identity(file Identity) Identity {
 	if file != (Identity{}) && file.Cluster == r.Overrides {
 		return r.Identity
@@ -50,7 +50,7 @@ func (r Record) identity(file Identity) Identity {
 // replaces reports whether a recovery has replaced a cluster.
 func (r Record) replaces(cluster string) bool { return slices.Contains(r.Replaced, cluster) }
 
-// replace adds clusters to those that were replaced.
+// replace records the clusters as replaced.
 func (r *Record) replace(clusters ...string) {
 	for _, cluster := range clusters {
 		if cluster != "" && cluster != r.Identity.Cluster && !r.replaces(cluster) {
@@ -60,7 +60,7 @@ func (r *Record) replace(clusters ...string) {
 	r.Replaced = r.Replaced[max(0, len(r.Replaced)-maxReplaced):]
 }
 
-// identity reads the record and the identity in force.
+// identity reads the effective identity and the recovery record.
 func (o objects) identity(ctx context.Context) (Identity, Record, error) {
 	var file Identity
 	var r Record
@@ -74,8 +74,8 @@ func (o objects) identity(ctx context.Context) (Identity, Record, error) {
 // maxConflicts bounds the attempts of one update.
 const maxConflicts = 10
 
-// updateRecord applies a change to the newest record. change may be called several times, also
-// with its own result after a response was lost.
+// updateRecord applies a change to the latest record, and retries after a conflict. change may be called several
+// times, and may receive its own earlier result if the response to a write was lost.
 func (o objects) updateRecord(ctx context.Context, change func(*Record) error) error {
 	for range maxConflicts {
 		var r Record
@@ -93,7 +93,7 @@ func (o objects) updateRecord(ctx context.Context, change func(*Record) error) e
 	return fmt.Errorf("%s: %w", recordKey, objstore.ErrConflict)
 }
 
-// Keys of the objects, below the place of cluster.json.
+// Object keys, relative to the prefix that contains cluster.json.
 const (
 	identityKey = "identity.json"
 	leaseKey    = "lease.json"
@@ -104,25 +104,25 @@ func machineKey(node string) string { return "nodes/" + node + ".json" }
 // maxObject is the size in bytes of the largest object that is read.
 const maxObject = 1 << 20
 
-// Identity is the content of identity.json: the data directory that begins the cluster.
+// Identity is the content of identity.json: the data directory that bootstraps the cluster.
 type Identity struct {
 	Node    string `json:"node"`
 	Disk    string `json:"disk"`
 	Cluster string `json:"cluster"`
 }
 
-// Machine is the content of nodes/NAME.json: what the agent of a node tells the others.
+// Machine is the content of nodes/NAME.json: the report that a node's agent publishes for the other agents.
 type Machine struct {
 	Disk    string                 `json:"disk"`              // id of the data directory
-	Cluster string                 `json:"cluster,omitempty"` // that it belongs to; agents of earlier releases leave it out
+	Cluster string                 `json:"cluster,omitempty"` // the directory's cluster; agents of earlier releases omit it
 	Halted  string                 `json:"halted,omitempty"`  // the recovery attempt that the node is stopped for
-	HasData bool                   `json:"begun,omitempty"`   // it has held streams
-	Program string                 `json:"program,omitempty"` // SHA-256 of the newest program that it has
+	HasData bool                   `json:"begun,omitempty"`   // the directory has held streams
+	Program string                 `json:"program,omitempty"` // SHA-256 of the last binary that it downloaded
 	List    uint64                 `json:"member_list,omitempty"`
-	Members map[string]MemberEntry `json:"members,omitempty"` // as of List
+	Members map[string]MemberEntry `json:"members,omitempty"` // the member list at version List
 }
 
-// MemberEntry is a member as the member list has it.
+// MemberEntry is a member's data directory id and state in the member list.
 type MemberEntry struct {
 	Disk  string           `json:"disk,omitempty"`
 	State membership.State `json:"state"`
@@ -131,10 +131,10 @@ type MemberEntry struct {
 // Lease is the content of lease.json: the node that may restart, "" for none.
 type Lease struct {
 	Holder    string `json:"holder"`
-	Heartbeat uint64 `json:"beat"` // grows while the holder lives
+	Heartbeat uint64 `json:"beat"` // incremented by every write, including renewals
 }
 
-// objects are those that agents share.
+// objects reads and writes the JSON objects that the agents share.
 type objects struct{ bucket objstore.Conditional }
 
 // read returns version "" when there is no such object.
@@ -152,7 +152,7 @@ func (o objects) read(ctx context.Context, key string, into any) (objstore.Versi
 	return version, nil
 }
 
-// write replaces an object of this version, "" for none.
+// write replaces version old of an object, or creates the object if old is "".
 func (o objects) write(ctx context.Context, key string, old objstore.Version, value any) error {
 	text, err := json.MarshalIndent(value, "", "  ")
 	if err != nil {

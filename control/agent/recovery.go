@@ -20,18 +20,18 @@ import (
 type Builder interface {
 	// Check returns why Build cannot succeed, as far as it can tell without changing anything.
 	Check(ctx context.Context, s Settings, r Request, into string) error
-	// Build fills a new directory and returns its id. own is this machine's old directory, "" if
-	// it is not to be used. All nodes are stopped. It can be repeated after an error.
-	// If it moves the store's objects aside, it calls retiring with their new place before it deletes any.
+	// Build fills a new directory and returns its id. own is this machine's old directory, or "" if that must not be
+	// used. All nodes are stopped during the call, which can be repeated after an error. If Build moves the store's
+	// objects aside, it calls retiring with their new location before it deletes any.
 	Build(ctx context.Context, s Settings, r Request, own, into string, retiring func(to string) error) (disk string, err error)
-	// StoreIdentity returns a text, never "", that changes when the object store is taken over or claimed anew.
+	// StoreIdentity returns a non-empty string that changes when the object store is taken over or claimed again.
 	StoreIdentity(ctx context.Context, s Settings) (string, error)
 }
 
 // Recovery replaces a lost cluster with a new one whose first node is on this machine. The
 // agents of all machines then form that cluster. DESIGN.md describes the steps.
 type Recovery struct {
-	Options // of this machine's agent
+	Options // the options of this machine's agent
 	Builder Builder
 	Confirm func(action string) error // called before anything is changed
 	Say     func(format string, args ...any)
@@ -40,17 +40,16 @@ type Recovery struct {
 const (
 	// commandLock, in the agent's directory, is held by a running Recovery.
 	commandLock = "recover.lock"
-	// agentTimeout bounds each wait for an agent: one idle interval comes on top.
+	// agentTimeout bounds each wait for an agent. Waits for its next poll add one idle interval.
 	agentTimeout = 3 * time.Minute
-	// gracePolls is how many busy intervals a node that is given up gets to stop, in case it lives.
+	// gracePolls is how many Busy intervals to wait for an abandoned node to stop, in case it is still running.
 	gracePolls = 6
 	// undoTimeout bounds the cleanup after a failure, which also runs after an interrupt.
 	undoTimeout = 30 * time.Second
 )
 
-// Run carries a request out and waits until this node serves. After a failure it puts the old
-// directory back and lets the nodes start again, unless the object store has changed. After a
-// crash it can be repeated.
+// Run executes a request and waits until this node serves. After a failure it restores the old directory and lets
+// the nodes start again, unless the object store has changed. It can be repeated after a crash.
 func (r *Recovery) Run(ctx context.Context, request Request) error {
 	if err := r.exclusively(ctx, func() error { return r.replace(ctx, request) }); err != nil {
 		return err
@@ -67,7 +66,7 @@ func (r *Recovery) Run(ctx context.Context, request Request) error {
 	return nil
 }
 
-// Cancel abandons a recovery that was interrupted. without names a lost machine that had begun it.
+// Cancel abandons an interrupted recovery. If a lost machine started that recovery, without must name it.
 func (r *Recovery) Cancel(ctx context.Context, without []string) error {
 	return r.exclusively(ctx, func() error {
 		j, err := r.Data.Journal()
@@ -180,7 +179,7 @@ func (r *Recovery) replace(ctx context.Context, request Request) error {
 	return r.finish(ctx, j)
 }
 
-// observe gathers the part of the view that Request.check needs, and changes nothing.
+// observe builds the part of the view that Request.check needs, and changes nothing.
 func (r *Recovery) observe(ctx context.Context, request Request) (v View, err error) {
 	v = View{Node: r.Node}
 	if v.Wanted, err = r.wanted(ctx); err != nil {
@@ -210,7 +209,7 @@ func (r *Recovery) machines(ctx context.Context, w Wanted) (map[string]Machine, 
 	return all, nil
 }
 
-// prepare asks the operator, and saves the journal.
+// prepare checks the request, asks the operator for confirmation, and saves the journal.
 func (r *Recovery) prepare(ctx context.Context, v View, request Request) (j datadir.Journal, err error) {
 	if err := r.Builder.Check(ctx, v.Settings, request, r.Data.Scratch()); err != nil {
 		return j, err
@@ -298,7 +297,7 @@ func (r *Recovery) undo(ctx context.Context, j datadir.Journal) error {
 	return nil
 }
 
-// finish announces the new cluster and moves its first directory in.
+// finish publishes the new cluster, and moves the newly built contents into the data directory.
 func (r *Recovery) finish(ctx context.Context, j datadir.Journal) error {
 	if j.Stage == datadir.Built {
 		if err := r.publish(ctx, j); err != nil {
@@ -312,14 +311,14 @@ func (r *Recovery) finish(ctx context.Context, j datadir.Journal) error {
 	if err := errors.Join(r.Data.Install(), r.dropPlan()); err != nil {
 		return err
 	}
-	if err := r.Disk.Claim(); err != nil { // gives the files to the service's user
+	if err := r.Disk.Claim(); err != nil { // makes the service's user the owner of the files
 		return err
 	}
 	r.Say("the old data directory is kept in %s", r.Data.Aside(j))
 	return r.Data.Finish()
 }
 
-// publish makes the new directory the identity in force, and ends the attempt.
+// publish makes the new directory the effective identity, and completes the attempt.
 func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 	next, o := newIdentity(r.Node, Directory{Disk: j.Disk}), r.objects()
 	// A recovery on another machine must count the new directory as a survivor from now on.

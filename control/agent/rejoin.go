@@ -18,20 +18,20 @@ const lockFile = "LOCK"
 
 // ColdStore is the object store that cluster.json names for cold objects.
 type ColdStore interface {
-	// Use says what the store holds. A store that is not shared by the nodes is StoreUnused.
+	// Use reports what the store holds. A store that the nodes do not share is StoreUnused.
 	Use(ctx context.Context, s Settings) (StoreUse, error)
-	// Retire moves the objects of a former cluster aside, so that a new one can claim the store.
-	// It returns where they are, "" if there were none. It can be repeated after an error.
+	// Retire moves the objects of a former cluster aside, so that a new cluster can claim the store. It returns their
+	// new location, or "" if there were none. It can be repeated after an error.
 	Retire(ctx context.Context, s Settings) (string, error)
 }
 
-// StoreUse is what a former cluster has left in the store of cold objects.
+// StoreUse describes what a former cluster has left in the object store.
 type StoreUse int
 
 // The uses of a store.
 const (
 	StoreUnused  StoreUse = iota // a new cluster can claim it
-	StoreClaimed                 // by a cluster that has no streams or backups there
+	StoreClaimed                 // claimed by a cluster that has no streams or backups in it
 	StoreHasData
 )
 
@@ -52,7 +52,7 @@ func recovering(v View) *Step {
 	return nil
 }
 
-// mayBootstrap reports whether this node may be about to start a cluster with an empty directory.
+// mayBootstrap reports whether this node may be about to bootstrap a cluster with an empty directory.
 func (v View) mayBootstrap() bool {
 	d := v.Directory
 	if d.Disk == "" || d.HasData || d.Cluster != "" {
@@ -61,7 +61,8 @@ func (v View) mayBootstrap() bool {
 	return v.Identity.Disk == d.Disk || v.Identity == Identity{} && v.peerWithData() == ""
 }
 
-// occupied keeps an empty cluster away from the store of a former one, which its nodes would refuse.
+// occupied prevents bootstrapping an empty cluster on a former cluster's object store, which the new nodes would
+// refuse.
 func occupied(v View) *Step {
 	switch {
 	case !v.mayBootstrap():
@@ -113,7 +114,7 @@ func (a *Agent) vacate(ctx context.Context, v View) error {
 	return err
 }
 
-// journal returns the replacement of the data directory that is under way.
+// journal returns the data directory's journal, which is zero unless a replacement is in progress.
 func (o *Options) journal() (datadir.Journal, error) {
 	if o.Data.Path == "" {
 		return datadir.Journal{}, nil
@@ -121,7 +122,7 @@ func (o *Options) journal() (datadir.Journal, error) {
 	return o.Data.Journal()
 }
 
-// dropPlan forgets a rollout that was for the former data directory.
+// dropPlan deletes the rollout plan, which applied to the former data directory.
 func (o *Options) dropPlan() error {
 	if err := o.FS.Remove(path.Join(o.State, planFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -129,13 +130,13 @@ func (o *Options) dropPlan() error {
 	return nil
 }
 
-// This file tracks what a recovery does to the object store. The old nodes cannot start on a store
-// that was taken over or moved aside, so from then on the recovery cannot be undone.
+// The code below tracks what a recovery does to the object store. The old nodes cannot start on a store that was
+// taken over or moved aside, so from then on the recovery cannot be undone.
 
 var errTakenOver = errors.New("another machine has taken the recovery over, or canceled it: run the command with --cancel here")
 
-// recordStore saves the store's identity in the attempt, unless an earlier attempt has. It returns
-// the function that saves where the objects are moved.
+// recordStore saves the store's identity in the attempt, unless an earlier attempt has done so. It returns a
+// callback that records the location to which the old objects are moved.
 func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journal) (retiring func(to string) error, err error) {
 	store, err := r.Builder.StoreIdentity(ctx, s)
 	if err != nil {
@@ -153,7 +154,7 @@ func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journa
 	retiring = func(to string) error {
 		var kept string
 		err := update(func(a *Attempt) {
-			if a.Retired == "" && a.Store == store { // later retirements move what a failed build has left
+			if a.Retired == "" && a.Store == store { // keep the first location: later calls only move leftovers of a failed build
 				a.Retired = to
 			}
 			kept = cmp.Or(a.Retired, to)
@@ -166,7 +167,7 @@ func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journa
 	return retiring, update(func(a *Attempt) { a.Store = cmp.Or(a.Store, store) })
 }
 
-// owns reports whether undo would end an attempt.
+// owns reports whether the pending attempt belongs to this journal or this node, so that undo would cancel it.
 func (r *Recovery) owns(j datadir.Journal, pending Attempt) bool {
 	return pending.ID == j.Attempt || pending.Node == r.Node
 }
@@ -195,7 +196,7 @@ func (r *Recovery) reversible(ctx context.Context, j datadir.Journal) error {
 	return err
 }
 
-// retiredError says how to go on after the old cluster's objects were moved.
+// retiredError returns an error that tells the operator how to proceed after the old cluster's objects were moved.
 func (a Attempt) retiredError() error {
 	return fmt.Errorf("the objects of the old cluster were moved to %s: repeat the recovery with its --empty or --from, "+
 		"or bring the old data back with: ursula agent recover --from %[1]s --force", a.Retired)

@@ -11,26 +11,26 @@ import (
 	"ursula/control/placement"
 )
 
-// Request is what an operator wants to recover. The zero value asks for the newest state that
-// this machine's disk and the store have.
+// Request describes what an operator wants to recover. The zero value requests the newest state on this machine's
+// disk and in the object store.
 type Request struct {
 	Backup string // name of a backup
-	From   string // another store than the cluster's
+	From   string // an object store to recover from instead of the cluster's
 	Empty  bool   // start again without streams
 
 	Also    []Copy   // data directories of other survivors
-	Without []string // nodes whose machines or disks are given up
-	Force   bool     // replace a cluster that has a quorum, or disks whose data is not used
+	Without []string // nodes whose machines or disks are abandoned
+	Force   bool     // proceed even if the cluster has a quorum, or data on its disks would go unused
 }
 
-// Copy is a data directory that was brought to this machine.
+// Copy is a copy of another node's data directory on this machine.
 type Copy struct {
 	Path, Disk string
 	Written    time.Time // when its journal was last modified; zero if that is unknown
 }
 
-// copies describes the copies for the confirmation. A disk id does not tell an old copy from a
-// current one, and nodes do not report how far their logs are, so the operator has to decide.
+// copies describes the copies for the confirmation prompt. A disk id does not distinguish an old copy from a
+// current one, and nodes do not report their log positions, so the operator has to decide.
 func (r Request) copies() string {
 	if len(r.Also) == 0 {
 		return ""
@@ -49,7 +49,7 @@ func (r Request) copies() string {
 // newest reports whether the request continues the cluster's own history.
 func (r Request) newest() bool { return r.Backup == "" && r.From == "" && !r.Empty }
 
-// Source says what the new cluster starts from.
+// Source describes the state that the new cluster starts from.
 func (r Request) Source() string {
 	switch {
 	case r.Empty:
@@ -64,10 +64,10 @@ func (r Request) Source() string {
 	return "the newest state"
 }
 
-// errRecovered says that a request has been carried out before.
+// errRecovered means that the request has already been executed.
 var errRecovered = errors.New("already recovered")
 
-// check returns why a request must not be carried out. It is pure.
+// check returns an error if the request must not be executed. It is pure.
 func (r Request) check(v View) error {
 	if _, named := v.Wanted.Nodes[v.Node]; !named || v.Wanted.Nodes[v.Node].Leaving {
 		return fmt.Errorf("cluster.json does not name node %s, or has it leave: run the command on another machine", v.Node)
@@ -81,7 +81,7 @@ func (r Request) check(v View) error {
 		return err
 	}
 	if pending := v.Record.Pending; pending.Retired != "" && r.From == "" && !r.Empty {
-		return pending.retiredError() // it would take the moved objects for lost
+		return pending.retiredError() // the recovery would treat the moved objects as lost
 	}
 	quorum, d := v.quorum(), v.Directory
 	founded := d.Disk != "" && v.Identity == v.Record.Identity && v.Identity.Disk == d.Disk && v.Record.Source == r.Source()
@@ -126,12 +126,13 @@ func (r Request) checkSurvivors(v View) error {
 		"or add --without %s if that data is lost", nodes(others), strings.Join(others, ","))
 }
 
-// hasOwnData reports whether this machine's directory has data that is not given up.
+// hasOwnData reports whether this machine's directory has data that is neither abandoned nor from a replaced
+// cluster.
 func (r Request) hasOwnData(v View) bool {
 	return v.Directory.HasData && !v.Record.replaces(v.Directory.Cluster) && !slices.Contains(r.Without, v.Node)
 }
 
-// awaited lists the survivors that the request does not account for.
+// awaited lists the survivors that the request neither abandons (Without) nor has a copy of (Also).
 func (r Request) awaited(v View) []string {
 	return slices.DeleteFunc(v.survivors(), func(id string) bool {
 		return slices.Contains(r.Without, id) || slices.ContainsFunc(r.Also, func(c Copy) bool { return c.Disk == v.Machines[id].Disk })

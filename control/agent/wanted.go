@@ -17,33 +17,33 @@ import (
 	"ursula/core/base/textfile"
 )
 
-// Wanted is the content of cluster.json: what the cluster is to be.
+// Wanted is the content of cluster.json: the desired state of the cluster.
 type Wanted struct {
-	Version string          `json:"version"` // for people
+	Version string          `json:"version"` // informational
 	Program Program         `json:"program"`
-	Nodes   map[string]Node `json:"nodes"`            // by name, which is the id in the cluster
-	Serve   Settings        `json:"serve"`            // of `ursula serve`, by key
-	Secret  string          `json:"secret,omitempty"` // with the CA of the nodes
-	Edges   string          `json:"edges,omitempty"`  // secret that gets the certificate of edges
+	Nodes   map[string]Node `json:"nodes"`            // by node id
+	Serve   Settings        `json:"serve"`            // settings of `ursula serve`
+	Secret  string          `json:"secret,omitempty"` // names the secret with the nodes' CA
+	Edges   string          `json:"edges,omitempty"`  // names the secret that receives the edges' certificate
 }
 
-// Program is where a build of ursula is. Without URL the installed one stays.
+// Program locates an ursula binary. If URL is empty, the installed binary stays.
 type Program struct {
 	URL    string `json:"url"` // s3://BUCKET/KEY, https://... or file:/PATH
 	SHA256 string `json:"sha256"`
 }
 
-// Node is one node that is wanted.
+// Node is a node's entry in cluster.json.
 type Node struct {
-	Address string `json:"address"`           // where the others reach it: IP address, or with a port
+	Address string `json:"address"`           // IP address, with an optional port, at which other nodes reach it
 	Zone    string `json:"zone,omitempty"`    // replicas of a group go to different zones
-	Leaving bool   `json:"leaving,omitempty"` // it hands its groups over, and is no member then
+	Leaving bool   `json:"leaving,omitempty"` // the node should hand over its groups and leave the cluster
 }
 
-// nodePort is the port between nodes where an address has none.
+// nodePort is the default port for connections between nodes.
 const nodePort = "5437"
 
-// ParseWanted reads cluster.json. Fields that it does not know are for others.
+// ParseWanted parses and validates cluster.json. It ignores unknown fields, which other tools may use.
 func ParseWanted(text []byte) (w Wanted, err error) {
 	if text, err = textfile.Decode(text); err == nil {
 		err = json.Unmarshal(text, &w)
@@ -84,7 +84,7 @@ func (n Node) validate(id string) error {
 	return nil
 }
 
-// Peer is how the cluster knows a node that Nodes has.
+// Peer returns the id and cluster address of a node in w.Nodes.
 func (w Wanted) Peer(id string) membership.Peer {
 	address := w.Nodes[id].Address
 	if _, err := netip.ParseAddr(address); err == nil {
@@ -93,7 +93,7 @@ func (w Wanted) Peer(id string) membership.Peer {
 	return membership.Peer{ID: id, Address: address}
 }
 
-// peers lists all nodes as `ursula serve --peers` wants it.
+// peers formats all nodes as the value of `ursula serve --peers`.
 func (w Wanted) peers() string {
 	var all []string
 	for _, id := range slices.Sorted(maps.Keys(w.Nodes)) {
@@ -102,11 +102,10 @@ func (w Wanted) peers() string {
 	return strings.Join(all, ",")
 }
 
-// Settings are those of `ursula serve`, by key, as text.
+// Settings maps the keys of `ursula serve` settings to their values as text.
 type Settings map[string]string
 
-// UnmarshalJSON implements json.Unmarshaler. Numbers and booleans are taken as they are
-// written.
+// UnmarshalJSON implements json.Unmarshaler. Numbers and booleans are kept as their JSON text.
 func (s *Settings) UnmarshalJSON(text []byte) error {
 	var raw map[string]json.RawMessage
 	if err := json.Unmarshal(text, &raw); err != nil {
@@ -130,7 +129,7 @@ func (s *Settings) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// validate refuses what the agent of each machine decides.
+// validate rejects the settings that each machine's agent sets itself.
 func (s Settings) validate() error {
 	for _, key := range []string{"admin-listen", "data", "node-id", "peers"} {
 		if _, given := s[key]; given {
@@ -140,7 +139,7 @@ func (s Settings) validate() error {
 	return nil
 }
 
-// Settings returns those of one node. own are the machine's, which go before the cluster's.
+// Settings returns the settings of one node. own holds the machine's settings, which override the cluster's.
 func (w Wanted) Settings(node string, own Settings) Settings {
 	s := Settings{
 		"listen": "0.0.0.0:4437", "admin-listen": "127.0.0.1:4438", "health-listen": "0.0.0.0:4440",
@@ -155,8 +154,8 @@ func (w Wanted) Settings(node string, own Settings) Settings {
 	return s
 }
 
-// sum tells settings apart. It leaves out the peers, which a member looks at only when it
-// has lost its member list: a node that is added restarts no other.
+// sum returns a checksum of the settings. It omits the peers, so that adding a node restarts no other node. A
+// member reads that setting only if it has lost its member list.
 func (s Settings) sum() string {
 	hash := sha256.New()
 	for _, key := range slices.Sorted(maps.Keys(s)) {

@@ -7,22 +7,23 @@ import (
 	"slices"
 )
 
-// tolerance is how far a node may be from its share of a load, as a part of the share.
+// tolerance is how far a node's load may deviate from its target, as a fraction of the target.
 const tolerance = 0.1
 
-// balancer exchanges nodes of groups until each node has its share of each load, or no exchange helps.
+// balancer moves replicas between nodes until every node is near its target for each kind of load, or no move
+// helps.
 type balancer struct {
 	*planner
 	thresholds
-	movable [][]int            // groups, by node
-	stuck   map[imbalance]bool // shares that no exchange helps
+	movable [][]int            // indexes of the groups that may move, by node
+	stuck   map[imbalance]bool // imbalances that no exchange reduces
 }
 
-// thresholds says which shares are wrong, and which exchanges are worth it. The first exchange needs a clear reason. After
-// it, the others make all shares better than necessary, so that the next small change of a load moves nothing.
+// thresholds decide when an exchange is worthwhile. They provide hysteresis: the first exchange of a plan must pass
+// high thresholds, and the following ones lower thresholds, so that the next small change in load moves nothing.
 type thresholds struct {
-	deviation float64 // part of a share that is too much or too little
-	minGain   float64 // by how much the squares of what is off get smaller, for the size of what is moved
+	deviation float64 // a larger deviation from the target, as a fraction of it, is an imbalance
+	minGain   float64 // required reduction of the squared deviations, relative to the size of the moved load
 }
 
 func (p *planner) balance() {
@@ -46,21 +47,22 @@ func (p *planner) balance() {
 	}
 }
 
-// maxMoving limits how many groups are on their way when another one is to move for balance.
+// maxMoving is the number of groups in transit at which the balancer stops starting new moves.
 const maxMoving = 256
 
-// movable reports whether all nodes of the group vote and answer. Other groups do not move for balance.
+// movable reports whether all nodes of the group are voters and reachable. Only such groups are moved for balance.
 func (p *planner) movable(g int) bool {
 	return p.canExchange(g, noIndex) && !slices.ContainsFunc(p.groups[g].nodes, func(n int) bool { return !p.nodes[n].Ready })
 }
 
-// imbalance is a share that a node has too much or too little of.
+// imbalance identifies a node and a kind of load for which the node is off its target.
 type imbalance struct {
 	node, kind int
-	excess     bool // than its share
+	excess     bool // the node is above its target, not below
 }
 
-// step does one exchange for the share that is farthest off, of those that can be helped. It returns false if there is none.
+// step plans one move or swap that reduces the largest imbalance that can be reduced. It returns false if there is
+// none.
 func (b *balancer) step() bool {
 	for w, found := b.worst(); found; w, found = b.worst() {
 		part := 100 * (1 + b.loads[w.node].deviation(w.kind))
@@ -93,8 +95,8 @@ func (b *balancer) worst() (worst imbalance, found bool) {
 	return worst, found
 }
 
-// partners returns the nodes that can take what a node has too much of, beginning with the one that has least; or those
-// that can give what it lacks, beginning with the one that has most.
+// partners returns the nodes to exchange groups with: the least loaded first if w is an excess, and the most loaded
+// first otherwise.
 func (b *balancer) partners(w imbalance) (others []int) {
 	for n, node := range b.nodes {
 		if n != w.node && node.holdsGroups() && node.Ready && (!w.excess || node.acceptsGroups()) {
@@ -110,8 +112,8 @@ func (b *balancer) partners(w imbalance) (others []int) {
 	return others
 }
 
-// shiftLoad moves a group from one node to another. If nodes have few groups, one alone can be too much; then another group
-// goes back. It returns false if neither helps.
+// shiftLoad moves a group from one node to another. If nodes have few groups, moving one can overshoot the target;
+// shiftLoad then swaps two groups. It returns false if neither helps.
 func (b *balancer) shiftLoad(from, to int, why string) bool {
 	g, helps := b.best(from, to, amounts{})
 	if helps {
@@ -129,8 +131,9 @@ func (b *balancer) shiftLoad(from, to int, why string) bool {
 	return helps
 }
 
-// best returns the group to move from one node to another while some load goes back: the one that reduces the squares of
-// all deviations most, compared with the size of what moves. It helps if this is worth it and makes no other share wrong.
+// best returns the group whose move between two nodes reduces the squared deviations most, relative to the size of
+// the moved load. In a swap, back is the load that moves in the opposite direction. helps reports whether the gain
+// exceeds minGain without creating another imbalance.
 func (b *balancer) best(from, to int, back amounts) (best int, helps bool) {
 	move := newMoveCost(&b.loads[from], &b.loads[to])
 	returned := move.size(&back)
@@ -157,19 +160,21 @@ func (b *balancer) best(from, to int, back amounts) (best int, helps bool) {
 	return best, helps
 }
 
-// amounts are how much there is of each kind of load.
+// amounts holds one value for each kind of load.
 type amounts [4]float64
 
-// kinds names them: replicas, bytes, streams, and appends a second.
+// kinds names the elements of amounts: replicas, bytes, streams, and appends per second.
 var kinds = [...]string{"groups", "bytes", "streams", "appends"}
 
-// minShares returns the smallest shares of which a tenth matters. Below 2,500 streams, chance alone makes more.
+// minShares returns the smallest targets that deviations are measured against. Smaller loads, such as fewer than
+// 2,500 streams, vary by more than the tolerance by chance alone.
 func minShares() amounts { return amounts{1, 1 << 30, 2500, 100} }
 
-// load is what a node has, and its share.
+// load is a node's actual load and its target, which is its fair share of the total.
 type load struct{ actual, target amounts }
 
-// deviation returns by which part of its share a node has more than that.
+// deviation returns how far the load is above its target, as a fraction of the target. It is negative below the
+// target.
 func (l *load) deviation(kind int) float64 { return (l.actual[kind] - l.target[kind]) / l.unit(kind) }
 
 func (l *load) unit(kind int) float64 { return max(l.target[kind], minShares()[kind]) }
@@ -180,7 +185,7 @@ func (l *load) add(more amounts, sign float64) {
 	}
 }
 
-// cost returns by how much the sum of the squares of off grows with more load, or with less if sign is -1.
+// cost returns the change in the sum of squared deviations if more is added (sign 1) or removed (sign -1).
 func (l *load) cost(more amounts, sign float64) (cost float64) {
 	for kind := range more {
 		by := sign * more[kind] / l.unit(kind)
@@ -189,10 +194,10 @@ func (l *load) cost(more amounts, sign float64) (cost float64) {
 	return cost
 }
 
-// moveCost has what is the same for all groups that may go from one node to another.
+// moveCost holds precomputed coefficients for the cost of moving any group between two given nodes.
 type moveCost struct {
-	linear, square amounts // factors of the amount and its square in the cost
-	parts          amounts // of a share, for each unit
+	linear, square amounts // coefficients of the moved amount and of its square
+	parts          amounts // converts an amount to a fraction of the receiver's target
 }
 
 func newMoveCost(from, to *load) (w moveCost) {
@@ -205,7 +210,7 @@ func newMoveCost(from, to *load) (w moveCost) {
 	return w
 }
 
-// cost is the sum of both nodes' costs.
+// cost returns the change in both nodes' squared deviations if the given load moves.
 func (w *moveCost) cost(of *amounts) (cost float64) {
 	for kind, amount := range of {
 		cost += amount * (w.linear[kind] + amount*w.square[kind])
@@ -213,7 +218,7 @@ func (w *moveCost) cost(of *amounts) (cost float64) {
 	return cost
 }
 
-// size is how large a load is beside the share of a node.
+// size returns the Euclidean norm of a load, relative to the receiving node's target.
 func (w *moveCost) size(of *amounts) (size float64) {
 	for kind, amount := range of {
 		part := amount * w.parts[kind]
@@ -222,8 +227,8 @@ func (w *moveCost) size(of *amounts) (size float64) {
 	return math.Sqrt(size)
 }
 
-// fits reports whether all shares stay right within a tenth with more load, or with less, or at least do not get worse.
-// One group too many or too few is always allowed.
+// fits reports whether each deviation stays within the tolerance, or at least does not grow, if more is added (sign
+// 1) or removed (sign -1). The replica count may always deviate by less than one group.
 func (l *load) fits(more amounts, sign float64) bool {
 	for kind := range more {
 		off := math.Abs(l.deviation(kind) + sign*more[kind]/l.unit(kind))
@@ -234,7 +239,7 @@ func (l *load) fits(more amounts, sign float64) bool {
 	return true
 }
 
-// nodeLoads returns the loads of all nodes.
+// nodeLoads returns the actual and target load of every node.
 func (p *planner) nodeLoads() []load {
 	loads := make([]load, len(p.nodes))
 	var total amounts
@@ -260,9 +265,9 @@ func (p *planner) nodeLoads() []load {
 	return loads
 }
 
-// shares returns which part of all groups each node is to have, given the zones of the nodes. The shares add up to the
-// number of replicas. They are equal unless zones of unequal size make that impossible: the
-// replicas of a group are spread over the zones as evenly as can be, and only then over the nodes.
+// shares returns the fraction of all groups that each node should hold, given the nodes' zones. The shares add up
+// to the number of replicas. They are equal unless the zones differ too much in size: the replicas of a group are
+// spread evenly over the zones first, and only then over the nodes.
 func shares(zones []int, replicas int) []float64 {
 	var sizes []int
 	for _, zone := range zones {
@@ -279,14 +284,15 @@ func shares(zones []int, replicas int) []float64 {
 	return result
 }
 
-// replicasPerZone returns how many replicas of a group each zone has on average. The numbers of a single group differ by one at
-// most, except for zones with too few nodes. The larger a zone is, the more often it has the larger number.
+// replicasPerZone returns the average number of a group's replicas in each zone, given the zones' node counts. For
+// any one group the numbers differ by at most one, except in zones with too few nodes. Larger zones get the extra
+// replica more often.
 func replicasPerZone(sizes []int, replicas int) []float64 {
 	base := 0
 	for sum(sizes, func(size int) float64 { return float64(min(size, base+1)) }) <= float64(replicas) && base < replicas {
 		base++
 	}
-	share := 0.0 // of a node, alike in all zones that can keep to it
+	share := 0.0 // per node, found by bisection; equal in all zones where the bounds allow
 	part := func(size int) float64 {
 		return min(max(share*float64(size), float64(min(size, base))), float64(min(size, base+1)))
 	}

@@ -2,21 +2,21 @@ package placement
 
 import "time"
 
-// Health is what a server knows about its object store and its certificates. Members of earlier
-// releases report none: theirs is the zero value.
+// Health is the state of a server's object store and certificates. Members that run earlier releases do not report
+// it, so theirs is the zero value.
 type Health struct {
 	Store        StoreState `json:"store,omitempty"`
 	StoreError   string     `json:"store_error,omitempty"`  // the latest one, while the store is failing
-	FailingSince time.Time  `json:"failing_since,omitzero"` // the same
+	FailingSince time.Time  `json:"failing_since,omitzero"` // start of the current failure
 
-	// Lag is the age in seconds of the oldest change that is not in the object store, among the groups
-	// that the member leads or that have no leader. LagLimit is the most that is normal; 0 without checkpoints.
+	// Lag is the age in seconds of the oldest change that is not yet in the object store, among the groups that the
+	// member leads or that have no leader. LagLimit is the highest normal Lag, or 0 if checkpoints are off.
 	Lag      int64 `json:"store_lag_seconds"`
 	LagLimit int64 `json:"store_lag_limit_seconds,omitempty"`
 
-	MissingObjects Damage      `json:"missing_objects,omitzero"` // that streams need, and that are missing or damaged
-	DamagedRoots   Damage      `json:"damaged_roots,omitzero"`   // or missing ones
-	Certificate    Certificate `json:"certificate,omitzero"`     // the one that needs attention first
+	MissingObjects Damage      `json:"missing_objects,omitzero"` // cold objects that streams need but are missing or damaged
+	DamagedRoots   Damage      `json:"damaged_roots,omitzero"`   // checkpoint roots that are damaged or missing
+	Certificate    Certificate `json:"certificate,omitzero"`     // the certificate that needs attention first
 }
 
 // StoreState says whether a server's object store works. It is empty if the server does not report that.
@@ -27,7 +27,7 @@ const (
 	StoreOK         StoreState = "ok"         // no failure is known
 	StoreVerified   StoreState = "verified"   // it has just accepted a write
 	StoreFailing    StoreState = "failing"    // requests have failed for some seconds
-	StoreRecovering StoreState = "recovering" // it works again, but not for long yet
+	StoreRecovering StoreState = "recovering" // it works again, but only since recently
 )
 
 // Damage counts objects that cannot be read.
@@ -47,9 +47,9 @@ type Certificate struct {
 // Late reports whether checkpoints are overdue.
 func (h Health) Late() bool { return h.LagLimit > 0 && h.Lag > h.LagLimit }
 
-// Stored is how much of a group the object store has.
+// Stored describes how much of a group's log has reached the object store.
 type Stored struct {
-	Index  uint64 `json:"index"`            // it has all changes up to this log index
+	Index  uint64 `json:"index"`            // all changes up to this log index are stored
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
 }
 
@@ -78,8 +78,8 @@ func (p *movePlanner) handOff() {
 	}
 }
 
-// storeMayWork reports whether members that report no health are worth a try: the store works for
-// some member, or only one member can tell.
+// storeMayWork reports whether to try handing groups to members that report no health. That is the case if some
+// member has verified the store, or if at most one member reports on it.
 func (p *movePlanner) storeMayWork() bool {
 	reporting := 0
 	for _, m := range p.Members {
@@ -93,8 +93,8 @@ func (p *movePlanner) storeMayWork() bool {
 	return reporting <= 1
 }
 
-// NeedsStoreCheck reports whether a member should verify its store, because another one whose store
-// fails is looking for somebody to lead its groups.
+// NeedsStoreCheck reports whether members should verify their access to the object store, because a leader whose
+// store is failing needs a member to hand its groups to.
 func (s Status) NeedsStoreCheck() bool {
 	for _, m := range s.Members {
 		if m.Leads > 0 && m.Cold.Store != "" && m.Health.Store == StoreFailing {
@@ -118,7 +118,8 @@ func (s Status) StoreLag() (lag time.Duration, known bool) {
 	return lag, known
 }
 
-// FirstCertificate returns the certificate that expires first and its member, "" if none has one.
+// FirstCertificate returns the certificate that expires first and the id of its member. The id is "" if no member
+// has a certificate.
 func (s Status) FirstCertificate() (id string, first Certificate) {
 	for _, m := range s.Members {
 		if c := m.Health.Certificate; !c.Expires.IsZero() && (id == "" || c.Expires.Before(first.Expires)) {

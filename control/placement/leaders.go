@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// evacuate plans transfers away from those who must not lead, or who are to give the group up.
+// evacuate plans leadership transfers away from members that must not lead or are being removed from the group.
 func (p *movePlanner) evacuate() {
 	for _, g := range p.led() {
 		from := p.member(g.Leader)
@@ -32,7 +32,7 @@ func reason(m Member) string {
 	return m.ID + " gives the group up"
 }
 
-// candidate returns the member that leads least of the suitable ones that can lead the group at once.
+// candidate returns the member with the fewest leaderships among the suitable ones that can lead the group now.
 func (p *movePlanner) candidate(g Group, suitable func(Member) bool) (id string, ok bool) {
 	for _, m := range p.Members {
 		if p.canLead(g, m) && suitable(m) && (!ok || p.leads[m.ID] < p.leads[id]) {
@@ -42,13 +42,13 @@ func (p *movePlanner) candidate(g Group, suitable func(Member) bool) (id string,
 	return id, ok
 }
 
-// canLead says that the member can take the lead of the group now, and keep it.
+// canLead reports whether the member can take over the group's leadership now and keep it.
 func (p *movePlanner) canLead(g Group, m Member) bool {
 	return m.ID != g.Leader && m.mayLead() && g.votes(m.ID) && p.wants(g, m) && g.caughtUp(m.ID, p.limits.Lag)
 }
 
-// transfer plans a transfer unless the leader has given away enough for now. It
-// counts either way, so that what can be done now and what cannot is divided alike.
+// transfer plans a leadership transfer, unless the leader has reached its limit of concurrent transfers. The leader
+// counts are updated either way, so that the limit does not affect how the remaining groups are assigned.
 func (p *movePlanner) transfer(g Group, to, why string) {
 	p.leads[g.Leader]--
 	p.leads[to]++
@@ -58,21 +58,20 @@ func (p *movePlanner) transfer(g Group, to, why string) {
 	p.transfers[g.Leader]++
 }
 
-// balance plans transfers from those who lead more than others. Not every member has every
-// group, so this may take a chain: A gives a leadership to B, and B gives another one to C. As long as
-// there is a chain from a member to one that leads two groups less, it makes the numbers more even.
-// When there is none, no transfers could.
+// balance plans transfers that even out the number of groups per leader. Not every member has every group, so this
+// may take a chain: A transfers one group to B, and B another to C. A chain helps if its last member leads at least
+// two groups fewer than its first. When no such chain exists, the assignment is optimal.
 func (p *movePlanner) balance() {
 	b := newBalancer(p)
 	for b.step() {
 	}
 }
 
-// leaderBalancer knows members by their positions in able.
+// leaderBalancer evens out leaderships. It refers to members by their index in eligible.
 type leaderBalancer struct {
 	*movePlanner
 	eligible []string    // members that may lead
-	groups   [][][]Group // by leader, and by member that can lead instead
+	groups   [][][]Group // groups[from][to] lists the groups that from leads and to could lead
 	moved    map[uint32]bool
 }
 
@@ -100,7 +99,8 @@ func newBalancer(p *movePlanner) *leaderBalancer {
 	return b
 }
 
-// step moves one leadership along a chain from the member that leads most of those that have one.
+// step plans the transfers along one chain, starting at the member with the most leaderships that has a chain. It
+// returns false if there is no chain.
 func (b *leaderBalancer) step() bool {
 	from := make([]int, len(b.eligible))
 	for i := range from {
@@ -122,8 +122,8 @@ func (b *leaderBalancer) step() bool {
 
 func (b *leaderBalancer) leading(i int) int { return b.leads[b.eligible[i]] }
 
-// chain returns the shortest way to a member that leads at least two groups less, and of those
-// equally far to the one that leads least; nil if there is none.
+// chain returns the shortest path of transfers from first to a member that leads at least two groups fewer, or nil
+// if there is none. Among equally short paths it picks the one to the member with the fewest leaderships.
 func (b *leaderBalancer) chain(first int) []int {
 	before := map[int]int{first: first}
 	for layer := []int{first}; len(layer) > 0; {
@@ -159,7 +159,7 @@ func chain(before map[int]int, to int) []int {
 	return way
 }
 
-// hasGroup says that there is a group left to transfer between two members.
+// hasGroup reports whether a group remains that can be transferred between the two members.
 func (b *leaderBalancer) hasGroup(from, to int) bool {
 	left := b.groups[from][to]
 	for len(left) > 0 && b.moved[left[0].ID] {

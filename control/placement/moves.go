@@ -8,23 +8,22 @@ import (
 	"ursula/control/membership"
 )
 
-// movePlanner makes one plan.
+// movePlanner holds the state of one call of Moves.
 type movePlanner struct {
 	View
 	limits    Limits
 	moves     []Move
 	members   map[string]Member
-	staying   []string        // members that do not leave
-	busy      map[uint32]bool // groups that have a move
-	changes   map[string]int  // planned, by leader
-	learners  map[string]int  // fed or about to be, by leader
-	transfers map[string]int  // planned, by leader
-	leads     map[string]int  // groups that each member leads, transfers counted in
+	staying   []string        // members that are not leaving
+	busy      map[uint32]bool // groups that already have a planned move
+	changes   map[string]int  // planned configuration changes, by leader
+	learners  map[string]int  // learners that are catching up or about to be added, by leader
+	transfers map[string]int  // planned transfers, by leader
+	leads     map[string]int  // number of groups that each member leads after the planned transfers
 }
 
-// Moves returns the next moves, at most one a group. Those of a leader that cannot
-// be reached are not planned: it cannot carry them out, and its followers elect
-// another.
+// Moves returns the next moves, at most one per group. It plans none for a group whose leader is unreachable: that
+// leader could not execute them, and its followers will elect another.
 func Moves(v View, l Limits) []Move {
 	p := &movePlanner{
 		View: v, limits: l, members: map[string]Member{}, busy: map[uint32]bool{}, changes: map[string]int{},
@@ -47,7 +46,8 @@ func Moves(v View, l Limits) []Move {
 	return p.moves
 }
 
-// member returns a member; nobody of the member list is to be taken out wherever it is found.
+// member returns the member with this id. A node that is not in the member list counts as leaving, so that it is
+// removed from all groups.
 func (p *movePlanner) member(id string) Member {
 	if m, known := p.members[id]; known {
 		return m
@@ -55,11 +55,10 @@ func (p *movePlanner) member(id string) Member {
 	return Member{ID: id, State: membership.Leaving}
 }
 
-// wanted returns the members that are to vote in a group.
+// wanted returns the members that should be the group's voters.
 func (p *movePlanner) wanted(g Group) []string { return p.Placement.Of(g.ID, p.staying) }
 
-// replicatingLearners counts the learners that take the log now and will become voters as soon as
-// they can.
+// replicatingLearners counts the learners that are receiving the log and will be promoted once they have caught up.
 func (p *movePlanner) replicatingLearners(g Group) (n int) {
 	for _, id := range g.Learners {
 		if m := p.member(id); p.wants(g, m) && m.Reachable && !p.waitsForJoiner(g, m) {
@@ -74,7 +73,7 @@ func (p *movePlanner) plan(g Group, k Kind, id, why string) {
 	p.moves = append(p.moves, Move{Group: g.ID, Kind: k, Member: id, Leader: g.Leader, Why: why})
 }
 
-// led returns the groups that can have a move: they have a leader that answers.
+// led returns the groups that can get a move: they have a reachable leader and no planned move yet.
 func (p *movePlanner) led() (groups []Group) {
 	for _, g := range p.Groups {
 		if g.Leader != "" && p.member(g.Leader).Reachable && !p.busy[g.ID] {
@@ -84,7 +83,7 @@ func (p *movePlanner) led() (groups []Group) {
 	return groups
 }
 
-// majority is how many of so many voters decide.
+// majority returns the quorum size for a number of voters.
 func majority(voters int) int { return voters/2 + 1 }
 
 // Kind is what a move does.
@@ -98,12 +97,12 @@ const (
 	Transfer   Kind = "transfer"
 )
 
-// Move is one change of one group. It is carried out by its leader.
+// Move is a configuration change or leadership transfer of one group. The group's leader executes it.
 type Move struct {
 	Group  uint32
 	Kind   Kind
-	Member string // the member that is added, or that is to lead
-	Leader string // of the group, by the view
+	Member string // the member to add, promote, remove or make leader
+	Leader string // the group's leader according to the view
 	Why    string
 }
 
@@ -111,9 +110,8 @@ func (m Move) String() string {
 	return fmt.Sprintf("group %d on %s: %s %s (%s)", m.Group, m.Leader, m.Kind, m.Member, m.Why)
 }
 
-// Mover changes a group that this node leads, and returns once that is committed.
-// An error leaves the outcome open; the next view shows it. Methods may be called
-// concurrently for different groups.
+// Mover changes a group that this node leads, and returns once the change is committed. After an error the outcome
+// is unknown; the next view shows it. Methods may be called concurrently for different groups.
 type Mover interface {
 	AddLearner(ctx context.Context, group uint32, id string) error
 	Promote(ctx context.Context, group uint32, id string) error
@@ -121,7 +119,7 @@ type Mover interface {
 	Transfer(ctx context.Context, group uint32, id string) error
 }
 
-// Do carries the move out.
+// Do executes the move.
 func (m Move) Do(ctx context.Context, by Mover) error {
 	var do func(context.Context, uint32, string) error
 	switch m.Kind {
@@ -140,7 +138,7 @@ func (m Move) Do(ctx context.Context, by Mover) error {
 	return nil
 }
 
-// changeMembers brings the voters of each group nearer to the placement.
+// changeMembers plans configuration changes that bring each group's voters closer to the placement.
 func (p *movePlanner) changeMembers() {
 	for _, g := range p.led() {
 		if p.changes[g.Leader] >= p.limits.Changes || !p.hasQuorum(g.Voters) || !p.placed(g) {
@@ -152,15 +150,14 @@ func (p *movePlanner) changeMembers() {
 	}
 }
 
-// placed says that it is known which nodes are to have the group.
+// placed reports whether the group's target replica set is known.
 func (p *movePlanner) placed(g Group) bool {
 	return p.Placement.Groups == nil || int(g.ID) < len(p.Placement.Groups)
 }
 
-// changeGroup plans the first change that the group may have now. The order is
-// such that a group never tolerates fewer failures on its way than it did before:
-// a voter that does not answer adds nothing but to the majority, so it goes at
-// once; one that still answers goes last, after those that come.
+// changeGroup plans the first configuration change that applies to the group. The order ensures that no step
+// reduces the number of failures that the group tolerates. An unreachable voter only enlarges the quorum, so it is
+// removed first. A reachable voter is removed last, after its replacement has become a voter.
 func (p *movePlanner) changeGroup(g Group) {
 	for _, step := range []func(Group) bool{p.removeNonVoting, p.promote, p.add, p.removeVoter} {
 		if step(g) {
@@ -169,8 +166,7 @@ func (p *movePlanner) changeGroup(g Group) {
 	}
 }
 
-// removeNonVoting removes a member that is to go and has no say: it does not answer, or
-// does not vote.
+// removeNonVoting removes an unwanted member that casts no votes, because it is unreachable or a learner.
 func (p *movePlanner) removeNonVoting(g Group) bool {
 	for _, id := range slices.Concat(g.Voters, g.Learners) {
 		m := p.member(id)
@@ -203,17 +199,17 @@ func (p *movePlanner) promote(g Group) bool {
 	return false
 }
 
-// waitsForJoiner says that a group has a voter that is still joining, and that comes before
-// next, who shall be one too. Until it is active, cold objects are put without
-// counting it; a second one could then make a majority with it that lacks the newest
-// of them. They come in the order of their ids, so that no two wait for each other.
+// waitsForJoiner reports whether the promotion of next must wait for another voter of the group that is still
+// joining. Writes of cold objects do not count a member until it is active, so two joining voters could form a
+// majority that lacks the newest objects. Joining members are promoted in id order, so that no two wait for each
+// other.
 func (p *movePlanner) waitsForJoiner(g Group, next Member) bool {
 	return slices.ContainsFunc(p.Members, func(m Member) bool {
 		return m.State == membership.Joining && m.Reachable && m.ID < next.ID && g.votes(m.ID)
 	})
 }
 
-// add lets a member have the log, when it has opened a replica to take it.
+// add adds a wanted member as a learner, once that member has opened a replica to receive the log.
 func (p *movePlanner) add(g Group) bool {
 	for _, id := range p.wanted(g) {
 		m := p.member(id)
@@ -227,14 +223,14 @@ func (p *movePlanner) add(g Group) bool {
 	return false
 }
 
-// lacksVoter says that a member that is to vote does not yet.
+// lacksVoter reports whether a member of the group's target replica set is not a voter yet.
 func (p *movePlanner) lacksVoter(g Group) bool {
 	return slices.ContainsFunc(p.wanted(g), func(id string) bool { return !g.votes(id) })
 }
 
-// removeVoter removes a voter that is to go, once those that are to vote do, and those
-// who stay have what it may be needed for. While the group splits, the voter needs it until the
-// new group's first state is on its disk.
+// removeVoter removes an unwanted voter once all wanted members are voters, and the remaining voters have a quorum
+// and the cold objects. It removes none during a split: a voter needs the parent group until the child's initial
+// state is on its disk.
 func (p *movePlanner) removeVoter(g Group) bool {
 	if p.lacksVoter(g) || g.Into != 0 {
 		return false
@@ -249,7 +245,7 @@ func (p *movePlanner) removeVoter(g Group) bool {
 	return false
 }
 
-// hasQuorum says that a majority of these voters answers.
+// hasQuorum reports whether a majority of the voters is reachable.
 func (p *movePlanner) hasQuorum(voters []string) bool {
 	answer := 0
 	for _, id := range voters {

@@ -10,15 +10,14 @@ import (
 	"ursula/control/membership"
 )
 
-// Placement says which nodes are to have a replica of which group. It is a value: its lists must not be
-// modified.
+// Placement is the target replica set of each group. Copies share the slices, which must not be modified.
 type Placement struct {
-	Version uint64     // grows by one with each change; 0: there is no record yet
-	Groups  [][]string // by group: ids of nodes, in the order of membership.CompareIDs; nil: every member has every group
+	Version uint64     // incremented by each change; 0 if no placement is stored yet
+	Groups  [][]string // node ids by group, sorted by membership.CompareIDs; nil if every member has every group
 }
 
-// Of returns the nodes that are to have a replica of the group: all members if the placement has
-// no lists. The caller must not change the result.
+// Of returns the target replica set of the group, or members if the placement has no replica sets. The caller must
+// not modify the result.
 func (p Placement) Of(group uint32, members []string) []string {
 	switch {
 	case p.Groups == nil:
@@ -29,7 +28,7 @@ func (p Placement) Of(group uint32, members []string) []string {
 	return p.Groups[group]
 }
 
-// Initial returns the placement that a cluster of these founders begins with.
+// Initial returns the first placement of a cluster with these initial members.
 func Initial(founders []membership.Founder, groups int) Placement {
 	replicas, some := membership.Spread(founders)
 	if !some {
@@ -42,9 +41,9 @@ func Initial(founders []membership.Founder, groups int) Placement {
 	return First(ids, groups, replicas)
 }
 
-// First returns the placement that a cluster begins with. It is the same on every founder, in whatever order they are
-// given, and shares the groups evenly. If there are no more founders than replicas of a group, it
-// is the zero placement, which needs no record.
+// First returns the first placement of a cluster, which spreads the groups evenly. The result does not depend on
+// the order of the ids, so all initial members compute the same one. If there are no more initial members than
+// replicas per group, it is the zero placement, which need not be stored.
 func First(founders []string, groups, replicas int) Placement {
 	if len(founders) <= replicas {
 		return Placement{}
@@ -59,8 +58,8 @@ func First(founders []string, groups, replicas int) Placement {
 	return p
 }
 
-// replicaCount returns how many of the nodes are to have a group. The cluster cannot do without group 0, which therefore
-// tolerates two failures if there are five nodes.
+// replicaCount returns how many replicas the group should have. The whole cluster depends on group 0, so with five
+// or more nodes it gets at least five replicas and tolerates two failures.
 func replicaCount(group uint32, replicas, nodes int) int {
 	if group == 0 && nodes >= 5 {
 		replicas = max(replicas, 5)
@@ -72,7 +71,7 @@ func sorted(ids []string) []string {
 	return slices.SortedFunc(slices.Values(ids), membership.CompareIDs)
 }
 
-// Everywhere reports whether all of these members are to have every group.
+// Everywhere reports whether the placement assigns every group to all of these members.
 func (p Placement) Everywhere(members []string) bool {
 	return !slices.ContainsFunc(p.Groups, func(nodes []string) bool {
 		return slices.ContainsFunc(members, func(id string) bool { return !slices.Contains(nodes, id) })
@@ -82,17 +81,16 @@ func (p Placement) Everywhere(members []string) bool {
 // RecordKey names the metadata entry of group 0 that holds the placement.
 const RecordKey = "cluster/placement"
 
-// format is the version of the encoded placement, and maxEncoded its size in bytes: 4096 groups
-// that 64 nodes have.
+// format is the version of the encoding. maxEncoded is the size limit in bytes, enough for 4096 groups on 64 nodes.
 const (
 	format     = 1
 	maxEncoded = 1 << 20
 )
 
-// ErrInvalid says that a value is not a placement that this program reads or writes.
+// ErrInvalid is returned for a placement that is malformed or has an unsupported format.
 var ErrInvalid = errors.New("invalid placement")
 
-// encoded names each node once, and then by its position in Nodes.
+// encoded is the JSON form of a Placement. Groups refers to nodes by their index in Nodes.
 type encoded struct {
 	Format  int      `json:"format"`
 	Version uint64   `json:"version"`
@@ -128,7 +126,7 @@ func (p Placement) Encode() ([]byte, error) {
 	return json.Marshal(e)
 }
 
-// Decode reads what Encode wrote. It refuses other formats and lists that are not valid.
+// Decode parses the output of Encode. It rejects other formats and invalid replica sets.
 func Decode(data []byte) (Placement, error) {
 	var e encoded
 	if len(data) > maxEncoded {
@@ -174,7 +172,7 @@ func (e encoded) validate() error {
 	return nil
 }
 
-// ascending says that a list has at least one position, each below limit and none twice.
+// ascending reports whether the list is non-empty and strictly ascending, with all values in [0, limit).
 func ascending(list []int, limit int) bool {
 	last := -1
 	for _, position := range list {

@@ -7,9 +7,9 @@ import (
 	"ursula/control/membership"
 )
 
-// Plan returns the placement that the cluster is to reach next, and the changes with their reasons. If nothing is to
-// change, it returns now. A list changes by one node at a time, and only when the group's voters are what it says, so
-// at any time most nodes in a list know the group's leader.
+// Plan returns the next placement, and its changes with their reasons. If nothing needs to change, it returns the
+// current placement, now. A replica set changes by one node at a time, and only when the group's voters match it,
+// so most nodes in a set always know the group's leader.
 func Plan(v Input, now Placement) (next Placement, why []Change) {
 	next = now
 	if now.Groups != nil {
@@ -33,8 +33,9 @@ func Plan(v Input, now Placement) (next Placement, why []Change) {
 	return next, p.changes
 }
 
-// Extend adds the groups that a placement with lists does not have yet, on their present voters. Unlike
-// Plan it moves no replica, so it is safe while the members use different stores.
+// Extend adds a replica set for each group that the placement lacks, using the group's current voters. It leaves a
+// placement without replica sets unchanged. Unlike Plan it moves no replica, so it is safe while the members use
+// different stores.
 func Extend(v Input, now Placement) Placement {
 	if lists := v.appendSets(now.Groups); now.Groups != nil && len(lists) > len(now.Groups) {
 		return Placement{Version: now.Version + 1, Groups: lists}
@@ -42,12 +43,12 @@ func Extend(v Input, now Placement) Placement {
 	return now
 }
 
-// initialSets returns the first lists of a cluster that has none: the voters of each group. It returns nil if the
-// cluster needs no lists, or if the voters of some group are not known.
+// initialSets returns the first replica sets for a cluster that has none: the current voters of each group. It
+// returns nil if the cluster needs no replica sets, or if some group's voters are unknown.
 func (v Input) initialSets() (initialSets [][]string) {
 	staying := 0
 	for _, n := range v.Nodes {
-		if n.State != membership.Leaving && (n.Ready || n.State != membership.Joining) { // a node that has not come yet may never do
+		if n.State != membership.Leaving && (n.Ready || n.State != membership.Joining) { // an unreachable joining node may never start
 			staying++
 		}
 	}
@@ -60,8 +61,8 @@ func (v Input) initialSets() (initialSets [][]string) {
 	return initialSets
 }
 
-// appendSets appends the lists of groups that have none, such as one that came of a split: the voters. It ends before a group
-// whose voters are not known.
+// appendSets appends the current voters as the replica set of each group that has none, such as the child of a
+// split. It stops at the first group whose voters are unknown.
 func (v Input) appendSets(lists [][]string) [][]string {
 	lists = slices.Clip(lists)
 	for _, g := range v.Groups[min(len(lists), len(v.Groups)):] {
@@ -76,37 +77,37 @@ func (v Input) appendSets(lists [][]string) [][]string {
 	return lists
 }
 
-// Input is what a plan is made from. Nodes are in the order of the member list, groups in that
-// of their ids.
+// Input is the cluster state that Plan and NextSplit work from. Nodes are in member list order, and groups in id
+// order.
 type Input struct {
-	Replicas int  // of a group
-	Shared   bool // every member keeps its cold objects in the same store, so that a node can do without a group
-	PerNode  int  // groups for each node below which groups split; 4 if 0
+	Replicas int  // replicas per group
+	Shared   bool // all members use one object store, so a node need not hold every group
+	PerNode  int  // groups split when there are fewer than this many per node; 4 if 0
 	Nodes    []Node
 	Groups   []GroupLoad
 
-	Splitting bool // a group is about to give slots to a new one
+	Splitting bool // a split is in progress
 }
 
-// Node is a member.
+// Node is a member as Plan sees it.
 type Node struct {
 	ID    string
 	Zone  string // failure domain, "" if it is not known
 	State membership.State
-	Ready bool // it answers
-	Full  bool // it has no room for more groups
-	Gone  bool // it has not answered for so long that its groups are to be elsewhere
+	Ready bool // reachable
+	Full  bool // has no free space for more groups
+	Gone  bool // unreachable for so long that its groups should be reassigned
 }
 
 // GroupLoad is a group as its leader reports it. The load is that of one replica.
 type GroupLoad struct {
 	ID      uint32
-	Settled bool     // the voters are committed
-	Voters  []string // nil if the leader does not answer
-	Slots   int      // of streams; 0: it has none
-	Bytes   int64    // of its streams
+	Settled bool     // the configuration is committed
+	Voters  []string // nil if the leader is unreachable
+	Slots   int      // number of slots that the group owns; 0 if it holds no streams
+	Bytes   int64    // total size of its streams
 	Streams int64
-	Appends float64 // a second, averaged over about an hour
+	Appends float64 // per second, averaged over about an hour
 }
 
 // Change adds a node to a group, removes one, or replaces one by another.
@@ -126,23 +127,23 @@ func (c Change) String() string {
 	return fmt.Sprintf("group %d: node %s instead of node %s (%s)", c.Group, c.Add, c.Remove, c.Why)
 }
 
-// planner changes lists, and keeps account of the load that each node has with them. It
-// refers to nodes by their positions.
+// planner changes replica sets and tracks the resulting load of each node. It refers to nodes by their index in
+// nodes.
 type planner struct {
 	nodes    []Node
 	position map[string]int
-	zones    []int // of the nodes
+	zones    []int // zone number of each node
 	groups   []group
-	replicas int // of a group
-	staying  int // nodes that do not leave
-	reported int // groups whose load is known
+	replicas int // replicas per group
+	staying  int // number of nodes that are not leaving
+	reported int // number of groups whose load is known
 	loads    []load
 	changes  []Change
 }
 
 type group struct {
-	nodes   []int // that are to have it
-	voters  []int // nil unless they are settled
+	nodes   []int // target replica set
+	voters  []int // nil unless the configuration is committed
 	weight  amounts
 	changed bool
 }
@@ -173,7 +174,7 @@ func newPlanner(v Input, lists [][]string) *planner {
 }
 
 func (p *planner) add(n Node) {
-	zone := len(p.nodes) // one of its own, unless another node is there
+	zone := len(p.nodes) // a new zone number, unless an earlier node has the same zone
 	if i := slices.IndexFunc(p.nodes, func(o Node) bool { return n.Zone != "" && o.Zone == n.Zone }); i >= 0 {
 		zone = p.zones[i]
 	}
@@ -183,7 +184,7 @@ func (p *planner) add(n Node) {
 
 func (p *planner) positions(ids []string) (list []int) {
 	for _, id := range ids {
-		if _, known := p.position[id]; !known { // it is not a member any more
+		if _, known := p.position[id]; !known { // no longer a member
 			p.add(Node{ID: id, State: membership.Leaving})
 		}
 		list = append(list, p.position[id])
@@ -191,12 +192,12 @@ func (p *planner) positions(ids []string) (list []int) {
 	return list
 }
 
-// holdsGroups reports whether a node is to have groups.
+// holdsGroups reports whether the node should hold replicas.
 func (n Node) holdsGroups() bool {
 	return !n.Gone && (n.State == membership.Active || n.State == membership.Draining)
 }
 
-// acceptsGroups reports whether a node can be given more groups.
+// acceptsGroups reports whether the node can be assigned more groups.
 func (n Node) acceptsGroups() bool {
 	return n.Ready && !n.Full && !n.Gone && n.State == membership.Active
 }
@@ -210,14 +211,14 @@ func (p *planner) nodeIDs(g int) []string {
 	return sorted(ids)
 }
 
-// noIndex is the node that an exchange removes or adds if it only does the other.
+// noIndex stands for no node, in an exchange that only adds or only removes, or for no group.
 const noIndex = -1
 
-// exchange is one node of a group for another, and what comes of it.
+// exchange is the replacement of node out by node in within a group's replica set, with its effects.
 type exchange struct {
 	group, out, in int
-	crowding       int     // more pairs of the group's nodes in one zone
-	cost           float64 // by how much the loads get less even
+	crowding       int     // change in the number of replica pairs that share a zone
+	cost           float64 // change in the squared deviations of the loads; negative is better
 }
 
 func (x exchange) better(than exchange) bool {
@@ -235,7 +236,8 @@ func (p *planner) exchange(g, out, in int) exchange {
 	return x
 }
 
-// crowding returns how many more pairs of a group's nodes are in one zone after an exchange.
+// crowding returns the change in the number of the group's replica pairs that share a zone, if node in replaces
+// node out.
 func (p *planner) crowding(g, out, in int) (more int) {
 	for _, n := range p.groups[g].nodes {
 		if n == out || !p.nodes[n].holdsGroups() {
@@ -251,7 +253,7 @@ func (p *planner) crowding(g, out, in int) (more int) {
 	return more
 }
 
-// do plans an exchange.
+// do applies an exchange to the replica set and the loads, and records it as a Change.
 func (p *planner) do(x exchange, why string) {
 	g := &p.groups[x.group]
 	c := Change{Group: uint32(x.group), Why: why}
@@ -269,8 +271,9 @@ func (p *planner) do(x exchange, why string) {
 	p.changes = append(p.changes, c)
 }
 
-// canExchange reports whether a node of the group can be exchanged now. The voters have to be the group's nodes. A node that
-// has not become a voter yet can be exchanged as soon as the others are.
+// canExchange reports whether the group's replica set may change now, which requires the voters to match the set.
+// As an exception, a node out that is not a voter yet can be replaced as soon as all other nodes of the set are
+// voters.
 func (p *planner) canExchange(g, out int) bool {
 	group := &p.groups[g]
 	for _, n := range group.nodes {
@@ -282,8 +285,9 @@ func (p *planner) canExchange(g, out int) bool {
 		(len(group.voters) == len(group.nodes) || out != noIndex && !slices.Contains(group.voters, out))
 }
 
-// Forecast returns the cluster and the placement that there would be in the end, if nothing else changed, and all
-// splits and changes on the way there. What is under way is taken as done.
+// Forecast simulates planning until the placement is stable, assuming that nothing else changes. It returns the
+// final cluster state and placement, and all splits and changes that lead there. Changes in progress count as
+// complete.
 func Forecast(v Input, now Placement) (later Input, end Placement, why []fmt.Stringer) {
 	v.Groups, v.Splitting = slices.Clone(v.Groups), false
 	for {

@@ -17,8 +17,8 @@ type Startup struct {
 	caughtUp map[uint32]bool // Under load, a member need not be caught up in all groups in the same view.
 }
 
-// Pending says what the member is still waiting for, or returns "". Each group should have at
-// least replicas voters. Call it with successive views.
+// Pending describes what the member is still waiting for, or returns "" if it is ready. replicas is the minimum
+// number of voters per group. Call it with successive views.
 func (s *Startup) Pending(v View, replicas int, l Limits) string {
 	if len(v.Groups) == 0 {
 		return "waiting for the reports of the other members"
@@ -56,9 +56,9 @@ func (s *Startup) Pending(v View, replicas int, l Limits) string {
 	return ""
 }
 
-// RolloutBlocked says why a rolling update must not proceed from a member to those before it, or
-// returns "". The order is that of the pods of a StatefulSet, which are updated from last to first.
-// The first running member is never blocked, so that one member always takes requests.
+// RolloutBlocked returns the reason why a rolling update must not proceed from a member to the members before it,
+// or "" if it may. Members are ordered like the pods of a StatefulSet, which are updated from last to first. The
+// first running member is never blocked, so that one member always takes requests.
 func (v View) RolloutBlocked(from string, l Limits) string {
 	for _, m := range v.Members {
 		if !m.Reachable || cmp.Or(cmp.Compare(len(m.ID), len(from)), cmp.Compare(m.ID, from)) >= 0 {
@@ -71,7 +71,7 @@ func (v View) RolloutBlocked(from string, l Limits) string {
 	return ""
 }
 
-// needs reports whether a group could not commit without one of its voters.
+// needs reports whether the group could not commit without the voter id.
 func (g Group) needs(id string, l Limits) bool {
 	others := 0
 	for _, voter := range g.Voters {

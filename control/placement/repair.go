@@ -7,8 +7,8 @@ import (
 	"ursula/control/membership"
 )
 
-// repair plans the most urgent change of a group's nodes: to replace one that leaves or is gone, to have the right number
-// of them, or to have them in more zones.
+// repair plans the most urgent change of a group's replica set: replacing a node that is leaving or gone,
+// correcting the number of replicas, or spreading them over more zones.
 func (p *planner) repair(g int) {
 	var kept, lost []int
 	for _, n := range p.groups[g].nodes {
@@ -23,7 +23,7 @@ func (p *planner) repair(g int) {
 	switch {
 	case len(lost) > 0 && len(kept) >= want:
 		p.choose(g, lost, none, 1, p.lostReason)
-	case len(lost) > 0 && len(others) == 0 && len(kept) >= p.replicas: // group 0 can do with fewer until there is another node for it
+	case len(lost) > 0 && len(others) == 0 && len(kept) >= p.replicas: // group 0 keeps fewer replicas until another node is available
 		p.choose(g, p.leaving(lost), none, 1, p.lostReason)
 	case len(lost) > 0:
 		p.choose(g, lost, others, len(kept)+1, p.lostReason)
@@ -50,7 +50,7 @@ func (p *planner) crowded(nodes []int) bool {
 	return false
 }
 
-// candidates returns the nodes that can be given a group.
+// candidates returns the nodes that can be added to the group's replica set.
 func (p *planner) candidates(g int) (candidates []int) {
 	for n, node := range p.nodes {
 		if node.acceptsGroups() && !slices.Contains(p.groups[g].nodes, n) {
@@ -60,13 +60,13 @@ func (p *planner) candidates(g int) (candidates []int) {
 	return candidates
 }
 
-// leaving returns those of the nodes that leave the cluster.
+// leaving returns the subset of nodes that are leaving the cluster.
 func (p *planner) leaving(nodes []int) []int {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return p.nodes[n].State != membership.Leaving })
 }
 
-// choose plans the best exchange of a node in out for one in "in". It plans nothing unless the number of pairs of nodes
-// that share a zone grows by less than crowding.
+// choose plans the best exchange of a node from the list out for a node from the list in. It only considers
+// exchanges that add fewer than crowding pairs of replicas in the same zone.
 func (p *planner) choose(g int, out, in []int, crowding int, why func(exchange) string) {
 	best := exchange{crowding: crowding}
 	for _, o := range out {

@@ -6,14 +6,14 @@ import (
 	"fmt"
 )
 
-// Replica is what a node knows of its own replica of a group.
+// Replica is the state of a node's local replica of a group.
 type Replica struct {
 	Group    uint32
-	Leader   string // the node that it believes to lead, "" for none
-	Leads    bool   // this node leads and serves
+	Leader   string // the leader known to this replica, "" for none
+	Leads    bool   // this node is the leader and serves requests
 	Term     uint64
-	Settled  bool     // it leads, and the newest voters and learners are committed
-	Voters   []string // of the newest configuration
+	Settled  bool     // this node leads, and the latest configuration is committed
+	Voters   []string // in the latest configuration
 	Learners []string
 	Last     uint64 // index of the newest log entry
 	Applied  uint64 // index of the newest command applied
@@ -21,25 +21,25 @@ type Replica struct {
 	Stored   Stored
 }
 
-// Load is what one replica of a group asks of its node.
+// Load is the load that one replica of a group puts on its node.
 type Load struct {
-	Bytes   int64   `json:"b,omitempty"` // of its streams, wherever they are
+	Bytes   int64   `json:"b,omitempty"` // total size of its streams, hot and cold
 	Streams int64   `json:"c,omitempty"`
-	Appends float64 `json:"w,omitempty"` // a second, averaged over about an hour
+	Appends float64 `json:"w,omitempty"` // per second, averaged over about an hour
 }
 
-// Report is what a node tells the others about itself.
+// Report is the state that a node reports to the other members.
 type Report struct {
-	MemberList uint64   `json:"member_list"`         // version of the list that it goes by, 0 for none
-	Placement  uint64   `json:"placement,omitempty"` // the same of the placement
-	Unserved   int      `json:"unserved,omitempty"`  // groups whose leader it could not ask in its last round
-	Unfit      string   `json:"unfit,omitempty"`     // why it must not lead
+	MemberList uint64   `json:"member_list"`         // version of the member list that it uses, 0 for none
+	Placement  uint64   `json:"placement,omitempty"` // version of the placement that it uses, 0 for none
+	Unserved   int      `json:"unserved,omitempty"`  // number of groups whose leader it could not reach in its last round
+	Unfit      string   `json:"unfit,omitempty"`     // why it must not lead; "" if it may
 	Cold       Cold     `json:"cold,omitzero"`       // its copies of cold objects
-	Bill       Bill     `json:"bill,omitzero"`       // of the object store
+	Bill       Bill     `json:"bill,omitzero"`       // its object store usage
 	Volume     Volume   `json:"volume,omitzero"`
 	Health     Health   `json:"health,omitzero"`
 	Features   Features `json:"features,omitzero"`
-	Logs       []Log    `json:"logs"`          // of its replicas
+	Logs       []Log    `json:"logs"`          // log positions of its replicas
 	Led        []Led    `json:"led,omitempty"` // the groups that it leads
 }
 
@@ -49,14 +49,14 @@ type Features struct {
 	Recorded  uint64 `json:"recorded,omitempty"` // in its data directory, which earlier releases then refuse
 }
 
-// Log is how far a replica is.
+// Log is the log position of a replica: its last index and its applied index.
 type Log struct {
 	Group   uint32 `json:"g"`
 	Last    uint64 `json:"l,omitempty"`
 	Applied uint64 `json:"a,omitempty"`
 }
 
-// Led is a group by its leader's words.
+// Led is the state of a group as reported by its leader.
 type Led struct {
 	Group    uint32   `json:"g"`
 	Term     uint64   `json:"t"`
@@ -67,7 +67,7 @@ type Led struct {
 	Load
 }
 
-// NewReport says what a node tells of its replicas.
+// NewReport builds a node's report from its local replicas.
 func NewReport(list uint64, unfit string, cold Cold, own []Replica) Report {
 	r := Report{MemberList: list, Unfit: unfit, Cold: cold, Logs: make([]Log, 0, len(own))}
 	for _, o := range own {
@@ -79,14 +79,14 @@ func NewReport(list uint64, unfit string, cold Cold, own []Replica) Report {
 	return r
 }
 
-// reportFormat is the version of the encoded report, and maxReport its size in
-// bytes: some 100 for each of 65536 groups.
+// reportFormat is the version of the encoding. maxReport is the size limit in bytes, about 100 for each of 65536
+// groups.
 const (
 	reportFormat = 1
 	maxReport    = 8 << 20
 )
 
-// ErrReport says that what came is not a report that this program reads.
+// ErrReport is returned for a report that is malformed or has an unsupported format.
 var ErrReport = errors.New("not a report of this version")
 
 type encodedReport struct {
@@ -99,7 +99,7 @@ func (r Report) Encode() ([]byte, error) {
 	return json.Marshal(encodedReport{reportFormat, r})
 }
 
-// DecodeReport reads what Encode wrote.
+// DecodeReport parses the output of Encode.
 func DecodeReport(data []byte) (Report, error) {
 	var r encodedReport
 	if len(data) > maxReport {
@@ -114,21 +114,21 @@ func DecodeReport(data []byte) (Report, error) {
 	return r.Report, nil
 }
 
-// Cold is how far a node's own copies of the cold objects are. The zero value says
-// that it has all of them.
+// Cold describes how complete a node's copies of the cold objects are. The zero value means that it has all of
+// them.
 type Cold struct {
-	Unseen  int64 `json:"unseen,omitempty"`  // groups whose objects it has not looked for yet
+	Unseen  int64 `json:"unseen,omitempty"`  // groups whose objects it has not checked yet
 	Missing int64 `json:"missing,omitempty"` // objects that it lacks
-	Lost    int64 `json:"lost,omitempty"`    // those of them that no member has: it waits for none of these
+	Lost    int64 `json:"lost,omitempty"`    // missing objects that no member has; the node does not wait for these
 
-	Store  string `json:"store,omitempty"`  // that members share and this one uses; "" for its own disk
-	Moving bool   `json:"moving,omitempty"` // objects that it has elsewhere are still on their way there
+	Store  string `json:"store,omitempty"`  // the shared object store that it uses; "" for its own disk
+	Moving bool   `json:"moving,omitempty"` // it is still migrating objects to Store
 }
 
-// Complete says that the node has every object that can be had.
+// Complete reports whether the node has every cold object that is still obtainable.
 func (c Cold) Complete() bool { return c.Unseen == 0 && c.Missing <= c.Lost }
 
-// String says what is not as it should be, "" if nothing is.
+// String describes what is missing or in progress, or returns "" if nothing is.
 func (c Cold) String() string {
 	switch {
 	case c.Unseen > 0:
@@ -155,8 +155,8 @@ func count(n int64, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// coldObjectsSafe says that those of these voters who lack cold objects, or do not answer,
-// are no majority: every majority then has a member with all objects.
+// coldObjectsSafe reports whether every majority of the voters includes a reachable member that has all cold
+// objects.
 func (p *movePlanner) coldObjectsSafe(voters []string) bool {
 	lacking := 0
 	for _, id := range voters {
@@ -167,18 +167,18 @@ func (p *movePlanner) coldObjectsSafe(voters []string) bool {
 	return lacking < majority(len(voters))
 }
 
-// Bill is what a node has asked of an object store that charges for requests, since the
-// node started. It is zero if the store does not.
+// Bill counts a node's object store requests since the node started. It is zero if the store does not charge for
+// requests.
 type Bill struct {
 	Gets    int64   `json:"gets,omitempty"`
-	Stats   int64   `json:"stats,omitempty"` // of objects' sizes
+	Stats   int64   `json:"stats,omitempty"` // requests for an object's size
 	Puts    int64   `json:"puts,omitempty"`
 	Deletes int64   `json:"deletes,omitempty"`
 	Lists   int64   `json:"lists,omitempty"`
 	Dollars float64 `json:"dollars,omitempty"` // cost of these requests at list prices
 }
 
-// Volume is the file system with a node's data, in bytes. It is zero if that is not known.
+// Volume is the free and total space of the file system with a node's data, in bytes. It is zero if unknown.
 type Volume struct {
 	Free int64 `json:"free,omitempty"`
 	Size int64 `json:"size,omitempty"`

@@ -8,7 +8,7 @@ import (
 	"ursula/control/membership"
 )
 
-// Split is a group that is to give half of its slots to a new group, or all of them.
+// Split is a decision to move half of a group's slots, or all of them, to a new group.
 type Split struct {
 	Group uint32
 	All   bool
@@ -17,17 +17,18 @@ type Split struct {
 
 func (s Split) String() string { return fmt.Sprintf("group %d: split (%s)", s.Group, s.Why) }
 
-// When a group is too large, or groups are too few.
+// Thresholds for splitting a group.
 const (
-	maxStreams = 250_000 // of a group; a split stops their writes for about 0.1 s
-	maxBytes   = 1 << 40 // the same, unless it has fewer streams than fewStreams: a large one cannot be divided
+	maxStreams = 250_000 // per group; splitting this many streams pauses writes for about 0.1 s
+	maxBytes   = 1 << 40 // per group with at least fewStreams streams; a single large stream cannot be split
 	fewStreams = 100
-	perNode    = 4 // groups for each node, at least: with fewer, shares are uneven
+	perNode    = 4 // minimum groups per node; with fewer, the load cannot be spread evenly
 )
 
-// NextSplit returns the most urgent split. There is one at a time, and only on nodes that all answer: it ends when all
-// of them have the new group's state on disk. While the members move cold objects from one store to another, a new group would
-// get no list, and nodes would not know where to look for its objects.
+// NextSplit returns the most urgent split, if one is due. Only one split runs at a time. All voters of the group
+// must be reachable, because a split finishes only when all of them have the child's state on disk. No split starts
+// while members migrate between object stores: the child would get no replica set, and nodes would not know where
+// to find its objects.
 func NextSplit(v Input, now Placement) (next Split, due bool) {
 	if v.Splitting || len(v.Groups) >= membership.MaxGroups || now.Groups != nil && !v.Shared {
 		return next, false
@@ -46,7 +47,8 @@ func NextSplit(v Input, now Placement) (next Split, due bool) {
 	return next, false
 }
 
-// divisible reports whether a group can be split now: it has slots to give, and is where it is to be.
+// divisible reports whether the group can be split now: it has more than one slot, and its voters are reachable and
+// match the placement.
 func (v Input) divisible(g GroupLoad, now Placement) bool {
 	answers := func(id string) bool {
 		return slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.ID == id && n.Ready })
@@ -55,7 +57,8 @@ func (v Input) divisible(g GroupLoad, now Placement) bool {
 		!slices.ContainsFunc(g.Voters, func(id string) bool { return !answers(id) })
 }
 
-// separate has the member list alone in group 0, on a few nodes, as soon as groups are on some of the members only.
+// separate returns a reason to split group 0 once the placement has replica sets. That split moves all slots out,
+// which leaves the member list in a group of its own. It returns "" for other groups.
 func (p Placement) separate(g GroupLoad) string {
 	if g.ID != 0 || p.Groups == nil {
 		return ""
@@ -73,8 +76,9 @@ func tooLarge(g GroupLoad) string {
 	return ""
 }
 
-// tooFew has a group split that has more than a fair part of the slots, if each node is to have some groups of its own. So
-// all groups split when the cluster has become larger than their number allows, and every node has twice as many.
+// tooFew returns a function that gives a reason to split a group, or "", depending on whether the group has too
+// many slots for the cluster to have PerNode groups per node. When the cluster outgrows its number of groups, all
+// groups thus split, which doubles their number.
 func (v Input) tooFew(now Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {
@@ -85,7 +89,7 @@ func (v Input) tooFew(now Placement) func(GroupLoad) string {
 	for _, g := range v.Groups {
 		slots += g.Slots
 	}
-	most := 1.1 * float64(slots) / float64(cmp.Or(v.PerNode, perNode)*nodes) // halves may differ by one
+	most := 1.1 * float64(slots) / float64(cmp.Or(v.PerNode, perNode)*nodes) // 10% slack, because the halves of a split may differ by one slot
 	return func(g GroupLoad) string {
 		if now.Groups == nil || float64(g.Slots) <= most {
 			return ""
@@ -94,7 +98,8 @@ func (v Input) tooFew(now Placement) func(GroupLoad) string {
 	}
 }
 
-// AfterSplit returns the view after a split: the new group has half of the load, or all, and begins on the same nodes.
+// AfterSplit returns the input as it would be after the split. The child starts on the parent's nodes with half of
+// its load, or with all of it if s.All is set.
 func (v Input) AfterSplit(s Split) Input {
 	v.Groups = slices.Clone(v.Groups)
 	parent := &v.Groups[s.Group]

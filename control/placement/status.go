@@ -7,43 +7,43 @@ import (
 	"ursula/control/membership"
 )
 
-// Status is a view of the whole cluster, for people and for programs that wait.
+// Status describes the whole cluster, for operators and for programs that wait for a condition.
 type Status struct {
 	Cluster    string         `json:"cluster"`
-	Standalone bool           `json:"standalone,omitempty"` // there is no cluster, only the node that tells
-	MemberList uint64         `json:"member_list"`          // version
+	Standalone bool           `json:"standalone,omitempty"` // the reporting node is not part of a cluster
+	MemberList uint64         `json:"member_list"`          // version of the member list
 	Roster     uint64         `json:"roster"`               // the deprecated name of MemberList
 	Members    []MemberStatus `json:"members"`
 	Groups     []GroupStatus  `json:"groups"`
-	Moves      []string       `json:"moves"`               // under way on the node that tells
-	Placement  uint64         `json:"placement,omitempty"` // version, 0 for none
-	PerGroup   int            `json:"replicas,omitempty"`  // how many replicas a group is to have; 0: one on every member, as they share no store
+	Moves      []string       `json:"moves"`               // moves in progress on the reporting node
+	Placement  uint64         `json:"placement,omitempty"` // version of the placement, 0 for none
+	PerGroup   int            `json:"replicas,omitempty"`  // target replicas per group; 0 means one on every member, without a shared store
 
-	FeatureVersion uint64 `json:"feature_version,omitempty"` // that the cluster has reached
+	FeatureVersion uint64 `json:"feature_version,omitempty"` // the cluster's current feature version
 }
 
-// MemberStatus sums up a member over all groups.
+// MemberStatus summarizes a member's state across all groups.
 type MemberStatus struct {
 	ID        string           `json:"id"`
 	Address   string           `json:"address"`
 	Disk      string           `json:"disk"`
 	State     membership.State `json:"state"`
 	Since     time.Time        `json:"since"`
-	Replaced  bool             `json:"replaced,omitempty"` // it leaves for another disk under its id
+	Replaced  bool             `json:"replaced,omitempty"` // it is leaving so that a new disk can take over its id
 	Zone      string           `json:"zone,omitempty"`
 	Reachable bool             `json:"reachable"`
-	Gone      bool             `json:"gone,omitempty"` // it has not answered for so long that others get its groups
+	Gone      bool             `json:"gone,omitempty"` // unreachable for so long that its groups are reassigned
 	Unfit     string           `json:"unfit,omitempty"`
 	Cold      Cold             `json:"cold,omitzero"`
 	Health    Health           `json:"health,omitzero"`
 	Bill      Bill             `json:"bill,omitzero"`
 	Volume    Volume           `json:"volume,omitzero"`
 	Features  Features         `json:"features,omitzero"`
-	Leads     int              `json:"leads"`    // groups
-	Votes     int              `json:"votes"`    // groups
-	Learns    int              `json:"learns"`   // groups
-	CaughtUp  int              `json:"caughtUp"` // groups in which it is not behind
-	Lag       uint64           `json:"lag"`      // entries, the most in any group
+	Leads     int              `json:"leads"`    // number of groups that it leads
+	Votes     int              `json:"votes"`    // number of groups in which it is a voter
+	Learns    int              `json:"learns"`   // number of groups in which it is a learner
+	CaughtUp  int              `json:"caughtUp"` // number of groups in which it has caught up
+	Lag       uint64           `json:"lag"`      // its largest lag in any group, in log entries
 }
 
 // GroupStatus is a group as its leader describes it.
@@ -52,14 +52,14 @@ type GroupStatus struct {
 	Leader   string   `json:"leader"` // "" if it is not known
 	Voters   []string `json:"voters"`
 	Learners []string `json:"learners,omitempty"`
-	Nodes    []string `json:"nodes,omitempty"` // that are to have it, by the placement; absent: every member
-	Settled  bool     `json:"settled"`         // the leader tells so, and nothing is being changed
-	Lag      uint64   `json:"lag"`             // entries, the most of any voter that answers
-	Bytes    int64    `json:"bytes"`           // of its streams
+	Nodes    []string `json:"nodes,omitempty"` // target replica set; absent if every member has the group
+	Settled  bool     `json:"settled"`         // the leader reports that the configuration is committed
+	Lag      uint64   `json:"lag"`             // largest lag of a reachable voter, in log entries
+	Bytes    int64    `json:"bytes"`           // total size of its streams
 	Streams  int64    `json:"streams"`
-	Appends  float64  `json:"appends"`        // a second, averaged over about an hour
-	Slots    int      `json:"slots"`          // of streams' names; 0: it has no streams
-	Into     uint32   `json:"into,omitempty"` // the new group that is about to get slots of this one
+	Appends  float64  `json:"appends"`        // per second, averaged over about an hour
+	Slots    int      `json:"slots"`          // number of slots that it owns; 0 if it holds no streams
+	Into     uint32   `json:"into,omitempty"` // the child group of a split in progress
 	Stored   Stored   `json:"stored,omitzero"`
 }
 
@@ -119,7 +119,7 @@ func (s *MemberStatus) count(g *Group, maxLag uint64) {
 	s.Lag = max(s.Lag, g.Lag[s.ID])
 }
 
-// Replicas returns the members that are to have a group.
+// Replicas returns the group's target replica set, or all members if the placement has none.
 func (s Status) Replicas(g GroupStatus) []string {
 	if g.Nodes != nil {
 		return g.Nodes
@@ -141,7 +141,7 @@ func (s Status) Member(id string) (MemberStatus, bool) {
 	return MemberStatus{}, false
 }
 
-// wanted returns the members that are to have a group in the end.
+// wanted is like Replicas, but omits leaving members if the placement has no replica sets.
 func (s Status) wanted(g GroupStatus) (ids []string) {
 	if g.Nodes != nil {
 		return g.Nodes
@@ -154,13 +154,13 @@ func (s Status) wanted(g GroupStatus) (ids []string) {
 	return ids
 }
 
-// Moving reports that the replicas of a group are changed, or are about to be.
+// Moving reports whether the group's configuration is changing or differs from its target.
 func (s Status) Moving(g GroupStatus) bool {
 	voters := slices.SortedFunc(slices.Values(g.Voters), membership.CompareIDs)
 	return !g.Settled || len(g.Learners) > 0 || !slices.Equal(voters, s.wanted(g))
 }
 
-// Splitting counts the groups that are about to give slots to a new one.
+// Splitting counts the groups with a split in progress.
 func (s Status) Splitting() (n int) {
 	for _, g := range s.Groups {
 		if g.Into != 0 {
@@ -170,7 +170,7 @@ func (s Status) Splitting() (n int) {
 	return n
 }
 
-// UnderReplicated counts the under-replicated groups.
+// UnderReplicated counts the groups that have fewer reachable voters than they should.
 func (s Status) UnderReplicated() (n int) {
 	up := make(map[string]bool, len(s.Members))
 	for _, m := range s.Members {

@@ -6,75 +6,73 @@ import (
 	"ursula/control/membership"
 )
 
-// Member is a node of the member list as it is seen at the moment.
+// Member is the currently observed state of a node in the member list.
 type Member struct {
 	ID        string
 	State     membership.State
 	Zone      string // its failure domain, "" if that is not known
-	Reachable bool   // it answered
-	Gone      bool   // it has not answered for so long that others get its groups
-	Unfit     string // why it must not lead although it answers; "" if it may
+	Reachable bool   // it returned a report
+	Gone      bool   // unreachable for so long that its groups are reassigned
+	Unfit     string // why it must not lead, such as disk pressure; "" if it may
 	Cold      Cold   // its copies of cold objects
-	Health    Health // of its object store
-	Bill      Bill   // for people: no plan depends on it
-	Volume    Volume // the same
+	Health    Health // state of its object store and certificates
+	Bill      Bill   // informational; planning ignores it
+	Volume    Volume // informational; planning ignores it
 }
 
-// mayLead says that a group can be given to the member.
+// mayLead reports whether leaderships can be transferred to the member.
 func (m Member) mayLead() bool {
 	return m.State == membership.Active && m.Reachable && m.Unfit == ""
 }
 
-// mustNotLead says that a group is to be taken from it. A node that joins may have
-// been elected, and there is nothing wrong with that.
+// mustNotLead reports whether the member's leaderships must be transferred away. A joining member that won an
+// election may keep its leadership.
 func (m Member) mustNotLead() bool {
 	return m.State == membership.Draining || m.State == membership.Leaving || m.Unfit != ""
 }
 
-// stays says that the member is to have groups.
+// stays reports whether the member remains in the cluster.
 func (m Member) stays() bool { return m.State != membership.Leaving }
 
-// Group is a group as its leader sees it, or else as a follower does.
+// Group is the state of a group as its leader reports it, or else as the local replica sees it.
 type Group struct {
 	ID       uint32
 	Leader   string // "" if none is known
 	Voters   []string
-	Learners []string // get the log and do not vote
-	Open     []string // members that have a replica, which may be empty; those that did not answer are missing
-	Load     Load     // as its leader told
-	Stored   Stored   // the same
-	Slots    int      // of streams; 0: it has none
-	Into     uint32   // the new group that is about to get slots of this one, 0 for none
-	// LeaderReported says that the leader answered, and itself says that it leads.
+	Learners []string // receive the log but do not vote
+	Open     []string // reachable members that have opened a replica, which may still be empty
+	Load     Load     // as reported by the leader
+	Stored   Stored   // as reported by the leader
+	Slots    int      // number of slots that the group owns; 0 if it holds no streams
+	Into     uint32   // the child group of a split in progress, 0 for none
+	// LeaderReported is true if Leader returned a report in which it claims the leadership.
 	LeaderReported bool
-	// Settled says that the leader itself told, and that the voters and learners
-	// are committed: no later leader can have others without changing them anew.
+	// Settled is true if the leader reported that Voters and Learners are committed. Every later leader then starts
+	// from the same configuration.
 	Settled bool
-	// Lag is by how many log entries each member is behind the leader. Who is not
-	// in it may be any number behind.
+	// Lag is the number of log entries by which each member trails the leader. The lag of an absent member is unknown.
 	Lag map[string]uint64
 }
 
 func (g Group) votes(id string) bool  { return slices.Contains(g.Voters, id) }
 func (g Group) learns(id string) bool { return slices.Contains(g.Learners, id) }
 
-// caughtUp says that a member is at most so many entries behind the leader.
+// caughtUp reports whether the member is at most maxLag entries behind the leader.
 func (g Group) caughtUp(id string, maxLag uint64) bool {
 	lag, known := g.Lag[id]
 	return known && lag <= maxLag
 }
 
-// View is what a plan is made from. Members and groups are in the order of their
-// ids.
+// View is the observed cluster state that Moves works from. Members and groups are sorted by id.
 type View struct {
 	Members   []Member
 	Groups    []Group
-	Placement Placement // that the moves are to reach
-	Splitting bool      // a group is about to give slots to a new one
+	Placement Placement // the target of the moves
+	Splitting bool      // a split is in progress
 }
 
-// wants says that a member is to be a voter of a group. A member that leaves is wanted as long as
-// the placement names it: there may be no other node yet.
+// wants reports whether the member should be a voter of the group. A leaving member is wanted as long as the
+// placement names it, because there may be no replacement yet.
 func (v View) wants(g Group, m Member) bool {
 	if v.Placement.Groups == nil {
 		return m.stays()
@@ -82,16 +80,16 @@ func (v View) wants(g Group, m Member) bool {
 	return slices.Contains(v.Placement.Of(g.ID, nil), m.ID)
 }
 
-// Limits keep a plan from overloading the nodes. Each is per leader, so that
-// nobody waits for what a node that is stuck does not do.
+// Limits keep a plan from overloading the nodes. They apply per leader, so that a stuck node cannot block the moves
+// of other nodes.
 type Limits struct {
-	Lag       uint64 // entries that a member may be behind and still counts as caught up
-	Changes   int    // changes of voters and learners at a time
-	Learners  int    // learners that a leader feeds at a time
-	Transfers int    // leaderships given away at a time
+	Lag       uint64 // entries that a member may be behind and still count as caught up
+	Changes   int    // concurrent configuration changes
+	Learners  int    // learners that catch up concurrently
+	Transfers int    // concurrent leadership transfers
 }
 
-// DefaultLimits are made for up to 1024 groups.
+// DefaultLimits returns limits that suit up to 1024 groups.
 func DefaultLimits() Limits { return Limits{Lag: 64, Changes: 16, Learners: 16, Transfers: 8} }
 
 func (v View) member(id string) Member {
@@ -100,12 +98,12 @@ func (v View) member(id string) Member {
 			return m
 		}
 	}
-	// Nobody of the member list: to be taken out wherever it is found.
+	// A node that is not in the member list counts as leaving, so that it is removed from all groups.
 	return Member{ID: id, State: membership.Leaving}
 }
 
-// Unserved returns the groups that a node cannot serve: nobody answers it as their leader, or its
-// own replica follows another one, or none.
+// Unserved returns the groups that this node cannot serve: no reachable member claims to lead them, or the local
+// replica does not follow the member that does.
 func (v View) Unserved(own []Replica) (groups []uint32) {
 	follows := make(map[uint32]string, len(own))
 	for _, o := range own {
@@ -119,29 +117,28 @@ func (v View) Unserved(own []Replica) (groups []uint32) {
 	return groups
 }
 
-// FullyJoined says that the member is a voter of every group that it is to have, for certain. A new
-// member that the placement does not name yet is to have none.
+// FullyJoined reports whether committed configurations show the member as a voter of every group assigned to it.
+// This is trivially true of a new member that the placement does not name yet.
 func (v View) FullyJoined(id string) bool {
 	m := v.member(id)
 	return v.all(func(g Group) bool { return g.votes(id) || m.stays() && !v.wants(g, m) })
 }
 
-// FullyRemoved says that no group has the member, for certain, and that none is to have it.
+// FullyRemoved reports whether the member is in no group's committed configuration and in no target replica set.
 func (v View) FullyRemoved(id string) bool {
 	named := func(g Group) bool { return v.Placement.Groups != nil && v.wants(g, Member{ID: id}) }
 	return v.all(func(g Group) bool { return !g.votes(id) && !g.learns(id) && !named(g) })
 }
 
-// all says that something is known of every group. Of no groups nothing is known.
+// all reports whether every group is settled and satisfies holds. It returns false for a view without groups.
 func (v View) all(holds func(Group) bool) bool {
 	fails := func(g Group) bool { return !g.Settled || !holds(g) }
 	return len(v.Groups) > 0 && !slices.ContainsFunc(v.Groups, fails)
 }
 
-// Assemble makes a view of the member list, the slots and what the members report, self among
-// them. Members without a report are not reachable. own is what self knows; it
-// must have been read before the reports were asked for, so that a follower that
-// keeps up is not behind in them.
+// Assemble builds a view from the member list, the slots and the members' reports, including this node's. Members
+// without a report are unreachable. own describes the local replicas. It must be read before the reports are
+// requested, so that a follower that keeps up does not appear to lag.
 func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]Report) View {
 	v := View{Splitting: slots.splitting()}
 	for _, m := range r.Members {
@@ -157,7 +154,7 @@ func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]
 	}
 	replicas := make([]Replica, slots.groups(r.Groups, own, reports))
 	for id := range replicas {
-		replicas[id].Group = uint32(id) // of which self may have none
+		replicas[id].Group = uint32(id) // for groups without a local replica
 	}
 	for _, o := range own {
 		replicas[o.Group] = o
@@ -170,7 +167,7 @@ func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]
 	return v
 }
 
-// claim is what the leader of a group says of it.
+// claim is a member's report that it leads a group.
 type claim struct {
 	leader string
 	Led
@@ -181,7 +178,7 @@ type assembly struct {
 	logs map[uint32]map[string]Log
 }
 
-// add adds a report. Of two that claim to lead a group, the later term is right.
+// add merges a member's report. If two members claim to lead a group, the higher term wins.
 func (a *assembly) add(id string, r Report) {
 	for _, l := range r.Led {
 		if l.Term > a.led[l.Group].Term {
@@ -196,8 +193,7 @@ func (a *assembly) add(id string, r Report) {
 	}
 }
 
-// group describes a group by its leader's words, and by the own replica's when
-// the leader does not answer.
+// group builds a Group from its leader's report, or from the local replica if no leader reported.
 func (a *assembly) group(own Replica) Group {
 	c, claimed := a.led[own.Group]
 	if !claimed {
@@ -208,7 +204,7 @@ func (a *assembly) group(own Replica) Group {
 	g.Lag = make(map[string]uint64, len(logs))
 	for id, l := range logs {
 		g.Open = append(g.Open, id)
-		if l.Last > 0 { // what has no entry at all has not even been found by the leader
+		if l.Last > 0 { // an empty log means that the leader has not reached this replica yet
 			g.Lag[id] = max(behind(l.Last, logs[c.leader].Last), behind(l.Applied, logs[c.leader].Applied))
 		}
 	}
@@ -216,7 +212,7 @@ func (a *assembly) group(own Replica) Group {
 	return g
 }
 
-// behind is by how much at is less than leader.
+// behind returns leader minus at, or 0 if at is not smaller.
 func behind(at, leader uint64) uint64 {
 	if at >= leader {
 		return 0
@@ -224,17 +220,18 @@ func behind(at, leader uint64) uint64 {
 	return leader - at
 }
 
-// Slots say how the streams' slots are divided among the groups.
+// Slots describes how the slots are divided among the groups.
 type Slots struct {
-	Of   []int    // number of slots, by group; none: it has no streams
-	Into []uint32 // likewise: the new group that is about to get slots of this one, 0 for none; it may not be there yet
+	Of   []int    // number of slots, by group; 0 if the group holds no streams
+	Into []uint32 // by group, the child of a split in progress, or 0; the child may not exist yet
 }
 
 func (s Slots) splitting() bool {
 	return slices.ContainsFunc(s.Into, func(group uint32) bool { return group != 0 })
 }
 
-// groups returns how many groups there are: those that the cluster began with, and those that somebody knows.
+// groups returns the number of groups: the initial number first, or more if the slot map, a local replica or a
+// report shows more. The child of a split in progress counts only once a replica or report shows it.
 func (s Slots) groups(first int, own []Replica, reports map[string]Report) int {
 	n := max(first, len(s.Of))
 	if s.splitting() {
@@ -261,8 +258,8 @@ func (s Slots) of(group uint32) (slots int, into uint32) {
 	return slots, into
 }
 
-// Input returns what the next placement is planned from. Each group is to be on so many
-// replicas; shared says that all members keep their cold objects in one store.
+// Input converts the view to the input of Plan. replicas is the number of replicas per group, and shared is true if
+// all members use the same object store.
 func (v View) Input(replicas int, shared bool) Input {
 	p := Input{Replicas: replicas, Shared: shared, Splitting: v.Splitting}
 	for _, m := range v.Members {
@@ -283,7 +280,7 @@ func (v View) Input(replicas int, shared bool) Input {
 	return p
 }
 
-// Input returns what View's method does, and the placement, as far as a status tells.
+// Input reconstructs the input of Plan and the current placement, as far as the status contains them.
 func (s Status) Input() (Input, Placement) {
 	v := Input{Replicas: s.PerGroup, Shared: s.PerGroup > 0}
 	now := Placement{Version: s.Placement}

@@ -1,19 +1,15 @@
-// Package rollout replaces the processes of a cluster one after the other, without
-// a moment in which the cluster does not serve: a rolling restart, with another
-// binary or another configuration.
+// Package rollout performs a rolling restart: it restarts the nodes of a cluster one at a time, for example with a
+// new binary or configuration, while the cluster keeps serving.
 //
-// A rollout is a plan: a file that lists steps and which of them are done. A step
-// is done when what it is for can be observed, also when a person did it. So a plan
-// can be listed, carried out, inspected and, after an interruption anywhere,
-// resumed: every step looks first and acts only if there is something to do.
+// A rollout is driven by a plan, a file that lists the steps and marks the completed ones. A step is complete when
+// its result can be observed, even if an operator did it by hand. Every step checks first and acts only if needed,
+// so a plan can be reviewed, executed, inspected, and resumed after an interruption at any point.
 //
 // Invariants:
-//   - a node is stopped only when all members answer and have caught up, and when it
-//     leads nothing any more;
-//   - only the process that ran when its stop was planned is stopped, never the one
-//     that came after it;
-//   - at most one node is away because of a rollout.
+//   - a node is stopped only when it leads no group, and all members are reachable and have caught up;
+//   - only the process whose boot id the plan recorded is stopped, never its successor;
+//   - a rollout takes down at most one node at a time.
 //
-// The package does not know how nodes are started: by a command that it is given,
-// or by a supervisor.
+// The package does not know how nodes are started: either the caller supplies a command, or a supervisor starts
+// them.
 package rollout

@@ -14,37 +14,37 @@ import (
 	"ursula/core/base/backoff"
 )
 
-// Cluster is asked through any of its nodes.
+// Cluster is the cluster's admin API, reached through any node.
 type Cluster interface {
 	Status(ctx context.Context) (admin.Status, error)
 	Drain(ctx context.Context, id string) (list uint64, err error)
 	Undrain(ctx context.Context, id string) (list uint64, err error)
 }
 
-// Nodes reaches each node by itself.
+// Nodes controls individual nodes directly.
 type Nodes interface {
-	// Probe returns what the node itself says, ErrDown when it does not run, and
-	// ErrUnreached when nobody there can be asked.
+	// Probe returns the node's own status. It returns ErrDown if the node is not running, and ErrUnreached if its host
+	// is unreachable.
 	Probe(ctx context.Context, n Node) (admin.Status, error)
-	// Stop asks the process n.Boot to end, and no other.
+	// Stop asks the process with the boot id n.Boot to exit. It never stops another process.
 	Stop(ctx context.Context, n Node) error
-	// Start runs a command for the node and returns when the command has ended.
+	// Start runs the start command for the node, and returns when the command exits.
 	Start(ctx context.Context, n Node, command string) error
 }
 
-// Executor carries plans out.
+// Executor executes plans.
 type Executor struct {
 	Cluster Cluster
 	Nodes   Nodes
-	// Save keeps the plan before anything that depends on it is done.
+	// Save persists the plan. It is called before any action that depends on the saved state.
 	Save     func(Plan) error
 	Progress func(progress string)
 	Timeout  time.Duration // for each step
-	Pause    time.Duration // between two looks
+	Pause    time.Duration // between polls
 }
 
-// StuckError is a step that could not be done in time, or whose action failed.
-// Nothing is undone: the plan can be resumed.
+// StuckError reports a step that did not complete in time, or whose action failed. Nothing is undone, and the plan
+// can be resumed.
 type StuckError struct {
 	Step  Step
 	Index int
@@ -56,8 +56,8 @@ func (e *StuckError) Error() string {
 	return fmt.Sprintf("rollout stopped before step %d of %d, %s node %s: %s", e.Index+1, e.Of, e.Step.Do, e.Step.Node, e.Why)
 }
 
-// Run carries out what is not done yet. The error is a *StuckError, a failure to
-// save, or the cause of ctx.
+// Run executes the remaining steps of the plan. The error is a *StuckError, an error from Save, or the cause of
+// ctx.
 func (e *Executor) Run(ctx context.Context, p Plan) error {
 	for i := p.Next(); i >= 0; i = p.Next() {
 		if err := e.step(ctx, p, i); err != nil {
@@ -71,8 +71,8 @@ func (e *Executor) Run(ctx context.Context, p Plan) error {
 	return nil
 }
 
-// step looks and acts until the step is done. A command that was successful is not
-// repeated because its process takes its time.
+// step polls and acts until step i is complete. It does not repeat a start command that has succeeded, even if the
+// process is slow to come up.
 func (e *Executor) step(ctx context.Context, p Plan, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
@@ -84,7 +84,7 @@ func (e *Executor) step(ctx context.Context, p Plan, i int) error {
 			return nil
 		}
 		if ctx.Err() == nil {
-			why = v.Why // afterwards it would only say that time is up
+			why = v.Why // after the deadline, v.Why would only report the timeout
 		}
 		if v.Act != "" && !(v.Act == Start && started) {
 			err := e.act(ctx, p, v.Act, step.Node)
@@ -106,7 +106,7 @@ func stuck(ctx context.Context, p Plan, i int, why string) error {
 	return &StuckError{p.Steps[i], i, len(p.Steps), why}
 }
 
-// Check judges step i of the plan and changes nothing.
+// Check evaluates step i of the plan without changing anything.
 func (e *Executor) Check(ctx context.Context, p Plan, i int) Verdict {
 	var s Observation
 	n := p.node(p.Steps[i].Node)
@@ -131,8 +131,7 @@ func (e *Executor) act(ctx context.Context, p Plan, v Verb, id string) (err erro
 	return err
 }
 
-// recordBoot writes down which process is to end, so that after an interruption the next
-// one is not taken for it.
+// recordBoot saves the boot id of the process to stop, so that a resumed plan does not stop its successor.
 func (e *Executor) recordBoot(ctx context.Context, p Plan, n *Node) error {
 	if n.Boot != "" {
 		return nil
@@ -145,7 +144,7 @@ func (e *Executor) recordBoot(ctx context.Context, p Plan, n *Node) error {
 	return e.Save(p)
 }
 
-// Processes reaches nodes by their admin ports, and starts them by the shell.
+// Processes implements Nodes with the nodes' admin ports, and starts nodes with a shell command.
 type Processes struct {
 	Secret string // the cluster's admin secret
 }
@@ -179,8 +178,7 @@ func (p Processes) Stop(ctx context.Context, n Node) error {
 	return c.Stop(ctx, n.Boot)
 }
 
-// Start implements Nodes. Ids are letters, digits, _ and -, so that the shell takes
-// them as they are.
+// Start implements Nodes. Ids contain only letters, digits, _ and -, so they need no shell quoting.
 func (Processes) Start(ctx context.Context, n Node, command string) error {
 	line := strings.ReplaceAll(command, "{id}", n.ID)
 	if out, err := exec.CommandContext(ctx, "sh", "-c", line).CombinedOutput(); err != nil {

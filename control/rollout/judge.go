@@ -8,17 +8,17 @@ import (
 	"ursula/control/membership"
 )
 
-// Observation is what a step is judged by.
+// Observation is the observed state from which a step is evaluated.
 type Observation struct {
-	Cluster    admin.Status // by whichever member answered
+	Cluster    admin.Status // as reported by any member
 	ClusterErr error
-	Node       admin.Status // by the step's node itself
-	NodeErr    error        // ErrDown when no process runs there
+	Node       admin.Status // as reported by the step's node
+	NodeErr    error        // ErrDown if the node is not running
 }
 
-// down says that the node's process has ended. A host that cannot be reached may have
-// gone with its process, as containers do, if that was asked to end and the others miss
-// it too; but a wrong name or a broken network here is no end of anything.
+// down reports whether the node's process has exited. A container's host disappears with its process, so an
+// unreachable host also counts, but only if the process was asked to stop and the other members cannot reach it
+// either. Otherwise the cause could be a wrong host name or a local network fault.
 func (s Observation) down(n Node) bool {
 	if errors.Is(s.NodeErr, ErrDown) {
 		return true
@@ -27,23 +27,21 @@ func (s Observation) down(n Node) bool {
 	return errors.Is(s.NodeErr, ErrUnreached) && n.Boot != "" && s.ClusterErr == nil && ok && !m.Reachable
 }
 
-// ErrDown says that nothing listens at a node's admin port. A process that listens
-// and does not answer in time is not down.
+// ErrDown means that nothing listens on a node's admin port. A process that listens but does not answer in time is
+// not down.
 var ErrDown = errors.New("no process listens")
 
-// ErrUnreached says that a node's host was not found or not reached from here.
+// ErrUnreached means that a node's host could not be resolved or reached from this machine.
 var ErrUnreached = errors.New("it cannot be reached from here")
 
-// Verdict says whether a step is done and, if not, what to do about it: act by a
-// verb, or wait when that is empty.
+// Verdict is the result of evaluating a step. If the step is not done, Act is the action to take, or empty to wait.
 type Verdict struct {
 	Done bool
 	Act  Verb
 	Why  string
 }
 
-// Evaluate says how far a step of node n is. command is whether a command starts
-// nodes.
+// Evaluate returns the verdict for step v of node n. command is true if the plan has a command that starts nodes.
 func Evaluate(v Verb, n Node, command bool, s Observation) Verdict {
 	switch v {
 	case Drain, Undrain:
@@ -64,7 +62,7 @@ func Evaluate(v Verb, n Node, command bool, s Observation) Verdict {
 		return stopped(s, n)
 	case Start:
 		return started(s, n, command)
-	case CatchUp: // by its own words: what others saw last may be its former process
+	case CatchUp: // use the node's own status: other members may still report its previous process
 		ok, why := admin.Restarted(n.ID)(s.Node)
 		return Verdict{Done: ok, Why: why}
 	default:
@@ -104,7 +102,7 @@ func stopped(s Observation, n Node) Verdict {
 	}
 	for _, v := range []Verdict{verified(s, n), reachedState(s, n, membership.Draining, Drain)} {
 		if !v.Done {
-			return v // it was, before the plan was interrupted
+			return v // an earlier step no longer holds, for example after an interruption
 		}
 	}
 	return Verdict{Act: Stop, Why: fmt.Sprintf("node %s runs", n.ID)}
@@ -118,7 +116,7 @@ func started(s Observation, n Node, command bool) Verdict {
 		return Verdict{Why: fmt.Sprintf("node %s is down: it is to be started by its supervisor, or by hand", n.ID)}
 	case s.NodeErr != nil:
 		return Verdict{Why: s.NodeErr.Error()}
-	case s.Node.Boot == n.Boot: // it was only out of reach
+	case s.Node.Boot == n.Boot: // the old process is still running and was only unreachable
 		return stopped(s, n)
 	}
 	return Verdict{Done: true, Why: fmt.Sprintf("node %s runs %s", n.ID, s.Node.Version)}

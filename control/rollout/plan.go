@@ -15,23 +15,24 @@ import (
 // Verb is what a step does.
 type Verb string
 
-// The verbs, in the order in which each node gets them.
+// The verbs, in the order in which they apply to each node. The comments give the condition that completes each
+// step.
 const (
-	Verify  Verb = "verify"   // all members answer and have caught up
-	Drain   Verb = "drain"    // the node leads nothing
-	Stop    Verb = "stop"     // its process has ended
-	Start   Verb = "start"    // another process answers
-	CatchUp Verb = "catch up" // it has what it missed
+	Verify  Verb = "verify"   // all members are reachable and have caught up
+	Drain   Verb = "drain"    // the node leads no group
+	Stop    Verb = "stop"     // its process has exited
+	Start   Verb = "start"    // a new process answers
+	CatchUp Verb = "catch up" // its replicas have caught up
 	Undrain Verb = "undrain"  // it may lead again
 )
 
 func verbs() []Verb { return []Verb{Verify, Drain, Stop, Start, CatchUp, Undrain} }
 
-// Node is a node that is to get a new process.
+// Node is a node to restart.
 type Node struct {
 	ID    string `json:"id"`
 	Admin string `json:"admin"` // URL of its admin port
-	// Boot names the process that is to end; it is noted before that is asked to.
+	// Boot is the boot id of the process to stop. It is recorded before the stop is requested.
 	Boot string `json:"boot,omitempty"`
 }
 
@@ -42,10 +43,10 @@ type Step struct {
 	Done bool   `json:"done,omitempty"`
 }
 
-// Plan is a rollout and how far it is. Steps are done in their order.
+// Plan is a rollout and its progress. Steps are executed in order.
 type Plan struct {
-	// Command starts a node by the shell, with {id} for its id; it returns when the
-	// node is started, not when it ends. Empty: somebody else starts nodes.
+	// Command is the shell command that starts a node, with {id} in place of the node's id. It must return once the
+	// node is started, without waiting for it to exit. If empty, a supervisor or operator starts the nodes.
 	Command string `json:"command,omitempty"`
 	Nodes   []Node `json:"nodes"`
 	Steps   []Step `json:"steps"`
@@ -63,12 +64,12 @@ func New(nodes []Node, command string) Plan {
 	return p
 }
 
-// Next returns the index of the first step that is not done, -1 after the last.
+// Next returns the index of the first step that is not done, or -1 if all are done.
 func (p Plan) Next() int {
 	return slices.IndexFunc(p.Steps, func(s Step) bool { return !s.Done })
 }
 
-// node returns the node with this id; valid plans have it.
+// node returns the node with this id. A valid plan contains the node of every step.
 func (p Plan) node(id string) *Node {
 	return &p.Nodes[slices.IndexFunc(p.Nodes, func(n Node) bool { return n.ID == id })]
 }
@@ -86,10 +87,10 @@ const format = 1
 // maxFile is the size in bytes of the largest plan that is read.
 const maxFile = 1 << 20
 
-// ErrFile says that a file is not a plan of this version.
+// ErrFile is returned for a file that is not a valid plan in the supported format.
 var ErrFile = errors.New("not a rollout plan of this version")
 
-// ErrEmpty is the ErrFile of an empty file.
+// ErrEmpty is returned for an empty file. It wraps ErrFile.
 var ErrEmpty = fmt.Errorf("%w: the file is empty", ErrFile)
 
 type encoded struct {
@@ -103,15 +104,15 @@ func (p Plan) Encode() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// File is a plan's file that nobody else carries out.
+// File is a plan file that this process has locked.
 type File struct {
 	fs   vfs.FS
 	path string
 	lock io.Closer
 }
 
-// Open takes the file for this process. The error wraps vfs.ErrLocked when another
-// one carries the plan out. The file itself need not exist.
+// Open locks the plan file, which need not exist yet. The error wraps vfs.ErrLocked if another process is executing
+// the plan.
 func Open(fs vfs.FS, path string) (*File, error) {
 	lock, err := fs.Lock(path + ".lock")
 	if err != nil {
@@ -120,10 +121,10 @@ func Open(fs vfs.FS, path string) (*File, error) {
 	return &File{fs, path, lock}, nil
 }
 
-// Close gives the file back.
+// Close releases the lock.
 func (f *File) Close() error { return f.lock.Close() }
 
-// Save replaces the file: after a crash it holds the plan as it was or as it is.
+// Save replaces the file atomically: after a crash it holds either the old plan or the new one.
 func (f *File) Save(p Plan) error {
 	text, err := p.Encode()
 	if err != nil {
@@ -135,7 +136,7 @@ func (f *File) Save(p Plan) error {
 	return nil
 }
 
-// Read returns the plan in a file, also while another process carries it out.
+// Read returns the plan in a file. It takes no lock, so it works while another process executes the plan.
 func Read(fs vfs.FS, path string) (Plan, error) {
 	text, err := vfs.ReadFile(fs, path, maxFile)
 	if err == nil && len(bytes.TrimSpace(text)) == 0 {

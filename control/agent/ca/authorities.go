@@ -1,10 +1,9 @@
-// Package ca is the certificate authority of a cluster: who signs the certificates of its nodes,
-// and when the next one takes over.
+// Package ca is the certificate authority (CA) of a cluster. It issues the nodes' certificates and rotates the
+// authority that signs them.
 //
-// All nodes share the authorities, which are kept in a secret. A new one is trusted long before
-// it signs, and the old one long after it has signed last, so that at every moment each node
-// accepts the certificates of all others. Which authority signs follows from the certificates
-// and the time alone.
+// All nodes share the authorities, which are kept in a secret. A new authority is trusted long before it starts
+// signing, and the old one long after it stops, so every node always accepts the certificates of all others. The
+// signing authority is determined by the certificates and the current time alone.
 //
 // The package does not know where the secret is kept.
 package ca
@@ -26,25 +25,26 @@ import (
 const day = 24 * time.Hour
 
 const (
-	authorityLifetime   = 730 * day // of an authority
-	rotateAfter         = 365 * day // of which the next one is made
-	signsAfter          = 30 * day  // so that every node trusts it by then
-	certificateLifetime = 30 * day  // of other certificates, each of which is renewed after half of it
-	skew                = time.Hour // by which clocks may differ
+	authorityLifetime   = 730 * day // validity of an authority's certificate
+	rotateAfter         = 365 * day // age of the newest authority at which its successor is created
+	signsAfter          = 30 * day  // age at which an authority starts signing; every node trusts it by then
+	certificateLifetime = 30 * day  // validity of node and edge certificates, which are renewed halfway
+	skew                = time.Hour // tolerated clock skew
 )
 
-// Authority signs nodes. Both fields are PEM.
+// Authority is a CA certificate and its private key, both in PEM.
 type Authority struct {
 	Certificate string `json:"certificate"`
 	Key         string `json:"key"`
 }
 
-// Authorities are those of a cluster, the oldest first.
+// Authorities lists a cluster's authorities, oldest first.
 type Authorities []Authority
 
 var errNone = errors.New("there is no authority that is valid now")
 
-// Renew returns the authorities that there should be now, and whether something has changed.
+// Renew drops expired authorities, and adds a new one if rotation is due. It returns the resulting list and whether
+// it differs from a.
 func (a Authorities) Renew(now time.Time) (next Authorities, changed bool, err error) {
 	newest := time.Time{}
 	for _, authority := range a {
@@ -72,7 +72,7 @@ func (a Authorities) Trusted() []byte {
 	return all.Bytes()
 }
 
-// Issue makes a key and a certificate for a node or for edges, as PEM.
+// Issue creates a key and a certificate for a node or for the edges, both in PEM.
 func (a Authorities) Issue(subject pkix.Name, now time.Time) (certificate, key []byte, err error) {
 	signer, authority, err := a.signer(now)
 	if err != nil {
@@ -98,7 +98,7 @@ func Due(certificate []byte, now time.Time) bool {
 	return err != nil || now.After(c.NotAfter.Add(-certificateLifetime/2))
 }
 
-// signer is the newest authority that every node trusts, or the only one that there is.
+// signer returns the newest authority that is old enough for every node to trust it, or the oldest one if none is.
 func (a Authorities) signer(now time.Time) (key *ecdsa.PrivateKey, certificate *x509.Certificate, err error) {
 	var chosen Authority
 	for _, authority := range a {

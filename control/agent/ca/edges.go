@@ -11,12 +11,12 @@ import (
 	"ursula/core/objstore"
 )
 
-// Edges is the certificate that the edges of a cluster share. They read it from a secret of its own,
-// and never see the key of an authority: the certificate does not make them nodes.
+// Edges manages the certificate that all edges of a cluster share. Edges read it from a separate secret, so they
+// never see an authority's key. The certificate does not let them act as nodes.
 type Edges struct {
-	Authorities Secret // which Files keeps
+	Authorities Secret // the secret with the CA, which Files.Refresh maintains
 	Secret      Secret // one PEM text: the certificate, its key, and all authorities
-	Unit        string // the organizational unit by which nodes know edges
+	Unit        string // the organizational unit by which nodes recognize edges
 }
 
 // Refresh renews the secret if it is due, and creates it if there is none.

@@ -16,11 +16,12 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// Secret keeps the authorities for all nodes.
+// Secret stores a value that all nodes share, such as the authorities.
 type Secret interface {
 	// Read returns the value and its version, or an error that wraps objstore.ErrNotFound.
 	Read(ctx context.Context) ([]byte, objstore.Version, error)
-	// Write replaces a version, "" for none, or returns an error that wraps objstore.ErrConflict.
+	// Write replaces version old, or creates the value if old is "". The error wraps objstore.ErrConflict if the
+	// current version differs.
 	Write(ctx context.Context, old objstore.Version, value []byte) error
 }
 
@@ -33,7 +34,7 @@ const (
 
 const maxFile = 1 << 20
 
-// Files are those of one node. `ursula serve` reads them again when they change.
+// Files manages the TLS files of one node. `ursula serve` reloads them when they change.
 type Files struct {
 	FS   vfs.FS
 	Dir  string
@@ -42,12 +43,12 @@ type Files struct {
 
 var errGone = errors.New("the secret with the CA is gone, and this node has certificates of it: restore the secret")
 
-// Refresh renews what is due: the authorities in the secret, which it creates if there is none,
-// and the files.
+// Refresh renews the authorities in the secret and the node's files, if they are due. It creates the secret if it
+// does not exist.
 func (f Files) Refresh(ctx context.Context, s Secret, now time.Time) error {
 	all, err := f.renewAuthorities(ctx, s, now)
 	if errors.Is(err, objstore.ErrConflict) {
-		all, err = f.renewAuthorities(ctx, s, now) // what the other node has written
+		all, err = f.renewAuthorities(ctx, s, now) // another node wrote first: read its version
 	}
 	if err != nil {
 		return err
@@ -91,7 +92,7 @@ func parseAuthorities(value []byte) (all Authorities, err error) {
 	return all, nil
 }
 
-// renewAuthorities returns the authorities that there should be now, after it has written them.
+// renewAuthorities reads the authorities from the secret, renews them if due, and writes back any change.
 func (f Files) renewAuthorities(ctx context.Context, s Secret, now time.Time) (Authorities, error) {
 	var all Authorities
 	value, version, err := s.Read(ctx)
@@ -117,7 +118,7 @@ func (f Files) renewAuthorities(ctx context.Context, s Secret, now time.Time) (A
 	return next, s.Write(ctx, version, text)
 }
 
-// read returns nil for a file that is not there.
+// read returns nil if the file does not exist.
 func (f Files) read(name string) ([]byte, error) {
 	text, err := vfs.ReadFile(f.FS, path.Join(f.Dir, name), maxFile)
 	if errors.Is(err, fs.ErrNotExist) {

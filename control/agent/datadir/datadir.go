@@ -1,8 +1,8 @@
 // Package datadir replaces the contents of a node's data directory without deleting the old ones.
 //
-// The directory is usually a mount point, so it cannot be renamed. Its entries move one by one
-// into a subdirectory, and a journal in the directory records how far that is. Every operation
-// can be repeated after a crash. No node may be started while there is a journal.
+// The directory is usually a mount point, so it cannot be renamed. Its entries move one by one into a subdirectory,
+// and a journal in the directory records the progress. Every operation can be repeated after a crash. No node may
+// be started while the journal exists.
 //
 // The package does not know what the entries mean, or how a new directory is built.
 package datadir
@@ -29,29 +29,30 @@ const (
 
 const maxJournal = 64 << 10
 
-// reserved reports whether an entry belongs to the volume or to this package, and not to the node's
-// state. A node empties its cache at every start.
+// reserved reports whether an entry is never moved, because it belongs to the volume or to this package rather than
+// to the node's state. The cache is reserved too, because a node empties it at every start.
 func reserved(name string) bool {
 	return slices.Contains([]string{previousDir, scratchDir, journalFile, journalFile + ".tmp", lockFile, "cache", "lost+found"}, name)
 }
 
-// Stage is how far a replacement is.
+// Stage is the progress of a replacement.
 type Stage string
 
-// The stages. Retiring is the only stage of a directory that is left empty. A recovery goes
-// through the others in order.
+// The stages. A replacement that leaves the directory empty has only the stage Retiring. A recovery goes through
+// the others in order.
 const (
 	Retiring   Stage = "retiring"   // the old contents are being set aside
-	Building   Stage = "building"   // they are set aside, or about to be, and the scratch directory is incomplete
+	Building   Stage = "building"   // the old contents are or will be set aside; the scratch directory is incomplete
 	Built      Stage = "built"      // the scratch directory is complete
-	Installing Stage = "installing" // its entries are moving in; there is no way back
+	Installing Stage = "installing" // its entries are being moved in; this cannot be undone
 )
 
 // Journal describes a replacement that is under way. The zero value means that there is none.
 type Journal struct {
 	Stage Stage  `json:"stage"`
 	Aside string `json:"aside"` // name of the subdirectory with the old contents
-	// Source and Attempt are for the caller: what the new contents are built from, and for which attempt.
+	// Source and Attempt are opaque to this package. They identify the origin of the new contents and the recovery
+	// attempt.
 	Source  string `json:"source,omitempty"`
 	Attempt string `json:"attempt,omitempty"`
 	// Cluster is the cluster of the old contents, and Disk the id of the new directory once it is built.
@@ -80,7 +81,7 @@ func (d Dir) FreeName(stem string) (string, error) {
 	}
 }
 
-// Journal returns the replacement that is under way.
+// Journal returns the journal of the replacement in progress, or the zero value if there is none.
 func (d Dir) Journal() (j Journal, err error) {
 	name := filepath.Join(d.Path, journalFile)
 	text, err := vfs.ReadFile(d.FS, name, maxJournal)
@@ -157,7 +158,7 @@ func (d Dir) Undo(j Journal) error {
 	if err := os.RemoveAll(d.Scratch()); err != nil {
 		return err
 	}
-	_ = d.FS.Remove(d.Aside(j)) // an empty directory that stays does no harm
+	_ = d.FS.Remove(d.Aside(j)) // a leftover empty directory is harmless
 	return d.Finish()
 }
 

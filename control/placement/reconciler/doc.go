@@ -1,23 +1,21 @@
-// Package reconciler keeps the groups of a cluster where the member list and the placement want them: a loop on
-// each node that looks, plans, opens and drops the node's own replicas, and carries out the moves of the groups
-// that it leads.
+// Package reconciler moves a cluster's groups towards the state that the member list and the placement describe.
+// Each node runs a loop that polls the members, plans, opens and drops local replicas, and executes the moves of
+// the groups that it leads.
 //
-// A round reads the own replicas and the records, asks the other members for their
-// reports, and makes a plan of what it sees. Nothing is kept from one round to the
-// next but since when members and leaders have not answered. So a reconciler that stops at any moment, on any
-// node, is replaced by those of its groups' next leaders.
+// A round reads the local replicas, the member list and the placement, requests the other members' reports, and
+// plans from the result. The only planning state kept between rounds is how long members and leaders have been
+// unreachable. So a reconciler can stop at any moment, and the next leaders of its groups continue its work.
 //
-// The leader of group 0 also writes the progress back into the member list: who joins
-// is active once every group that it is to have has it as a voter, and who leaves is gone once no
-// group has it. It judges by what the groups' leaders say is committed. And it plans the next placement
+// The leader of group 0 also records progress in the member list. A joining member becomes active once it is a
+// voter in all its groups, and a leaving member is removed once no group contains it. Both decisions use only
+// configurations that the groups' leaders report as committed. The leader of group 0 also plans the next placement
 // and the next split.
 //
-// A reconciler does not act on a member list or a placement that is older than one that a member
-// knows: it would undo what others do.
+// A reconciler does not act while another member knows a newer member list or placement, because it would undo that
+// member's work.
 //
-// What a round sees also tells whether this node can serve: which groups have had no
-// leader for long that it can ask, while other members can. The same reports show that, so nobody is asked for
-// it.
+// The same reports determine this node's readiness, without further requests: the node is not ready if it has long
+// been unable to reach a group's leader while other members do better.
 //
-// The package knows no Raft, no network and no record store; they are ports.
+// The package uses Raft, the network and the stored records only through interfaces.
 package reconciler

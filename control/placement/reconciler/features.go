@@ -16,7 +16,7 @@ type Directory interface {
 	RecordFeatureVersion(version uint64) error
 }
 
-// features returns what this process reports of its feature versions.
+// features returns the feature versions that this process reports.
 func (k *Reconciler) features() placement.Features {
 	if k.Directory == nil || k.Traits == nil {
 		return placement.Features{}
@@ -24,13 +24,14 @@ func (k *Reconciler) features() placement.Features {
 	return placement.Features{Supported: k.Traits().Level, Recorded: k.Directory.FeatureVersion()}
 }
 
-// raiseFeatureVersion takes the next of two steps. A member records a version when the running processes of all members
-// support it; it cannot be rolled back after that. The leader of group 0 decides on the version when all have recorded it.
-// A member without a report supports nothing.
+// raiseFeatureVersion advances the two-phase upgrade of the feature version. First, each member records a version
+// in its data directory once all members' running processes support it; that member cannot be rolled back
+// afterwards. Second, the leader of group 0 raises the cluster's version once all members have recorded it. A
+// member without a report counts as supporting version 0.
 func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List, reports map[string]placement.Report, decides bool) (progress bool) {
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })
-	// The decision is above the recorded version on a disk that was restored from an older copy.
+	// l.Decided can exceed the recorded version after a disk rollback.
 	if due := min(max(supported, l.Decided), own.Supported); due > own.Recorded {
 		err := k.Directory.RecordFeatureVersion(due)
 		if err != nil {

@@ -8,8 +8,8 @@ import (
 	"ursula/control/placement"
 )
 
-// bootstrap writes the member list that the cluster begins with, if this node leads group 0.
-// Any founder may be elected; a newcomer cannot be, for it has no vote.
+// bootstrap writes the cluster's first member list, if this node leads group 0. Only an initial member can be that
+// leader, because nodes that join later have no vote yet.
 func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (progress bool) {
 	defer k.finish()
 	if k.First.Version == 0 || !leads(own, 0) || !k.bootstrapPlacement(ctx) {
@@ -23,8 +23,8 @@ func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (pr
 	})
 }
 
-// bootstrapPlacement writes which groups the founders have, as this one knows it from the beginning. It comes before the
-// member list, which says that the cluster has begun.
+// bootstrapPlacement stores the initial placement, which every initial member knows from the start. It must be
+// written before the member list, whose presence marks the bootstrap as complete.
 func (k *Reconciler) bootstrapPlacement(ctx context.Context) (known bool) {
 	first := k.Members.Placement()
 	if first.Version == 0 {
@@ -44,7 +44,7 @@ func (k *Reconciler) bootstrapPlacement(ctx context.Context) (known bool) {
 	return err == nil
 }
 
-// updateTraits corrects what the member list says of this node.
+// updateTraits updates this node's traits in the member list if they are out of date.
 func (k *Reconciler) updateTraits(ctx context.Context, r membership.List) (progress bool) {
 	m, known := r.Find(k.Self)
 	if k.Traits == nil || !known || m.Disk == "" {
@@ -56,8 +56,8 @@ func (k *Reconciler) updateTraits(ctx context.Context, r membership.List) (progr
 	})
 }
 
-// reconcileMembers writes down what the groups have reached. It changes one member a
-// round; the next round sees the member list that comes of it.
+// reconcileMembers activates a member that has finished joining, or removes one that has finished leaving. It
+// changes one member per round, so that the next decision is based on the updated list.
 func (k *Reconciler) reconcileMembers(ctx context.Context, r membership.List, v placement.View) (progress bool) {
 	for _, m := range r.Members {
 		switch {
@@ -65,7 +65,7 @@ func (k *Reconciler) reconcileMembers(ctx context.Context, r membership.List, v 
 			return k.update(ctx, "node "+m.ID+" is active", func(r membership.List) (membership.List, error) {
 				return r.Activate(m.ID, time.Now())
 			})
-		case m.State == membership.Leaving && v.FullyRemoved(m.ID) && !v.Splitting: // else it may have a group that nobody told of yet
+		case m.State == membership.Leaving && v.FullyRemoved(m.ID) && !v.Splitting: // during a split it may be in a child group that is not reported yet
 			return k.update(ctx, "node "+m.ID+" has left", func(r membership.List) (membership.List, error) {
 				return r.Removed(m, time.Now())
 			})

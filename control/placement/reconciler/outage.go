@@ -8,19 +8,19 @@ import (
 	"ursula/control/placement"
 )
 
-// outage is since when groups have had no leader that this node can ask. A group is
-// served as long as the node knows who leads it, and that one answers and says so: it
-// steps down by itself when it has lost its majority.
+// outage tracks how long each group has been unserved on this node. A group is served while the node knows its
+// leader, and that leader is reachable and confirms its leadership. A leader that loses its majority steps down by
+// itself.
 type outage struct {
-	since  map[uint32]time.Time // of groups that are not served
-	polled time.Time            // when that was last seen
+	since  map[uint32]time.Time // when each unserved group was first seen unserved
+	polled time.Time            // time of the last observation
 	worse  bool                 // another member can serve more groups, or this one can serve none
-	logged bool                 // the log has it
+	logged bool                 // the outage has been logged
 }
 
-// observe takes over what a round has seen. A round takes long when a move or a disk does. A
-// group that was not served before a pause longer than gap and is not after it may have
-// been served meanwhile: these are two elections, not one outage.
+// observe records the unserved groups of a round. A slow move or disk can delay a round. If more than gap has
+// passed since the last observation, the timers restart: a group may have been served in between, which would be
+// two elections rather than one outage.
 func (o *outage) observe(own []placement.Replica, v placement.View, now time.Time, gap time.Duration) {
 	if now.Sub(o.polled) > gap {
 		o.since = nil
@@ -35,7 +35,7 @@ func (o *outage) observe(own []placement.Replica, v placement.View, now time.Tim
 	o.since, o.polled = since, now
 }
 
-// longest returns the group that is not served for longest.
+// longest returns the group that has been unserved the longest.
 func (o *outage) longest() (group uint32, since time.Time) {
 	for id, t := range o.since {
 		if since.IsZero() || t.Before(since) || t.Equal(since) && id < group {
@@ -45,13 +45,15 @@ func (o *outage) longest() (group uint32, since time.Time) {
 	return group, since
 }
 
-// voting are the replicas by which requests are served: others are being filled, or given up.
+// voting returns the local replicas that are voters. The others serve no requests: they are catching up or being
+// removed.
 func (k *Reconciler) voting(own []placement.Replica) []placement.Replica {
 	return slices.DeleteFunc(slices.Clone(own), func(o placement.Replica) bool { return !slices.Contains(o.Voters, k.Self) })
 }
 
-// worse says that clients do better with another member. A group that has lost its majority is served by
-// nobody, and that must not keep clients from all others.
+// worse reports whether another member serves more groups than this one, or this one serves none. The comparison
+// matters because no member can serve a group that has lost its majority, and that must not make all members
+// unready.
 func (k *Reconciler) worse(v placement.View, reports map[string]placement.Report) bool {
 	unserved := len(k.outage.since)
 	for id, r := range reports {
@@ -62,9 +64,9 @@ func (k *Reconciler) worse(v placement.View, reports map[string]placement.Report
 	return unserved == len(v.Groups)
 }
 
-// Unserved says why this node cannot serve some group, "" if it can serve all: for
-// longer than longestOutage the group has had no leader that the node can ask. An
-// election is over before that; and one round that finds all groups served ends it.
+// Unserved returns the reason why this node is not ready, or "" if it is. The node is not ready if it could not
+// reach some group's leader for longer than longestOutage, which a normal election does not take, and clients would
+// do better with another member. One round in which all groups are served makes it ready again.
 func (k *Reconciler) Unserved() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -84,20 +86,19 @@ func (k *Reconciler) unserved() string {
 		len(k.outage.since), len(k.status.Groups), group, lasted.Round(time.Second))
 }
 
-// UnservedGroups counts the groups without a leader that this node can ask, for
-// however short a time.
+// UnservedGroups counts the groups whose leader this node could not reach in the last round, however briefly.
 func (k *Reconciler) UnservedGroups() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return len(k.outage.since)
 }
 
-// watch notes silent members and an outage, and logs its beginning and its end.
+// watch tracks unreachable members and unserved groups, and logs when the node's readiness changes.
 func (k *Reconciler) watch(own []placement.Replica, v placement.View, reports map[string]placement.Report) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // a round may take that long
+	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // the gap allows for a slow round
 	k.outage.observe(k.voting(own), v, now, k.longestOutage()/2)
 	k.outage.worse = k.worse(v, reports)
 	why := k.unserved()

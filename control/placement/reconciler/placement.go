@@ -10,9 +10,9 @@ import (
 	"ursula/control/placement"
 )
 
-// reconcilePlacement replaces the placement by the next one, if there is one. The groups have to reach each
-// before there is another for them. While members move their cold objects from one store to another no
-// group moves, but the child of a split is still listed: a rollout waits until each group is where it belongs.
+// reconcilePlacement stores the next placement, if one is due. A group's replica set changes again only after its
+// voters match the current set. While members migrate between object stores no group moves, but the child of a
+// split still gets a replica set, because a rollout waits until every group matches the placement.
 func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placement.View) (progress bool) {
 	next, why := r.placement, []placement.Change(nil)
 	switch {
@@ -45,14 +45,15 @@ func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placem
 	return true
 }
 
-// setsUnneeded says that the placement has lists, and that the cluster needs none: every member has every group, as
-// in a cluster that is small or shares no store.
+// setsUnneeded reports whether the placement's replica sets can be dropped: they assign every group to every
+// member, and the cluster is small or has no shared object store.
 func (r records) setsUnneeded() bool {
 	return r.placement.Groups != nil && !r.list.Spread() && r.placement.Everywhere(r.list.Settled())
 }
 
-// reconcileSplits has the next group split that is too large, or of which the nodes need more. The group's leader does so
-// when it reads the map of slots. During an upgrade, some members could not read what comes of it.
+// reconcileSplits requests the next split, if a group is too large or the nodes need more groups. The group's
+// leader performs it when it reads the slot map. No split is requested during an upgrade in which some members
+// could not read its result.
 func (k *Reconciler) reconcileSplits(ctx context.Context, r records, v placement.View) (progress bool) {
 	input := v.Input(r.list.Replicas(), r.list.Shared())
 	input.PerNode = k.PerNode
@@ -70,11 +71,11 @@ func (k *Reconciler) reconcileSplits(ctx context.Context, r records, v placement
 	return true
 }
 
-// maxConcurrentReplicas bounds how many replicas are opened or dropped at a time.
+// maxConcurrentReplicas limits how many replicas are opened or dropped at a time.
 const maxConcurrentReplicas = 16
 
-// reconcileReplicas opens the replicas that this node is to have, and drops those that their groups
-// do without. The groups' leaders do the rest.
+// reconcileReplicas opens the replicas that are assigned to this node, and drops the unassigned ones once their
+// groups have removed this node. The groups' leaders make the configuration changes.
 func (k *Reconciler) reconcileReplicas(ctx context.Context, r records, own []placement.Replica, v placement.View) (progress bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*k.Timeout)
 	defer cancel()
@@ -107,8 +108,8 @@ func (k *Reconciler) reconcileReplicas(ctx context.Context, r records, own []pla
 	return all.Wait() == nil && progress
 }
 
-// assigned returns of which groups a member is to have a replica. One that joins a cluster whose groups are about to
-// be on some of the members waits for its share.
+// assigned returns a function that reports whether the member should have a replica of a group. If the cluster
+// needs replica sets but has none yet, no group is assigned, so that a joining member waits for the placement.
 func (r records) assigned(id string) func(group uint32) bool {
 	if r.placement.Groups != nil {
 		return func(group uint32) bool { return slices.Contains(r.placement.Of(group, nil), id) }
@@ -118,8 +119,8 @@ func (r records) assigned(id string) func(group uint32) bool {
 	return func(uint32) bool { return every }
 }
 
-// released says that the leader of a group does without a member's replica. Without a placement nobody gives one
-// up: a member that leaves ends with all it has.
+// released reports whether the group's leader confirms that the member is not in the committed configuration.
+// Without replica sets it is always false: a leaving member keeps its replicas until it exits.
 func (r records) released(g placement.Group, id string) bool {
 	_, known := r.list.Find(id)
 	return known && r.placement.Groups != nil && g.LeaderReported && g.Settled && !slices.Contains(g.Voters, id) && !slices.Contains(g.Learners, id)

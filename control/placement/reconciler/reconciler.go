@@ -14,79 +14,80 @@ import (
 	"ursula/core/base/dirty"
 )
 
-// Members are the records of who belongs to the cluster, and of which members are to have which groups.
+// Members gives access to the stored member list and placement.
 type Members interface {
-	// List returns the newest member list that this node has applied, of version 0
-	// when there is none. It does not wait.
+	// List returns the newest member list that this node has applied, with version 0 if there is none. It does not
+	// block.
 	List() membership.List
-	// Update reads the member list, linearizably, and replaces it by what change makes
-	// of it, again when somebody else was faster; an unchanged version writes
-	// nothing. change is given version 0 when there is none, and its error is
-	// returned as it is. It works from any node.
+	// Update reads the member list linearizably and replaces it with the result of change, retrying after a conflict.
+	// It writes nothing if the version is unchanged. If there is no list yet, change receives one with version 0. An
+	// error from change is returned unwrapped. Update works on any node.
 	Update(ctx context.Context, change func(membership.List) (membership.List, error)) error
-	// Placement and UpdatePlacement are the same for the placement.
+	// Placement and UpdatePlacement are like List and Update, for the placement.
 	Placement() placement.Placement
 	UpdatePlacement(ctx context.Context, change func(placement.Placement) (placement.Placement, error)) error
 }
 
 // Groups are this node's replicas.
 type Groups interface {
-	// View describes every replica. It does not wait.
+	// View describes every local replica. It does not block.
 	View() []placement.Replica
-	// OpenReplica opens an empty replica, which the group's leader fills. It does nothing if there is one.
+	// OpenReplica opens an empty replica, which the group's leader fills. It does nothing if the replica exists.
 	OpenReplica(group uint32) error
-	// DropReplica gives a replica up, unless the group's leader objects.
+	// DropReplica deletes the local replica, unless the group's leader refuses.
 	DropReplica(ctx context.Context, group uint32) error
-	// Slots says how the groups divide the slots, as far as this node knows. It does not wait.
+	// Slots returns this node's view of how the slots are divided among the groups. It does not block.
 	Slots() placement.Slots
-	// Split has a group give half of its slots to a new one, or all of them. The group's leader does so later.
+	// Split requests that half of a group's slots, or all, move to a new group. The group's leader performs the split
+	// later.
 	Split(ctx context.Context, group uint32, all bool) error
 	placement.Mover
 }
 
 // Peers are the other members.
 type Peers interface {
-	// Report returns what a member tells about itself, as its reconciler's Report.
+	// Report fetches the result of Reconciler.Report from a member.
 	Report(ctx context.Context, id string) (placement.Report, error)
 }
 
-// Options configure a reconciler. Self and the ports must be given.
+// Options configure a reconciler. Self, Members, Groups and Peers are required.
 type Options struct {
 	Self    string
 	Members Members
 	Groups  Groups
 	Peers   Peers
 
-	// First is the member list of a founder's cluster, to be written when there is
-	// none; of version 0 on other nodes.
+	// First is the cluster's first member list, which is written if none exists. It has version 0 on nodes that are not
+	// initial members.
 	First membership.List
-	// Traits returns what this node is to say of itself in the member list. It does not wait. Nil
-	// leaves what is there.
+	// Traits returns the traits to publish for this node in the member list. It must not block. If nil, the published
+	// traits are left unchanged.
 	Traits func() membership.Traits
-	// Directory records feature versions. Nil keeps the cluster at its version.
+	// Directory records feature versions. If nil, the cluster stays at its current version.
 	Directory Directory
-	// Unfit returns why this node must not lead, such as a full disk, and "" if it
-	// may. It does not wait. Nil is always fit.
+	// Unfit returns why this node must not lead, such as a full disk, or "" if it may. It must not block. If nil, the
+	// node may always lead.
 	Unfit func() string
-	// Cold returns how far this node's copies of cold objects are, as of all that
-	// Groups has shown before. It does not wait. Nil has all of them always.
+	// Cold returns how complete this node's copies of cold objects are. The result must cover everything that earlier
+	// calls of Groups.View showed as applied. It must not block. If nil, the copies count as complete.
 	Cold func() placement.Cold
-	// Health returns the state of this node's object store and certificates. It does not wait. Nil reports none.
+	// Health returns the state of this node's object store and certificates. It must not block. If nil, none is
+	// reported.
 	Health func() placement.Health
-	// Bill returns what this node has asked of an object store that charges for it. It does
-	// not wait. Nil is for other stores.
+	// Bill returns this node's object store usage. It must not block. It is nil for stores that do not charge for
+	// requests.
 	Bill func() placement.Bill
-	// Volume returns the room of this node's data directory. It does not wait. Nil does not know.
+	// Volume returns the free and total space of the data directory. It must not block. If nil, the space is unknown.
 	Volume func() placement.Volume
 
-	ReplaceAfter time.Duration // for which a member is silent until others get its groups; 10 min if 0
+	ReplaceAfter time.Duration // how long a member may be unreachable before its groups are reassigned; 10 min if 0
 
 	Limits   placement.Limits // placement.DefaultLimits if zero
 	PerNode  int              // see placement.Input
-	Interval time.Duration    // between rounds when nothing happens; 1 s if 0
-	PerGroup time.Duration    // the same for each group of the cluster, if that is longer
-	Timeout  time.Duration    // for a report, and for a move; 1 s and 10 times that if 0
-	Outage   time.Duration    // without a leader until this node cannot serve a group; 10 s if 0, and at least four intervals
+	Interval time.Duration    // time between idle rounds; 1 s if 0
+	PerGroup time.Duration    // raises the interval to at least this much per group
+	Timeout  time.Duration    // for a report; a move gets 10 times as long; 1 s if 0
+	Outage   time.Duration    // how long a group may be unserved before the node is unready; 10 s if 0, at least four intervals
 	Log      *slog.Logger     // nil discards
 }
 
@@ -97,10 +98,10 @@ type Reconciler struct {
 
 	mu       sync.Mutex
 	leaving  bool             // StepDown was called
-	status   placement.Status // of the last round
-	view     placement.View   // the same
+	status   placement.Status // as of the last round
+	view     placement.View   // as of the last round
 	outage   outage           // as of the last round
-	silence  silence          // the same
+	silence  silence          // as of the last round
 	finished chan struct{}    // closed at the end of the round
 }
 
@@ -142,14 +143,14 @@ func New(o Options) *Reconciler {
 	return &Reconciler{Options: o, wake: make(chan struct{}, 1), finished: make(chan struct{})}
 }
 
-// Run keeps the groups until ctx ends. It is called once.
+// Run reconciles in rounds until ctx is canceled. It must be called only once.
 func (k *Reconciler) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		began := time.Now()
 		progress := k.round(ctx)
 		interval := k.interval(k.Status())
 		next := time.Until(began.Add(interval))
-		if progress { // one step makes the next one possible, once the replicas show it
+		if progress { // the next step becomes possible as soon as the replicas show this one
 			next = interval / 50
 		}
 		select {
@@ -160,18 +161,18 @@ func (k *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// interval follows the number of groups, because splits make more.
+// interval returns the time between idle rounds. It grows with the number of groups, which splits increase.
 func (k *Reconciler) interval(s placement.Status) time.Duration {
 	return max(k.Interval, time.Duration(len(s.Groups))*k.PerGroup)
 }
 
-// Wake makes the next round begin at once: the member list, a leader or the fitness of
-// this node has changed. It never waits.
+// Wake starts the next round immediately. Call it when the member list, a leader or the result of Unfit has
+// changed. It never blocks.
 func (k *Reconciler) Wake() { dirty.Wake(k.wake) }
 
-// Report is what this node tells the others about itself.
+// Report returns this node's report for the other members.
 func (k *Reconciler) Report() placement.Report {
-	own := k.Groups.View() // before the cold objects: what is applied there has been told here
+	own := k.Groups.View() // read before Cold, so that Cold covers everything applied here
 	return k.report(k.records(), own)
 }
 
@@ -190,7 +191,7 @@ func (k *Reconciler) Status() placement.Status {
 	return k.status
 }
 
-// records are what the cluster wants, as far as this node knows.
+// records holds the desired state of the cluster, as far as this node knows it.
 type records struct {
 	list      membership.List
 	placement placement.Placement
@@ -198,7 +199,7 @@ type records struct {
 
 func (k *Reconciler) records() records { return records{k.Members.List(), k.Members.Placement()} }
 
-// upToDate says that nobody knows a newer version.
+// upToDate reports whether no member knows a newer member list or placement.
 func (r records) upToDate(reports map[string]placement.Report) bool {
 	for _, report := range reports {
 		if report.MemberList > r.list.Version || report.Placement > r.placement.Version {
@@ -208,8 +209,8 @@ func (r records) upToDate(reports map[string]placement.Report) bool {
 	return true
 }
 
-// agreed says that all who lead go by these very versions. What their groups have reached
-// then stays so: nobody adds anew what is not wanted any more.
+// agreed reports whether r is up to date and all leaders use exactly its versions. Only then are their
+// configurations final: no leader with older records can add a removed member back.
 func (r records) agreed(reports map[string]placement.Report) bool {
 	for _, report := range reports {
 		if len(report.Led) > 0 && (report.MemberList != r.list.Version || report.Placement != r.placement.Version) {
@@ -219,8 +220,8 @@ func (r records) agreed(reports map[string]placement.Report) bool {
 	return r.upToDate(reports)
 }
 
-// round looks once and does what is to be done. It says whether something was
-// done, so that there may be more to do at once.
+// round polls the members once and acts on the result. It reports whether it changed anything, in which case the
+// next round should start soon.
 func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	own, slots, known := k.Groups.View(), k.Groups.Slots(), k.records() // before the reports: see placement.Assemble
 	if known.list.Version == 0 {
@@ -246,9 +247,9 @@ func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	return progress
 }
 
-// collect asks all members at once. A member that does not answer in time is
-// missing, and so is one of whom no disk is known: a node that answers in its
-// place is not the one that is to come.
+// collect requests all members' reports concurrently. The result omits members that do not answer in time. It also
+// omits members whose data directory id is unknown, because a node that answers under such a member's id is not the
+// expected one.
 func (k *Reconciler) collect(ctx context.Context, own []placement.Replica, r records) map[string]placement.Report {
 	self := k.report(r, own)
 	var ids []string
@@ -277,8 +278,8 @@ func (k *Reconciler) mine(moves []placement.Move) (mine []placement.Move) {
 	return mine
 }
 
-// execute makes the moves, which are of different groups and few by the limits
-// of the plan, at the same time. A move that fails shows in the next view.
+// execute runs the moves concurrently. They concern different groups, and Limits bounds their number. A failed move
+// is planned again from the next view.
 func (k *Reconciler) execute(ctx context.Context, moves []placement.Move) (progress bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*k.Timeout)
 	defer cancel()
@@ -315,7 +316,7 @@ func (k *Reconciler) publishStatus(r membership.List, v placement.View, reports 
 	k.mu.Unlock()
 }
 
-// finish tells those who wait for the end of a round, in which all moves were made.
+// finish clears the moves in the status, and wakes the goroutines that wait for the end of the round.
 func (k *Reconciler) finish() {
 	k.mu.Lock()
 	k.status.Moves = []string{}
@@ -333,14 +334,14 @@ func leads(own []placement.Replica, group uint32) bool {
 	return false
 }
 
-// silence is since when members have not answered this node.
+// silence tracks how long each member has been unreachable from this node.
 type silence struct {
 	since  map[string]time.Time
 	polled time.Time
 }
 
-// observe takes over what a round has seen, and marks the members that have been silent for most. As with
-// an outage, a member was not seen to be silent during a pause that is longer than gap.
+// observe records the unreachable members of a round, and sets Gone on those that have been unreachable for at
+// least limit. As in outage.observe, the timers restart if more than gap has passed since the last observation.
 func (s *silence) observe(members []placement.Member, now time.Time, limit, gap time.Duration) {
 	if now.Sub(s.polled) > gap {
 		s.since = nil

@@ -11,16 +11,15 @@ import (
 	"ursula/core/base/backoff"
 )
 
-// ErrNoCandidate says that the member list has nobody else who may lead.
+// ErrNoCandidate is returned by StepDown if the member list has no other active member.
 var ErrNoCandidate = errors.New("no other member may lead")
 
-// StepDown gives every leadership of this node away, and takes none until the
-// process ends. It returns nil once none is left, ErrNoCandidate at once when there is
-// nobody to give them to, and the cause of ctx when that ends first. The reconciler
-// must be running.
+// StepDown transfers all of this node's leaderships away, and makes the node refuse new ones until the process
+// exits. It returns nil once the node leads no group, ErrNoCandidate immediately if no other member could lead, or
+// the cause of ctx if that is canceled first. The reconciler must be running.
 func (k *Reconciler) StepDown(ctx context.Context) error {
 	k.stopLeading()
-	// Without a pause, rounds would use a whole core while nobody can take over.
+	// Without a pause, rounds would use a whole core while no member can take over.
 	pause := backoff.Backoff{Schedule: backoff.Schedule{First: 2 * time.Millisecond, Longest: 250 * time.Millisecond}}
 	for k.leadsAny() {
 		if !k.hasCandidate() {
