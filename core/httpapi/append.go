@@ -212,16 +212,16 @@ func isMediaType(text string) bool {
 	return slashes == 1
 }
 
-// isLate reports whether an append was a duplicate, and later appends of its producer followed the
+// isLateDuplicate reports whether an append was a duplicate, and later appends of its producer followed the
 // original. The result then has the offset of the producer's newest append, because a stream stores no other.
-func isLate(c *stream.Command, result *stream.Result) bool {
+func isLateDuplicate(c *stream.Command, result *stream.Result) bool {
 	return result.Duplicate && c.Producer.Seq < result.Producer.Seq
 }
 
 // alignDuplicate makes the offset of a late duplicate agree with its record numbers, by looking up where
 // its last record ends. If that fails or takes too long, it removes the numbers.
 func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result *stream.Result) {
-	if !isLate(c, result) || !result.Records.Known() {
+	if !isLateDuplicate(c, result) || !result.Records.Known() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.lookupWait)

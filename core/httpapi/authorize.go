@@ -88,35 +88,35 @@ var errRevoked = errors.New("the permission to read was revoked")
 // call to finish by itself. After that its writes fail, also one that waits for the client.
 type revocable struct {
 	http.ResponseWriter
-	hurry  func() // ends the wait of a live read; nil for other responses
-	warned bool   // belongs to revoke
-	cut    atomic.Bool
+	endWait func() // ends the wait of a live read; nil for other responses
+	warned  bool   // belongs to revoke
+	aborted atomic.Bool
 }
 
 // untilRevoked returns w as a response that ends when the grant is revoked. A live read passes
 // hurry, which must end its wait without blocking. The caller calls stop before its handler returns.
-func untilRevoked(w http.ResponseWriter, grant access.Grant, hurry func()) (_ http.ResponseWriter, stop func()) {
+func untilRevoked(w http.ResponseWriter, grant access.Grant, endWait func()) (_ http.ResponseWriter, stop func()) {
 	if grant.Watch == nil {
 		return w, func() {}
 	}
-	r := &revocable{ResponseWriter: w, hurry: hurry}
-	return r, grant.Watch(hurry != nil, r.revoke)
+	r := &revocable{ResponseWriter: w, endWait: endWait}
+	return r, grant.Watch(endWait != nil, r.revoke)
 }
 
 func (r *revocable) revoke() {
 	switch {
 	case r.warned:
-		r.cut.Store(true)
+		r.aborted.Store(true)
 		_ = http.NewResponseController(r.ResponseWriter).SetWriteDeadline(time.Unix(1, 0))
-	case r.hurry != nil:
-		r.hurry()
+	case r.endWait != nil:
+		r.endWait()
 	}
 	r.warned = true
 }
 
 // Write implements http.ResponseWriter.
 func (r *revocable) Write(p []byte) (int, error) {
-	if r.cut.Load() {
+	if r.aborted.Load() {
 		return 0, errRevoked
 	}
 	return r.ResponseWriter.Write(p)

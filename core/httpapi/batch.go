@@ -41,7 +41,7 @@ func (a *appender) appendBatch(w http.ResponseWriter, r *http.Request, t target)
 		a.errs.fail(w, r, err, stream.Result{Next: b.tail})
 		return nil
 	}
-	return a.carryOutBatch(w, r, b, c)
+	return a.appendFrames(w, r, b, c)
 }
 
 func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
@@ -60,15 +60,15 @@ func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
 	return &stream.Command{Op: stream.OpAppend, Name: name, ContentType: contentType, If: condition, Identity: identity}, err
 }
 
-// carryOutBatch appends the frames of a body that are valid, and releases the body.
-func (a *appender) carryOutBatch(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
-	answers, err := b.unframe(r.Context(), stream.IsJSON(c.ContentType))
+// appendFrames appends the frames of a body that are valid, and releases the body.
+func (a *appender) appendFrames(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
+	results, err := b.unframe(r.Context(), stream.IsJSON(c.ContentType))
 	if err != nil {
 		b.release(true)
 		return err
 	}
 	c.Data = b.data
-	if ends := batchEnds(answers); len(ends) > 1 && !stream.IsJSON(c.ContentType) {
+	if ends := batchEnds(results); len(ends) > 1 && !stream.IsJSON(c.ContentType) {
 		c.Ends = ends[:len(ends)-1]
 	}
 	var result stream.Result
@@ -87,15 +87,15 @@ func (a *appender) carryOutBatch(w http.ResponseWriter, r *http.Request, b *body
 	if err == nil && len(c.Data) > 0 {
 		setETag(w.Header(), resultTag(&result))
 	}
-	answerFrames(answers, c.Data, &result, err)
+	fillFrameResults(results, c.Data, &result, err)
 	b.release(err == nil)
 	setRecords(w.Header(), result.Records)
 	setContentType(w.Header(), "application/json")
-	return json.NewEncoder(w).Encode(answers)
+	return json.NewEncoder(w).Encode(results)
 }
 
-// frameAnswer is the answer to one append of a batch.
-type frameAnswer struct {
+// frameResult is the answer to one append of a batch.
+type frameResult struct {
 	Status      int     `json:"status"`
 	NextOffset  string  `json:"stream_next_offset,omitempty"`
 	Closed      bool    `json:"stream_closed,omitempty"`
@@ -108,45 +108,45 @@ type frameAnswer struct {
 	end int // of its data in that of the batch; 0 if it was refused before
 }
 
-func (a *frameAnswer) refuse(err error) {
+func (a *frameResult) refuse(err error) {
 	p := problemOf(err)
 	a.Status, a.Code, a.Error = p.Status, p.Code, p.Detail
 }
 
 // unframe replaces a body of frames, each behind its length, by their data in stored form. Messages that are no JSON are
 // refused and left out.
-func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameAnswer, error) {
-	frames, err := cutFrames(b.data)
+func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameResult, error) {
+	frames, err := splitFrames(b.data)
 	if err != nil {
 		return nil, err
 	}
 	data := b.data[:0] // what is stored of bytes is shorter
 	if isJSON {
-		if err := b.share.raise(ctx, b.share.all+int64(len(b.data))); err != nil {
+		if err := b.mem.growTo(ctx, b.mem.all+int64(len(b.data))); err != nil {
 			return nil, err
 		}
 		data = b.pool.buffers.Get(len(b.data) + 64)
 	}
-	answers := make([]*frameAnswer, len(frames))
+	results := make([]*frameResult, len(frames))
 	for i, frame := range frames {
-		answers[i] = &frameAnswer{}
+		results[i] = &frameResult{}
 		if !isJSON {
 			data = append(data, frame...)
 		} else if data, err = stream.FrameJSON(data, frame, false); err != nil {
-			answers[i].refuse(err)
+			results[i].refuse(err)
 			continue
 		}
-		answers[i].end = len(data)
+		results[i].end = len(data)
 	}
 	if isJSON {
 		b.pool.buffers.Put(b.data)
 	}
 	b.data = data
-	return answers, nil
+	return results, nil
 }
 
-// cutFrames returns the payloads of a batch.
-func cutFrames(body []byte) (frames [][]byte, err error) {
+// splitFrames returns the payloads of a batch.
+func splitFrames(body []byte) (frames [][]byte, err error) {
 	for len(body) > 0 {
 		if len(body) < frameHeader {
 			return nil, fmt.Errorf("%w: %d bytes follow frame %d", errFrames, len(body), len(frames))
@@ -170,8 +170,8 @@ func cutFrames(body []byte) (frames [][]byte, err error) {
 var errFrames = errors.New("body is not a sequence of frames, each behind its length in four bytes")
 
 // batchEnds returns where the data of the accepted frames ends.
-func batchEnds(answers []*frameAnswer) (ends []uint64) {
-	for _, a := range answers {
+func batchEnds(results []*frameResult) (ends []uint64) {
+	for _, a := range results {
 		if a.end > 0 {
 			ends = append(ends, uint64(a.end))
 		}
@@ -179,10 +179,10 @@ func batchEnds(answers []*frameAnswer) (ends []uint64) {
 	return ends
 }
 
-// answerFrames completes the answers to frames that were appended together, or refused together with err.
-func answerFrames(answers []*frameAnswer, data []byte, result *stream.Result, err error) {
+// fillFrameResults completes the answers to frames that were appended together, or refused together with err.
+func fillFrameResults(results []*frameResult, data []byte, result *stream.Result, err error) {
 	from, record, first := 0, result.Records.From, result.Next.Position-uint64(len(data))
-	for _, a := range answers {
+	for _, a := range results {
 		if a.end == 0 {
 			continue
 		}

@@ -24,9 +24,9 @@ type bodyPool struct {
 
 // body is a request body in memory.
 type body struct {
-	pool  *bodyPool
-	data  []byte
-	share share
+	pool *bodyPool
+	data []byte
+	mem  reservation
 
 	// appends is the append that the body belongs to, or nil. appender prechecks it before
 	// more than smallBody bytes are read; tail is the tail of a closed stream.
@@ -36,61 +36,61 @@ type body struct {
 }
 
 func (p *bodyPool) newBody(client string) *body {
-	return &body{pool: p, share: share{memory: p.memory, client: client}}
+	return &body{pool: p, mem: reservation{memory: p.memory, client: client}}
 }
 
-// read reads the whole body of r, up to most bytes, and decompresses it. The caller
+// read reads the whole body of r, up to limit bytes, and decompresses it. The caller
 // releases b, also after an error.
-func (b *body) read(r *http.Request, most int64) error {
+func (b *body) read(r *http.Request, limit int64) error {
 	switch {
 	case r.ContentLength == 0:
 		return nil
-	case r.ContentLength > most:
-		return fmt.Errorf("%w; this one has %d", b.tooLong(most), r.ContentLength)
+	case r.ContentLength > limit:
+		return fmt.Errorf("%w; this one has %d", b.tooLong(limit), r.ContentLength)
 	}
 	isGzip, err := contentCoding(r.Header)
 	if err != nil {
 		return err
 	}
-	err = b.readFrom(r.Context(), r.Body, r.ContentLength, most)
-	if b.share.arrived() {
+	err = b.readFrom(r.Context(), r.Body, r.ContentLength, limit)
+	if b.mem.endTransfer() {
 		return errEvicted
 	}
 	if err == nil && isGzip {
-		err = b.gunzip(r.Context(), most)
+		err = b.gunzip(r.Context(), limit)
 	}
 	return err
 }
 
-// tooLong returns the refusal of a body above most bytes, with the flag if that limit is the server's.
-func (b *body) tooLong(most int64) error {
-	if most == b.pool.maxBody {
-		return fmt.Errorf("%w: --max-body allows %d bytes", errBodyTooLong, most)
+// tooLong returns the refusal of a body above limit bytes, with the flag if that limit is the server's.
+func (b *body) tooLong(limit int64) error {
+	if limit == b.pool.maxBody {
+		return fmt.Errorf("%w: --max-body allows %d bytes", errBodyTooLong, limit)
 	}
-	return fmt.Errorf("%w: this kind of request allows %d bytes", errBodyTooLong, most)
+	return fmt.Errorf("%w: this kind of request allows %d bytes", errBodyTooLong, limit)
 }
 
 // readFrom reads length bytes, or to the end if length is negative.
-func (b *body) readFrom(ctx context.Context, source io.Reader, length, most int64) error {
+func (b *body) readFrom(ctx context.Context, source io.Reader, length, limit int64) error {
 	for marked := 0; ; {
 		if size := b.sizeFor(length); size > cap(b.data) {
 			if err := b.grow(ctx, size, length); err != nil {
 				return err
 			}
-			b.share.advance(source)
+			b.mem.markProgress(source)
 		}
 		n, err := source.Read(b.data[len(b.data):b.limit(length)])
 		b.data = b.data[:len(b.data)+n]
 		switch {
-		case int64(len(b.data)) > most:
-			return b.tooLong(most)
+		case int64(len(b.data)) > limit:
+			return b.tooLong(limit)
 		case int64(len(b.data)) == length || err == io.EOF && length < 0:
 			return nil
 		case err != nil:
-			return broken(err)
+			return bodyReadError(err)
 		case len(b.data)-marked >= smallBody:
 			marked = len(b.data)
-			b.share.advance(source)
+			b.mem.markProgress(source)
 		}
 	}
 }
@@ -122,8 +122,8 @@ func (b *body) limit(length int64) int {
 	return int(min(length, int64(cap(b.data))))
 }
 
-// broken returns the refusal for a body that failed to be read.
-func broken(err error) error {
+// bodyReadError returns the refusal for a body that failed to be read.
+func bodyReadError(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return errBodySlow
 	}
@@ -133,12 +133,12 @@ func broken(err error) error {
 // grow moves the data to a buffer of at least size bytes. The body's length may be
 // unknown, and negative then.
 func (b *body) grow(ctx context.Context, size int, length int64) error {
-	if max(int64(size), length) > smallBody && !b.share.long {
-		if err := b.becomeLong(ctx); err != nil {
+	if max(int64(size), length) > smallBody && !b.mem.isLarge {
+		if err := b.markLarge(ctx); err != nil {
 			return err
 		}
 	}
-	if err := b.share.raise(ctx, int64(size)); err != nil {
+	if err := b.mem.growTo(ctx, int64(size)); err != nil {
 		return err
 	}
 	larger := append(b.pool.buffers.Get(size), b.data...)
@@ -147,8 +147,8 @@ func (b *body) grow(ctx context.Context, size int, length int64) error {
 	return nil
 }
 
-func (b *body) becomeLong(ctx context.Context) (err error) {
-	b.share.long = true
+func (b *body) markLarge(ctx context.Context) (err error) {
+	b.mem.isLarge = true
 	if b.appends != nil {
 		b.tail, err = b.appender.precheck(ctx, b.appends)
 	}
@@ -158,7 +158,7 @@ func (b *body) becomeLong(ctx context.Context) (err error) {
 // frameJSON replaces JSON text by its stored form.
 func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 	if size := int64(len(b.data)); size > freeBody {
-		if err := b.share.raise(ctx, b.share.all+size); err != nil {
+		if err := b.mem.growTo(ctx, b.mem.all+size); err != nil {
 			return err
 		}
 	}
@@ -174,7 +174,7 @@ func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 // release returns the body's share of memory and, if reuse allows it, its buffer. Without
 // reuse a failed write or a proxy may still hold the data.
 func (b *body) release(reuse bool) {
-	b.share.release()
+	b.mem.release()
 	if reuse {
 		b.pool.buffers.Put(b.data)
 	}
@@ -198,17 +198,17 @@ func contentCoding(head http.Header) (isGzip bool, err error) {
 	return false, fmt.Errorf("%w: Content-Encoding %.40q, want gzip or none", errCoding, coding)
 }
 
-// gunzip decompresses the data, up to most bytes.
-func (b *body) gunzip(ctx context.Context, most int64) error {
+// gunzip decompresses the data, up to limit bytes.
+func (b *body) gunzip(ctx context.Context, limit int64) error {
 	compressed := *b
 	defer compressed.release(true)
-	*b = *b.pool.newBody(compressed.share.client)
+	*b = *b.pool.newBody(compressed.mem.client)
 	b.appends, b.appender = compressed.appends, compressed.appender
 	source, err := gzip.NewReader(bytes.NewReader(compressed.data))
 	if err != nil {
 		return fmt.Errorf("%w: %w", errGzip, err)
 	}
-	if err = b.readFrom(ctx, source, -1, most); errors.Is(err, errBodyBroken) {
+	if err = b.readFrom(ctx, source, -1, limit); errors.Is(err, errBodyBroken) {
 		return fmt.Errorf("%w: %v", errGzip, err)
 	}
 	return err

@@ -20,7 +20,7 @@ type bootstrap struct {
 	info     stream.Info
 	snapshot *store.Page // nil if there is none
 	updates  *store.Page
-	room     share // memory of the pages' current pieces and of the buffer
+	mem      reservation // memory of the pages' current pieces and of the buffer
 }
 
 // size is the number of bytes in all parts.
@@ -39,14 +39,14 @@ func (b *bootstrap) buffer() int64 { return min(int64(b.size())+multipartOverhea
 func (b *bootstrap) release() {
 	b.snapshot.Release()
 	b.updates.Release()
-	b.room.release()
+	b.mem.release()
 }
 
 // bootstrapHandler serves bootstrap requests.
 type bootstrapHandler struct {
 	auth       authorizer
 	present    store.Reader
-	answers    *memory
+	responses  *memory
 	pieceBytes int64
 	advisor    *resumeAdvisor
 	ids        identities
@@ -72,7 +72,7 @@ func (h *bootstrapHandler) serve(w http.ResponseWriter, r *http.Request, t targe
 func (h *bootstrapHandler) findBootstrap(r *http.Request, t target) (b *bootstrap, err error) {
 	var last stream.Info
 	for tries := 0; tries < bootstrapTries && r.Context().Err() == nil; tries++ {
-		b = &bootstrap{room: share{memory: h.answers, client: t.client}}
+		b = &bootstrap{mem: reservation{memory: h.responses, client: t.client}}
 		if err = h.tryBootstrap(r, t.name, b); err == nil {
 			return b, nil
 		}
@@ -126,8 +126,8 @@ func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bo
 func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) error {
 	updates := int64(b.updates.Next - b.updates.From)
 	snapshot := int64(b.size()) - updates
-	b.room.long = b.size() > smallBody
-	if err := b.room.raise(ctx, min(snapshot, h.pieceBytes)+min(updates, h.pieceBytes)+b.buffer()); err != nil {
+	b.mem.isLarge = b.size() > smallBody
+	if err := b.mem.growTo(ctx, min(snapshot, h.pieceBytes)+min(updates, h.pieceBytes)+b.buffer()); err != nil {
 		return err
 	}
 	if b.snapshot != nil {
@@ -146,8 +146,8 @@ func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) erro
 
 // writeBootstrap writes a bootstrap piece by piece. Its memory is that of two pieces, however long the history is.
 func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap) error {
-	parts := newMultimultipartWriter(w, r, &b.room, int(b.buffer()))
-	defer parts.client.finish(&b.room)
+	parts := newMultipartWriter(w, r, &b.mem, int(b.buffer()))
+	defer parts.client.finish(&b.mem)
 	head := w.Header()
 	setContentType(head, "multipart/mixed; boundary="+parts.Boundary())
 	setPosition(head, b.updates)

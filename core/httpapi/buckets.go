@@ -160,8 +160,8 @@ type listQuery struct {
 	client        string // as in access.Grant
 }
 
-// mostListed is the greatest number of entries of a list, and the default.
-const mostListed = 1000
+// maxListed is the greatest number of entries of a list, and the default.
+const maxListed = 1000
 
 // askList asks the access policy about a list, and parses its query.
 func askList(auth authorizer, w http.ResponseWriter, r *http.Request, op access.Operation, name string) (q listQuery, err error) {
@@ -181,10 +181,10 @@ func askList(auth authorizer, w http.ResponseWriter, r *http.Request, op access.
 
 // ParseList returns the parameters that all lists take.
 func ParseList(values url.Values) (prefix, after string, limit int, err error) {
-	limit = mostListed
+	limit = maxListed
 	if text := values.Get("limit"); values.Has("limit") {
-		if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > mostListed {
-			return "", "", 0, fmt.Errorf("%w: limit=%.20q is not a number from 1 to %d", errParameter, text, mostListed)
+		if limit, err = strconv.Atoi(text); err != nil || limit < 1 || limit > maxListed {
+			return "", "", 0, fmt.Errorf("%w: limit=%.20q is not a number from 1 to %d", errParameter, text, maxListed)
 		}
 	}
 	return values.Get("prefix"), values.Get("after"), limit, nil
@@ -257,9 +257,9 @@ func (h *bucketHandler) configureBucket(w http.ResponseWriter, r *http.Request, 
 }
 
 const (
-	purgeTime   = 30 * time.Second // of a request; the client goes on with the next one
-	purgePause  = 100 * time.Millisecond
-	purgeAtOnce = 32 // streams
+	purgeTime        = 30 * time.Second // of a request; the client goes on with the next one
+	purgePause       = 100 * time.Millisecond
+	purgeConcurrency = 32 // streams
 )
 
 // purge deletes a bucket with all its streams, also those that clients go on making. What is deleted stays so if it fails. It returns
@@ -287,15 +287,15 @@ func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 // deleted sources of forks remain, and a listing has to skip them.
 func (h *bucketHandler) deleteStreams(ctx context.Context, bucket string) error {
 	for after := stream.Name(""); ; {
-		found, _, err := h.buckets.Streams(ctx, bucket+"/", after, mostListed)
+		found, _, err := h.buckets.Streams(ctx, bucket+"/", after, maxListed)
 		if err != nil || len(found) == 0 && after == "" {
 			return err
 		}
-		if after = ""; len(found) == mostListed {
+		if after = ""; len(found) == maxListed {
 			after = found[len(found)-1].Name
 		}
 		all, ctx := errgroup.WithContext(ctx)
-		all.SetLimit(purgeAtOnce)
+		all.SetLimit(purgeConcurrency)
 		for _, s := range found {
 			all.Go(func() error {
 				err := h.writer.Delete(ctx, s.Name)

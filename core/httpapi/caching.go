@@ -61,7 +61,7 @@ func (c *cachings) of(head http.Header, q *query) *caching {
 	if !q.grant.Private {
 		return &c.open
 	}
-	vary(head, byClient)
+	vary(head, byAuthorization)
 	return &c.private
 }
 

@@ -144,7 +144,7 @@ func resultTag(result *stream.Result) string {
 // appendedTag returns the entity tag that a stream had right after an append, or "" if it is unknown. A
 // duplicate does not get the current tag: its next conditional append would miss what others wrote since.
 func appendedTag(c *stream.Command, result stream.Result) string {
-	if isLate(c, &result) {
+	if isLateDuplicate(c, &result) {
 		return ""
 	}
 	if result.Info == nil && (len(c.Data) == 0 || result.Duplicate) {

@@ -234,7 +234,7 @@ func TestDuplicateComesBeforeIfMatch(t *testing.T) {
 }
 
 // transactJSON sends a transaction whose operations append the message 1, each with more fields.
-func (s *server) transactJSON(fields ...string) (r reply, answers []frameAnswer) {
+func (s *server) transactJSON(fields ...string) (r reply, answers []frameResult) {
 	s.t.Helper()
 	for i := range fields {
 		fields[i] = `{"content_type":"application/json","payload_base64":"MQ==",` + fields[i] + `}`

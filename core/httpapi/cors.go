@@ -13,15 +13,15 @@ import (
 
 var errOrigin = errors.New("web pages of this origin may not write here; --cors-origin names those that may")
 
-// readers decides which web pages may read responses.
-type readers struct {
+// readOrigins decides which web pages may read responses.
+type readOrigins struct {
 	only        []string    // value of Access-Control-Allow-Origin, if there is one for all
 	several     origins.Set // otherwise those that get their own origin back
 	credentials bool
 }
 
-func newReaders(allowed []string, credentials bool) readers {
-	rs := readers{several: origins.NewSet(allowed...), credentials: credentials}
+func newReadOrigins(allowed []string, credentials bool) readOrigins {
+	rs := readOrigins{several: origins.NewSet(allowed...), credentials: credentials}
 	if slices.Equal(allowed, []string{AllOrigins}) {
 		rs.only = allowed
 	} else if origin, ok := rs.several.Only(); ok {
@@ -31,7 +31,7 @@ func newReaders(allowed []string, credentials bool) readers {
 }
 
 // set sets the CORS headers of a response.
-func (rs *readers) set(head http.Header, r *http.Request) {
+func (rs *readOrigins) set(head http.Header, r *http.Request) {
 	allowed := rs.only
 	if allowed == nil {
 		vary(head, byOrigin)
@@ -52,13 +52,13 @@ func (rs *readers) set(head http.Header, r *http.Request) {
 // because pages send headers of tracing libraries and proxies that no list could name.
 func preflight(w http.ResponseWriter, r *http.Request) {
 	head := w.Header()
-	head["Access-Control-Allow-Methods"] = fromPages
+	head["Access-Control-Allow-Methods"] = corsMethods
 	head["Access-Control-Allow-Headers"] = []string{requestHeaders}
 	if asked := strings.Join(r.Header["Access-Control-Request-Headers"], ","); isFieldList(asked) {
 		head["Access-Control-Allow-Headers"] = []string{asked}
 	}
 	head["Access-Control-Max-Age"] = []string{"86400"}
-	vary(head, byAsked)
+	vary(head, byRequestHeaders)
 	head["Allow"] = allow
 	w.WriteHeader(http.StatusNoContent)
 }
@@ -77,21 +77,21 @@ func isFieldList(text string) bool {
 	}) < 0
 }
 
-// writers decides which web pages may write. CORS does not prevent that: browsers send
+// writeOrigins decides which web pages may write. CORS does not prevent that: browsers send
 // simple requests without a preflight, and only hide the response from the page. Clients
 // without an Origin header are not browsers and may write.
-type writers struct {
+type writeOrigins struct {
 	protection *http.CrossOriginProtection
 	trusted    origins.Set
 }
 
-// newWriters allows pages of the server itself, of its public URL, and of the allowed
+// newWriteOrigins allows pages of the server itself, of its public URL, and of the allowed
 // origins. "*" allows all.
-func newWriters(allowed []string, public string) writers {
+func newWriteOrigins(allowed []string, public string) writeOrigins {
 	if slices.Contains(allowed, AllOrigins) {
-		return writers{}
+		return writeOrigins{}
 	}
-	return writers{http.NewCrossOriginProtection(), origins.NewSet(append(slices.Clip(allowed), originOf(public))...)}
+	return writeOrigins{http.NewCrossOriginProtection(), origins.NewSet(append(slices.Clip(allowed), originOf(public))...)}
 }
 
 func originOf(address string) string {
@@ -103,7 +103,7 @@ func originOf(address string) string {
 }
 
 // check returns errOrigin for a write by a page that is not allowed.
-func (ws writers) check(r *http.Request) error {
+func (ws writeOrigins) check(r *http.Request) error {
 	if ws.protection == nil || ws.protection.Check(r) == nil {
 		return nil
 	}

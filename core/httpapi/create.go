@@ -111,7 +111,7 @@ func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error 
 	}
 	if c.ContentType == "" {
 		source, err := h.present.Head(r.Context(), c.Fork.Source)
-		if err != nil && !h.taken(r, c.Name) { // a repeated request needs no source
+		if err != nil && !h.nameTaken(r, c.Name) { // a repeated request needs no source
 			return forkSourceError(err)
 		}
 		c.ContentType = source.ContentType
@@ -125,8 +125,8 @@ func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error 
 	return nil
 }
 
-// taken reports whether a stream or an incomplete fork has the name.
-func (h *creator) taken(r *http.Request, name stream.Name) bool {
+// nameTaken reports whether a stream or an incomplete fork has the name.
+func (h *creator) nameTaken(r *http.Request, name stream.Name) bool {
 	_, err := h.present.Head(r.Context(), name)
 	return err == nil || errors.Is(err, stream.ErrIncompleteFork)
 }

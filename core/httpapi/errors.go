@@ -163,7 +163,7 @@ func writeProblem(w http.ResponseWriter, err error) int {
 	p := problemOf(err)
 	switch {
 	case p.Status == http.StatusTooManyRequests:
-		w.Header()["Retry-After"] = soon
+		w.Header()["Retry-After"] = retrySoon
 	case p.Status == http.StatusUnsupportedMediaType:
 		w.Header()["Accept-Encoding"] = accepted
 	case errors.Is(err, errConnections):

@@ -25,14 +25,14 @@ type eventEncoder struct {
 	envelope bool // records have their numbers
 	lines    bool // JSON messages are sent as lines, and not as an array
 
-	records *sse.Records // nil for a client that reads by offset
-	most    uint64       // records of one data event; 0 without a limit
-	info    stream.Info  // at the time of the request
+	records    *sse.Records // nil for a client that reads by offset
+	maxRecords uint64       // records of one data event; 0 without a limit
+	info       stream.Info  // at the time of the request
 }
 
 // describeData names the content type of the data in events, after any base64 is decoded.
 func (enc *eventEncoder) describeData(head http.Header) {
-	contentType := sendable(enc.info.ContentType)
+	contentType := safeContentType(enc.info.ContentType)
 	switch {
 	case enc.envelope:
 		contentType = typeEnvelope
@@ -85,7 +85,7 @@ func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []b
 	before := enc.sent()
 	enc.pos = e.To
 	switch {
-	case enc.most > 0:
+	case enc.maxRecords > 0:
 		out = enc.appendRecords(out, e.Data, e.From)
 	case enc.nHeld == 0 && shared.held == 0:
 		enc.count(e.Data)
@@ -160,7 +160,7 @@ func (enc *eventEncoder) count(parts ...[]byte) {
 // enc.most records.
 func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 	for len(stored) > 0 {
-		length, count := stream.SkipJSON(stored, enc.most)
+		length, count := stream.SkipJSON(stored, enc.maxRecords)
 		at += uint64(length)
 		switch {
 		case enc.envelope:

@@ -17,13 +17,13 @@ import (
 
 // sseHandler starts the live readers of SSE connections, and holds the state that they share.
 type sseHandler struct {
-	gate      *gate
+	tracker   *requestTracker
 	reader    store.Reader
 	tails     Tails
 	conns     *sseConns
 	heartbeat time.Duration
 	pages     *pageWriter
-	answers   *memory
+	responses *memory
 	buffers   *buffer.Pool
 	frames    *frameEncoders
 	cachings  *cachings
@@ -42,7 +42,7 @@ func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.N
 		q.grant.End()
 		return nil
 	}
-	h.gate.beginLive()
+	h.tracker.beginLive()
 	eventHeaders(w.Header(), h.cachings.of(w.Header(), q).events, f.enc.encoding, page)
 	describeStart(w.Header(), &page.Info, q)
 	f.enc.describeData(w.Header())
@@ -61,22 +61,22 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 		return nil, nil, err
 	}
 	watch.Mark()
-	q.limit = wholeCharacter(q.limit)
+	q.limit = atLeastOneRune(q.limit)
 	if q.records.envelope {
-		q.records.most = 1
+		q.records.maxRecords = 1
 	}
 	page, err := h.reader.Read(r.Context(), name, q.request(store.PieceBytes))
-	if err == nil && q.knowsEnd && isOver(page) {
+	if err == nil && q.knowsEnd && startsAtEnd(page) {
 		watch.Close()
 		noMoreEvents(w, page)
 		return nil, nil, nil
 	}
-	var room share
+	var mem reservation
 	if err == nil {
 		if q.lines = q.lines && page.Info.JSON; q.lines {
-			q.records.most = cmp.Or(q.records.most, maxInteger) // lines are encoded record by record
+			q.records.maxRecords = cmp.Or(q.records.maxRecords, maxInteger) // lines are encoded record by record
 		}
-		room, err = h.pages.loadEvents(r.Context(), q.grant.Client, page, q.records.most)
+		mem, err = h.pages.loadEvents(r.Context(), q.grant.Client, page, q.records.maxRecords)
 	}
 	if err != nil {
 		page.Release()
@@ -84,20 +84,20 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 		return nil, nil, err
 	}
 	f := &liveReader{
-		h:       h,
-		watch:   watch,
-		name:    name,
-		present: page.Info.Present(),
-		room:    room,
-		grant:   q.grant,
+		h:           h,
+		watch:       watch,
+		name:        name,
+		incarnation: page.Info.Present(),
+		mem:         mem,
+		grant:       q.grant,
 		enc: eventEncoder{
-			frames:   h.frames,
-			info:     page.Info,
-			encoding: sse.EncodingOf(page.Info.ContentType),
-			limit:    q.limit,
-			envelope: q.records.envelope,
-			lines:    q.lines,
-			most:     q.records.most,
+			frames:     h.frames,
+			info:       page.Info,
+			encoding:   sse.EncodingOf(page.Info.ContentType),
+			limit:      q.limit,
+			envelope:   q.records.envelope,
+			lines:      q.lines,
+			maxRecords: q.records.maxRecords,
 		},
 	}
 	if q.records.by != byOffset {
@@ -109,17 +109,17 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 	return f, page, nil
 }
 
-// wholeCharacter returns a limit that leaves room for any character, because an event of text
+// atLeastOneRune returns a limit that leaves room for any character, because an event of text
 // has no part of one. 0 means no limit.
-func wholeCharacter(limit uint64) uint64 {
+func atLeastOneRune(limit uint64) uint64 {
 	if limit == 0 {
 		return 0
 	}
 	return max(limit, utf8.UTFMax)
 }
 
-// isOver reports whether a page begins at the end of a closed stream.
-func isOver(page *store.Page) bool { return page.Closed() && page.From == page.Next }
+// startsAtEnd reports whether a page begins at the end of a closed stream.
+func startsAtEnd(page *store.Page) bool { return page.Closed() && page.From == page.Next }
 
 func eventHeaders(head http.Header, cache []string, encoding sse.Encoding, page *store.Page) {
 	head["Content-Type"] = eventStream
@@ -129,7 +129,7 @@ func eventHeaders(head http.Header, cache []string, encoding sse.Encoding, page 
 	if encoding == sse.Base64 {
 		head[hSSEDataEncoding] = []string{"base64"}
 	}
-	if isOver(page) {
+	if startsAtEnd(page) {
 		setPosition(head, page)
 	} else {
 		advertiseRecords(head, &page.Info)
@@ -140,7 +140,7 @@ func eventHeaders(head http.Header, cache []string, encoding sse.Encoding, page 
 // memory for it. Over HTTP/2 it returns after the last event.
 func (h *sseHandler) serveEvents(w http.ResponseWriter, r *http.Request, f *liveReader, page *store.Page) {
 	if r.ProtoMajor == 1 {
-		raw, err := h.conns.takeOver(w)
+		raw, err := h.conns.hijack(w)
 		if err == nil {
 			f.direct = raw.conn.Direct()
 			f.startTimer()

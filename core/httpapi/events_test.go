@@ -177,7 +177,7 @@ func TestEventsBetweenReadAndWait(t *testing.T) {
 			},
 			[]string{"data", "new", "control", control(6, atEnd)},
 		},
-		"drain": {func(s *server) { s.h.gate.stopLive() }, nil},
+		"drain": {func(s *server) { s.h.tracker.stopLive() }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			reader := &hookedReader{}
@@ -231,8 +231,8 @@ func TestEventsHangUp(t *testing.T) {
 		t.Fatalf("%d live readers, want 1", n)
 	}
 	conn.Close()
-	s.h.gate.shut.Store(true) // lets nobody in, but ends nobody either
-	if err := s.h.gate.wait(t.Context()); err != nil {
+	s.h.tracker.draining.Store(true) // lets nobody in, but ends nobody either
+	if err := s.h.tracker.wait(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if n := s.store.Hub.Watches(); n != 0 {

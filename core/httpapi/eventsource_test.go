@@ -126,7 +126,7 @@ func TestEventSourceHearsOfAClosureWhileAway(t *testing.T) {
 	reader := &hookedReader{}
 	s := serve(t, func(o *Options) { reader.Reader, o.Reader = o.Reader, reader })
 	s.create("s", "text/plain", "all")
-	reader.after = once(s.h.gate.stopLive) // the connection ends once the page was sent
+	reader.after = once(s.h.tracker.stopLive) // the connection ends once the page was sent
 	e := &eventSource{s: s, url: "s?offset=-1&live=sse"}
 	if e.connect(); e.ends != 0 || len(e.data) != 1 {
 		t.Fatalf("%+v", e)
@@ -184,7 +184,7 @@ func TestEventSourceSurvivesRefusals(t *testing.T) {
 	s.create("s", "text/plain", "abc")
 	s.store.Before = func(string, stream.Name) error { return store.ErrUnavailable }
 	for _, shut := range []bool{false, true} {
-		s.h.gate.shut.Store(shut)
+		s.h.tracker.draining.Store(shut)
 		r := s.do("GET", "s?offset=-1&live=sse", "", "Last-Event-ID", offset(1))
 		s.expect(r, 200, "Content-Type", "text/event-stream", "Cache-Control", "no-store")
 		if r.body != sse.Later {

@@ -59,9 +59,9 @@ func withTenants(t *testing.T, rules string, test func(*tenants)) {
 		t.Cleanup(func() { // after the clients have left
 			s.loops.Wait()
 			server.Close()
-			s.h.gate.stopLive()
+			s.h.tracker.stopLive()
 			time.Sleep(time.Minute)
-			if s.h.reads.liveSlots.Free() != 8 || s.h.follows.slots.Free() != 8 || s.h.appends.bodies.memory.all.Free() != 2<<20 || s.h.reads.pages.answers.all.Free() != 2<<20 {
+			if s.h.reads.liveSlots.Free() != 8 || s.h.follows.slots.Free() != 8 || s.h.appends.bodies.memory.all.Free() != 2<<20 || s.h.reads.pages.responses.all.Free() != 2<<20 {
 				t.Error("a budget is not released")
 			}
 		})

@@ -48,11 +48,11 @@ type followHandler struct {
 	auth       authorizer
 	server     *follow.Server
 	buckets    Buckets
-	gate       *gate
+	tracker    *requestTracker
 	conns      *sseConns
 	bodies     *bodyPool
 	pages      *pageWriter
-	answers    *memory
+	responses  *memory
 	slots      *fair.Budget
 	listChecks *fair.Budget // turns to parse a long list
 }
@@ -62,7 +62,7 @@ type followRequest struct {
 	h        *followHandler
 	grant    access.Grant
 	slot     *slot
-	refusals share // of a list, until they are sent
+	refusals reservation // of a list, until they are sent
 	client   follow.Client
 	list     *follow.List // nil for a prefix
 
@@ -80,7 +80,7 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 	if err != nil {
 		return err
 	}
-	f := &followRequest{h: h, grant: grant, refusals: share{memory: h.answers, client: grant.Client}}
+	f := &followRequest{h: h, grant: grant, refusals: reservation{memory: h.responses, client: grant.Client}}
 	f.slot = newSlot(h.slots, &f.grant)
 	defer f.grant.End()
 	defer f.refusals.release()
@@ -90,11 +90,11 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 	if f.attributes, err = wantsAttributes(r.URL.Query()); err != nil {
 		return err
 	}
-	share, err := takeLiveStream(w, r)
+	streams, err := takeLiveStream(w, r)
 	if err != nil {
 		return err
 	}
-	defer share.release()
+	defer streams.release()
 	further := access.Further(r)
 	f.client = follow.Client{
 		Name: grant.Client, Holder: f.slot, Shrink: f.shrink, Lifetime: h.conns.lifetime(),
@@ -124,8 +124,8 @@ func (f *followRequest) admitList(r *http.Request, bucket string) error {
 		return err
 	}
 	bytes := f.list.RefusedBytes()
-	f.refusals.long = bytes > smallBody
-	if err := f.refusals.raise(r.Context(), bytes); err != nil {
+	f.refusals.isLarge = bytes > smallBody
+	if err := f.refusals.growTo(r.Context(), bytes); err != nil {
 		return err
 	}
 	return f.admit(r.Context(), f.list.Size())
@@ -134,10 +134,10 @@ func (f *followRequest) admitList(r *http.Request, bucket string) error {
 // checkList parses a list and asks about its streams. That takes milliseconds for a long one, even without a credential, so
 // those take turns.
 func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) error {
-	if b.share.all > 0 { // it is above freeBody
+	if b.mem.all > 0 { // it is above freeBody
 		turn := f.h.listChecks.Claim(f.grant.Client, nil)
 		defer turn.Release()
-		if err := b.share.whileWaiting(ctx, func(ctx context.Context) { turn.Grow(ctx, 1, fair.Patient) }); err != nil {
+		if err := b.mem.whileWaiting(ctx, func(ctx context.Context) { turn.Grow(ctx, 1, fair.Patient) }); err != nil {
 			return err
 		}
 	}
@@ -175,11 +175,11 @@ func (f *followRequest) shrink(size follow.Size) {
 // respond begins the response, and returns after the last event.
 func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix string) {
 	h := f.h
-	h.gate.beginLive()
-	defer h.gate.endLive()
+	h.tracker.beginLive()
+	defer h.tracker.endLive()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(h.gate.stop, cancel)()
+	defer context.AfterFunc(h.tracker.stop, cancel)()
 	if !f.grant.Until.IsZero() {
 		defer time.AfterFunc(time.Until(f.grant.Until), cancel).Stop()
 	}
@@ -190,7 +190,7 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 		interrupter
 	}
 	if r.ProtoMajor == 1 {
-		switch raw, err := h.conns.takeOver(w); {
+		switch raw, err := h.conns.hijack(w); {
 		case err == nil:
 			to = h.conns.watch(raw, cancel)
 		case !isUnsupported(err):
@@ -218,7 +218,7 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 	if f.grant.Notify != nil {
 		defer f.grant.Notify(f.list.Recheck)()
 	}
-	f.refusals.advance(f)
+	f.refusals.markProgress(f)
 	f.list.Run(ctx, f.refusals.release)
 }
 
@@ -227,28 +227,28 @@ func (f *followRequest) Interrupt() { f.slot.Evict() }
 
 // reserve implements follow.Client.Reserve.
 func (f *followRequest) reserve(ctx context.Context, bytes int64) (func(), error) {
-	room := share{memory: f.h.answers, client: f.grant.Client, long: bytes > smallBody}
-	if err := room.raise(ctx, bytes); err != nil {
-		room.release()
+	mem := reservation{memory: f.h.responses, client: f.grant.Client, isLarge: bytes > smallBody}
+	if err := mem.growTo(ctx, bytes); err != nil {
+		mem.release()
 		return nil, err
 	}
-	room.advance(f)
-	return room.release, nil
+	mem.markProgress(f)
+	return mem.release, nil
 }
 
 // load implements follow.Client.Load.
 func (f *followRequest) load(ctx context.Context, page *store.Page) ([]byte, func(), error) {
-	room, err := f.h.pages.loadEvents(ctx, f.grant.Client, page, maxInteger)
+	mem, err := f.h.pages.loadEvents(ctx, f.grant.Client, page, maxInteger)
 	if err != nil {
 		return nil, nil, err
 	}
-	parts, err := whole(ctx, page)
+	parts, err := readWhole(ctx, page)
 	if err != nil {
-		room.release()
+		mem.release()
 		return nil, nil, err
 	}
-	room.advance(f)
-	return bytes.Join(parts, nil), room.release, nil
+	mem.markProgress(f)
+	return bytes.Join(parts, nil), mem.release, nil
 }
 
 // parseFollowList decodes one stream at a time, so that a long list is refused before it takes memory.

@@ -21,12 +21,12 @@ import (
 //
 // Handler itself only routes. Each kind of request has a type of its own, which New wires up.
 type Handler struct {
-	gate      *gate
-	readers   readers
-	writers   writers
-	auth      authorizer
-	errs      errorWriter
-	elsewhere func(http.ResponseWriter, *http.Request) error // Options.Elsewhere
+	tracker      *requestTracker
+	readOrigins  readOrigins
+	writeOrigins writeOrigins
+	auth         authorizer
+	errs         errorWriter
+	elsewhere    func(http.ResponseWriter, *http.Request) error // Options.Elsewhere
 
 	reads   *readHandler
 	appends *appender
@@ -46,37 +46,37 @@ type Handler struct {
 func New(opts Options) *Handler {
 	o := opts.withDefaults()
 	var (
-		gate     = newGate(o.Tails)
-		auth     = authorizer{o.Access}
-		errs     = errorWriter{o.Logger}
-		ids      = identities{o.Level}
-		cursors  = cursors{o.Now}
-		public   = publicURL(o.PublicURL)
-		cachings = newCachings(&o)
-		buffers  = new(buffer.Pool)
-		answers  = newMemory("answers", o.Answers, o.BodyWait, answerStall)
-		requests = newMemory("request bodies", o.InFlight, o.BodyWait, o.BodyWait/rounds)
-		bodies   = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody}
-		pages    = &pageWriter{answers: answers, pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed, errs: errs}
-		locator  = &locator{present: o.Present, records: o.Records}
-		advisor  = &resumeAdvisor{present: o.Present, public: public}
-		conns    = &sseConns{rotate: o.Rotate, now: o.Now, random: o.Random}
+		tracker   = newRequestTracker(o.Tails)
+		auth      = authorizer{o.Access}
+		errs      = errorWriter{o.Logger}
+		ids       = identities{o.Level}
+		cursors   = cursors{o.Now}
+		public    = publicURL(o.PublicURL)
+		cachings  = newCachings(&o)
+		buffers   = new(buffer.Pool)
+		responses = newMemory("answers", o.Answers, o.BodyWait, responseStall)
+		requests  = newMemory("request bodies", o.InFlight, o.BodyWait, o.BodyWait/evictionRounds)
+		bodies    = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody}
+		pages     = &pageWriter{responses: responses, pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed, errs: errs}
+		locator   = &locator{present: o.Present, records: o.Records}
+		advisor   = &resumeAdvisor{present: o.Present, public: public}
+		conns     = &sseConns{rotate: o.Rotate, now: o.Now, random: o.Random}
 	)
 	h := &Handler{
-		gate: gate, auth: auth, errs: errs, elsewhere: o.Elsewhere,
-		readers: newReaders(o.Origins, o.Credentials),
-		writers: newWriters(o.Origins, o.PublicURL),
+		tracker: tracker, auth: auth, errs: errs, elsewhere: o.Elsewhere,
+		readOrigins:  newReadOrigins(o.Origins, o.Credentials),
+		writeOrigins: newWriteOrigins(o.Origins, o.PublicURL),
 	}
 	h.reads = &readHandler{
 		reader: o.Reader, present: o.Present, locator: locator, pages: pages, pageBytes: o.PageBytes,
 		cachings: cachings, advisor: advisor, ids: ids, liveSlots: fair.New(int64(o.LiveReaders)),
 		polls: &longPoller{
 			reader: o.Reader, tails: o.Tails, isTail: o.IsTail, timeout: o.LongPoll,
-			gate: gate, pages: pages, cachings: cachings, cursors: cursors,
+			tracker: tracker, pages: pages, cachings: cachings, cursors: cursors,
 		},
 		sse: &sseHandler{
-			gate: gate, reader: o.Reader, tails: o.Tails, conns: conns, heartbeat: o.Heartbeat, pages: pages,
-			answers: answers, buffers: buffers, frames: newFrameEncoders(cursors), cachings: cachings, cursors: cursors,
+			tracker: tracker, reader: o.Reader, tails: o.Tails, conns: conns, heartbeat: o.Heartbeat, pages: pages,
+			responses: responses, buffers: buffers, frames: newFrameEncoders(cursors), cachings: cachings, cursors: cursors,
 		},
 	}
 	h.appends = &appender{
@@ -85,9 +85,9 @@ func New(opts Options) *Handler {
 	h.creates = &creator{auth: auth, writer: o.Writer, present: o.Present, bodies: bodies, ids: ids, public: public, errs: errs}
 	h.deletes = &deleter{writer: o.Writer, errs: errs}
 	h.buckets = &bucketHandler{auth: auth, buckets: o.Buckets, writer: o.Writer, bodies: bodies, public: public}
-	h.lists = &streamLister{auth: auth, buckets: o.Buckets, present: o.Present, answers: answers, ids: ids}
+	h.lists = &streamLister{auth: auth, buckets: o.Buckets, present: o.Present, responses: responses, ids: ids}
 	h.follows = &followHandler{
-		auth: auth, server: newFollowServer(&o), buckets: o.Buckets, gate: gate, conns: conns, bodies: bodies, pages: pages, answers: answers,
+		auth: auth, server: newFollowServer(&o), buckets: o.Buckets, tracker: tracker, conns: conns, bodies: bodies, pages: pages, responses: responses,
 		slots: fair.New(int64(o.Followers)), listChecks: fair.New(int64(max(1, runtime.GOMAXPROCS(0)/2))),
 	}
 	h.control = &controlHandler{auth: auth, bodies: bodies, next: o.Control}
@@ -95,7 +95,7 @@ func New(opts Options) *Handler {
 	attributes := &attributeHandler{auth: auth, writer: o.Writer, present: o.Present, bodies: bodies}
 	retention := &retentionHandler{auth: auth, writer: o.Writer, present: o.Present, locator: locator}
 	snapshots := &snapshotHandler{auth: auth, writer: o.Writer, present: o.Present, locator: locator, bodies: bodies, pages: pages, public: public}
-	bootstraps := &bootstrapHandler{auth: auth, present: o.Present, answers: answers, pieceBytes: o.PieceBytes, advisor: advisor, ids: ids, errs: errs}
+	bootstraps := &bootstrapHandler{auth: auth, present: o.Present, responses: responses, pieceBytes: o.PieceBytes, advisor: advisor, ids: ids, errs: errs}
 	h.parts = map[string]func(http.ResponseWriter, *http.Request, target) error{
 		partBatch:       h.appends.appendBatch,
 		partTransaction: h.appends.transaction,
@@ -110,12 +110,12 @@ func New(opts Options) *Handler {
 }
 
 // LiveReaders is the number of long-polls and SSE connections that are open.
-func (h *Handler) LiveReaders() int { return int(h.gate.live.Load()) }
+func (h *Handler) LiveReaders() int { return int(h.tracker.live.Load()) }
 
 // Drain refuses new requests with 503, ends live reads cleanly, and returns when all
 // requests are done, or with ctx's error. Keep the listener open until it returns, so that
 // clients get the 503.
-func (h *Handler) Drain(ctx context.Context) error { return h.gate.drain(ctx) }
+func (h *Handler) Drain(ctx context.Context) error { return h.tracker.drain(ctx) }
 
 // Root is the path below which streams of the built-in bucket live.
 const Root = "/v1/stream/"
@@ -126,11 +126,11 @@ const reserved = "__ds"
 // ServeHTTP serves one request.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.setCommon(w.Header(), r)
-	if !h.gate.enter() {
+	if !h.tracker.enter() {
 		h.errs.fail(w, r, errDraining, stream.Result{})
 		return
 	}
-	defer h.gate.leave()
+	defer h.tracker.leave()
 	err := h.route(w, r)
 	if h.elsewhere != nil && errors.Is(err, store.ErrElsewhere) {
 		err = h.elsewhere(w, r)
@@ -147,7 +147,7 @@ func (h *Handler) setCommon(head http.Header, r *http.Request) {
 	head["X-Content-Type-Options"] = noSniff
 	head["Cross-Origin-Resource-Policy"] = crossOrigin
 	if r.Method == http.MethodGet || r.Header["Origin"] != nil {
-		h.readers.set(head, r)
+		h.readOrigins.set(head, r)
 	}
 }
 
@@ -157,7 +157,7 @@ func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
 		preflight(w, r)
 		return nil
 	}
-	if err := h.writers.check(r); err != nil {
+	if err := h.writeOrigins.check(r); err != nil {
 		return err
 	}
 	switch r.URL.Path {

@@ -50,7 +50,7 @@ func serveVersion(t *testing.T, version int, change func(*Options)) *server {
 	s.http.Start()
 	s.http.Client().Transport = &http.Transport{Protocols: protocols, DisableCompression: true}
 	t.Cleanup(func() {
-		s.h.gate.stopLive()
+		s.h.tracker.stopLive()
 		s.http.Close()
 		_ = s.h.Drain(context.Background()) // returns unless a request was not counted out
 		if pages, watches := s.store.Sources(), s.store.Hub.Watches(); pages != 0 || watches != 0 {
@@ -59,7 +59,7 @@ func serveVersion(t *testing.T, version int, change func(*Options)) *server {
 		if live, follow := s.h.reads.liveSlots, s.h.follows.slots; live.Free() != live.Size() || follow.Free() != follow.Size() {
 			t.Error("slots are not released")
 		}
-		for _, m := range []*memory{s.h.appends.bodies.memory, s.h.reads.pages.answers} {
+		for _, m := range []*memory{s.h.appends.bodies.memory, s.h.reads.pages.responses} {
 			if m.all.Free() != m.all.Size() || m.large.Free() != m.large.Size() {
 				t.Errorf("memory of %s is not released", m.kind)
 			}

@@ -67,28 +67,28 @@ const (
 // Constant values, shared by all responses so that setting a header allocates nothing. They
 // must not be modified.
 var (
-	yes         = []string{"true"}
-	no          = []string{"false"}
-	noSniff     = []string{"nosniff"}
-	crossOrigin = []string{"cross-origin"}
-	sandboxed   = []string{"sandbox"}
-	noReferrer  = []string{"no-referrer"}
-	noStore     = []string{"no-store"}
-	noCache     = []string{"no-cache"}
-	eventStream = []string{"text/event-stream"}
-	byEncoding  = []string{"Accept-Encoding"}
-	gzipped     = []string{"gzip"}
-	byAccept    = []string{"Accept"}
-	byLastEvent = []string{"Last-Event-ID"}
-	byOrigin    = []string{"Origin"}
-	byAsked     = []string{"Access-Control-Request-Headers"}
-	byClient    = []string{"Authorization"}
-	allow       = []string{methods}
-	fromPages   = []string{methods + ", PATCH"} // buckets have that, too
-	exposed     = []string{responseHeaders}
-	soon        = []string{"1"} // Retry-After, in seconds
-	accepted    = []string{"gzip, identity"}
-	byAffinity  = []string{tokenAffinity}
+	yes              = []string{"true"}
+	no               = []string{"false"}
+	noSniff          = []string{"nosniff"}
+	crossOrigin      = []string{"cross-origin"}
+	sandboxed        = []string{"sandbox"}
+	noReferrer       = []string{"no-referrer"}
+	noStore          = []string{"no-store"}
+	noCache          = []string{"no-cache"}
+	eventStream      = []string{"text/event-stream"}
+	byEncoding       = []string{"Accept-Encoding"}
+	gzipped          = []string{"gzip"}
+	byAccept         = []string{"Accept"}
+	byLastEvent      = []string{"Last-Event-ID"}
+	byOrigin         = []string{"Origin"}
+	byRequestHeaders = []string{"Access-Control-Request-Headers"}
+	byAuthorization  = []string{"Authorization"}
+	allow            = []string{methods}
+	corsMethods      = []string{methods + ", PATCH"} // buckets have that, too
+	exposed          = []string{responseHeaders}
+	retrySoon        = []string{"1"} // Retry-After, in seconds
+	accepted         = []string{"gzip, identity"}
+	byAffinity       = []string{tokenAffinity}
 )
 
 // vary adds request headers to those that the response depends on.
@@ -116,8 +116,8 @@ func wantsClosed(h http.Header) bool {
 }
 
 func setContentType(h http.Header, contentType string) {
-	h["Content-Type"] = []string{sendable(contentType)}
-	if isDocument(contentType) {
+	h["Content-Type"] = []string{safeContentType(contentType)}
+	if runsScripts(contentType) {
 		h["Content-Security-Policy"] = sandboxed
 		h["Referrer-Policy"] = noReferrer // the document's URL may contain a token
 	}
@@ -134,17 +134,17 @@ func isHeaderValue(text string) bool {
 	return true
 }
 
-// sendable returns a stored content type for a header. The console of release 0.3 stored parameters that do not fit one.
-func sendable(contentType string) string {
+// safeContentType returns a stored content type for a header. The console of release 0.3 stored parameters that do not fit one.
+func safeContentType(contentType string) string {
 	if isHeaderValue(contentType) {
 		return contentType
 	}
 	return stream.MediaType(contentType)
 }
 
-// isDocument reports whether browsers run scripts in such a stream. Without a sandbox these
+// runsScripts reports whether browsers run scripts in such a stream. Without a sandbox these
 // could read and write all other streams. After a comma browsers expect another type, which counts.
-func isDocument(contentType string) bool {
+func runsScripts(contentType string) bool {
 	media := stream.MediaType(contentType)
 	return media == "text/html" || media == "text/xsl" ||
 		strings.HasSuffix(media, "xml") || strings.HasPrefix(media, "multipart/") || strings.Contains(contentType, ",")
@@ -161,10 +161,10 @@ func setUint(h http.Header, name string, value uint64) {
 // maxInteger is 2^53-1, the greatest integer that JavaScript represents exactly.
 const maxInteger = 1<<53 - 1
 
-// parseInteger parses a decimal integer up to most, without sign, spaces or leading zeros.
-func parseInteger(text string, most uint64) (uint64, bool) {
+// parseInteger parses a decimal integer up to limit, without sign, spaces or leading zeros.
+func parseInteger(text string, limit uint64) (uint64, bool) {
 	value, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || value > most || len(text) > 1 && text[0] == '0' {
+	if err != nil || value > limit || len(text) > 1 && text[0] == '0' {
 		return 0, false
 	}
 	return value, true

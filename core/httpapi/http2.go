@@ -51,11 +51,11 @@ func takeLiveStream(w http.ResponseWriter, r *http.Request) (*liveStreams, error
 	if s == nil {
 		return nil, nil
 	}
-	most := int64(maxLiveStreams)
+	limit := int64(maxLiveStreams)
 	if strings.Contains(r.UserAgent(), "Chrome/") {
-		most = maxChromiumLiveStreams
+		limit = maxChromiumLiveStreams
 	}
-	if s.open.Add(1) <= most {
+	if s.open.Add(1) <= limit {
 		return s, nil
 	}
 	s.release()
@@ -64,7 +64,7 @@ func takeLiveStream(w http.ResponseWriter, r *http.Request) (*liveStreams, error
 		w.Header().Set("Connection", "close") // net/http sends GOAWAY instead; open streams continue
 	}
 	return nil, fmt.Errorf("%w: this HTTP/2 connection has %d live reads, and its other streams are kept for other requests; "+
-		"end a live read or open another connection", feed.ErrTooManyWaiters, most)
+		"end a live read or open another connection", feed.ErrTooManyWaiters, limit)
 }
 
 func (s *liveStreams) release() {

@@ -28,10 +28,10 @@ func wantsAttributes(query url.Values) (bool, error) {
 
 // listWithAttributes responds with as many of the listed streams as fit into a page together with their attributes.
 func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request, client string, list *streamList, listed []stream.Info) error {
-	most := min(int64(len(listed))*stream.MaxAttributes, maxListedAttributes)
-	room := share{memory: h.answers, client: client, long: 2*most > smallBody}
-	defer room.release()
-	if err := room.raise(r.Context(), 2*most); err != nil { // the page, and a batch or the page's encoding
+	limit := min(int64(len(listed))*stream.MaxAttributes, maxListedAttributes)
+	mem := reservation{memory: h.responses, client: client, isLarge: 2*limit > smallBody}
+	defer mem.release()
+	if err := mem.growTo(r.Context(), 2*limit); err != nil { // the page, and a batch or the page's encoding
 		return err
 	}
 	if err := h.addWithAttributes(r.Context(), access.Further(r), list, listed); err != nil {
@@ -42,7 +42,7 @@ func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request
 		return err
 	}
 	list.Streams = nil
-	room.advance(interruptFunc(func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) }))
+	mem.markProgress(interruptFunc(func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) }))
 	writeJSONText(w, text)
 	return nil
 }

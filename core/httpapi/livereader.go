@@ -20,21 +20,21 @@ import (
 // woke it, but for timer, due, gone and revoked.
 type liveReader struct {
 	// What relay needs comes first: of many readers that have their turn, no cache has any.
-	h       *sseHandler
-	watch   *feed.Watch
-	direct  syscall.RawConn // takes events without wire; nil if none can
-	present uint64          // incarnation of the next bytes
-	silent  bool
-	due     atomic.Bool // the timer fired
-	gone    atomic.Bool // the client hung up
-	revoked atomic.Bool // the client may no longer read
-	enc     eventEncoder
+	h           *sseHandler
+	watch       *feed.Watch
+	direct      syscall.RawConn // takes events without wire; nil if none can
+	incarnation uint64          // incarnation of the next bytes
+	silent      bool
+	timerFired  atomic.Bool // the timer fired
+	hungUp      atomic.Bool // the client hung up
+	revoked     atomic.Bool // the client may no longer read
+	enc         eventEncoder
 
 	wire   wire
-	cut    []byte // end of an event before pos, for which the client had no room
+	unsent []byte // end of an event before pos, for which the client had no room
 	name   stream.Name
 	grant  access.Grant
-	room   share // memory of the data being sent
+	mem    reservation // memory of the data being sent
 	timer  *time.Timer
 	rotate time.Time
 
@@ -48,11 +48,11 @@ func (r *liveReader) start(w wire, page *store.Page) {
 	if r.grant.Watch != nil {
 		r.unwatch = r.grant.Watch(true, r.revoke)
 	}
-	go func() { r.rest(r.run(r.h.gate.stop, page)) }()
+	go func() { r.sleepOrClose(r.run(r.h.tracker.stop, page)) }()
 }
 
-// rest returns when the reader sleeps or, if it is not idle, has ended.
-func (r *liveReader) rest(idle bool) {
+// sleepOrClose returns when the reader sleeps or, if it is not idle, has ended.
+func (r *liveReader) sleepOrClose(idle bool) {
 	for ; idle; idle = r.resume() {
 		if r.sleep() {
 			return
@@ -63,31 +63,31 @@ func (r *liveReader) rest(idle bool) {
 
 // resume does what the reader was woken for. It returns as run.
 func (r *liveReader) resume() (idle bool) {
-	return r.complete() && !r.over() && r.run(r.h.gate.stop, nil)
+	return r.sendUnsent() && !r.handleSignals() && r.run(r.h.tracker.stop, nil)
 }
 
 // sleep returns true if another goroutine wakes the reader, perhaps before the return.
 func (r *liveReader) sleep() bool {
-	return r.watch.Sleep(r, r.present, r.enc.pos) && !(r.called() && r.watch.Rouse())
+	return r.watch.Sleep(r, r.incarnation, r.enc.pos) && !(r.hasSignal() && r.watch.Rouse())
 }
 
 // Wake implements feed.Sleeper.
 func (r *liveReader) Wake() {
 	if !r.relay() {
-		go func() { r.rest(r.resume()) }()
+		go func() { r.sleepOrClose(r.resume()) }()
 	}
 }
 
-// ring is called by the timer.
-func (r *liveReader) ring() {
-	r.due.Store(true)
+// onTimer is called by the timer.
+func (r *liveReader) onTimer() {
+	r.timerFired.Store(true)
 	if r.watch.Rouse() {
-		r.rest(r.resume())
+		r.sleepOrClose(r.resume())
 	}
 }
 
 func (r *liveReader) close() {
-	defer r.h.gate.endLive()
+	defer r.h.tracker.endLive()
 	defer r.grant.End()
 	defer r.watch.Close()
 	defer r.wire.end()
@@ -99,11 +99,11 @@ func (r *liveReader) close() {
 
 // abandon releases everything instead of start.
 func (r *liveReader) abandon(page *store.Page) {
-	r.room.release()
+	r.mem.release()
 	page.Release()
 	r.watch.Close()
 	r.grant.End()
-	r.h.gate.endLive()
+	r.h.tracker.endLive()
 }
 
 // run sends all that there is: pages from this one on, and then events. Without a page it begins with
@@ -116,7 +116,7 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 			more := r.sendPage(ctx, page, first)
 			caughtUp = page.AtTail && (page.Info.Age == 0 || page.Next == before) // events may follow an old page
 			page.Release()
-			if !more || r.over() {
+			if !more || r.handleSignals() {
 				return false
 			}
 		}
@@ -128,7 +128,7 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 		var err error
 		if page, err = r.read(ctx); err != nil {
 			page.Release()
-			return r.leave()
+			return r.askToReconnect()
 		}
 	}
 }
@@ -145,7 +145,7 @@ func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	if page.Info.ID != r.enc.info.ID {
 		return page, stream.ErrNotFound
 	}
-	r.room, err = r.h.pages.loadEvents(ctx, r.grant.Client, page, r.enc.most)
+	r.mem, err = r.h.pages.loadEvents(ctx, r.grant.Client, page, r.enc.maxRecords)
 	return page, err
 }
 
@@ -154,7 +154,7 @@ func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool) bool {
 	end := page.Closed()
 	if r.enc.pos == page.Next && !first && !end {
-		r.room.release()
+		r.mem.release()
 		return true
 	}
 	out := r.h.buffers.Get(int(min(page.Next-page.From, store.PieceBytes))*3/2 + eventOverhead)
@@ -163,7 +163,7 @@ func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool)
 	}
 	out, err := r.appendPage(ctx, out, page)
 	if err != nil {
-		r.room.release()
+		r.mem.release()
 		return false
 	}
 	out = sse.AppendControl(out, sse.Control{
@@ -179,8 +179,8 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 	case page.From == page.Next:
 		r.enc.nHeld = 0
 		return out, nil
-	case r.enc.most > 0:
-		parts, err := whole(ctx, page)
+	case r.enc.maxRecords > 0:
+		parts, err := readWhole(ctx, page)
 		if err != nil { // the last record may be incomplete
 			return out, err
 		}
@@ -191,7 +191,7 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 	case r.enc.encoding == sse.JSON:
 		return r.appendMessages(ctx, out, page)
 	}
-	parts, err := whole(ctx, page)
+	parts, err := readWhole(ctx, page)
 	parts = r.enc.hold(parts, page.Closed())
 	return appendData(out, r.enc.encoding, parts, r.enc.next()), err
 }
@@ -208,11 +208,11 @@ func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store
 			return append(out, sse.End...), nil
 		}
 		if len(out) > store.PieceBytes {
-			r.room.advance(r.wire)
+			r.mem.markProgress(r.wire)
 			if err := r.wire.begin(out); err != nil {
 				return out, err
 			}
-			if r.room.arrived() { // while a piece is fetched, an interrupt would be lost
+			if r.mem.endTransfer() { // while a piece is fetched, an interrupt would be lost
 				return out, errEvicted
 			}
 			out = out[:0]
@@ -223,9 +223,9 @@ func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store
 	}
 }
 
-// whole returns all parts of a page of up to PieceBytes. It copies them if the page has
+// readWhole returns all parts of a page of up to PieceBytes. It copies them if the page has
 // several pieces.
-func whole(ctx context.Context, page *store.Page) ([][]byte, error) {
+func readWhole(ctx context.Context, page *store.Page) ([][]byte, error) {
 	if page.Last() {
 		return page.Parts, nil
 	}

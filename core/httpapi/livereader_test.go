@@ -70,10 +70,10 @@ func startLiveReaderWith(t *testing.T, h *Handler, st *httpapitest.Store, w wire
 		t.Fatal(err)
 	}
 	f := &liveReader{
-		h: h.reads.sse, room: room, watch: watch, name: nameOf("s"), present: page.Info.Present(),
+		h: h.reads.sse, mem: room, watch: watch, name: nameOf("s"), incarnation: page.Info.Present(),
 		enc: eventEncoder{frames: h.reads.sse.frames, info: page.Info, encoding: sse.EncodingOf(page.Info.ContentType), cursor: cursor},
 	}
-	h.gate.beginLive()
+	h.tracker.beginLive()
 	f.startTimer()
 	e := ending{w, make(chan struct{})}
 	f.start(e, page)

@@ -19,7 +19,7 @@ const ended feed.Status = -1
 func (r *liveReader) tail(ctx context.Context) feed.Status {
 	var buffer [usualBatch]*feed.Entry
 	for {
-		entries, status := r.watch.Next(buffer[:0], r.present, r.enc.pos)
+		entries, status := r.watch.Next(buffer[:0], r.incarnation, r.enc.pos)
 		if status != feed.Ready {
 			return status
 		}
@@ -28,7 +28,7 @@ func (r *liveReader) tail(ctx context.Context) feed.Status {
 		}
 		more := r.sendEntries(ctx, entries)
 		clear(buffer[:])
-		if !more || r.over() {
+		if !more || r.handleSignals() {
 			return ended
 		}
 	}
@@ -37,11 +37,11 @@ func (r *liveReader) tail(ctx context.Context) feed.Status {
 // relay sends one event in its shared encoding and sleeps again, without a wait. That is what nearly all
 // wakes are for. It returns false if there is more to do.
 func (r *liveReader) relay() bool {
-	if r.direct == nil || r.called() {
+	if r.direct == nil || r.hasSignal() {
 		return false
 	}
 	var buffer [1]*feed.Entry
-	entries, status := r.watch.Next(buffer[:0], r.present, r.enc.pos)
+	entries, status := r.watch.Next(buffer[:0], r.incarnation, r.enc.pos)
 	if status != feed.Ready || r.enc.exceeds(entries) {
 		return false
 	}
@@ -52,29 +52,29 @@ func (r *liveReader) relay() bool {
 	n, err := socket.TryWrite(r.direct, shared.wire)
 	r.enc.pos, r.silent = entries[0].To, false
 	if n < len(shared.wire) {
-		r.cut = shared.wire[n:]
+		r.unsent = shared.wire[n:]
 		_ = r.wire.begin(nil) // the connection must not seem to end well now
 		return false
 	}
 	return err == nil && r.sleep()
 }
 
-// complete sends what relay could not.
-func (r *liveReader) complete() bool {
-	cut := r.cut
-	r.cut = nil
+// sendUnsent sends what relay could not.
+func (r *liveReader) sendUnsent() bool {
+	cut := r.unsent
+	r.unsent = nil
 	return cut == nil || r.wire.send(cut) == nil
 }
 
-// called reports whether there may be something to do besides events.
-func (r *liveReader) called() bool { return r.due.Load() || r.h.gate.stop.Err() != nil }
+// hasSignal reports whether there may be something to do besides events.
+func (r *liveReader) hasSignal() bool { return r.timerFired.Load() || r.h.tracker.stop.Err() != nil }
 
-// over does what there is to do besides events. It reports whether the connection must end.
-func (r *liveReader) over() bool {
+// handleSignals does what there is to do besides events. It reports whether the connection must end.
+func (r *liveReader) handleSignals() bool {
 	switch {
-	case r.h.gate.stop.Err() != nil:
-		return !r.leave()
-	case r.due.Load():
+	case r.h.tracker.stop.Err() != nil:
+		return !r.askToReconnect()
+	case r.timerFired.Load():
 		return !r.tick()
 	}
 	return false
@@ -83,7 +83,7 @@ func (r *liveReader) over() bool {
 func (r *liveReader) startTimer() {
 	age := within(r.h.conns.lifetime(), r.grant)
 	r.rotate = time.Now().Add(age)
-	r.timer = time.AfterFunc(min(age, r.h.heartbeat/2), r.ring)
+	r.timer = time.AfterFunc(min(age, r.h.heartbeat/2), r.onTimer)
 }
 
 // within returns d, or the time until the client's credential expires if that is shorter.
@@ -96,7 +96,7 @@ func within(d time.Duration, grant access.Grant) time.Duration {
 
 // hangUp is called by another goroutine when the client has left. It makes the timer fire.
 func (r *liveReader) hangUp() {
-	r.gone.Store(true)
+	r.hungUp.Store(true)
 	r.timer.Reset(0)
 }
 
@@ -114,17 +114,17 @@ func (r *liveReader) revoke() {
 // tick, so that a silence is no longer than a heartbeat and sending needs no clock. It
 // returns false when the connection has reached its age, or its grant is revoked.
 func (r *liveReader) tick() bool {
-	r.due.Store(false)
+	r.timerFired.Store(false)
 	left := time.Until(r.rotate)
 	if left <= 0 {
-		return r.leave()
+		return r.askToReconnect()
 	}
 	r.timer.Reset(min(left, r.h.heartbeat/2))
-	if r.gone.Load() { // after Reset, which may have undone that of hangUp
+	if r.hungUp.Load() { // after Reset, which may have undone that of hangUp
 		return false
 	}
 	if r.revoked.Load() {
-		return r.leave()
+		return r.askToReconnect()
 	}
 	if !r.silent {
 		r.silent = true
@@ -133,8 +133,8 @@ func (r *liveReader) tick() bool {
 	return r.flush(sse.AppendOpenID(r.h.buffers.Get(0), r.enc.next()))
 }
 
-// leave tells the client to reconnect soon. It returns false.
-func (r *liveReader) leave() bool {
+// askToReconnect tells the client to reconnect soon. It returns false.
+func (r *liveReader) askToReconnect() bool {
 	r.flush(sse.AppendOpenID(append(r.h.buffers.Get(0), sse.Last...), r.enc.next()))
 	return false
 }
@@ -146,9 +146,9 @@ func (r *liveReader) sendEntries(ctx context.Context, entries []*feed.Entry) boo
 		return r.wire.send(shared.wire) == nil && !entries[0].Closed
 	}
 	size := batchSize(entries)
-	r.room = share{memory: r.h.answers, client: r.grant.Client, long: size > smallBody}
-	if r.room.raise(ctx, int64(size)) != nil {
-		return r.leave()
+	r.mem = reservation{memory: r.h.responses, client: r.grant.Client, isLarge: size > smallBody}
+	if r.mem.growTo(ctx, int64(size)) != nil {
+		return r.askToReconnect()
 	}
 	out := r.h.buffers.Get(size)
 	for i, e := range entries {
@@ -171,10 +171,10 @@ func (r *liveReader) flush(out []byte) bool {
 	r.silent = false
 	err := error(nil)
 	if len(out) > 0 {
-		r.room.advance(r.wire)
+		r.mem.markProgress(r.wire)
 		err = r.wire.send(out)
 	}
 	r.h.buffers.Put(out)
-	r.room.release()
+	r.mem.release()
 	return err == nil
 }

@@ -23,7 +23,7 @@ type longPoller struct {
 	tails    Tails
 	isTail   func(stream.Name, stream.Offset) bool // Options.IsTail
 	timeout  time.Duration
-	gate     *gate
+	tracker  *requestTracker
 	pages    *pageWriter
 	cachings *cachings
 	cursors  cursors
@@ -36,8 +36,8 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 		return err
 	}
 	defer watch.Close()
-	h.gate.beginLive()
-	defer h.gate.endLive()
+	h.tracker.beginLive()
+	defer h.tracker.endLive()
 	timeout := time.NewTimer(within(min(h.timeout, cmp.Or(q.timeout, h.timeout)), q.grant))
 	defer timeout.Stop()
 	w, stop := untilRevoked(w, q.grant, func() { timeout.Reset(0) })
@@ -53,12 +53,12 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 		}
 		return h.pages.writeRecords(w, r, page, q)
 	}
-	room, err := h.pages.load(r.Context(), q.grant.Client, page)
+	mem, err := h.pages.load(r.Context(), q.grant.Client, page)
 	if err != nil {
 		return err
 	}
-	defer room.release()
-	h.writePoll(w, r, page, &room, q)
+	defer mem.release()
+	h.writePoll(w, r, page, &mem, q)
 	return nil
 }
 
@@ -66,7 +66,7 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 // timeout and at a drain. If nothing is expected to follow the client's offset, it waits before it
 // reads: either way, the page shows the stream as it was during the request.
 func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time, name stream.Name, read store.ReadRequest) (*store.Page, error) {
-	last := !read.Now && h.isTail(name, read.From) && !h.woken(ctx, watch, timeout)
+	last := !read.Now && h.isTail(name, read.From) && !h.awaitEvent(ctx, watch, timeout)
 	for {
 		read.Since = watch.Mark()
 		page, err := h.reader.Read(ctx, name, read)
@@ -84,28 +84,28 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan
 	}
 }
 
-// woken waits for any event. It returns false at the timeout and at a drain.
-func (h *longPoller) woken(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time) bool {
+// awaitEvent waits for any event. It returns false at the timeout and at a drain.
+func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time) bool {
 	select {
 	case <-watch.Changed():
 	case <-ctx.Done():
 	case <-timeout:
 		return false
-	case <-h.gate.stop.Done():
+	case <-h.tracker.stop.Done():
 		return false
 	}
 	return true
 }
 
 // await waits at the tail, where page ends, and adds the next events to page. It returns
-// stale if the stream must be read instead, also because the events have more than most bytes.
-func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.Page, most uint64, timeout <-chan time.Time) (stale bool, err error) {
+// stale if the stream must be read instead, also because the events have more than maxBytes bytes.
+func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.Page, maxBytes uint64, timeout <-chan time.Time) (stale bool, err error) {
 	var buffer [usualBatch]*feed.Entry
 	for {
 		entries, status := watch.Next(buffer[:0], page.Info.Present(), page.Next)
 		switch status {
 		case feed.Ready:
-			if entries[len(entries)-1].To-page.Next > most {
+			if entries[len(entries)-1].To-page.Next > maxBytes {
 				return true, nil
 			}
 			extend(page, entries)
@@ -117,7 +117,7 @@ func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.P
 		case <-watch.Changed():
 		case <-timeout:
 			return false, nil
-		case <-h.gate.stop.Done():
+		case <-h.tracker.stop.Done():
 			return false, nil
 		case <-ctx.Done():
 			return false, ctx.Err()
@@ -133,7 +133,7 @@ func extend(page *store.Page, entries []*feed.Entry) {
 	}
 }
 
-func (h *longPoller) writePoll(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, q *query) {
+func (h *longPoller) writePoll(w http.ResponseWriter, r *http.Request, page *store.Page, mem *reservation, q *query) {
 	head := w.Header()
 	setPosition(head, page)
 	describeStart(head, &page.Info, q)
@@ -146,5 +146,5 @@ func (h *longPoller) writePoll(w http.ResponseWriter, r *http.Request, page *sto
 		return
 	}
 	h.pages.setTag(head, r, page, q)
-	h.pages.writePage(w, r, page, room, q.lines)
+	h.pages.writePage(w, r, page, mem, q.lines)
 }

@@ -30,19 +30,19 @@ type memory struct {
 	wait       time.Duration // longest wait for memory
 
 	mu     sync.Mutex // is taken after the lock of a budget
-	moving list.List  // of *transfer that wait for their client, by the time of their last progress
+	active list.List  // of *transfer that wait for their client, by the time of their last progress
 }
 
 func newMemory(kind string, size int64, wait, stall time.Duration) *memory {
 	return &memory{kind: kind, stall: stall, all: fair.New(size), large: fair.New(size - size/4), wait: wait}
 }
 
-// share is the memory of one body or response. The zero value has none.
-type share struct {
+// reservation is the memory of one body or response. The zero value has none.
+type reservation struct {
 	memory     *memory
 	client     string    // as in access.Grant
 	all, large int64     // taken from each budget
-	long       bool      // larger than smallBody
+	isLarge    bool      // larger than smallBody
 	transfer   *transfer // nil until it needs memory
 }
 
@@ -56,7 +56,7 @@ type transfer struct {
 	evicted  bool
 	weight   int64 // of its share
 	progress time.Time
-	place    *list.Element // in memory.moving, or nil
+	element  *list.Element // in memory.moving, or nil
 }
 
 var errEvicted = fmt.Errorf("%w: other requests needed the memory of this one", store.ErrUnavailable)
@@ -89,10 +89,10 @@ func (t *transfer) evict() bool {
 
 // stop needs memory.mu.
 func (t *transfer) stop() {
-	if t.place != nil {
-		t.memory.moving.Remove(t.place)
+	if t.element != nil {
+		t.memory.active.Remove(t.element)
 	}
-	t.source, t.place = nil, nil
+	t.source, t.element = nil, nil
 }
 
 // reset makes source the way to evict the transfer, which does not count as stalled. It reports whether it was evicted before.
@@ -105,8 +105,8 @@ func (t *transfer) reset(source interrupter) (evicted bool) {
 	return t.evicted
 }
 
-// raise grows the share to n bytes. It waits for memory, up to memory.wait.
-func (s *share) raise(ctx context.Context, n int64) error {
+// growTo grows the share to n bytes. It waits for memory, up to memory.wait.
+func (s *reservation) growTo(ctx context.Context, n int64) error {
 	if n <= freeBody {
 		return nil
 	}
@@ -115,7 +115,7 @@ func (s *share) raise(ctx context.Context, n int64) error {
 		t := &transfer{memory: m}
 		t.all, t.large, s.transfer = m.all.Claim(s.client, t), m.large.Claim(s.client, t), t
 	}
-	if s.long {
+	if s.isLarge {
 		n = min(n, m.large.Size())
 		if err := s.take(ctx, &s.transfer.large, &s.large, n); err != nil {
 			return err
@@ -124,7 +124,7 @@ func (s *share) raise(ctx context.Context, n int64) error {
 	return s.take(ctx, &s.transfer.all, &s.all, min(n, m.all.Size()))
 }
 
-func (s *share) take(ctx context.Context, claim *fair.Claim, has *int64, wants int64) error {
+func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, wants int64) error {
 	n := wants - *has
 	if n <= 0 {
 		return nil
@@ -146,28 +146,28 @@ func (s *share) take(ctx context.Context, claim *fair.Claim, has *int64, wants i
 
 // whileWaiting calls wait for a share that was raised above freeBody. Meanwhile the share does not count as stalled, but an eviction
 // for a smaller user ends the wait. The error is errEvicted, or that of ctx.
-func (s *share) whileWaiting(ctx context.Context, wait func(context.Context)) error {
+func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Context)) error {
 	evictable, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if !s.transfer.reset(interruptFunc(cancel)) {
 		wait(evictable)
 	}
-	if s.arrived() {
+	if s.endTransfer() {
 		return errEvicted
 	}
 	return ctx.Err()
 }
 
-// rounds is how often a wait for memory looks for transfers to evict.
-const rounds = 4
+// evictionRounds is how often a wait for memory looks for transfers to evict.
+const evictionRounds = 4
 
 // await waits for n bytes. It evicts stalled transfers at once. Those of larger users have a fifth of each round to
 // end by themselves, as they do in a burst.
 func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
-	for i := 0; i < rounds && ctx.Err() == nil; i++ {
+	for i := 0; i < evictionRounds && ctx.Err() == nil; i++ {
 		m.evictStalled(n)
-		round, cancel := context.WithTimeout(ctx, m.wait/rounds)
-		grown := claim.Grow(round, n, m.wait/rounds/5)
+		round, cancel := context.WithTimeout(ctx, m.wait/evictionRounds)
+		grown := claim.Grow(round, n, m.wait/evictionRounds/5)
 		cancel()
 		if grown {
 			return true
@@ -182,7 +182,7 @@ func (m *memory) evictStalled(n int64) {
 	defer m.mu.Unlock()
 	late := time.Now().Add(-m.stall)
 	for n > 0 {
-		e := m.moving.Front()
+		e := m.active.Front()
 		if e == nil || e.Value.(*transfer).progress.After(late) {
 			return
 		}
@@ -192,34 +192,34 @@ func (m *memory) evictStalled(n int64) {
 	}
 }
 
-// advance records progress of the transfer. After the first call it may be evicted, if
+// markProgress records progress of the transfer. After the first call it may be evicted, if
 // source is an interrupter.
-func (s *share) advance(source any) {
+func (s *reservation) markProgress(source any) {
 	if s.all == 0 {
 		return
 	}
 	m, t := s.memory, s.transfer
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if in, ok := source.(interrupter); ok && t.place == nil && !t.evicted {
-		t.source, t.place = in, m.moving.PushBack(t)
+	if in, ok := source.(interrupter); ok && t.element == nil && !t.evicted {
+		t.source, t.element = in, m.active.PushBack(t)
 	}
-	if t.place != nil {
+	if t.element != nil {
 		t.weight, t.progress = s.all, time.Now()
-		m.moving.MoveToBack(t.place)
+		m.active.MoveToBack(t.element)
 	}
 }
 
-// arrived ends the transfer, which cannot be evicted from now on. It reports whether it
+// endTransfer ends the transfer, which cannot be evicted from now on. It reports whether it
 // was.
-func (s *share) arrived() (evicted bool) { return s.transfer != nil && s.transfer.reset(nil) }
+func (s *reservation) endTransfer() (evicted bool) { return s.transfer != nil && s.transfer.reset(nil) }
 
 // release returns all memory.
-func (s *share) release() {
+func (s *reservation) release() {
 	if s.transfer == nil {
 		return
 	}
-	s.arrived()
+	s.endTransfer()
 	s.transfer.all.Release()
 	if s.large > 0 {
 		s.transfer.large.Release()

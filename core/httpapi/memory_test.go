@@ -40,10 +40,10 @@ func status(t *testing.T, conn net.Conn) int {
 }
 
 // hold takes n bytes of the memory for bodies, as a long body or short ones do.
-func hold(t *testing.T, s *server, n int64, long bool) *share {
+func hold(t *testing.T, s *server, n int64, long bool) *reservation {
 	t.Helper()
-	held := &share{memory: s.h.appends.bodies.memory, long: long}
-	if err := held.raise(t.Context(), n); err != nil {
+	held := &reservation{memory: s.h.appends.bodies.memory, isLarge: long}
+	if err := held.growTo(t.Context(), n); err != nil {
 		t.Fatal(err)
 	}
 	return held

@@ -23,16 +23,16 @@ const (
 type multipartWriter struct {
 	*multipart.Writer
 	out         *bufio.Writer
-	client      taker
+	client      writeDeadline
 	contentType string    // of the next messages
 	part        io.Writer // the message under way; nil between two
 	comma       bool      // it has a comma as its last byte, which may belong to the end of the message
 	err         error
 }
 
-func newMultimultipartWriter(w http.ResponseWriter, r *http.Request, room *share, buffer int) *multipartWriter {
-	client := newTaker(w, room)
-	out := bufio.NewWriterSize(&sender{w, writev.Of(r), room, client}, buffer)
+func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation, buffer int) *multipartWriter {
+	client := newWriteDeadline(w, mem)
+	out := bufio.NewWriterSize(&sender{w, writev.Of(r), mem, client}, buffer)
 	return &multipartWriter{Writer: multipart.NewWriter(out), out: out, client: client}
 }
 
@@ -40,16 +40,16 @@ func newMultimultipartWriter(w http.ResponseWriter, r *http.Request, room *share
 type sender struct {
 	w      io.Writer
 	conn   *writev.Conn
-	room   *share
-	client taker
+	mem    *reservation
+	client writeDeadline
 }
 
 func (s *sender) Write(p []byte) (int, error) {
-	s.room.advance(s.client)
+	s.mem.markProgress(s.client)
 	if err := s.conn.Send(s.w, [][]byte{p}); err != nil {
 		return 0, err
 	}
-	if s.room.arrived() { // it was interrupted
+	if s.mem.endTransfer() { // it was interrupted
 		return 0, errEvicted
 	}
 	return len(p), nil
@@ -58,7 +58,7 @@ func (s *sender) Write(p []byte) (int, error) {
 // begin begins a part.
 func (p *multipartWriter) begin(contentType string) {
 	if p.err == nil {
-		p.part, p.err = p.CreatePart(textproto.MIMEHeader{"Content-Type": {sendable(contentType)}})
+		p.part, p.err = p.CreatePart(textproto.MIMEHeader{"Content-Type": {safeContentType(contentType)}})
 	}
 }
 

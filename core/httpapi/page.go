@@ -11,35 +11,35 @@ import (
 	"ursula/core/store"
 )
 
-// answerStall is how long a client may read no piece of a response while others wait for
+// responseStall is how long a client may read no piece of a response while others wait for
 // memory.
-const answerStall = 5 * time.Second
+const responseStall = 5 * time.Second
 
-// taker sets the write deadline of a response, to interrupt a client that does not read.
-type taker func(time.Time) error
+// writeDeadline sets the write deadline of a response, to interrupt a client that does not read.
+type writeDeadline func(time.Time) error
 
-// newTaker returns nil for a response that holds no memory, which is never interrupted.
-func newTaker(w http.ResponseWriter, room *share) taker {
-	if room.all == 0 {
+// newWriteDeadline returns nil for a response that holds no memory, which is never interrupted.
+func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
+	if mem.all == 0 {
 		return nil
 	}
 	return http.NewResponseController(w).SetWriteDeadline
 }
 
 // Interrupt makes writes to the client fail.
-func (set taker) Interrupt() { _ = set(time.Unix(1, 0)) }
+func (set writeDeadline) Interrupt() { _ = set(time.Unix(1, 0)) }
 
 // finish lifts the deadline of a client that was interrupted when it had read the last
 // piece: its connection is intact.
-func (set taker) finish(room *share) {
-	if room.arrived() {
+func (set writeDeadline) finish(mem *reservation) {
+	if mem.endTransfer() {
 		_ = set(time.Time{})
 	}
 }
 
 // pageWriter loads pages within the memory budget of responses, and writes them to clients.
 type pageWriter struct {
-	answers      *memory
+	responses    *memory
 	pieceBytes   int64
 	uncompressed bool
 	errs         errorWriter
@@ -47,10 +47,10 @@ type pageWriter struct {
 
 // load takes memory for a page and reads its first piece, while an error can still be sent
 // as one. The caller releases the share.
-func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) (share, error) {
+func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) (reservation, error) {
 	size := int64(page.Next - page.From)
-	s := share{memory: p.answers, client: client, long: size > smallBody}
-	err := s.raise(ctx, min(size, p.pieceBytes))
+	s := reservation{memory: p.responses, client: client, isLarge: size > smallBody}
+	err := s.growTo(ctx, min(size, p.pieceBytes))
 	if err == nil {
 		err = page.Advance(ctx)
 	}
@@ -63,14 +63,14 @@ func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) 
 
 // loadEvents is load for the events of a client. Events with at most so many records are made of a whole page, which takes three
 // times its size. Only a single record is larger than a piece.
-func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, most uint64) (share, error) {
-	room, err := p.load(ctx, client, page)
-	if size := page.Next - page.From; err == nil && most > 0 && size > store.PieceBytes {
-		if err = room.raise(ctx, 3*int64(size)); err != nil {
-			room.release()
+func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
+	mem, err := p.load(ctx, client, page)
+	if size := page.Next - page.From; err == nil && maxRecords > 0 && size > store.PieceBytes {
+		if err = mem.growTo(ctx, 3*int64(size)); err != nil {
+			mem.release()
 		}
 	}
-	return room, err
+	return mem, err
 }
 
 // setTag sets the page's entity tag, a weak one for a compressed response.
@@ -91,7 +91,7 @@ func (p *pageWriter) setTag(head http.Header, r *http.Request, page *store.Page,
 // writePage writes a page piece by piece, beginning with the loaded one. The length is sent
 // first, and the connection breaks where the rest cannot be read, so a client never takes a
 // part for the whole page.
-func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *store.Page, room *share, lines bool) {
+func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *store.Page, mem *reservation, lines bool) {
 	body := newPageBody(page, lines)
 	if p.compresses(r, page) {
 		body.compressor = newCompressor()
@@ -99,14 +99,14 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 	parts := body.parts()
 	body.describe(w.Header(), parts)
 	w.WriteHeader(http.StatusOK)
-	conn, client := writev.Of(r), newTaker(w, room)
-	defer client.finish(room)
+	conn, client := writev.Of(r), newWriteDeadline(w, mem)
+	defer client.finish(mem)
 	for {
-		room.advance(client)
+		mem.markProgress(client)
 		if conn.Send(w, parts) != nil {
 			panic(http.ErrAbortHandler) // or the server would go on as if the response was whole
 		}
-		if !page.Last() && room.arrived() { // while a piece is fetched, the client cannot stall
+		if !page.Last() && mem.endTransfer() { // while a piece is fetched, the client cannot stall
 			panic(http.ErrAbortHandler)
 		}
 		switch err := page.Advance(r.Context()); {

@@ -144,9 +144,9 @@ func TestRoomForAnswers(t *testing.T) {
 	s.create("large", "text/plain", strings.Repeat("x", 1<<20))
 	s.create("small", "text/plain", strings.Repeat("x", smallBody))
 	tag := s.do("HEAD", "large", "").header.Get(hStreamNextOffset)
-	taken := share{memory: s.h.reads.pages.answers, long: true}
+	taken := reservation{memory: s.h.reads.pages.responses, isLarge: true}
 	defer taken.release()
-	if err := taken.raise(t.Context(), 1<<20); err != nil {
+	if err := taken.growTo(t.Context(), 1<<20); err != nil {
 		t.Fatal(err)
 	}
 	for _, query := range []string{"", "?offset=-1&live=long-poll", "?offset=-1&live=sse"} {

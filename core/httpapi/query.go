@@ -130,11 +130,11 @@ func (q *query) setTimeout(value string) error {
 	return err
 }
 
-// request returns the read that q asks for, of at most most bytes.
-func (q *query) request(most uint64) store.ReadRequest {
-	r := store.ReadRequest{From: q.from, Now: q.now, Earliest: q.earliest(), Max: most, Live: q.mode != catchUp}
+// request returns the read that q asks for, of at most maxBytes bytes.
+func (q *query) request(maxBytes uint64) store.ReadRequest {
+	r := store.ReadRequest{From: q.from, Now: q.now, Earliest: q.earliest(), Max: maxBytes, Live: q.mode != catchUp}
 	if q.limit > 0 {
-		r.Max, r.Limited = min(most, q.limit), true
+		r.Max, r.Limited = min(maxBytes, q.limit), true
 	}
 	return r
 }

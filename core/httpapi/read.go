@@ -89,11 +89,11 @@ func (h *readHandler) readOnce(w http.ResponseWriter, r *http.Request, q *query,
 
 // catchUp serves a GET without live mode: a page up to the tail, PageBytes or the client's limit.
 func (h *readHandler) catchUp(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
-	most := uint64(h.pageBytes)
+	limit := uint64(h.pageBytes)
 	if q.records.by != byOffset {
-		most = maxRecordPage
+		limit = maxRecordPage
 	}
-	page, err := h.reader.Read(r.Context(), name, q.request(most))
+	page, err := h.reader.Read(r.Context(), name, q.request(limit))
 	if err != nil {
 		return err
 	}
@@ -109,13 +109,13 @@ func (h *readHandler) catchUp(w http.ResponseWriter, r *http.Request, name strea
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	}
-	room, err := h.pages.load(r.Context(), q.grant.Client, page)
+	mem, err := h.pages.load(r.Context(), q.grant.Client, page)
 	if err != nil {
 		return err
 	}
-	defer room.release()
+	defer mem.release()
 	h.describe(w.Header(), r, page, q)
-	h.pages.writePage(w, r, page, &room, q.lines)
+	h.pages.writePage(w, r, page, &mem, q.lines)
 	return nil
 }
 

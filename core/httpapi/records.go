@@ -105,11 +105,11 @@ func recordMatch(head http.Header) (*uint64, error) {
 
 // recordQuery is the part of a query that reads by record. The zero value reads by offset.
 type recordQuery struct {
-	by       recordStart
-	number   uint64 // of the first record, or how many from the tail
-	most     uint64 // records of a response, or of one SSE event; 0 without a limit
-	envelope bool   // each record with its number
-	first    uint64 // the record that the read begins with, once it is known
+	by         recordStart
+	number     uint64 // of the first record, or how many from the tail
+	maxRecords uint64 // records of a response, or of one SSE event; 0 without a limit
+	envelope   bool   // each record with its number
+	first      uint64 // the record that the read begins with, once it is known
 }
 
 // recordStart says how a read names its first record.
@@ -138,7 +138,7 @@ func (q *query) startAt(by recordStart, value, name string) (err error) {
 }
 
 func (q *query) setMaxRecords(value string) (err error) {
-	if q.records.most, err = number(value, "max_records"); err == nil && q.records.most == 0 {
+	if q.records.maxRecords, err = number(value, "max_records"); err == nil && q.records.maxRecords == 0 {
 		err = fmt.Errorf("%w: max_records is at least 1", errParameter)
 	}
 	return err
@@ -164,7 +164,7 @@ func number(value, name string) (uint64, error) {
 func (q *query) checkRecords() error {
 	r := &q.records
 	switch {
-	case r.by == byOffset && (r.most > 0 || r.envelope):
+	case r.by == byOffset && (r.maxRecords > 0 || r.envelope):
 		return fmt.Errorf("%w: max_records and record_view need record or tail_records", errParameter)
 	case r.by == byOffset:
 		return nil
@@ -204,18 +204,18 @@ const (
 // headers say how many there are.
 func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
 	size := int64(page.Next - page.From)
-	room := share{memory: p.answers, client: q.grant.Client, long: size > smallBody}
-	defer room.release()
-	if err := room.raise(r.Context(), size); err != nil {
+	mem := reservation{memory: p.responses, client: q.grant.Client, isLarge: size > smallBody}
+	defer mem.release()
+	if err := mem.growTo(r.Context(), size); err != nil {
 		return err
 	}
-	stored, err := recordsOf(r.Context(), page, q.records.most)
+	stored, err := recordsOf(r.Context(), page, q.records.maxRecords)
 	if err != nil {
 		return err
 	}
 	all := page.Next - page.From
-	if q.records.most > 0 {
-		length, _ := stream.SkipJSON(stored, q.records.most)
+	if q.records.maxRecords > 0 {
+		length, _ := stream.SkipJSON(stored, q.records.maxRecords)
 		stored = stored[:length]
 	}
 	if page.Next = page.From + uint64(len(stored)); uint64(len(stored)) < all {
@@ -227,14 +227,14 @@ func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
-	if err := room.raise(r.Context(), size+q.records.size(stored)); err != nil {
+	if err := mem.growTo(r.Context(), size+q.records.size(stored)); err != nil {
 		return err
 	}
-	body, client := q.records.render(nil, stored), newTaker(w, &room)
-	defer client.finish(&room)
+	body, client := q.records.render(nil, stored), newWriteDeadline(w, &mem)
+	defer client.finish(&mem)
 	setUint(head, "Content-Length", uint64(len(body)))
 	w.WriteHeader(http.StatusOK)
-	room.advance(client)
+	mem.markProgress(client)
 	_, _ = w.Write(body) // a client that has left needs no answer
 	return nil
 }
@@ -263,9 +263,9 @@ func describeRecords(head http.Header, page *store.Page, q *query, count uint64)
 	}
 }
 
-// recordsOf returns a copy of the bytes of a page. Unless most is 0, it stops after the piece that completes so many records.
-func recordsOf(ctx context.Context, page *store.Page, most uint64) (all []byte, _ error) {
-	if most == 0 {
+// recordsOf returns a copy of the bytes of a page. Unless maxRecords is 0, it stops after the piece that completes so many records.
+func recordsOf(ctx context.Context, page *store.Page, maxRecords uint64) (all []byte, _ error) {
+	if maxRecords == 0 {
 		all = make([]byte, 0, page.Next-page.From)
 	}
 	var count uint64
@@ -275,7 +275,7 @@ func recordsOf(ctx context.Context, page *store.Page, most uint64) (all []byte, 
 			all = append(all, part...)
 			count += stream.CountRecords(part)
 		}
-		if most > 0 && count >= most {
+		if maxRecords > 0 && count >= maxRecords {
 			return all, nil
 		}
 	}

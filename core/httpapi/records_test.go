@@ -255,10 +255,10 @@ func framed(frames ...string) string {
 	return b.String()
 }
 
-func (s *server) batch(path, contentType, body string, headers ...string) (int, []frameAnswer) {
+func (s *server) batch(path, contentType, body string, headers ...string) (int, []frameResult) {
 	s.t.Helper()
 	r := s.do("POST", reserved+"/"+partBatch+"/"+path, body, append(headers, "Content-Type", contentType)...)
-	var answers []frameAnswer
+	var answers []frameResult
 	if r.status == http.StatusOK {
 		if err := json.Unmarshal([]byte(r.body), &answers); err != nil {
 			s.t.Fatalf("%s: %v", r.body, err)
@@ -364,8 +364,8 @@ func TestEnvelopesOfAnUnreadableRecord(t *testing.T) {
 func TestALargeRecordAsAnEvent(t *testing.T) {
 	s := serve(t, func(o *Options) { o.BodyWait = time.Millisecond })
 	s.create("s", "application/json", `["`+strings.Repeat("x", 1<<20)+`"]`)
-	taken := s.h.reads.pages.answers.large.Claim("", nil)
-	if !taken.TryGrow(s.h.reads.pages.answers.large.Size() - 1<<20) {
+	taken := s.h.reads.pages.responses.large.Claim("", nil)
+	if !taken.TryGrow(s.h.reads.pages.responses.large.Size() - 1<<20) {
 		t.Fatal("the memory is not free")
 	}
 	defer taken.Release()

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// evictAgain is how long an evicted live read has to end by itself. Then its writes fail.
-	evictAgain = 500 * time.Millisecond
+	// evictInterval is how long an evicted live read has to end by itself. Then its writes fail.
+	evictInterval = 500 * time.Millisecond
 
 	// slotWait bounds the wait for an evicted live read to end.
 	slotWait = 5 * time.Second
@@ -65,7 +65,7 @@ func (s *slot) Evict() bool {
 	if !s.evicted.Swap(true) {
 		go func() {
 			for s.revoke() {
-				time.Sleep(evictAgain)
+				time.Sleep(evictInterval)
 			}
 		}()
 	}

@@ -113,18 +113,18 @@ func (h *snapshotHandler) readSnapshot(w http.ResponseWriter, r *http.Request, t
 		return err
 	}
 	defer page.Release()
-	room, err := h.pages.load(r.Context(), t.client, page)
+	mem, err := h.pages.load(r.Context(), t.client, page)
 	if err != nil {
 		return err
 	}
-	defer room.release()
+	defer mem.release()
 	head := w.Header()
 	head["Cache-Control"] = noStore
 	setSnapshot(head, &info)
 	setOffset(head, info.At(info.Snapshot.At))
 	describeRetained(head, &info)
 	head[hStreamUpToDate] = boolean(info.Snapshot.At == info.Tail)
-	h.pages.writePage(w, r, page, &room, false)
+	h.pages.writePage(w, r, page, &mem, false)
 	return nil
 }
 

@@ -46,7 +46,7 @@ func TestStalledAnswersGiveWay(t *testing.T) {
 			defer end()
 			slow := l.get(t, "s")
 			stalled := l.get(t, "s"+query)
-			for h.reads.pages.answers.large.Free() >= 128<<10 {
+			for h.reads.pages.responses.large.Free() >= 128<<10 {
 				l.get(t, "s"+query)
 			}
 			if res := l.get(t, "s"); res.StatusCode != http.StatusServiceUnavailable {
@@ -82,7 +82,7 @@ func TestAGivenUpAnswerEndsItsConnection(t *testing.T) {
 		h, l, end := serveCrowd(t, size)
 		defer end()
 		stalled := l.get(t, "s")
-		for h.reads.pages.answers.large.Free() >= size {
+		for h.reads.pages.responses.large.Free() >= size {
 			l.get(t, "s")
 		}
 		for range 3 {
@@ -107,6 +107,6 @@ func serveCrowd(t *testing.T, size int) (h *Handler, l pipes, end func()) {
 	go server.Serve(writev.Listener(l))
 	return h, l, func() {
 		server.Close()
-		h.gate.stopLive()
+		h.tracker.stopLive()
 	}
 }

@@ -41,11 +41,11 @@ func (l *streamList) add(d streamDocument) {
 
 // streamLister lists the streams of a bucket.
 type streamLister struct {
-	auth    authorizer
-	buckets Buckets
-	present store.Reader
-	answers *memory
-	ids     identities
+	auth      authorizer
+	buckets   Buckets
+	present   store.Reader
+	responses *memory
+	ids       identities
 }
 
 // serve serves the list of a bucket's streams.

@@ -37,9 +37,9 @@ const (
 	partBuckets     = "buckets"      // of the server
 )
 
-// ofStreams are the subresources at the end of a stream's path. No stream below an affinity
+// streamParts are the subresources at the end of a stream's path. No stream below an affinity
 // key has such a name.
-var ofStreams = []string{partSnapshot, partRetention, partBootstrap, partAttributes, partBatch, partTransaction}
+var streamParts = []string{partSnapshot, partRetention, partBootstrap, partAttributes, partBatch, partTransaction}
 
 const (
 	minBucketName = 4
@@ -116,7 +116,7 @@ func builtInTarget(u *url.URL, path string) (t target, err error) {
 		switch {
 		case t.part == partStreams && path == "":
 			return t, nil
-		case !slices.Contains(ofStreams, t.part) || t.part == partTransaction || path == "":
+		case !slices.Contains(streamParts, t.part) || t.part == partTransaction || path == "":
 			t.part = reserved
 			return t, nil
 		}
@@ -159,7 +159,7 @@ func cutPart(path []string) (rest []string, part, at string) {
 	if last >= 2 && (path[last-1] == partSnapshot || path[last-1] == partRetention) {
 		return path[:last-1], path[last-1], path[last]
 	}
-	if last >= 1 && slices.Contains(ofStreams, path[last]) {
+	if last >= 1 && slices.Contains(streamParts, path[last]) {
 		return path[:last], path[last], ""
 	}
 	return path, "", ""
@@ -176,7 +176,7 @@ func bucketedName(bucket string, path []string) (stream.Name, error) {
 		return "", fmt.Errorf("%w: longer than %d bytes with its bucket", stream.ErrName, maxBucketedName)
 	case strings.Contains(string(name), ".."):
 		return "", fmt.Errorf("%w: two dots", stream.ErrName)
-	case len(path) == 1 && path[0] == partStreams, len(path) == 2 && slices.Contains(ofStreams, path[1]):
+	case len(path) == 1 && path[0] == partStreams, len(path) == 2 && slices.Contains(streamParts, path[1]):
 		return "", fmt.Errorf("%w: %q is reserved", stream.ErrName, path[len(path)-1])
 	}
 	return name, nil

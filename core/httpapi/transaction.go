@@ -41,22 +41,22 @@ func (a *appender) transaction(w http.ResponseWriter, r *http.Request, t target)
 		a.errs.fail(w, r, err, result)
 		return nil
 	}
-	answers := make([]frameAnswer, len(result.Parts))
+	results := make([]frameResult, len(result.Parts))
 	ctx, cancel := context.WithTimeout(r.Context(), a.lookupWait) // for all duplicates together
 	defer cancel()
-	for i := range answers {
+	for i := range results {
 		a.alignDuplicate(ctx, &c.Appends[i], &result.Parts[i])
-		answers[i] = acknowledge(&c.Appends[i], &result.Parts[i])
+		results[i] = acknowledge(&c.Appends[i], &result.Parts[i])
 	}
 	b.release(true)
 	setContentType(w.Header(), "application/json")
 	w.Header()["Cache-Control"] = noStore
-	_ = json.NewEncoder(w).Encode(answers) // fails if the client has gone
+	_ = json.NewEncoder(w).Encode(results) // fails if the client has gone
 	return nil
 }
 
-func acknowledge(c *stream.Command, result *stream.Result) frameAnswer {
-	a := frameAnswer{Status: appendStatus(c, result), NextOffset: result.Next.String(), Closed: result.Closed}
+func acknowledge(c *stream.Command, result *stream.Result) frameResult {
+	a := frameResult{Status: appendStatus(c, result), NextOffset: result.Next.String(), Closed: result.Closed}
 	if result.Records.Known() {
 		a.RecordStart, a.RecordNext = &result.Records.From, &result.Records.To
 	}
@@ -109,7 +109,7 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 // operation too many, because small ones take thirty times as much.
 func (b *body) operations(ctx context.Context) (all []transactionAppend, err error) {
 	if size := int64(len(b.data)); size > freeBody {
-		if err := b.share.raise(ctx, b.share.all+3*size); err != nil {
+		if err := b.mem.growTo(ctx, b.mem.all+3*size); err != nil {
 			return nil, err
 		}
 	}

@@ -84,14 +84,14 @@ func (s *sseConns) watch(c rawWire, gone func()) rawWire {
 	return c
 }
 
-// takeOver hijacks the connection and writes the head of a response without chunks, which
+// hijack hijacks the connection and writes the head of a response without chunks, which
 // ends with the connection. If this process dies, the kernel closes the connection, and the
 // client sees a complete response and reconnects. A broken chunked response would look like
 // an error, after which many clients give up. A connection that ends within an event is
 // reset.
 //
 // The error is http.ErrNotSupported if the connection cannot be hijacked, as with HTTP/2.
-func (s *sseConns) takeOver(w http.ResponseWriter) (c rawWire, err error) {
+func (s *sseConns) hijack(w http.ResponseWriter) (c rawWire, err error) {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return c, err

@@ -24,7 +24,7 @@ type Conn struct {
 	accepted  time.Time
 	address   string                 // of the peer, as the name of an anonymous client
 	refused   atomic.Bool            // it got no place, or it has no client and a request was refused
-	place     int                    // in listener.conns, or in listener.spares; guarded by its mutex
+	index     int                    // in listener.conns, or in listener.spares; guarded by its mutex
 	spare     atomic.Bool            // it is above the limit; changes under that mutex
 	displaced atomic.Bool            // it has lost its place to a spare one
 	client    atomic.Pointer[string] // of the last request that was charged
@@ -138,7 +138,7 @@ func (c *Conn) Charge(client string) bool {
 	}
 	switch last := c.client.Load(); {
 	case last == nil:
-		c.listener.mu.Lock() // until it has a client, takePlace may make it a spare one
+		c.listener.mu.Lock() // until it has a client, takeSlot may make it a spare one
 		c.client.Store(new(client))
 		c.listener.mu.Unlock()
 	case *last != client:

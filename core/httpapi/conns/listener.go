@@ -127,13 +127,13 @@ func (l *Listener) limit() int {
 }
 
 func (l *Listener) add(c *Conn) bool {
-	most := l.limit()
+	limit := l.limit()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.conns) >= most {
+	if len(l.conns) >= limit {
 		return false
 	}
-	c.place = len(l.conns)
+	c.index = len(l.conns)
 	l.conns = append(l.conns, c)
 	return true
 }
@@ -143,14 +143,14 @@ func (l *Listener) remove(c *Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.spare.Load() {
-		if l.spares[c.place] == c {
-			l.spares[c.place] = nil
+		if l.spares[c.index] == c {
+			l.spares[c.index] = nil
 		}
 		return
 	}
 	last := len(l.conns) - 1
-	l.conns[c.place] = l.conns[last]
-	l.conns[c.place].place = c.place
+	l.conns[c.index] = l.conns[last]
+	l.conns[c.index].index = c.index
 	l.conns[last] = nil
 	l.conns = l.conns[:last]
 }
@@ -169,9 +169,9 @@ func (l *Listener) Stats() Stats {
 	return Stats{len(l.conns), l.evictions.Load(), l.refusals.Load()}
 }
 
-// searched bounds the connections that one search examines. With more connections, the
+// searchLimit bounds the connections that one search examines. With more connections, the
 // result has been idle for longer than most, not than all.
-const searched = 256
+const searchLimit = 256
 
 // evictTries bounds the searches whose result is no longer idle.
 const evictTries = 16
@@ -198,7 +198,7 @@ func (l *Listener) longestIdle() (found *Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	since := int64(time.Since(l.began) + usedBonus - min(l.options.KeepUsed, usedBonus))
-	for range min(searched, len(l.conns)) {
+	for range min(searchLimit, len(l.conns)) {
 		l.next = (l.next + 1) % len(l.conns)
 		c := l.conns[l.next]
 		if state := c.state.Load(); state > 0 && state <= since {

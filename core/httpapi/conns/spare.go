@@ -11,7 +11,7 @@ func (l *Listener) admitSpare(c *Conn) {
 		}
 	}
 	for !l.add(c) && !l.addSpare(c) {
-		l.evictForNewcomer()
+		l.evictForSpare()
 	}
 }
 
@@ -23,19 +23,19 @@ func (l *Listener) addSpare(c *Conn) bool {
 		return false
 	}
 	c.spare.Store(true)
-	c.place, l.spares[free] = free, c
+	c.index, l.spares[free] = free, c
 	return true
 }
 
-// evictForNewcomer closes one connection, unless a place for a spare one has become free.
-func (l *Listener) evictForNewcomer() {
+// evictForSpare closes one connection, unless a place for a spare one has become free.
+func (l *Listener) evictForSpare() {
 	l.mu.Lock()
-	s, spares := l.takeCensus(), l.spares
+	s, spares := l.takeSample(), l.spares
 	l.mu.Unlock()
 	if slices.Contains(spares[:], nil) {
 		return
 	}
-	order := s.forNewcomer(spares[:])
+	order := s.evictionOrder(spares[:])
 	for _, c := range order {
 		if c.displaced.Load() || c.refused.Load() && c.client.Load() != nil { // it is counted already
 			_ = c.CloseNow()
@@ -55,7 +55,7 @@ func (l *Listener) evictForNewcomer() {
 // evictExpendable closes an idle connection of a large user, or one that has long been idle. It reports whether there was one.
 func (l *Listener) evictExpendable() bool {
 	l.mu.Lock()
-	s := l.takeCensus()
+	s := l.takeSample()
 	l.mu.Unlock()
 	for _, c := range s.expendable(0) {
 		if c.CloseIdle() {
@@ -69,13 +69,13 @@ func (l *Listener) evictExpendable() bool {
 // promote gives a spare connection a place within the limit: a free one, that of a connection without a client, that of an
 // expendable one, or that of one of a client that has more. It reports whether there was one.
 func (l *Listener) promote(c *Conn, client string) bool {
-	if l.takePlace(c, client, false) {
+	if l.takeSlot(c, client, false) {
 		return true
 	}
 	if !c.displaced.Load() {
 		l.evictExpendable()
 	}
-	if l.takePlace(c, client, true) {
+	if l.takeSlot(c, client, true) {
 		return true
 	}
 	c.refused.Store(true)
@@ -83,24 +83,24 @@ func (l *Listener) promote(c *Conn, client string) bool {
 	return false
 }
 
-// takePlace moves c from l.spares to l.conns. The connection that yields goes the other way, so the number of descriptors
+// takeSlot moves c from l.spares to l.conns. The connection that yields goes the other way, so the number of descriptors
 // stays. One without a client remains usable there. One of the largest user yields only with displace, and ends.
-func (l *Listener) takePlace(c *Conn, client string, displace bool) bool {
-	most := l.limit()
+func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
+	limit := l.limit()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case !c.spare.Load(): // by another request on the same connection
 		return true
-	case l.spares[c.place] != c || c.displaced.Load():
+	case l.spares[c.index] != c || c.displaced.Load():
 		return false
-	case len(l.conns) < most:
-		l.spares[c.place], c.place = nil, len(l.conns)
+	case len(l.conns) < limit:
+		l.spares[c.index], c.index = nil, len(l.conns)
 		l.conns = append(l.conns, c)
 		c.spare.Store(false)
 		return true
 	}
-	s := l.takeCensus()
+	s := l.takeSample()
 	if len(s.unidentified) > 0 {
 		l.swap(c, s.unidentified[0])
 		return true
@@ -117,8 +117,8 @@ func (l *Listener) takePlace(c *Conn, client string, displace bool) bool {
 
 // swap exchanges the places of a spare connection and one within the limit. It needs l.mu.
 func (l *Listener) swap(spare, other *Conn) {
-	l.spares[spare.place], l.conns[other.place] = other, spare
-	spare.place, other.place = other.place, spare.place
+	l.spares[spare.index], l.conns[other.index] = other, spare
+	spare.index, other.index = other.index, spare.index
 	spare.spare.Store(false)
 	other.spare.Store(true)
 }

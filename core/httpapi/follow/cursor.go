@@ -39,7 +39,7 @@ type cursor struct {
 	again    bool // the stream has changed since the read in progress began
 	tried    bool // a read has ended
 	delayed  bool // the client knows that reads fail
-	behind   bool // its last event was not up to date
+	lagging  bool // its last event was not up to date
 	flagged  bool // it is in inbox.flagged; guarded by inbox.mu
 }
 
@@ -53,8 +53,8 @@ func (c *cursor) covers(e *stream.Event) bool {
 	return e.ID == c.present && c.id != 0 && e.To <= c.From.Position && !e.Closed && !e.Gone
 }
 
-// joins reports whether a change has exactly the bytes that follow the client's offset.
-func (c *cursor) joins(e *stream.Event) bool {
+// isContiguous reports whether a change has exactly the bytes that follow the client's offset.
+func (c *cursor) isContiguous(e *stream.Event) bool {
 	return c.phase == idle && e.ID == c.present && e.From == c.From.Position && !e.Gone && uint64(len(e.Data)) == e.To-e.From
 }
 

@@ -148,8 +148,8 @@ func (a *allowance) take(bytes int) bool {
 	return true
 }
 
-// keep releases all but so many bytes.
-func (a *allowance) keep(bytes int) {
+// shrinkTo releases all but so many bytes.
+func (a *allowance) shrinkTo(bytes int) {
 	if a.used > freeQueued {
 		a.claim.Shrink(int64(max(0, bytes-freeQueued)))
 	}

@@ -31,7 +31,7 @@ func TestQueuedChangesOfOneClientLeaveRoom(t *testing.T) {
 	if room.take(freeQueued) || evicted.Load() != 1 {
 		t.Fatalf("%d requests were evicted for a further change", evicted.Load())
 	}
-	if slow[len(slow)-1].keep(0); !room.take(freeQueued) {
+	if slow[len(slow)-1].shrinkTo(0); !room.take(freeQueued) {
 		t.Error("no room after the eviction")
 	}
 }

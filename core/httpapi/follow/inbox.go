@@ -17,7 +17,7 @@ type inbox struct {
 
 	mu      sync.Mutex
 	cursors []*cursor // sorted by name, which takes less memory than a map
-	room    allowance
+	mem     allowance
 	waiting int // bytes of changes; room also has those that the list is sending
 	changes []change
 	flagged []*cursor
@@ -25,7 +25,7 @@ type inbox struct {
 }
 
 type change struct {
-	of *cursor
+	cursor *cursor
 	feed.Change
 }
 
@@ -39,7 +39,7 @@ func (in *inbox) Changed(e *feed.Change) {
 	}
 	switch c, size := in.cursors[i], len(e.Data)+changeOverhead; {
 	case c.flagged:
-	case in.room.take(size):
+	case in.mem.take(size):
 		in.changes, in.waiting = append(in.changes, change{c, *e}), in.waiting+size
 	default:
 		c.flagged = true
@@ -66,14 +66,14 @@ func (in *inbox) forget() {
 // clear drops all changes.
 func (in *inbox) clear() {
 	in.take()
-	in.sent()
+	in.releaseTaken()
 }
 
-// sent releases the memory of the changes that were taken.
-func (in *inbox) sent() {
+// releaseTaken releases the memory of the changes that were taken.
+func (in *inbox) releaseTaken() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.room.keep(in.waiting)
+	in.mem.shrinkTo(in.waiting)
 }
 
 // take empties the inbox. The caller calls sent when it no longer holds the changes.

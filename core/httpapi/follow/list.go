@@ -65,7 +65,7 @@ func (s *Server) List(client *Client, starts []Start) (*List, error) {
 		}
 	}
 	l.untried = len(l.cursors)
-	l.inbox = inbox{cursors: slices.Clone(l.cursors), signal: make(chan struct{}, 1), room: s.allowance(client)}
+	l.inbox = inbox{cursors: slices.Clone(l.cursors), signal: make(chan struct{}, 1), mem: s.allowance(client)}
 	slices.SortFunc(l.inbox.cursors, func(a, b *cursor) int { return cmp.Compare(a.Name, b.Name) })
 	return l, nil
 }
@@ -162,7 +162,7 @@ func (l *List) step(ctx context.Context) {
 	case <-l.inbox.signal:
 		l.takeChanges(ctx)
 	case r := <-l.reads.results:
-		if ctx.Err() == nil && r.of.phase != done {
+		if ctx.Err() == nil && r.cursor.phase != done {
 			l.takeResult(&r)
 		}
 		l.reads.finish(&r)
@@ -195,11 +195,11 @@ func (l *List) mayRead(c *cursor) bool {
 
 func (l *List) takeChanges(ctx context.Context) {
 	changes, flagged, gap := l.inbox.take()
-	defer l.inbox.sent()
+	defer l.inbox.releaseTaken()
 	for i := range changes {
-		switch c, e := changes[i].of, &changes[i].Change; {
+		switch c, e := changes[i].cursor, &changes[i].Change; {
 		case ctx.Err() != nil || c.covers(e):
-		case !c.joins(e):
+		case !c.isContiguous(e):
 			l.reread(c, &l.reads.changed)
 		case l.mayRead(c):
 			l.deliver(c, c.takeChange(e), false)
@@ -231,7 +231,7 @@ func (l *List) reread(c *cursor, queue *[]*cursor) {
 }
 
 func (l *List) takeResult(r *result) {
-	c := r.of
+	c := r.cursor
 	if r.err != nil {
 		l.fail(c, r.err, r.resume)
 		return
@@ -240,16 +240,16 @@ func (l *List) takeResult(r *result) {
 		return
 	}
 	// An event without bytes is worth sending if it gives the client its first offset, or ends a backlog or a delay.
-	news := c.id == 0 || c.behind && r.page.UpToDate()
-	c.delayed, c.behind = false, !r.page.UpToDate()
+	notify := c.id == 0 || c.lagging && r.page.UpToDate()
+	c.delayed, c.lagging = false, !r.page.UpToDate()
 	l.markTried(c)
-	l.deliver(c, c.takePage(r.page, r.data), news)
+	l.deliver(c, c.takePage(r.page, r.data), notify)
 	switch {
 	case c.phase == done:
 	case !r.page.AtTail:
 		l.reread(c, &l.reads.backlog)
-	case c.behind: // the page is of a past state, and no change may follow
-		l.later(c)
+	case c.lagging: // the page is of a past state, and no change may follow
+		l.retryLater(c)
 	case c.again:
 		l.reread(c, &l.reads.changed)
 	}
@@ -287,11 +287,11 @@ func (l *List) fail(c *cursor, err error, resume *stream.Offset) {
 	if !c.delayed {
 		l.conn.event("delayed", f)
 	}
-	c.delayed, c.behind = true, true
-	l.later(c)
+	c.delayed, c.lagging = true, true
+	l.retryLater(c)
 }
 
-func (l *List) later(c *cursor) {
+func (l *List) retryLater(c *cursor) {
 	c.phase = queued
 	if l.failed = append(l.failed, c); l.retry == nil {
 		l.retry = time.After(retryEvery)

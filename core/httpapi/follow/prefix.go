@@ -41,7 +41,7 @@ type prefix struct {
 
 // Prefix sends the events of "bucket/prefix" until ctx or the connection ends.
 func (s *Server) Prefix(ctx context.Context, client *Client, text string, attributes bool) {
-	p := &prefix{server: s, attributes: attributes, changed: changedNames{prefix: text, signal: make(chan struct{}, 1), room: s.allowance(client)}}
+	p := &prefix{server: s, attributes: attributes, changed: changedNames{prefix: text, signal: make(chan struct{}, 1), mem: s.allowance(client)}}
 	ctx, p.conn = s.open(ctx, client)
 	defer p.conn.close()
 	p.conn.write("id:listing\n\n") // with an id, the server can tell an EventSource's reconnect from a first request
@@ -52,7 +52,7 @@ func (s *Server) Prefix(ctx context.Context, client *Client, text string, attrib
 		keys = append(keys, feed.Attributes(text))
 	}
 	follower.Add(keys...)
-	defer p.changed.sent()
+	defer p.changed.releaseTaken()
 	defer p.changed.take()
 	defer follower.Remove(keys...)
 	follower.Await(ctx)
@@ -75,10 +75,10 @@ func (s *Server) Prefix(ctx context.Context, client *Client, text string, attrib
 // catchUp reports what has changed, and returns how long to wait before the next time.
 func (p *prefix) catchUp(ctx context.Context) time.Duration {
 	names, gap := p.changed.take()
-	defer p.changed.sent()
+	defer p.changed.releaseTaken()
 	complete := true
 	if gap {
-		p.changed.sent() // a listing needs no names
+		p.changed.releaseTaken() // a listing needs no names
 		p.list(ctx)
 		p.conn.beginLifetime()
 	} else {
@@ -282,7 +282,7 @@ type changedNames struct {
 	signal chan struct{}
 
 	mu      sync.Mutex
-	room    allowance
+	mem     allowance
 	waiting int // bytes of names; room also has those that are being reported
 	names   map[stream.Name]struct{}
 	gap     bool
@@ -299,7 +299,7 @@ func (c *changedNames) Changed(e *feed.Change) {
 		return
 	}
 	size := len(e.Name) + changeOverhead
-	if c.gap = !c.room.take(size); !c.gap {
+	if c.gap = !c.mem.take(size); !c.gap {
 		c.waiting += size
 		if c.names == nil {
 			c.names = make(map[stream.Name]struct{})
@@ -328,9 +328,9 @@ func (c *changedNames) take() (names map[stream.Name]struct{}, gap bool) {
 	return names, gap
 }
 
-// sent releases the memory of the names that were taken.
-func (c *changedNames) sent() {
+// releaseTaken releases the memory of the names that were taken.
+func (c *changedNames) releaseTaken() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.room.keep(c.waiting)
+	c.mem.shrinkTo(c.waiting)
 }

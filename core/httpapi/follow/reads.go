@@ -30,7 +30,7 @@ type reads struct {
 
 // result is the outcome of a read.
 type result struct {
-	of      *cursor
+	cursor  *cursor
 	page    *store.Page // released already
 	data    []byte
 	release func()
@@ -64,7 +64,7 @@ func (rs *reads) start(ctx context.Context, c *cursor) {
 	rs.running++
 	start, id := c.Start, c.id
 	go func() {
-		r := result{of: c}
+		r := result{cursor: c}
 		r.err = rs.server.inTurn(ctx, rs.client, func() error { return rs.read(ctx, &start, id, &r) })
 		if r.err != nil {
 			r.resume, r.err = rs.resumeAt(ctx, &start, r.err)

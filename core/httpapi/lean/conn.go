@@ -13,18 +13,18 @@ import (
 
 // conn is a connection on the fast path. Its fields belong to its goroutine.
 type conn struct {
-	server  *Server
-	tcp     *conns.Conn
-	out     *writev.Conn // writes to tcp
-	input   input
-	request request
-	body    body
-	answer  response
+	server   *Server
+	tcp      *conns.Conn
+	out      *writev.Conn // writes to tcp
+	input    input
+	request  request
+	body     body
+	response response
 }
 
 func newConn(s *Server, tcp *conns.Conn) *conn {
 	c := &conn{server: s, tcp: tcp, out: writev.New(tcp)}
-	c.answer.conn = c
+	c.response.conn = c
 	return c
 }
 
@@ -40,7 +40,7 @@ func (c *conn) serve() {
 	}
 	ctx = context.WithValue(ctx, http.LocalAddrContextKey, c.tcp.LocalAddr()) // as net/http does
 	c.request.start(writev.Context(conns.Context(ctx, c.tcp), c.out), c.tcp.RemoteAddr().String())
-	c.answer.header = make(http.Header)
+	c.response.header = make(http.Header)
 	if c.serveRequests() {
 		c.handOver()
 		return
@@ -68,13 +68,13 @@ func (c *conn) serveRequests() (fallback bool) {
 // next waits for the next request, unless its first bytes are there. Like net/http it
 // skips the line ends that old clients send behind the body of a POST.
 func (c *conn) next() bool {
-	most := 0
+	limit := 0
 	if c.request.target.method == http.MethodPost {
-		most = 4
+		limit = 4
 	}
 	for len(c.input.bytes()) > 0 || c.await() {
-		n := lineEnds(c.input.bytes(), most)
-		most -= n
+		n := lineEnds(c.input.bytes(), limit)
+		limit -= n
 		if c.input.take(n); len(c.input.bytes()) > 0 {
 			return true
 		}
@@ -82,9 +82,9 @@ func (c *conn) next() bool {
 	return false
 }
 
-// lineEnds counts the CRs and LFs at the beginning of data, up to most.
-func lineEnds(data []byte, most int) int {
-	return min(most, len(data)-len(bytes.TrimLeft(data, "\r\n")))
+// lineEnds counts the CRs and LFs at the beginning of data, up to limit.
+func lineEnds(data []byte, limit int) int {
+	return min(limit, len(data)-len(bytes.TrimLeft(data, "\r\n")))
 }
 
 // await waits for the first bytes of a request. It returns false if the connection must
@@ -102,12 +102,12 @@ func (c *conn) await() bool {
 // another request may follow.
 func (c *conn) handle(length int) (ok bool) {
 	defer c.recovered()
-	r := &c.request.shown
+	r := &c.request.current
 	r.Body = c.body.open(&c.input, length)
 	r.ContentLength = int64(length)
-	c.answer.start(r.Method)
-	c.server.options.Handler.ServeHTTP(&c.answer, r)
-	return c.answer.finish()
+	c.response.start(r.Method)
+	c.server.options.Handler.ServeHTTP(&c.response, r)
+	return c.response.finish()
 }
 
 // recovered stops a handler's panic and logs it. The connection is closed afterwards.

@@ -119,8 +119,8 @@ func (in *input) arm(now time.Time) error {
 	return in.conn.SetReadDeadline(in.deadline)
 }
 
-// expire sets the deadline for a body. The next wait for a request sets its own.
-func (in *input) expire(deadline time.Time) {
+// setBodyDeadline sets the deadline for a body. The next wait for a request sets its own.
+func (in *input) setBodyDeadline(deadline time.Time) {
 	in.deadline = time.Time{}
 	_ = in.conn.SetReadDeadline(deadline)
 }

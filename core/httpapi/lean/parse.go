@@ -39,7 +39,7 @@ func parseTarget(line []byte) (t target, ok bool) {
 	t.line = string(line)
 	method, rest, _ := strings.Cut(t.line, " ")
 	uri, version, _ := strings.Cut(rest, " ")
-	if !isTaken(method) || version != "HTTP/1.1" {
+	if !isFastMethod(method) || version != "HTTP/1.1" {
 		return t, false
 	}
 	t.method, t.uri = method, uri
@@ -48,7 +48,7 @@ func parseTarget(line []byte) (t target, ok bool) {
 	return t, isFastPath(t.path) && (!hasQuery || isFastQuery(t.query))
 }
 
-func isTaken(method string) bool {
+func isFastMethod(method string) bool {
 	switch method {
 	case "POST", "GET", "PUT", "HEAD", "DELETE":
 		return true
@@ -74,7 +74,7 @@ func isFastQuery(query string) bool {
 type purpose uint8
 
 const (
-	payload purpose = iota // none
+	ordinary purpose = iota // none
 	host
 	length
 )

@@ -215,7 +215,7 @@ func compareAll(t *testing.T, r *request, data []byte) {
 		if err != nil {
 			t.Fatalf("%q was taken, net/http says %v", data, err)
 		}
-		compareRequests(t, &r.shown, length, want)
+		compareRequests(t, &r.current, length, want)
 		if data = data[size:]; len(data) < length {
 			return
 		}

@@ -16,18 +16,18 @@ import (
 // lines, so a line that equals the one at its place in the previous request is not parsed
 // again, and its strings are reused.
 type request struct {
-	blank  *http.Request // template of every request, with the context
-	shown  http.Request  // passed to the handler
-	header http.Header
-	url    url.URL
-	target target
-	fields []field // of this request, then left over from longer ones
+	template *http.Request // template of every request, with the context
+	current  http.Request  // passed to the handler
+	header   http.Header
+	url      url.URL
+	target   target
+	fields   []field // of this request, then left over from longer ones
 }
 
 // start prepares for a connection's first request.
 func (r *request) start(ctx context.Context, remote string) {
-	blank := http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: remote}
-	r.blank = blank.WithContext(ctx)
+	template := http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: remote}
+	r.template = template.WithContext(ctx)
 	r.header = make(http.Header)
 }
 
@@ -57,11 +57,11 @@ func (r *request) parse(data []byte) (size, length int, err error) {
 func (r *request) reset() {
 	clear(r.header)
 	r.url = url.URL{Path: r.target.path, RawQuery: r.target.query}
-	r.shown = *r.blank
-	r.shown.Method = r.target.method
-	r.shown.RequestURI = r.target.uri
-	r.shown.URL = &r.url
-	r.shown.Header = r.header
+	r.current = *r.template
+	r.current.Method = r.target.method
+	r.current.RequestURI = r.target.uri
+	r.current.URL = &r.url
+	r.current.Header = r.header
 }
 
 // parseFields parses header lines up to the empty one that ends the head.
@@ -82,7 +82,7 @@ func (r *request) parseFields(head []byte) (rest []byte, size int, err error) {
 			size = f.length
 		}
 	}
-	if r.shown.Host == "" {
+	if r.current.Host == "" {
 		return head, 0, errFallback
 	}
 	return head, size, nil
@@ -109,8 +109,8 @@ func (r *request) field(i int, line []byte) *field {
 // add adds a field to the request. It returns false for a repeated name.
 func (r *request) add(f *field) bool {
 	if f.purpose == host {
-		first := r.shown.Host == ""
-		r.shown.Host = f.value[0]
+		first := r.current.Host == ""
+		r.current.Host = f.value[0]
 		return first
 	}
 	before := len(r.header)
@@ -172,7 +172,7 @@ func (b *body) receive(p []byte) (int, error) {
 	}
 	if !b.deadline.Begun() {
 		b.deadline = b.input.pacer.Begin(time.Now())
-		b.input.expire(b.deadline.Time())
+		b.input.setBodyDeadline(b.deadline.Time())
 	}
 	if b.interrupted.Load() {
 		return 0, os.ErrDeadlineExceeded
@@ -181,7 +181,7 @@ func (b *body) receive(p []byte) (int, error) {
 	n, err := b.input.conn.Read(p)
 	b.input.pacer.Done(awaited)
 	if b.deadline.Received(n) {
-		b.input.expire(b.deadline.Time())
+		b.input.setBodyDeadline(b.deadline.Time())
 	}
 	return n, err
 }
@@ -211,7 +211,7 @@ func (b *body) drop(scratch []byte) bool {
 	b.closed = false
 	if b.left > 0 {
 		b.deadline = pace.Begin(pace.Dropped(), time.Now())
-		b.input.expire(b.deadline.Time())
+		b.input.setBodyDeadline(b.deadline.Time())
 	}
 	for b.left > 0 {
 		if _, err := b.Read(scratch); err != nil && err != io.EOF {

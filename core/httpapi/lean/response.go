@@ -26,13 +26,13 @@ type response struct {
 	body     []byte // collected so far
 	declared int64  // the handler's Content-Length, or unknown
 	written  int64  // bytes of body that the handler wrote
-	dated    bool   // the handler has set Date
-	typed    bool   // the handler has set Content-Type or Content-Encoding
+	hasDate  bool   // the handler has set Date
+	hasType  bool   // the handler has set Content-Type or Content-Encoding
 
-	sent    bool // the head was written
-	chunked bool
-	last    bool // the connection is closed after this response
-	err     error
+	sent       bool // the head was written
+	chunked    bool
+	closeAfter bool // the connection is closed after this response
+	err        error
 }
 
 // start prepares for a request.
@@ -125,9 +125,9 @@ func (w *response) finish() bool {
 		w.write([]byte(lastChunk))
 	}
 	if w.declared > w.written && !w.noBody && allowsBody(w.status) {
-		w.last = true // the client waits for the rest
+		w.closeAfter = true // the client waits for the rest
 	}
-	return w.err == nil && !w.last && w.conn.dropBody()
+	return w.err == nil && !w.closeAfter && w.conn.dropBody()
 }
 
 // allowsBody reports whether a response with this status has a body.
@@ -140,8 +140,8 @@ func allowsBody(status int) bool {
 func (w *response) encode() {
 	w.head = w.conn.server.blocks.Get(blockSize)
 	w.head = appendStatusLine(w.head, w.status)
-	w.dated = w.header["Date"] != nil
-	w.typed = w.header["Content-Type"] != nil || w.header.Get("Content-Encoding") != ""
+	w.hasDate = w.header["Date"] != nil
+	w.hasType = w.header["Content-Type"] != nil || w.header.Get("Content-Encoding") != ""
 	for name, values := range w.header {
 		switch name {
 		case "Content-Length":
@@ -150,7 +150,7 @@ func (w *response) encode() {
 		case "Transfer-Encoding":
 			continue
 		case "Connection":
-			w.last = w.last || slices.ContainsFunc(values, isClose)
+			w.closeAfter = w.closeAfter || slices.ContainsFunc(values, isClose)
 			continue
 		case "Content-Type":
 			if w.status == http.StatusNotModified {
@@ -187,10 +187,10 @@ func (w *response) encodeRest(p []byte) {
 		w.head = append(w.head, "Transfer-Encoding: chunked\r\n"...)
 	}
 	w.sniff(p)
-	if w.last {
+	if w.closeAfter {
 		w.head = append(w.head, "Connection: close\r\n"...)
 	}
-	if !w.dated {
+	if !w.hasDate {
 		w.head = append(w.head, w.conn.server.date.line()...)
 	}
 	w.head = append(w.head, "\r\n"...)
@@ -200,7 +200,7 @@ func (w *response) encodeRest(p []byte) {
 // one or encoded the body.
 func (w *response) sniff(p []byte) {
 	const enough = 512
-	if w.typed || w.written == 0 {
+	if w.hasType || w.written == 0 {
 		return
 	}
 	sample := append(slices.Clip(w.body), p[:min(len(p), enough)]...)
@@ -268,7 +268,7 @@ func (w *response) sendWhole() {
 	if w.declared == unknown && allowsBody(w.status) && !(w.noBody && w.written == 0) {
 		w.declared = w.written
 	}
-	w.settle(nil)
+	w.finishHead(nil)
 	if !w.noBody {
 		w.head = append(w.head, w.body...)
 	}
@@ -284,7 +284,7 @@ func (w *response) send(p []byte) {
 		return
 	}
 	w.chunked = w.declared == unknown && allowsBody(w.status) && !w.noBody
-	w.settle(p)
+	w.finishHead(p)
 	w.sent = true
 	if w.noBody {
 		w.write(w.head)
@@ -313,9 +313,9 @@ func (w *response) frame(parts ...[]byte) [][]byte {
 	return append(append([][]byte{head}, parts...), []byte("\r\n"))
 }
 
-// settle completes the head; p is the part of the body behind the collected one.
-func (w *response) settle(p []byte) {
-	w.last = w.last || w.conn.body.isBroken() || w.conn.server.isDraining()
+// finishHead completes the head; p is the part of the body behind the collected one.
+func (w *response) finishHead(p []byte) {
+	w.closeAfter = w.closeAfter || w.conn.body.isBroken() || w.conn.server.isDraining()
 	w.encodeRest(p)
 }
 

@@ -118,10 +118,10 @@ func (s *Server) forget(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
-	s.settle()
+	s.signalIfEmpty()
 }
 
-func (s *Server) settle() {
+func (s *Server) signalIfEmpty() {
 	if s.empty != nil && len(s.conns) == 0 {
 		close(s.empty)
 		s.empty = nil
@@ -174,7 +174,7 @@ func (s *Server) drain() <-chan struct{} {
 		s.empty = make(chan struct{})
 	}
 	empty := s.empty
-	s.settle()
+	s.signalIfEmpty()
 	return empty
 }
 

@@ -30,8 +30,8 @@ import (
 // the servers wait for. Above the bound it interrupts a body of the client that has most, the
 // one that has been waited for longest, so that silent clients do not keep others from being served.
 type Pacer struct {
-	limits Limits
-	most   int
+	limits    Limits
+	maxBodies int
 
 	mu      sync.Mutex
 	awaited list.List // of Interrupter, in the order of Await
@@ -43,11 +43,11 @@ type Interrupter interface {
 	Client() string // as in conns.Conn
 }
 
-// compared is the number of the oldest bodies in which a Pacer looks for the client that has most.
-const compared = 64
+// sampleSize is the number of the oldest bodies in which a Pacer looks for the client that has most.
+const sampleSize = 64
 
-// New returns a pacer for up to most bodies at a time; 0: any number.
-func New(limits Limits, most int) *Pacer { return &Pacer{limits: limits, most: most} }
+// New returns a pacer for up to maxBodies bodies at a time; 0: any number.
+func New(limits Limits, maxBodies int) *Pacer { return &Pacer{limits: limits, maxBodies: maxBodies} }
 
 // Begin returns the deadline of a body that begins now.
 func (p *Pacer) Begin(now time.Time) Deadline { return Begin(p.limits, now) }
@@ -57,9 +57,9 @@ func (p *Pacer) Begin(now time.Time) Deadline { return Begin(p.limits, now) }
 func (p *Pacer) Await(b Interrupter) *list.Element {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.most > 0 && p.awaited.Len() >= p.most {
+	if p.maxBodies > 0 && p.awaited.Len() >= p.maxBodies {
 		var sample fair.Sample[*list.Element]
-		for e, n := p.awaited.Front(), 0; e != nil && n < compared; e, n = e.Next(), n+1 {
+		for e, n := p.awaited.Front(), 0; e != nil && n < sampleSize; e, n = e.Next(), n+1 {
 			sample.Add(e.Value.(Interrupter).Client(), e)
 		}
 		oldest, _ := sample.Largest()
@@ -94,18 +94,18 @@ func Dropped() Limits { return Limits{Step: 1 << 30, Wait: 10 * time.Second, Tot
 // body that has not begun.
 type Deadline struct {
 	limits Limits
-	last   time.Time // for the whole body
+	final  time.Time // for the whole body
 	next   time.Time
-	due    int // bytes that must arrive until next
+	needed int // bytes that must arrive until next
 }
 
 // Begin returns the deadline of a body that begins now.
 func Begin(limits Limits, now time.Time) Deadline {
-	return Deadline{limits: limits, last: now.Add(limits.Total), next: now.Add(limits.Wait), due: limits.Step}
+	return Deadline{limits: limits, final: now.Add(limits.Total), next: now.Add(limits.Wait), needed: limits.Step}
 }
 
 // Begun reports whether the body has begun.
-func (d *Deadline) Begun() bool { return !d.last.IsZero() }
+func (d *Deadline) Begun() bool { return !d.final.IsZero() }
 
 // Time returns the current deadline.
 func (d *Deadline) Time() time.Time { return d.next }
@@ -113,13 +113,13 @@ func (d *Deadline) Time() time.Time { return d.next }
 // Received records the arrival of n bytes. It reports whether that moved the deadline,
 // which it does rarely, because setting one on a connection is expensive.
 func (d *Deadline) Received(n int) (moved bool) {
-	if d.due -= n; d.due > 0 {
+	if d.needed -= n; d.needed > 0 {
 		return false
 	}
-	d.due = d.limits.Step
+	d.needed = d.limits.Step
 	next := time.Now().Add(d.limits.Wait)
-	if next.After(d.last) {
-		next = d.last
+	if next.After(d.final) {
+		next = d.final
 	}
 	if next.Sub(d.next) < d.limits.Wait/4 {
 		return false
@@ -264,10 +264,10 @@ func (b *body) Interrupt() {
 	}
 }
 
-// A client must read leastTaken bytes of a response in each sendWait.
+// A client must read minProgress bytes of a response in each sendWait.
 const (
-	leastTaken = 1 << 10
-	sendWait   = 30 * time.Second
+	minProgress = 1 << 10
+	sendWait    = 30 * time.Second
 )
 
 // Send writes parts to a connection and returns the number of bytes written. It returns
@@ -283,7 +283,7 @@ func Send(conn net.Conn, parts net.Buffers) (written int64, err error) {
 		}
 		taken, err := parts.WriteTo(conn)
 		written += taken
-		if taken < leastTaken || !errors.Is(err, os.ErrDeadlineExceeded) || time.Now().Before(deadline) {
+		if taken < minProgress || !errors.Is(err, os.ErrDeadlineExceeded) || time.Now().Before(deadline) {
 			return written, err
 		}
 	}
@@ -300,15 +300,15 @@ func newResponse(w http.ResponseWriter) *response {
 	return &response{ResponseWriter: w, stream: http.NewResponseController(w)}
 }
 
-// sentAtOnce is the number of bytes that have one deadline.
-const sentAtOnce = 16 << 10
+// writeChunk is the number of bytes that have one deadline.
+const writeChunk = 16 << 10
 
 // Write implements http.ResponseWriter. The deadline also covers the bytes that it
 // leaves in the server's buffer.
 func (r *response) Write(p []byte) (n int, err error) {
 	for {
 		_ = r.stream.SetWriteDeadline(time.Now().Add(sendWait))
-		some, err := r.ResponseWriter.Write(p[n:min(len(p), n+sentAtOnce)])
+		some, err := r.ResponseWriter.Write(p[n:min(len(p), n+writeChunk)])
 		if n += some; err != nil || n == len(p) {
 			return n, err
 		}

@@ -57,10 +57,10 @@ func (p Ports) Admin(address string, h http.Handler) (*http.Server, error) {
 func (p Ports) Health(address string, s *State) (*http.Server, error) {
 	mux := probes(func(w http.ResponseWriter, _ *http.Request) {
 		if s.Unready() != "" {
-			say(w, http.StatusServiceUnavailable, "not ready")
+			writeText(w, http.StatusServiceUnavailable, "not ready")
 			return
 		}
-		say(w, http.StatusOK, "ready")
+		writeText(w, http.StatusOK, "ready")
 	})
 	return p.open("health checks", address, &http.Server{Handler: mux, MaxHeaderBytes: 4 << 10, ReadTimeout: readHeaderTimeout})
 }

@@ -104,11 +104,11 @@ func (s *State) WithProbes(rest http.Handler) http.Handler {
 			why = s.RolloutBlocked()
 		}
 		if why != "" {
-			say(w, http.StatusServiceUnavailable, "not ready: "+why)
+			writeText(w, http.StatusServiceUnavailable, "not ready: "+why)
 		} else if problem := s.Degraded(); problem != nil {
-			say(w, http.StatusOK, "ready, but "+problem.Error())
+			writeText(w, http.StatusOK, "ready, but "+problem.Error())
 		} else {
-			say(w, http.StatusOK, "ready")
+			writeText(w, http.StatusOK, "ready")
 		}
 	})
 	mux.Handle("/", rest)
@@ -117,7 +117,7 @@ func (s *State) WithProbes(rest http.Handler) http.Handler {
 
 func probes(readyz http.HandlerFunc) *http.ServeMux {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { say(w, http.StatusOK, "ok") })
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", readyz)
 	return mux
 }
@@ -126,14 +126,14 @@ func probes(readyz http.HandlerFunc) *http.ServeMux {
 func (s *State) UntilClosing(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.closing.Load() {
-			say(w, http.StatusServiceUnavailable, "the node is stopping")
+			writeText(w, http.StatusServiceUnavailable, "the node is stopping")
 			return
 		}
 		h.ServeHTTP(w, r)
 	})
 }
 
-func say(w http.ResponseWriter, status int, text string) {
+func writeText(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)

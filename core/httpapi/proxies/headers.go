@@ -12,9 +12,9 @@ type forwarded struct {
 	host      string
 }
 
-// told reads the headers. Forwarded counts only without the others: a proxy that sets those
+// parseForwarded reads the headers. Forwarded counts only without the others: a proxy that sets those
 // may pass on a Forwarded of the client.
-func told(head http.Header) forwarded {
+func parseForwarded(head http.Header) forwarded {
 	f := forwarded{
 		addresses: list(head["X-Forwarded-For"]),
 		scheme:    strings.ToLower(last(head["X-Forwarded-Proto"])),

@@ -62,7 +62,7 @@ func (t Trusted) contains(address netip.Addr) bool {
 
 // original returns a copy of r with what the proxies say. What they do not say stays.
 func (t Trusted) original(r *http.Request) *http.Request {
-	from := told(r.Header)
+	from := parseForwarded(r.Header)
 	original := r.WithContext(r.Context())
 	if client := t.client(from.addresses); client.IsValid() {
 		original.RemoteAddr = net.JoinHostPort(client.String(), "0") // the port is not told

@@ -39,11 +39,11 @@ func (l listener) Accept() (net.Conn, error) {
 // Conn is a connection that can buffer writes. One goroutine at a time may write.
 type Conn struct {
 	net.Conn
-	direct  syscall.RawConn // for single pieces; nil without a socket
-	holding bool
-	piece   []byte // passed to net/http now; it does not change until Send returns
-	held    net.Buffers
-	begun   bool // WriteWhole must complete a WriteBegun
+	direct    syscall.RawConn // for single pieces; nil without a socket
+	buffering bool
+	piece     []byte // passed to net/http now; it does not change until Send returns
+	buffered  net.Buffers
+	partial   bool // WriteWhole must complete a WriteBegun
 }
 
 // New returns a Conn that writes to c.
@@ -72,7 +72,7 @@ func (c *Conn) Direct() syscall.RawConn { return c.direct }
 // Socket returns the socket below the wrapped connection and TLS, to watch and not to read or write. The
 // error is errors.ErrUnsupported if there is none.
 func (c *Conn) Socket() (syscall.RawConn, error) {
-	if socket, ok := lowest(c.Conn).(syscall.Conn); ok {
+	if socket, ok := innermost(c.Conn).(syscall.Conn); ok {
 		return socket.SyscallConn()
 	}
 	return nil, errors.ErrUnsupported
@@ -111,7 +111,7 @@ func (c *Conn) Send(w io.Writer, pieces [][]byte) error {
 	if c == nil {
 		return send(w, pieces, func([]byte) {})
 	}
-	c.holding = true
+	c.buffering = true
 	err := send(w, pieces, func(piece []byte) { c.piece = piece })
 	if flushed := c.flush(); err == nil {
 		err = flushed
@@ -133,12 +133,12 @@ func send(w io.Writer, pieces [][]byte, announce func([]byte)) error {
 // of the current piece, and with one if p is a buffer of net/http.
 func (c *Conn) Write(p []byte) (int, error) {
 	switch {
-	case !c.holding:
+	case !c.buffering:
 		return c.writeNow(p)
-	case isEnd(p, c.piece):
-		c.held = append(c.held, p)
+	case isSuffix(p, c.piece):
+		c.buffered = append(c.buffered, p)
 	default:
-		c.held = append(c.held, append([]byte(nil), p...))
+		c.buffered = append(c.buffered, append([]byte(nil), p...))
 	}
 	return len(p), nil
 }
@@ -159,15 +159,15 @@ func (c *Conn) tryWrite(p []byte) (int, error) {
 	return socket.TryWrite(c.direct, p)
 }
 
-// isEnd reports whether p is the end of piece, in the same memory.
-func isEnd(p, piece []byte) bool {
+// isSuffix reports whether p is the end of piece, in the same memory.
+func isSuffix(p, piece []byte) bool {
 	return len(p) > 0 && len(p) <= len(piece) && &p[len(p)-1] == &piece[len(piece)-1]
 }
 
 func (c *Conn) flush() error {
-	c.holding, c.piece = false, nil
-	held := c.held
-	c.held = nil
-	_, err := pace.Send(c.Conn, held)
+	c.buffering, c.piece = false, nil
+	buffered := c.buffered
+	c.buffered = nil
+	_, err := pace.Send(c.Conn, buffered)
 	return err
 }

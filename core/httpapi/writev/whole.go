@@ -15,14 +15,14 @@ const Large = 64 << 10
 // whole.
 func (c *Conn) WriteWhole(p []byte) error {
 	if len(p) >= Large { // the process may die while the system takes a piece of it
-		c.begin()
+		c.markPartial()
 	}
 	n, err := c.tryWrite(p)
-	if err != nil || n == len(p) && !c.begun {
+	if err != nil || n == len(p) && !c.partial {
 		return err
 	}
 	if err = c.WriteBegun(p[n:]); err == nil {
-		c.begun = false
+		c.partial = false
 		c.resetAtEnd(false)
 	}
 	return err
@@ -30,14 +30,14 @@ func (c *Conn) WriteWhole(p []byte) error {
 
 // WriteBegun writes the beginning of a part that the next WriteWhole completes.
 func (c *Conn) WriteBegun(p []byte) error {
-	c.begin()
+	c.markPartial()
 	_, err := pace.Send(c.Conn, net.Buffers{p})
 	return err
 }
 
-func (c *Conn) begin() {
-	if !c.begun {
-		c.begun = true
+func (c *Conn) markPartial() {
+	if !c.partial {
+		c.partial = true
 		c.resetAtEnd(true)
 	}
 }
@@ -47,7 +47,7 @@ func (c *Conn) resetAtEnd(reset bool) {
 	if reset {
 		seconds = 0
 	}
-	if socket, ok := lowest(c.Conn).(interface{ SetLinger(int) error }); ok {
+	if socket, ok := innermost(c.Conn).(interface{ SetLinger(int) error }); ok {
 		_ = socket.SetLinger(seconds) // fails only if the connection is closed
 	}
 }
@@ -55,14 +55,14 @@ func (c *Conn) resetAtEnd(reset bool) {
 // Close closes the connection. Within a part it does not close TLS first, which would tell
 // the client that nothing is missing.
 func (c *Conn) Close() error {
-	if c.begun {
-		return lowest(c.Conn).Close()
+	if c.partial {
+		return innermost(c.Conn).Close()
 	}
 	return c.Conn.Close()
 }
 
-// lowest returns the connection that conn wraps, below TLS.
-func lowest(conn net.Conn) net.Conn {
+// innermost returns the connection that conn wraps, below TLS.
+func innermost(conn net.Conn) net.Conn {
 	for {
 		wrapper, ok := conn.(interface{ NetConn() net.Conn })
 		if !ok {

@@ -35,8 +35,8 @@ type budget struct {
 	followed int           // streams that they follow
 }
 
-// adopt changes the numbers of a budget, and keeps what has been used of it.
-func (b *budget) adopt(l *policy.Limit, now time.Time) {
+// setLimit changes the numbers of a budget, and keeps what has been used of it.
+func (b *budget) setLimit(l *policy.Limit, now time.Time) {
 	if b.limit == l {
 		return
 	}
@@ -68,7 +68,7 @@ type entry struct {
 	followed int
 }
 
-func (e entry) leave() {
+func (e entry) release() {
 	e.budget.shard.Lock()
 	defer e.budget.shard.Unlock()
 	e.budget.open--
@@ -81,8 +81,8 @@ func (e *entry) follow(streams int) (exceeded int) {
 	b.shard.Lock()
 	defer b.shard.Unlock()
 	more := streams - e.followed
-	if most := b.limit.Followed; more > 0 && most > 0 && b.followed+more > most {
-		return most
+	if limit := b.limit.Followed; more > 0 && limit > 0 && b.followed+more > limit {
+		return limit
 	}
 	b.followed, e.followed = b.followed+more, streams
 	return 0
@@ -91,21 +91,21 @@ func (e *entry) follow(streams int) (exceeded int) {
 // entries are one request's shares of all its budgets.
 type entries []entry
 
-func (all entries) leave() {
+func (all entries) release() {
 	for _, e := range all {
-		e.leave()
+		e.release()
 	}
 }
 
 // follow implements access.Grant.Follow.
 func (all entries) follow(streams int) error {
 	for i := range all {
-		if most := all[i].follow(streams); most > 0 {
+		if limit := all[i].follow(streams); limit > 0 {
 			for j := range i {
 				all[j].follow(all[i].followed)
 			}
 			return fmt.Errorf("%w: followed-streams allows %d at a time, and this request has %d",
-				&access.Throttled{After: retryConcurrent}, most, streams)
+				&access.Throttled{After: retryConcurrent}, limit, streams)
 		}
 	}
 	return nil
@@ -142,15 +142,15 @@ func newBudgets() *budgets {
 	return all
 }
 
-// enter takes a request about name from all of a client's accounts that cover its bucket, or from none.
+// acquire takes a request about name from all of a client's accounts that cover its bucket, or from none.
 // The caller leaves them when the request has ended.
-func (all *budgets) enter(accounts []account, name string, clock func() time.Time) (entries, error) {
+func (all *budgets) acquire(accounts []account, name string, clock func() time.Time) (entries, error) {
 	if len(accounts) == 0 {
 		return nil, nil
 	}
 	now := clock()
 	bucket, _, _ := strings.Cut(name, "/")
-	var entered entries
+	var acquired entries
 	for _, a := range accounts {
 		if a.bucket == policy.EachBucket && bucket != "" {
 			a.bucket = bucket
@@ -158,14 +158,14 @@ func (all *budgets) enter(accounts []account, name string, clock func() time.Tim
 		if a.bucket != "" && a.bucket != bucket {
 			continue
 		}
-		e, wait := all.shards[maphash.Comparable(all.seed, a)%shards].enter(a, now)
+		e, wait := all.shards[maphash.Comparable(all.seed, a)%shards].acquire(a, now)
 		if wait > 0 {
-			entered.refund(now)
+			acquired.refund(now)
 			return nil, &access.Throttled{After: wait}
 		}
-		entered = append(entered, e)
+		acquired = append(acquired, e)
 	}
-	return entered, nil
+	return acquired, nil
 }
 
 // refund undoes the entries of a request that another limit has refused.
@@ -174,12 +174,12 @@ func (all entries) refund(now time.Time) {
 		if e.reserved != nil {
 			e.reserved.CancelAt(now)
 		}
-		e.leave()
+		e.release()
 	}
 }
 
-// enter takes a request from a budget, or returns after what time there may be room.
-func (s *budgetShard) enter(a account, now time.Time) (entry, time.Duration) {
+// acquire takes a request from a budget, or returns after what time there may be room.
+func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
 	s.Lock()
 	defer s.Unlock()
 	b := s.of[a]
@@ -190,8 +190,8 @@ func (s *budgetShard) enter(a account, now time.Time) (entry, time.Duration) {
 		a.bucket = strings.Clone(a.bucket) // or the table would keep the whole name
 		s.of[a] = b
 	}
-	b.adopt(a.rule.limit.Load(), now)
-	if most := b.limit.Concurrent; most > 0 && b.open >= most {
+	b.setLimit(a.rule.limit.Load(), now)
+	if limit := b.limit.Concurrent; limit > 0 && b.open >= limit {
 		return entry{}, retryConcurrent
 	}
 	e := entry{budget: b}
@@ -226,14 +226,14 @@ func (s *budgetShard) evict(now time.Time) bool {
 	return victim.rule != nil
 }
 
-// keep deletes the budgets of all other rules than these, and gives the rest their rules' new numbers.
-func (all *budgets) keep(rules limitRules, now time.Time) {
+// retain deletes the budgets of all other rules than these, and gives the rest their rules' new numbers.
+func (all *budgets) retain(rules limitRules, now time.Time) {
 	for i := range all.shards {
 		s := &all.shards[i]
 		s.Lock()
 		for a, b := range s.of {
 			if l := a.rule.limit.Load(); rules[l] == a.rule {
-				b.adopt(l, now)
+				b.setLimit(l, now)
 			} else {
 				delete(s.of, a)
 			}
@@ -257,9 +257,9 @@ func selectorOf(l *policy.Limit) string {
 	return fmt.Sprintf("%#v %t %t %q", l.Who, l.Public, l.Shared, l.Bucket)
 }
 
-// succeed returns the identities of a new policy's limits, which inherit those of old where they can.
+// inherit returns the identities of a new policy's limits, which inherit those of old where they can.
 // Among several rules with one selector, a rule inherits from the one that is most like it.
-func (old limitRules) succeed(limits []*policy.Limit) limitRules {
+func (old limitRules) inherit(limits []*policy.Limit) limitRules {
 	free := make(map[string][]*limitRule)
 	for _, rule := range slices.SortedFunc(maps.Values(old), func(a, b *limitRule) int { return cmp.Compare(a.position, b.position) }) {
 		free[rule.selector] = append(free[rule.selector], rule)
@@ -311,7 +311,7 @@ func (s *state) accounts(p *policy.Principal) (accounts []account) {
 // The log has at most this many refusals, so that nobody can fill it.
 const (
 	logsPerSecond = 10
-	logsAtOnce    = 100
+	logBurst      = 100
 )
 
 // refusals counts refused requests, and logs them for audits.
@@ -323,20 +323,20 @@ type refusals struct {
 }
 
 func newRefusals(log *slog.Logger) refusals {
-	return refusals{log: log, allowed: rate.NewLimiter(logsPerSecond, logsAtOnce)}
+	return refusals{log: log, allowed: rate.NewLimiter(logsPerSecond, logBurst)}
 }
 
-// longestName bounds what a client can write into a line.
-const longestName = 200
+// maxLoggedName bounds what a client can write into a line.
+const maxLoggedName = 200
 
-// note returns err.
-func (r *refusals) note(subject string, op access.Operation, name string, err error) error {
+// record returns err.
+func (r *refusals) record(subject string, op access.Operation, name string, err error) error {
 	r.total.Add(1)
 	if !r.allowed.Allow() {
 		r.skipped.Add(1)
 		return err
 	}
-	r.log.Info("refused a request", "subject", subject, "operation", string(op), "name", name[:min(len(name), longestName)],
+	r.log.Info("refused a request", "subject", subject, "operation", string(op), "name", name[:min(len(name), maxLoggedName)],
 		"reason", err, "not_logged", r.skipped.Swap(0))
 	return err
 }

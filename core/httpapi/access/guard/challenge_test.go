@@ -10,7 +10,7 @@ import (
 func TestABareTokenIsExplainedAndNotShown(t *testing.T) {
 	r := httptest.NewRequest(http.MethodGet, "/", nil)
 	r.Header.Set("Authorization", "ursula_secret")
-	if got := missing(r).Error(); !strings.Contains(got, "has no Bearer token") || strings.Contains(got, "secret") {
+	if got := missingCredential(r).Error(); !strings.Contains(got, "has no Bearer token") || strings.Contains(got, "secret") {
 		t.Error(got)
 	}
 }

@@ -42,15 +42,15 @@ const maxCredential = 16 << 10
 func (g *Guard) identify(s *state, r *http.Request) (*client, error) {
 	credential := access.Credential(r)
 	if credential == "" {
-		return nil, missing(r)
+		return nil, missingCredential(r)
 	}
-	return g.holder(s, credential, g.options.Now())
+	return g.clientOf(s, credential, g.options.Now())
 }
 
-// holder returns the client whose credential is valid at now. Errors are as in identify.
-func (g *Guard) holder(s *state, credential string, now time.Time) (*client, error) {
+// clientOf returns the client whose credential is valid at now. Errors are as in identify.
+func (g *Guard) clientOf(s *state, credential string, now time.Time) (*client, error) {
 	if len(credential) > maxCredential {
-		return nil, invalid(fmt.Errorf("the token is too long: it has %d bytes, and the limit is %d", len(credential), maxCredential))
+		return nil, invalidCredential(fmt.Errorf("the token is too long: it has %d bytes, and the limit is %d", len(credential), maxCredential))
 	}
 	hash := hashOf(credential)
 	if c := s.known.find(&hash); c != nil && !c.expired(now) {
@@ -62,7 +62,7 @@ func (g *Guard) holder(s *state, credential string, now time.Time) (*client, err
 	}
 	c := s.client(p)
 	if c.expired(now) {
-		return nil, invalid(errors.New("the token has expired: " + claims.Times("expires", c.until, now)))
+		return nil, invalidCredential(errors.New("the token has expired: " + claims.Times("expires", c.until, now)))
 	}
 	s.known.add(&hash, c)
 	return c, nil
@@ -84,13 +84,13 @@ func (g *Guard) authenticate(credential string, now time.Time) (*policy.Principa
 			return nil, err
 		}
 		if err != nil {
-			return nil, invalid(err)
+			return nil, invalidCredential(err)
 		}
 		if p != nil {
 			return p, nil
 		}
 	}
-	return nil, invalid(errors.New("the token is not known"))
+	return nil, invalidCredential(errors.New("the token is not known"))
 }
 
 // Known clients are spread over shards, so that requests do not wait for each other.

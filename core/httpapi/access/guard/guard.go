@@ -71,11 +71,11 @@ func (g *Guard) Reset() {
 	defer g.reset.Unlock()
 	old := g.state.Load()
 	s := &state{generation: old.generation + 1, rules: g.options.Rules(), known: newClients()}
-	s.limits = old.limits.succeed(s.rules.AllLimits())
+	s.limits = old.limits.inherit(s.rules.AllLimits())
 	s.public = s.client(nil)
 	g.state.Store(s)
-	g.leases.outdate()
-	g.budgets.keep(s.limits, g.options.Now())
+	g.leases.reverifyAll()
+	g.budgets.retain(s.limits, g.options.Now())
 }
 
 // Refused returns the number of requests that were refused.
@@ -84,7 +84,7 @@ func (g *Guard) Refused() int64 { return g.refusals.total.Load() }
 // Allow implements access.Policy.
 func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	s := g.state.Load()
-	if g.open(s, r, op, name) {
+	if g.isExempt(s, r, op, name) {
 		return access.Grant{}, nil
 	}
 	var who *client
@@ -96,7 +96,7 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 		who = g.publicReader(s, r, read.at)
 	} else {
 		if who, err = g.identify(s, r); err != nil {
-			return access.Grant{}, g.refusals.note("", op, name, err)
+			return access.Grant{}, g.refusals.record("", op, name, err)
 		}
 		grant = access.Grant{Until: who.until, Private: true, Signed: who.grants.Signed(), Subscriptions: who.grants.Subscriptions()}
 		read.credential, read.until = access.Credential(r), who.until
@@ -105,28 +105,28 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 		}
 	}
 	further := access.IsFurther(r)
-	var entered entries
-	if err == nil && !further && (begins(r, op) || cuts(r, op)) && !isOperation(r, name) {
-		entered, err = g.budgets.enter(who.accounts, name, g.options.Now)
+	var acquired entries
+	if err == nil && !further && (isFirstCheck(r, op) || isSnapshotOrTrim(r, op)) && !isTransactionPart(r, name) {
+		acquired, err = g.budgets.acquire(who.accounts, name, g.options.Now)
 	}
 	if err != nil {
-		return access.Grant{}, g.refusals.note(who.subject, op, name, err)
+		return access.Grant{}, g.refusals.record(who.subject, op, name, err)
 	}
-	if grant.Client = who.name; len(entered) > 0 {
-		grant.Done = entered.leave
+	if grant.Client = who.name; len(acquired) > 0 {
+		grant.Done = acquired.release
 	}
 	switch {
 	case further:
 	case op == access.Read && r.Method == http.MethodGet:
 		grant.Watch = g.leases.watch(s, read)
 	case op == access.Follow || op == access.ReadAll && r.Method == http.MethodGet:
-		g.grantFollowing(&grant, s, who, read, entered)
+		g.grantFollowing(&grant, s, who, read, acquired)
 	}
 	return grant, nil
 }
 
 // grantFollowing completes the grant for a list or a prefix.
-func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p permit, entered entries) {
+func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p permit, acquired entries) {
 	if p.credential != "" {
 		grant.Watch = g.leases.watch(s, p)
 	}
@@ -134,8 +134,8 @@ func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p per
 		grant.Notify = g.leases.notify(s, p.name)
 	}
 	grant.Follow = func(streams int) error {
-		if err := entered.follow(streams); err != nil {
-			return g.refusals.note(who.subject, p.op, p.name, err)
+		if err := acquired.follow(streams); err != nil {
+			return g.refusals.record(who.subject, p.op, p.name, err)
 		}
 		return nil
 	}
@@ -145,7 +145,7 @@ func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p per
 // credential the read is still allowed, as an anonymous one.
 func (g *Guard) publicReader(s *state, r *http.Request, now time.Time) *client {
 	if credential := access.Credential(r); credential != "" {
-		if who, err := g.holder(s, credential, now); err == nil {
+		if who, err := g.clientOf(s, credential, now); err == nil {
 			return who
 		}
 	}
@@ -170,8 +170,8 @@ func (g *Guard) isVisibleToAll(s *state, op access.Operation, name string) bool 
 	return g.isPublic(s, access.Read, name) || errors.Is(s.public.grants.Decide(op, name), access.ErrDenied)
 }
 
-// open reports whether a request needs no credential of this guard.
-func (g *Guard) open(s *state, r *http.Request, op access.Operation, name string) bool {
+// isExempt reports whether a request needs no credential of this guard.
+func (g *Guard) isExempt(s *state, r *http.Request, op access.Operation, name string) bool {
 	switch op {
 	case access.Administer:
 		return !s.rules.Administered() || g.hasSecret(r)
@@ -189,15 +189,15 @@ func (g *Guard) hasSecret(r *http.Request) bool {
 // subscriptions is the path of requests that also ask to append, because of a wake stream.
 const subscriptions = "/v1/stream/__ds/subscriptions/"
 
-// cuts reports whether a request publishes a snapshot of a stream, or deletes what lies before one.
-func cuts(r *http.Request, op access.Operation) bool {
+// isSnapshotOrTrim reports whether a request publishes a snapshot of a stream, or deletes what lies before one.
+func isSnapshotOrTrim(r *http.Request, op access.Operation) bool {
 	return r.Method == http.MethodPut && (op == access.Append || op == access.Delete) && !strings.HasPrefix(r.URL.Path, subscriptions)
 }
 
 const transaction = "/$transaction"
 
-// isOperation reports whether a question is about one of the streams of a transaction, which counts as one request.
-func isOperation(r *http.Request, name string) bool {
+// isTransactionPart reports whether a question is about one of the streams of a transaction, which counts as one request.
+func isTransactionPart(r *http.Request, name string) bool {
 	return strings.HasSuffix(r.URL.Path, transaction) && !strings.HasSuffix(name, transaction)
 }
 
@@ -213,9 +213,9 @@ func hasWakeToken(r *http.Request, name string) bool {
 	return r.Method == http.MethodPost && (action == "ack" || action == "callback" || action == "release")
 }
 
-// begins reports whether this is the first question about a request. A fork's source and the
+// isFirstCheck reports whether this is the first question about a request. A fork's source and the
 // streams of a subscription are asked for, too, and count as one request with it.
-func begins(r *http.Request, op access.Operation) bool {
+func isFirstCheck(r *http.Request, op access.Operation) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 		return op != access.Scope
@@ -232,9 +232,9 @@ const realm = `Bearer realm="ursula"`
 // maxDescription bounds the reason in WWW-Authenticate. Proxies refuse responses with large headers.
 const maxDescription = 800
 
-// missing is the refusal of a request without a credential. It does not show the Authorization
+// missingCredential is the refusal of a request without a credential. It does not show the Authorization
 // header, which may be a bare token.
-func missing(r *http.Request) error {
+func missingCredential(r *http.Request) error {
 	reason := "send a token as the header 'Authorization: Bearer TOKEN', or as the query parameter 'token'"
 	if r.Header.Get("Authorization") != "" {
 		reason = "the header Authorization has no Bearer token: " + reason
@@ -242,8 +242,8 @@ func missing(r *http.Request) error {
 	return &access.Unauthenticated{Challenge: realm, Reason: reason}
 }
 
-// invalid is the refusal of a credential, as RFC 6750 wants it.
-func invalid(reason error) error {
+// invalidCredential is the refusal of a credential, as RFC 6750 wants it.
+func invalidCredential(reason error) error {
 	text := reason.Error()
 	return &access.Unauthenticated{Challenge: realm + `, error="invalid_token", error_description="` + description(text) + `"`, Reason: text}
 }

@@ -148,7 +148,7 @@ func (ls *leases) sweep() {
 		switch {
 		case l.seen != nil:
 			l.observe(ls.revision(s, l.name))
-		case l.ended.Load() || !ls.holds(s, l, now):
+		case l.ended.Load() || !ls.mayContinue(s, l, now):
 			l.revoke()
 		case l.unverified.Load() > 0:
 			outdated = append(outdated, l)
@@ -158,8 +158,8 @@ func (ls *leases) sweep() {
 	time.AfterFunc(sweepPeriod, ls.sweep)
 }
 
-// outdate starts to verify all reads with a credential after a Reset, so that they need not wait for a sweep.
-func (ls *leases) outdate() {
+// reverifyAll starts to verify all reads with a credential after a Reset, so that they need not wait for a sweep.
+func (ls *leases) reverifyAll() {
 	ls.mu.Lock()
 	all := slices.Collect(maps.Keys(ls.all))
 	ls.mu.Unlock()
@@ -173,8 +173,8 @@ func (ls *leases) startVerifying(outdated []*lease) {
 	}
 }
 
-// holds reports whether a read may continue, and counts the sweep if its verdict is outdated.
-func (ls *leases) holds(s *state, l *lease, now time.Time) bool {
+// mayContinue reports whether a read may continue, and counts the sweep if its verdict is outdated.
+func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 	if l.credential == "" {
 		return ls.guard.isPublic(s, access.Read, l.name)
 	}
@@ -197,7 +197,7 @@ func (ls *leases) verify(outdated []*lease) {
 		s := ls.guard.state.Load()
 		v := &verdict{generation: s.generation}
 		if refusedBy[l.credential] != s {
-			if who, err := ls.guard.holder(s, l.credential, l.at); err != nil {
+			if who, err := ls.guard.clientOf(s, l.credential, l.at); err != nil {
 				refusedBy[l.credential] = s
 			} else {
 				v.allowed = who.grants.Decide(l.op, l.name) == nil || ls.guard.isPublic(s, l.op, l.name)

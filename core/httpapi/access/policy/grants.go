@@ -37,7 +37,7 @@ func operation(op access.Operation) operations {
 }
 
 type grant struct {
-	place
+	streamSet
 	may operations
 }
 

@@ -41,11 +41,11 @@ func Parse(text []byte) (*Rules, error) {
 		}
 	}
 	for i, rule := range f.Public {
-		places, err := grants(rule.Bucket, rule.Streams, read)
-		if strings.Contains(strings.Join(rule.Streams, ""), open) {
+		sets, err := grants(rule.Bucket, rule.Streams, read)
+		if strings.Contains(strings.Join(rule.Streams, ""), openBrace) {
 			err = errors.New("clients without a credential have no subject and no claims")
 		}
-		r.public = append(r.public, places...)
+		r.public = append(r.public, sets...)
 		note("public", i, err)
 	}
 	for i := range f.Allow {
@@ -87,7 +87,7 @@ func grants(bucket string, streams []string, may operations) (all []grant, err e
 		return nil, errors.New(`streams is empty: "a/b" is one stream, "a/**" all below a, "**" all`)
 	}
 	for _, text := range streams {
-		p, err := parsePlace(bucket, text)
+		p, err := parseStreamSet(bucket, text)
 		if err != nil {
 			return nil, err
 		}
@@ -96,15 +96,15 @@ func grants(bucket string, streams []string, may operations) (all []grant, err e
 	return all, nil
 }
 
-func (a *Allow) check() (rule allowance, err error) {
+func (a *Allow) check() (rule allowRule, err error) {
 	if err := a.Who.check(); err != nil {
 		return rule, err
 	}
 	if a.Credential == SignedURL {
 		return rule, errors.New("credential: a signed URL permits only what its claims say; only [[limit]] applies to it")
 	}
-	rule = allowance{who: a.Who, subscriptions: a.Subscriptions}
-	if a.none() {
+	rule = allowRule{who: a.Who, subscriptions: a.Subscriptions}
+	if a.isEmpty() {
 		return rule, errors.New(`nobody is named: give a subject, a group, claims or a credential; subject = "*" is each valid credential`)
 	}
 	var may operations
@@ -131,7 +131,7 @@ func (a *Allow) check() (rule allowance, err error) {
 
 func (l *Limit) check() error {
 	switch {
-	case l.none() != l.Public:
+	case l.isEmpty() != l.Public:
 		return errors.New(`name a subject, a group, claims or a credential, or public = true, and not both; subject = "*" is each valid credential`)
 	case l.Rate < 0 || l.Burst < 0 || l.Concurrent < 0 || l.Followed < 0:
 		return errors.New("a limit is below zero")
@@ -156,9 +156,9 @@ func (f *file) warnings(numbers Numbers) (all []string) {
 		}
 	}
 	joinsVariables := func(text string) bool {
-		return slices.ContainsFunc(segments(text), func(segment string) bool { return strings.Count(segment, open) > 1 })
+		return slices.ContainsFunc(segments(text), func(segment string) bool { return strings.Count(segment, openBrace) > 1 })
 	}
-	isPattern := func(bucket string) bool { return bucket != anyBucket && strings.ContainsAny(bucket, open+"*") }
+	isPattern := func(bucket string) bool { return bucket != anyBucket && strings.ContainsAny(bucket, openBrace+"*") }
 	for i, rule := range f.Public {
 		note(isPattern(rule.Bucket), "public", i, `bucket %q matches nothing: give a name or "*"`, rule.Bucket)
 	}

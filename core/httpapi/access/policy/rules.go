@@ -19,15 +19,15 @@ import (
 // Rules are the content of a policy file. They do not change.
 type Rules struct {
 	public []grant
-	allow  []allowance
+	allow  []allowRule
 	limits []Limit
 
 	administered bool
 	warnings     []string
 }
 
-// allowance is an Allow that has been checked.
-type allowance struct {
+// allowRule is an Allow that has been checked.
+type allowRule struct {
 	who           Who
 	streams       []grant
 	subscriptions []string
@@ -37,8 +37,8 @@ type allowance struct {
 // Default returns the rules without a policy file: each principal may do everything with
 // streams, buckets and subscriptions.
 func Default() *Rules {
-	all := []grant{{place{anyBucket, true}, read | appends | create | remove | manage}}
-	return &Rules{allow: []allowance{{who: Who{Subject: Everyone}, streams: all, subscriptions: []string{"*"}}}}
+	all := []grant{{streamSet{anyBucket, true}, read | appends | create | remove | manage}}
+	return &Rules{allow: []allowRule{{who: Who{Subject: Everyone}, streams: all, subscriptions: []string{"*"}}}}
 }
 
 // Administered reports whether a rule says who may use the admin port. Without one, who
@@ -59,14 +59,14 @@ func (r *Rules) Grants(who *Principal) *Grants {
 	}
 	g.streams = append(g.streams, r.public...)
 	for i := range r.allow {
-		if rule := &r.allow[i]; who != nil && rule.who.fits(who) {
+		if rule := &r.allow[i]; who != nil && rule.who.matches(who) {
 			g.add(rule, who)
 		}
 	}
 	return g
 }
 
-func (g *Grants) add(rule *allowance, who *Principal) {
+func (g *Grants) add(rule *allowRule, who *Principal) {
 	for _, granted := range rule.streams {
 		if p, ok := granted.resolve(who); ok {
 			g.streams = append(g.streams, grant{p, granted.may})
@@ -85,7 +85,7 @@ func (g *Grants) add(rule *allowance, who *Principal) {
 func (r *Rules) Limits(who *Principal) (limits []*Limit) {
 	for i := range r.limits {
 		l := &r.limits[i]
-		if who == nil && l.Public || who != nil && !l.Public && l.fits(who) {
+		if who == nil && l.Public || who != nil && !l.Public && l.matches(who) {
 			limits = append(limits, l)
 		}
 	}
@@ -135,9 +135,9 @@ func (o *Only) grants() []grant {
 		may |= operation(access.Operation(word))
 	}
 	bucket := cmp.Or(o.Bucket, DefaultBucket)
-	grants := []grant{{place{name: bucket + "/" + o.Stream}, may}}
+	grants := []grant{{streamSet{name: bucket + "/" + o.Stream}, may}}
 	if key, _, affine := strings.Cut(o.Stream, "/"); affine && bucket != DefaultBucket && may&appends != 0 {
-		grants = append(grants, grant{place{name: bucket + "/" + key + "/$transaction"}, appends})
+		grants = append(grants, grant{streamSet{name: bucket + "/" + key + "/$transaction"}, appends})
 	}
 	return grants
 }
@@ -154,7 +154,7 @@ func (l *Limit) BucketOf(who *Principal) string {
 	if who == nil {
 		return l.Bucket
 	}
-	if p, ok := (place{name: l.Bucket}).resolve(who); ok {
+	if p, ok := (streamSet{name: l.Bucket}).resolve(who); ok {
 		return p.name
 	}
 	return l.Bucket

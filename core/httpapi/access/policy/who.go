@@ -47,12 +47,12 @@ type Who struct {
 // Everyone is the subject that stands for all principals.
 const Everyone = "*"
 
-// none reports whether nothing is set.
-func (w *Who) none() bool {
+// isEmpty reports whether nothing is set.
+func (w *Who) isEmpty() bool {
 	return w.Credential == "" && w.Subject == "" && w.Group == "" && len(w.Claims) == 0
 }
 
-func (w *Who) fits(p *Principal) bool {
+func (w *Who) matches(p *Principal) bool {
 	if w.Credential != "" && w.Credential != p.Kind {
 		return false
 	}

@@ -10,26 +10,26 @@ import (
 // DefaultBucket is the bucket of streams below /v1/stream/.
 const DefaultBucket = "v1"
 
-// below is the last segment of a place that means "this and everything below".
-const below = "**"
+// treeWildcard is the last segment of a place that means "this and everything below".
+const treeWildcard = "**"
 
 // anyBucket is the bucket of rules that hold in each one.
 const anyBucket = "*"
 
-// place is a stream, or a tree of streams.
-type place struct {
+// streamSet is a stream, or a tree of streams.
+type streamSet struct {
 	name string // "bucket/path", or "bucket" for all of it; the bucket may be anyBucket
 	tree bool
 }
 
 // covers reports whether a stream is in the place. For a pattern it reports whether all
 // streams that the pattern matches are: wildcards are whole segments, and places have none.
-func (p place) covers(name string) bool {
-	place := p.name
-	if below, found := strings.CutPrefix(place, anyBucket); found {
-		place, name = below, name[len(bucketOf(name)):]
+func (p streamSet) covers(name string) bool {
+	path := p.name
+	if below, found := strings.CutPrefix(path, anyBucket); found {
+		path, name = below, name[len(bucketOf(name)):]
 	}
-	rest, found := strings.CutPrefix(name, place)
+	rest, found := strings.CutPrefix(name, path)
 	return found && (rest == "" || p.tree && rest[0] == '/')
 }
 
@@ -38,37 +38,37 @@ func bucketOf(name string) string {
 	return bucket
 }
 
-// parsePlace reads "a/b" or "a/b/**" or "**". Variables stay as they are.
-func parsePlace(bucket, text string) (place, error) {
+// parseStreamSet reads "a/b" or "a/b/**" or "**". Variables stay as they are.
+func parseStreamSet(bucket, text string) (streamSet, error) {
 	if bucket == "" {
 		bucket = DefaultBucket
 	}
-	path, tree := strings.CutSuffix("/"+text, "/"+below)
+	path, tree := strings.CutSuffix("/"+text, "/"+treeWildcard)
 	for _, segment := range segments(path)[1:] {
 		if isVariable(segment) {
 			continue
 		}
 		if segment == "" {
-			return place{}, fmt.Errorf("%q: no stream has an empty segment; a/** is everything below a", text)
+			return streamSet{}, fmt.Errorf("%q: no stream has an empty segment; a/** is everything below a", text)
 		}
 		if strings.Contains(segment, "*") {
-			return place{}, fmt.Errorf("%q: the only wildcard is ** as the last segment, for everything below", text)
+			return streamSet{}, fmt.Errorf("%q: the only wildcard is ** as the last segment, for everything below", text)
 		}
 		if segment == "." || segment == ".." {
-			return place{}, fmt.Errorf("%q: no stream has the segment %q", text, segment)
+			return streamSet{}, fmt.Errorf("%q: no stream has the segment %q", text, segment)
 		}
-		if strings.Contains(segment, open) {
-			return place{}, fmt.Errorf("%q: %q is neither {subject} nor {claims.NAME}", text, segment)
+		if strings.Contains(segment, openBrace) {
+			return streamSet{}, fmt.Errorf("%q: %q is neither {subject} nor {claims.NAME}", text, segment)
 		}
 	}
-	return place{bucket + path, tree}, nil
+	return streamSet{bucket + path, tree}, nil
 }
 
 // Variables are whole segments that a place takes from a principal: "{subject}" and
 // "{claims.NAME}". NAME may contain slashes.
 const (
-	open         = "{"
-	closing      = "}"
+	openBrace    = "{"
+	closeBrace   = "}"
 	subject      = "{subject}"
 	claimsPrefix = "{claims."
 )
@@ -77,7 +77,7 @@ const (
 const controlSegment = "__ds"
 
 func isVariable(segment string) bool {
-	return segment == subject || strings.HasPrefix(segment, claimsPrefix) && strings.HasSuffix(segment, closing)
+	return segment == subject || strings.HasPrefix(segment, claimsPrefix) && strings.HasSuffix(segment, closeBrace)
 }
 
 // segments splits a name at the slashes that are not inside a variable.
@@ -85,7 +85,7 @@ func segments(name string) (all []string) {
 	for {
 		inside := 0
 		if strings.HasPrefix(name, claimsPrefix) {
-			inside = max(strings.Index(name, closing), 0)
+			inside = max(strings.Index(name, closeBrace), 0)
 		}
 		end := strings.IndexByte(name[inside:], '/')
 		if end < 0 {
@@ -97,8 +97,8 @@ func segments(name string) (all []string) {
 
 // resolve fills in the variables of a place. It returns false if one has no value, or a value that
 // is more than the plain name of one segment.
-func (p place) resolve(who *Principal) (place, bool) {
-	if !strings.Contains(p.name, open) {
+func (p streamSet) resolve(who *Principal) (streamSet, bool) {
+	if !strings.Contains(p.name, openBrace) {
 		return p, true
 	}
 	parts := segments(p.name)
@@ -109,7 +109,7 @@ func (p place) resolve(who *Principal) (place, bool) {
 		value := who.valueOf(segment)
 		// The built-in bucket has the streams of all users, so it is no tenant's bucket.
 		if !isPlain(value) || i == 0 && value == DefaultBucket {
-			return place{}, false
+			return streamSet{}, false
 		}
 		parts[i] = value
 	}
@@ -122,7 +122,7 @@ func (p *Principal) valueOf(variable string) string {
 	if variable == subject {
 		return p.Subject
 	}
-	value, _ := p.Claims.Text(variable[len(claimsPrefix) : len(variable)-len(closing)])
+	value, _ := p.Claims.Text(variable[len(claimsPrefix) : len(variable)-len(closeBrace)])
 	return value
 }
 
@@ -138,7 +138,7 @@ func isPlain(value string) bool {
 
 // cutVariable splits an id pattern after the variable that it begins with. variable is "" if there is none.
 func cutVariable(pattern string) (variable, rest string) {
-	end := strings.Index(pattern, closing) + len(closing)
+	end := strings.Index(pattern, closeBrace) + len(closeBrace)
 	if !isVariable(pattern[:end]) {
 		return "", pattern
 	}
@@ -149,7 +149,7 @@ func cutVariable(pattern string) (variable, rest string) {
 func checkIDPattern(pattern string) error {
 	variable, rest := cutVariable(pattern)
 	switch {
-	case strings.Contains(rest, open):
+	case strings.Contains(rest, openBrace):
 		return errors.New("only the beginning of an id can be a variable, {subject} or {claims.NAME}")
 	case variable != "" && rest == "*":
 		return fmt.Errorf(`it would give "a" the ids of "ab"; put a separator after the variable, as in %q`, variable+":*")

@@ -8,8 +8,8 @@ import (
 	"ursula/core/base/fair"
 )
 
-// census is a sample of a listener's connections. It decides which of them yield when the limit is reached.
-type census struct {
+// sample is a sample of a listener's connections. It decides which of them yield when the limit is reached.
+type sample struct {
 	now      int64 // on the scale of Conn.state
 	keepUsed time.Duration
 
@@ -24,10 +24,10 @@ type idleConn struct {
 	state  int64
 }
 
-// takeCensus examines connections that are spread evenly over l.conns. It needs l.mu.
-func (l *Listener) takeCensus() *census {
-	s := &census{now: int64(time.Since(l.began)), keepUsed: l.options.KeepUsed}
-	n := min(searched, len(l.conns))
+// takeSample examines connections that are spread evenly over l.conns. It needs l.mu.
+func (l *Listener) takeSample() *sample {
+	s := &sample{now: int64(time.Since(l.began)), keepUsed: l.options.KeepUsed}
+	n := min(searchLimit, len(l.conns))
 	l.next++
 	for i := range n {
 		c := l.conns[(l.next+i*len(l.conns)/n)%len(l.conns)]
@@ -47,7 +47,7 @@ func (l *Listener) takeCensus() *census {
 
 // expendable returns the idle connections that may be closed, in that order. They are those of large users, which have
 // more than floor connections and at least half as many as the largest, and all that have been idle for usedBonus.
-func (s *census) expendable(floor int) (order []*Conn) {
+func (s *sample) expendable(floor int) (order []*Conn) {
 	_, largest := s.clients.Largest()
 	var found []idleConn
 	for _, c := range s.idle {
@@ -67,7 +67,7 @@ func (s *census) expendable(floor int) (order []*Conn) {
 
 // ofLargestUser returns a connection of the client that has most, an idle one if possible. It returns nil if the other
 // client would have as many with one more.
-func (s *census) ofLargestUser(other string) *Conn {
+func (s *sample) ofLargestUser(other string) *Conn {
 	first, count := s.clients.Largest()
 	if count <= s.clients.Count(other)+1 {
 		return nil
@@ -80,10 +80,10 @@ func (s *census) ofLargestUser(other string) *Conn {
 	return first
 }
 
-// forNewcomer returns the connections that yield to one whose client is not known yet, in that order. Connections without
+// evictionOrder returns the connections that yield to one whose client is not known yet, in that order. Connections without
 // a client count as one user, in which the oldest of the address that has most goes first. So a flood of them replaces
 // itself, and takes nothing but idle connections from others.
-func (s *census) forNewcomer(spares []*Conn) []*Conn {
+func (s *sample) evictionOrder(spares []*Conn) []*Conn {
 	var refused, waiting []*Conn
 	byAddress := make(map[string]int)
 	for _, c := range slices.Concat(spares, s.unidentified) {

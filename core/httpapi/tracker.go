@@ -7,45 +7,45 @@ import (
 	"ursula/core/base/dirty"
 )
 
-// gate counts the requests and live readers under way, and refuses new ones during a drain.
+// requestTracker counts the requests and live readers under way, and refuses new ones during a drain.
 // Every request enters it, so it takes no lock.
-type gate struct {
-	inside atomic.Int64
-	shut   atomic.Bool
-	empty  chan struct{} // holds a token when the last one has left the shut gate
+type requestTracker struct {
+	active   atomic.Int64
+	draining atomic.Bool
+	drained  chan struct{} // holds a token when the last one has left the shut gate
 
 	live     atomic.Int64    // open long-polls and SSE connections
 	stop     context.Context // of live readers; done at a drain
 	stopLive func()          // cancels stop and wakes the live readers
 }
 
-func newGate(tails Tails) *gate {
+func newRequestTracker(tails Tails) *requestTracker {
 	stop, cancel := context.WithCancel(context.Background())
-	return &gate{empty: make(chan struct{}, 1), stop: stop, stopLive: func() { cancel(); tails.WakeAll() }}
+	return &requestTracker{drained: make(chan struct{}, 1), stop: stop, stopLive: func() { cancel(); tails.WakeAll() }}
 }
 
 // enter counts a request in, unless the gate is shut. It counts first and looks second, so
 // that no request can enter after wait has seen a count of zero.
-func (g *gate) enter() bool {
-	g.inside.Add(1)
-	if g.shut.Load() {
+func (g *requestTracker) enter() bool {
+	g.active.Add(1)
+	if g.draining.Load() {
 		g.leave()
 		return false
 	}
 	return true
 }
 
-func (g *gate) leave() {
-	if g.inside.Add(-1) == 0 && g.shut.Load() {
-		dirty.Wake(g.empty)
+func (g *requestTracker) leave() {
+	if g.active.Add(-1) == 0 && g.draining.Load() {
+		dirty.Wake(g.drained)
 	}
 }
 
 // wait returns when the count of the shut gate is zero, or with ctx's error.
-func (g *gate) wait(ctx context.Context) error {
-	for g.inside.Load() > 0 {
+func (g *requestTracker) wait(ctx context.Context) error {
+	for g.active.Load() > 0 {
 		select {
-		case <-g.empty:
+		case <-g.drained:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -55,19 +55,19 @@ func (g *gate) wait(ctx context.Context) error {
 
 // beginLive counts a live reader in. Its request calls it, which an SSE connection over
 // HTTP/1.1 outlives. The caller calls endLive later.
-func (g *gate) beginLive() {
+func (g *requestTracker) beginLive() {
 	g.live.Add(1)
-	g.inside.Add(1)
+	g.active.Add(1)
 }
 
-func (g *gate) endLive() {
+func (g *requestTracker) endLive() {
 	g.live.Add(-1)
 	g.leave()
 }
 
 // drain implements Handler.Drain.
-func (g *gate) drain(ctx context.Context) error {
-	g.shut.Store(true)
+func (g *requestTracker) drain(ctx context.Context) error {
+	g.draining.Store(true)
 	g.stopLive()
 	return g.wait(ctx)
 }
