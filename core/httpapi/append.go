@@ -82,9 +82,9 @@ func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Com
 	w.WriteHeader(appendStatus(c, result))
 }
 
-// precheck returns the error of an append that fails whatever its body is, and the tail
-// of a closed stream. Appends of producers pass, because a closed stream still confirms
-// duplicates. If the stream's state cannot be read in time, the append itself decides.
+// precheck detects an append that will fail whatever its body is, so that a large body need not be read. For a closed
+// stream it also returns the tail. It never rejects a producer's append as closed, because a closed stream still
+// confirms duplicates. If the stream's state cannot be read in time, it returns nil.
 func (a *appender) precheck(ctx context.Context, c *stream.Command) (tail stream.Offset, err error) {
 	ctx, cancel := context.WithTimeout(ctx, a.lookupWait)
 	defer cancel()
@@ -144,8 +144,7 @@ func appendBody(c *stream.Command, b *body, r *http.Request) error {
 	return nil
 }
 
-// appendStatus returns the status of a successful append. With a producer it is 200 for new data
-// and 204 for none or a duplicate; without one it is 204.
+// appendStatus returns the status of a successful append: 200 if a producer appended new data, and otherwise 204.
 func appendStatus(c *stream.Command, result *stream.Result) int {
 	if c.Producer.ID != "" && len(c.Data) > 0 && !result.Duplicate {
 		return http.StatusOK
@@ -153,7 +152,7 @@ func appendStatus(c *stream.Command, result *stream.Result) int {
 	return http.StatusNoContent
 }
 
-// parseProducer parses the three producer headers, of which a request has all or none.
+// parseProducer parses the three producer headers. A request must have all of them or none.
 func parseProducer(head http.Header) (p stream.Producer, err error) {
 	id, hasID := header(head, hProducerID)
 	epoch, hasEpoch := header(head, hProducerEpoch)
@@ -233,8 +232,8 @@ func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result
 	}
 }
 
-// parseProducerRange parses the producer headers of an append, which may have Producer-Seq-Range
-// in place of Producer-Seq. It returns the last sequence number, and how many precede it.
+// parseProducerRange parses the producer headers of an append, which may have Producer-Seq-Range in place of
+// Producer-Seq. p.Seq is the last sequence number of the range, and span is last minus first.
 //
 // The header replaces Producer-Seq so that a server that does not know it must refuse the append
 // (PROTOCOL.md 5.2.1) instead of counting it as one.

@@ -29,7 +29,7 @@ func (h *attributeHandler) serve(w http.ResponseWriter, r *http.Request, t targe
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 		return h.auth.granted(r, access.Read, &t, func() error { return h.get(w, r, t) })
-	case http.MethodPut: // they are part of what a creator says
+	case http.MethodPut: // attributes are set at creation, so changing them needs the same permission
 		return h.auth.granted(r, access.Create, &t, func() error { return h.put(w, r, t) })
 	}
 	return notAllowed(w, "GET, HEAD, PUT, OPTIONS")
@@ -105,8 +105,8 @@ type knownAttributes struct {
 	Metadata map[string]any `json:"metadata,omitempty"`
 }
 
-// parseAttributes returns the normal form of a JSON text, which shares no memory with it: the
-// known fields, with sorted keys and without white space, or nothing if they are empty.
+// parseAttributes returns a normalized copy of a JSON text: only the known fields, with sorted keys and without white
+// space. It returns nil if these fields are empty.
 func parseAttributes(text []byte) ([]byte, error) {
 	if len(text) > stream.MaxAttributes {
 		return nil, errLongAttributes
@@ -134,7 +134,7 @@ func parseAttributes(text []byte) ([]byte, error) {
 }
 
 func decodeAttributes(text []byte) (known knownAttributes, err error) {
-	var fields map[string]json.RawMessage // a struct would take "Title" for "title"
+	var fields map[string]json.RawMessage // decoding into a struct would also accept "Title"
 	if err = decode(text, &fields); err != nil || fields == nil {
 		return known, errAttributes
 	}
@@ -147,7 +147,7 @@ func decodeAttributes(text []byte) (known knownAttributes, err error) {
 	return known, err
 }
 
-// decode keeps numbers as they are.
+// decode unmarshals JSON without converting numbers to floats.
 func decode(text []byte, value any) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()

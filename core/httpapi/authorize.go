@@ -13,9 +13,9 @@ import (
 	"ursula/core/stream"
 )
 
-// Ask asks policy whether the client that sent r may do op with name. A name that the
-// policy hides is stream.ErrNotFound, as one that does not exist. The grant names its client, and the
-// caller ends it.
+// Ask asks policy whether the client that sent r may do op with name. For a name that the policy hides it returns
+// stream.ErrNotFound, as if the stream did not exist. The returned grant always has Client set. The caller must end
+// the grant.
 func Ask(policy access.Policy, r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	grant, err := ask(policy, r, op, name)
 	if err != nil {
@@ -32,7 +32,7 @@ func Ask(policy access.Policy, r *http.Request, op access.Operation, name string
 	return grant, nil
 }
 
-// ask is Ask without the accounting.
+// ask is Ask without charging the connection to the client.
 func ask(policy access.Policy, r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	grant, err := policy.Allow(r, op, name)
 	hidden := errors.Is(err, access.ErrHidden)
@@ -48,8 +48,8 @@ func ask(policy access.Policy, r *http.Request, op access.Operation, name string
 
 type refusalKey struct{}
 
-// refuseAfterAsk returns a request for which Ask returns err in place of a grant. Every route calls Ask before
-// it acts, so the request changes nothing, but refusals of the policy come first, and its limits apply.
+// refuseAfterAsk returns a copy of r for which Ask returns err instead of a grant. Every route calls Ask before it
+// acts, so the request changes nothing, while the policy's own errors take precedence and its rate limits still apply.
 func refuseAfterAsk(r *http.Request, err error) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), refusalKey{}, err))
 }
@@ -62,7 +62,7 @@ func (a authorizer) ask(r *http.Request, op access.Operation, name string) (acce
 	return Ask(a.policy, r, op, name)
 }
 
-// granted calls serve if the access policy lets the client do op with a target, whose client it sets.
+// granted authorizes op on t, sets t.client, and calls serve. It ends the grant when serve returns.
 func (a authorizer) granted(r *http.Request, op access.Operation, t *target, serve func() error) error {
 	grant, err := a.ask(r, op, string(t.name))
 	if err != nil {
@@ -84,17 +84,17 @@ func (a authorizer) allowed(r *http.Request, op access.Operation, name stream.Na
 
 var errRevoked = errors.New("the permission to read was revoked")
 
-// revocable is a response that ends when its grant is revoked. It has until the policy's second
-// call to finish by itself. After that its writes fail, also one that waits for the client.
+// revocable is a response that ends when its grant is revoked. The policy calls revoke repeatedly. The first call lets
+// the response finish by itself. The second makes all writes fail, including one that is blocked on the client.
 type revocable struct {
 	http.ResponseWriter
 	endWait func() // ends the wait of a live read; nil for other responses
-	warned  bool   // belongs to revoke
+	warned  bool   // revoke was called before; only revoke uses it
 	aborted atomic.Bool
 }
 
-// untilRevoked returns w as a response that ends when the grant is revoked. A live read passes
-// hurry, which must end its wait without blocking. The caller calls stop before its handler returns.
+// untilRevoked wraps w in a response that ends when the grant is revoked. A live read passes endWait, which must
+// interrupt its wait without blocking. The caller must call stop before its handler returns.
 func untilRevoked(w http.ResponseWriter, grant access.Grant, endWait func()) (_ http.ResponseWriter, stop func()) {
 	if grant.Watch == nil {
 		return w, func() {}
@@ -125,7 +125,7 @@ func (r *revocable) Write(p []byte) (int, error) {
 // Unwrap is for http.ResponseController.
 func (r *revocable) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-// grantedRead is granted for a read whose response may take long.
+// grantedRead is like granted for a read whose response may take long. The response ends if the grant is revoked.
 func (a authorizer) grantedRead(w http.ResponseWriter, r *http.Request, t *target, serve func(http.ResponseWriter) error) error {
 	grant, err := a.ask(r, access.Read, string(t.name))
 	if err != nil {

@@ -20,7 +20,7 @@ const (
 
 var errTooManyFrames = fmt.Errorf("a batch has at most %d frames", maxFrames)
 
-// appendBatch serves a POST of many appends in one body. They are one command to the stream's group.
+// appendBatch serves a POST of many appends in one body. They are sent as one command to the stream's group.
 func (a *appender) appendBatch(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPost {
 		return notAllowed(w, "POST, OPTIONS")
@@ -94,18 +94,18 @@ func (a *appender) appendFrames(w http.ResponseWriter, r *http.Request, b *body,
 	return json.NewEncoder(w).Encode(results)
 }
 
-// frameResult is the answer to one append of a batch.
+// frameResult is the outcome of one append of a batch or a transaction, as the client receives it.
 type frameResult struct {
 	Status      int     `json:"status"`
 	NextOffset  string  `json:"stream_next_offset,omitempty"`
 	Closed      bool    `json:"stream_closed,omitempty"`
 	RecordStart *uint64 `json:"stream_record_start,omitempty"`
 	RecordNext  *uint64 `json:"stream_record_next,omitempty"`
-	ETag        string  `json:"etag,omitempty"` // of an operation of a transaction with if_match
+	ETag        string  `json:"etag,omitempty"` // only for a transaction's operation with if_match
 	Code        string  `json:"error_code,omitempty"`
 	Error       string  `json:"error,omitempty"`
 
-	end int // of its data in that of the batch; 0 if it was refused before
+	end int // end of this frame's data within the batch's data; 0 for an invalid frame
 }
 
 func (a *frameResult) refuse(err error) {
@@ -113,14 +113,14 @@ func (a *frameResult) refuse(err error) {
 	a.Status, a.Code, a.Error = p.Status, p.Code, p.Detail
 }
 
-// unframe replaces a body of frames, each behind its length, by their data in stored form. Messages that are no JSON are
-// refused and left out.
+// unframe replaces a body of length-prefixed frames with their data in stored form, and returns a result for each
+// frame. If isJSON is set, a frame with invalid JSON gets an error result and is left out.
 func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameResult, error) {
 	frames, err := splitFrames(b.data)
 	if err != nil {
 		return nil, err
 	}
-	data := b.data[:0] // what is stored of bytes is shorter
+	data := b.data[:0] // compact in place: without the length prefixes the data is shorter
 	if isJSON {
 		if err := b.mem.growTo(ctx, b.mem.all+int64(len(b.data))); err != nil {
 			return nil, err
@@ -169,7 +169,7 @@ func splitFrames(body []byte) (frames [][]byte, err error) {
 
 var errFrames = errors.New("body is not a sequence of frames, each behind its length in four bytes")
 
-// batchEnds returns where the data of the accepted frames ends.
+// batchEnds returns the end position of each valid frame within the batch's data.
 func batchEnds(results []*frameResult) (ends []uint64) {
 	for _, a := range results {
 		if a.end > 0 {
@@ -179,7 +179,7 @@ func batchEnds(results []*frameResult) (ends []uint64) {
 	return ends
 }
 
-// fillFrameResults completes the answers to frames that were appended together, or refused together with err.
+// fillFrameResults completes the results of the valid frames. They were either all appended, or all rejected with err.
 func fillFrameResults(results []*frameResult, data []byte, result *stream.Result, err error) {
 	from, record, first := 0, result.Records.From, result.Next.Position-uint64(len(data))
 	for _, a := range results {

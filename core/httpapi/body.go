@@ -28,8 +28,8 @@ type body struct {
 	data []byte
 	mem  reservation
 
-	// appends is the append that the body belongs to, or nil. appender prechecks it before
-	// more than smallBody bytes are read; tail is the tail of a closed stream.
+	// appends is the append that the body belongs to, or nil. appender prechecks it before more than smallBody bytes are
+	// read. If the precheck finds the stream closed, tail is the stream's tail.
 	appends  *stream.Command
 	appender *appender
 	tail     stream.Offset
@@ -62,7 +62,7 @@ func (b *body) read(r *http.Request, limit int64) error {
 	return err
 }
 
-// tooLong returns the refusal of a body above limit bytes, with the flag if that limit is the server's.
+// tooLong returns the error for a body above limit bytes. It names --max-body if the limit comes from that flag.
 func (b *body) tooLong(limit int64) error {
 	if limit == b.pool.maxBody {
 		return fmt.Errorf("%w: --max-body allows %d bytes", errBodyTooLong, limit)
@@ -122,7 +122,7 @@ func (b *body) limit(length int64) int {
 	return int(min(length, int64(cap(b.data))))
 }
 
-// bodyReadError returns the refusal for a body that failed to be read.
+// bodyReadError converts an error from reading a body into the error for the client.
 func bodyReadError(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return errBodySlow
@@ -130,8 +130,7 @@ func bodyReadError(err error) error {
 	return fmt.Errorf("%w: %w", errBodyBroken, err)
 }
 
-// grow moves the data to a buffer of at least size bytes. The body's length may be
-// unknown, and negative then.
+// grow moves the data to a buffer of at least size bytes. The body's length is negative if it is unknown.
 func (b *body) grow(ctx context.Context, size int, length int64) error {
 	if max(int64(size), length) > smallBody && !b.mem.isLarge {
 		if err := b.markLarge(ctx); err != nil {
@@ -171,8 +170,8 @@ func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 	return nil
 }
 
-// release returns the body's share of memory and, if reuse allows it, its buffer. Without
-// reuse a failed write or a proxy may still hold the data.
+// release returns the body's memory reservation. If reuse is true, it also returns the buffer to the pool. Pass false
+// if a failed write or a proxy may still refer to the data.
 func (b *body) release(reuse bool) {
 	b.mem.release()
 	if reuse {

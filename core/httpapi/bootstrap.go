@@ -11,11 +11,11 @@ import (
 	"ursula/core/stream"
 )
 
-// bootstrapTries is how often a bootstrap is tried on one state of a stream. It begins again as often as another snapshot, a
-// trim or another stream of the same name gets in its way.
+// bootstrapTries limits the attempts at a bootstrap while the stream's start stays the same. The count restarts
+// whenever a new snapshot, a trim or a new stream of the same name changes the start.
 const bootstrapTries = 3
 
-// bootstrap is what a new client of a stream needs: its snapshot, and the messages after it.
+// bootstrap holds the data that a new client of a stream needs: its snapshot, and the messages after it.
 type bootstrap struct {
 	info     stream.Info
 	snapshot *store.Page // nil if there is none
@@ -35,7 +35,7 @@ func (b *bootstrap) size() uint64 {
 // buffer is the size of the buffer for the response.
 func (b *bootstrap) buffer() int64 { return min(int64(b.size())+multipartOverhead, multipartBuffer) }
 
-// release ends the use of both pages and their memory.
+// release releases both pages and their memory.
 func (b *bootstrap) release() {
 	b.snapshot.Release()
 	b.updates.Release()
@@ -87,7 +87,7 @@ func (h *bootstrapHandler) findBootstrap(r *http.Request, t target) (b *bootstra
 	return nil, cmp.Or(r.Context().Err(), err)
 }
 
-// sameStart reports whether the bootstraps of two states begin alike.
+// sameStart reports whether bootstraps of the two stream states would start at the same snapshot or offset.
 func sameStart(a, b *stream.Info) bool {
 	if a.Snapshot != nil && b.Snapshot != nil {
 		return a.Snapshot.ID == b.Snapshot.ID
@@ -122,7 +122,8 @@ func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bo
 	return h.loadBootstrap(r.Context(), b)
 }
 
-// loadBootstrap takes memory and reads the first piece of each page, while the bootstrap can still begin again.
+// loadBootstrap reserves memory and reads the first piece of each page. Nothing has been sent yet, so the bootstrap
+// can be retried after an error.
 func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) error {
 	updates := int64(b.updates.Next - b.updates.From)
 	snapshot := int64(b.size()) - updates
@@ -144,7 +145,8 @@ func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) erro
 	return nil
 }
 
-// writeBootstrap writes a bootstrap piece by piece. Its memory is that of two pieces, however long the history is.
+// writeBootstrap writes a bootstrap piece by piece. It holds at most two pieces in memory, however long the history
+// is.
 func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap) error {
 	parts := newMultipartWriter(w, r, &b.mem, int(b.buffer()))
 	defer parts.client.finish(&b.mem)
@@ -193,7 +195,7 @@ func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap) error {
 	return p.close()
 }
 
-// page adds all pieces of a page, beginning with the loaded one.
+// page calls add for each piece of a page, starting with the piece that is already loaded.
 func (p *multipartWriter) page(r *http.Request, page *store.Page, add func(*store.Piece)) error {
 	for {
 		if add(&page.Piece); p.err != nil {

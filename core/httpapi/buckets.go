@@ -20,10 +20,11 @@ import (
 	"ursula/core/stream"
 )
 
-// Buckets are the buckets of the server. Errors are those of package namespace, and as in store.Writer.
+// Buckets manages the server's buckets. Its methods return the errors of package namespace and those that store.Writer
+// documents.
 type Buckets interface {
 	Create(ctx context.Context, bucket string, s namespace.Settings) error
-	// Configure changes the settings of a bucket by a JSON merge patch, and returns all.
+	// Configure changes the settings of a bucket by a JSON merge patch, and returns the resulting settings.
 	Configure(ctx context.Context, bucket string, patch []byte) (namespace.Settings, error)
 	Get(ctx context.Context, bucket string) (namespace.Bucket, error)
 	Delete(ctx context.Context, bucket string) error
@@ -129,7 +130,7 @@ type bucketList struct {
 	More    bool             `json:"has_more"`
 }
 
-// listBuckets serves the list of all buckets that clients have made.
+// listBuckets serves the list of all buckets that clients have created.
 func (h *bucketHandler) listBuckets(w http.ResponseWriter, r *http.Request, _ target) error {
 	q, err := askList(h.auth, w, r, access.Manage, "*")
 	if err != nil {
@@ -153,7 +154,7 @@ func (h *bucketHandler) listBuckets(w http.ResponseWriter, r *http.Request, _ ta
 	return writeJSON(w, list)
 }
 
-// listQuery is what a client wants of a list.
+// listQuery holds the parameters of a list request.
 type listQuery struct {
 	prefix, after string
 	limit         int
@@ -163,7 +164,7 @@ type listQuery struct {
 // maxListed is the greatest number of entries of a list, and the default.
 const maxListed = 1000
 
-// askList asks the access policy about a list, and parses its query.
+// askList authorizes a list request and parses its query.
 func askList(auth authorizer, w http.ResponseWriter, r *http.Request, op access.Operation, name string) (q listQuery, err error) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header()["Allow"] = []string{"GET, HEAD, OPTIONS"}
@@ -190,7 +191,7 @@ func ParseList(values url.Values) (prefix, after string, limit int, err error) {
 	return values.Get("prefix"), values.Get("after"), limit, nil
 }
 
-// listParameters returns the query of a URL without anything but the parameters of a list.
+// listParameters returns the query of u with only the list parameters: prefix, after and limit.
 func listParameters(u *url.URL) string {
 	values := u.Query()
 	maps.DeleteFunc(values, func(name string, _ []string) bool { return name != "prefix" && name != "after" && name != "limit" })
@@ -217,13 +218,13 @@ const maxSettings = 4 << 10
 
 // settingsPatch reads the body of a request, a JSON merge patch of settings.
 func (h *bucketHandler) settingsPatch(r *http.Request) ([]byte, error) {
-	b := h.bodies.newBody("") // so small a body is not counted
+	b := h.bodies.newBody("") // no client is needed: a body this small is not charged to the budget
 	defer b.release(true)
 	err := b.read(r, maxSettings)
 	return bytes.Clone(b.data), err
 }
 
-// createBucket makes a bucket, with the settings in the body if there is one.
+// createBucket creates a bucket, with the settings in the request body if there is one.
 func (h *bucketHandler) createBucket(w http.ResponseWriter, r *http.Request, t target) error {
 	patch, err := h.settingsPatch(r)
 	if err != nil {
@@ -243,7 +244,7 @@ func (h *bucketHandler) createBucket(w http.ResponseWriter, r *http.Request, t t
 	return err
 }
 
-// configureBucket changes the settings that the body names, and answers with all of them.
+// configureBucket changes the settings that the body names, and responds with all settings.
 func (h *bucketHandler) configureBucket(w http.ResponseWriter, r *http.Request, t target) error {
 	patch, err := h.settingsPatch(r)
 	if err != nil {
@@ -257,13 +258,13 @@ func (h *bucketHandler) configureBucket(w http.ResponseWriter, r *http.Request, 
 }
 
 const (
-	purgeTime        = 30 * time.Second // of a request; the client goes on with the next one
+	purgeTime        = 30 * time.Second // limit for one request; the client repeats the request to continue
 	purgePause       = 100 * time.Millisecond
 	purgeConcurrency = 32 // streams
 )
 
-// purge deletes a bucket with all its streams, also those that clients go on making. What is deleted stays so if it fails. It returns
-// context.DeadlineExceeded if there are more streams than it can delete in time.
+// purge deletes a bucket and all its streams, including those that clients create meanwhile. A failure does not
+// restore deleted streams. It returns context.DeadlineExceeded if it cannot delete all streams within purgeTime.
 func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 	ctx, cancel := context.WithTimeout(ctx, purgeTime)
 	defer cancel()
@@ -275,7 +276,7 @@ func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 		if !errors.Is(err, stream.ErrBucketNotEmpty) && !errors.Is(err, namespace.ErrInUse) {
 			return err
 		}
-		select { // many expired streams, which no list has, may keep a bucket for a moment
+		select { // expired streams are not listed, but can keep the bucket non-empty for a moment
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(purgePause):
@@ -283,8 +284,9 @@ func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 	}
 }
 
-// deleteStreams goes through a bucket until a pass finds no stream. Each page begins after the last one, because
-// deleted sources of forks remain, and a listing has to skip them.
+// deleteStreams deletes a bucket's streams in passes, until a pass finds none. Within a pass each page starts after
+// the previous one, because deleted fork sources remain in the index and a listing from the start would have to skip
+// them again.
 func (h *bucketHandler) deleteStreams(ctx context.Context, bucket string) error {
 	for after := stream.Name(""); ; {
 		found, _, err := h.buckets.Streams(ctx, bucket+"/", after, maxListed)

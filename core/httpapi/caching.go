@@ -12,10 +12,10 @@ import (
 
 // caching holds the values of Cache-Control for the kinds of responses.
 type caching struct {
-	page   []string // bytes that the offset in the URL names for good
-	first  []string // the beginning of the stream that has the name now
+	page   []string // a page that never changes, because the URL's offset identifies its bytes
+	first  []string // a page from position 0, which changes if the stream is recreated
 	tail   []string // ends at an open tail: the next append makes it outdated
-	poll   []string // a long-poll that ends at an open tail: for those that wait for the same
+	poll   []string // a long-poll that ends at an open tail; caches share it among collapsed requests
 	events []string // SSE
 }
 
@@ -23,8 +23,7 @@ type caching struct {
 // CloudFront the first directive is not enough.
 const neverStale = ", must-revalidate, stale-if-error=0"
 
-// cachings are the values for responses that anybody may have, and for those that depend on
-// the client's credential.
+// cachings are the values for responses that anybody may read, and for those that depend on the client's credential.
 type cachings struct{ open, private caching }
 
 func newCachings(o *Options) *cachings {
@@ -55,8 +54,8 @@ func newCachings(o *Options) *cachings {
 	return c
 }
 
-// of returns the values for a response to q. The private cache of a browser may outlive the
-// user, so a private response also varies by the credential.
+// of returns the values for a response to q. A browser's cache may later serve another user, so a private response
+// also varies by the credential.
 func (c *cachings) of(head http.Header, q *query) *caching {
 	if !q.grant.Private {
 		return &c.open
@@ -67,9 +66,10 @@ func (c *cachings) of(head http.Header, q *query) *caching {
 
 // control returns the value for a page that answers q.
 //
-// No cache may join bytes of two streams that had the same name one after the other. The
-// offset in the URL prevents that if it names the stream's incarnation. In a fork's inherited
-// part it names the source, from which another fork of that name may be made. A legacy offset names no incarnation.
+// A cache must not mix the bytes of a deleted stream with those of a new stream of the same name. So a page is cached
+// for long only if the offset in the URL contains the stream's own incarnation. That is not so for legacy offsets, or
+// in the inherited part of a fork: those offsets have the source's incarnation, and would also fit a later fork of the
+// same name.
 //
 // A stream with a sliding TTL lives as long as it is read, so the server has to know of each read.
 func (c *caching) control(q *query, page *store.Page) []string {
@@ -107,12 +107,12 @@ func (c cursors) interval() uint64 {
 	return uint64(max(0, c.now().Unix()-cursorEpoch)) / uint64(cursorInterval/time.Second)
 }
 
-// next returns the cursor for a client at a position of a stream that sent its own, 0
-// for none. It is the current interval or, if the client has that already, a later one.
-// Otherwise a cache could answer the client with the same response again.
+// next returns the cursor for a client at a stream position. client is the cursor that it sent, or 0. The result is
+// the current interval, or a later one if the client's cursor has already reached it. Otherwise a cache could answer
+// the client with the same response again.
 //
-// How much later depends on the position alone: clients with different cursors soon have the
-// same again, so that a cache can collapse their requests.
+// How much later depends on the position alone: clients with different cursors soon converge, so that a cache can
+// collapse their requests.
 func (c cursors) next(client, position uint64) uint64 {
 	now := c.interval()
 	if client < now {
@@ -124,8 +124,8 @@ func (c cursors) next(client, position uint64) uint64 {
 	return client
 }
 
-// isStop reports whether clients at a position stop at a cursor when they need a later one.
-// It is true for every fourth cursor, chosen at random.
+// isStop reports whether cursors.next may choose this cursor for clients at a position. It is true for a pseudo-random
+// quarter of all cursors.
 func isStop(cursor, position uint64) bool {
 	return rand.NewPCG(position, cursor).Uint64()%4 == 0
 }
@@ -134,9 +134,8 @@ func formatCursor(cursor uint64) []string {
 	return []string{strconv.FormatUint(cursor, 10)}
 }
 
-// matches reports whether the lines of an If-None-Match header list the entity tag or "*".
-// The comparison is weak (RFC 9110, 13.1.2). In a malformed list the tags before the
-// mistake count.
+// matches reports whether the lines of an If-None-Match header list the entity tag or "*". The comparison is weak (RFC
+// 9110, 13.1.2). In a malformed list, only the tags before the syntax error are compared.
 func matches(lines []string, tag string) bool {
 	for _, line := range lines {
 		if matchesLine(line, tag) {

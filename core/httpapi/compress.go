@@ -62,8 +62,8 @@ func weight(parameters string) float64 {
 	return q
 }
 
-// compressor compresses a body piece by piece. It keeps no window between two pieces, so a
-// slow client holds the memory of one piece only.
+// compressor compresses a body piece by piece. It keeps no compression window between pieces, so a slow client holds
+// the memory of one piece only.
 type compressor struct {
 	zip *gzip.Writer
 	out bytes.Buffer

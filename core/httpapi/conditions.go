@@ -58,8 +58,8 @@ func ifMatch(head http.Header) (*stream.Condition, error) {
 	return streamCondition(tags), err
 }
 
-// streamCondition returns the condition that a stream has one of the tags. "*" needs none, because
-// a request for a missing stream fails anyway. Weak tags stay in the list, where they match nothing.
+// streamCondition returns the condition that a stream's entity tag is one of tags. It returns nil for "*", because a
+// request for a missing stream fails anyway. Weak tags stay in the list, but never match.
 func streamCondition(tags []string) *stream.Condition {
 	if tags == nil || tags[0] == stream.AnyTag {
 		return nil
@@ -72,8 +72,8 @@ func streamCondition(tags []string) *stream.Condition {
 	return &stream.Condition{Match: tags}
 }
 
-// versionOf returns the version of the stream that a reader has seen, if tag is a strong result of
-// pageTag for a page that ended at the tail.
+// versionOf converts the entity tag of a page (see pageTag) into the stream version that its reader saw. It succeeds
+// only for a strong tag of a page that ended at the tail.
 func versionOf(tag string) (v stream.Version, ok bool) {
 	fields := strings.Split(strings.Trim(tag, `"`), ":")
 	if len(fields) < 3 || slices.Contains(fields[3:], "m") {
@@ -141,8 +141,9 @@ func resultTag(result *stream.Result) string {
 	return ""
 }
 
-// appendedTag returns the entity tag that a stream had right after an append, or "" if it is unknown. A
-// duplicate does not get the current tag: its next conditional append would miss what others wrote since.
+// appendedTag returns the entity tag that a stream had right after an append, or "" if it is unknown. For a duplicate
+// it must not return the stream's current tag: the client's next conditional append would then succeed although others
+// have written since.
 func appendedTag(c *stream.Command, result stream.Result) string {
 	if isLateDuplicate(c, &result) {
 		return ""
@@ -154,7 +155,7 @@ func appendedTag(c *stream.Command, result stream.Result) string {
 	return resultTag(&result)
 }
 
-// explainCondition describes the stream that did not meet the condition of a command.
+// explainCondition sets the headers that describe a stream after a failed precondition.
 func explainCondition(head http.Header, result *stream.Result) {
 	if result.Info == nil {
 		return

@@ -20,8 +20,8 @@ type controlHandler struct {
 // maxControl bounds the bytes of a control request's body.
 const maxControl = 1 << 20
 
-// maxReport replaces maxControl for an ack or a callback. It has room for the 10,000 streams of a wake, with the longest
-// paths and six bytes of JSON for each of their bytes.
+// maxReport replaces maxControl for an ack or a callback. It has room for the 10,000 streams of a wake, even if each
+// has the longest path and JSON escapes each byte as six.
 const maxReport = 64 << 20
 
 // controlLimit returns the limit of the body of a request for a path below Root.
@@ -42,7 +42,7 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, path stri
 	}
 	defer grant.End()
 	b := h.bodies.newBody(grant.Client)
-	defer b.release(false) // a proxy may still send it
+	defer b.release(false) // a proxy may still be sending the data
 	if err := b.read(r, controlLimit(r.Method, path)); err != nil {
 		return err
 	}
@@ -55,8 +55,8 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, path stri
 	return nil
 }
 
-// withoutQuery returns a copy of a control request, which has no parameters but the token and those
-// of a list. It moves the token into the header, because a router may redirect to the URL with its query.
+// withoutQuery returns a copy of a control request whose query has only the list parameters. It moves the token from
+// the query into the Authorization header, because a router may redirect to the URL with its query.
 func withoutQuery(r *http.Request) *http.Request {
 	token := access.Credential(r)
 	r = r.Clone(r.Context())

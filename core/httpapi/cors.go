@@ -15,8 +15,8 @@ var errOrigin = errors.New("web pages of this origin may not write here; --cors-
 
 // readOrigins decides which web pages may read responses.
 type readOrigins struct {
-	only        []string    // value of Access-Control-Allow-Origin, if there is one for all
-	several     origins.Set // otherwise those that get their own origin back
+	only        []string    // value of Access-Control-Allow-Origin if it is the same for all requests, or nil
+	several     origins.Set // if only is nil: the origins that are echoed in that header
 	credentials bool
 }
 

@@ -103,15 +103,15 @@ func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
 	return c, nil
 }
 
-// createBody sets the initial data. A fork without a content type has its source's, which
-// decides how the data is stored.
+// createBody sets the initial data. A fork without a content type inherits that of its source, which determines how
+// the data is stored.
 func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error {
 	if len(b.data) == 0 {
 		return nil
 	}
 	if c.ContentType == "" {
 		source, err := h.present.Head(r.Context(), c.Fork.Source)
-		if err != nil && !h.nameTaken(r, c.Name) { // a repeated request needs no source
+		if err != nil && !h.nameTaken(r, c.Name) { // a retry must succeed even if the source is gone by now
 			return forkSourceError(err)
 		}
 		c.ContentType = source.ContentType
@@ -158,7 +158,7 @@ func parseExpiry(head http.Header) (stream.Expiry, error) {
 	return expiry, nil
 }
 
-// parseFork parses the fork headers of a stream in bucket. It returns nil if the request makes no fork.
+// parseFork parses the fork headers of a stream in bucket. It returns nil if the request does not create a fork.
 func parseFork(head http.Header, bucket string) (*stream.Fork, error) {
 	from, isFork := header(head, hForkedFrom)
 	offset, hasOffset := header(head, hForkOffset)
@@ -214,7 +214,7 @@ func parseSource(from, bucket string) (stream.Name, error) {
 	return t.name, nil
 }
 
-// forkSourceError turns the error of reading a source into that of forking it.
+// forkSourceError converts an error from reading a fork's source into the error for the create request.
 func forkSourceError(err error) error {
 	if errors.Is(err, stream.ErrGone) {
 		return stream.ErrForkConflict
@@ -222,8 +222,8 @@ func forkSourceError(err error) error {
 	return err
 }
 
-// checkAbsent applies If-None-Match to the outcome of a create. A create never changes an existing
-// stream, so the check is atomic although it comes afterwards.
+// checkAbsent applies If-None-Match to the outcome of a create. A create never changes an existing stream, so the
+// check is atomic although it runs after the create.
 func (h *creator) checkAbsent(r *http.Request, name stream.Name, tags []string, result stream.Result, err error) (stream.Result, error) {
 	if tags == nil || result.Created {
 		return result, err

@@ -1,10 +1,9 @@
 // Package httpapi serves the Durable Streams Protocol over HTTP.
 //
-// It has the verbs, headers, query parameters and limits of requests, paging and
-// caching, long-poll and Server-Sent Events, and the table from its errors to status
-// codes (errors.go). PROTOCOL.md is the specification; docs/reference/protocol-notes.md lists the
-// choices that it leaves open. docs/use/extensions.md has what is served beside it, such as
-// buckets, snapshots and transactions.
+// It implements the verbs, headers, query parameters and limits of requests, paging and caching, long-poll and
+// Server-Sent Events, and the table from its errors to status codes (errors.go). PROTOCOL.md is the specification;
+// docs/reference/protocol-notes.md lists the choices that it leaves open. docs/use/extensions.md describes the
+// extensions, such as buckets, snapshots and transactions.
 //
 // Invariants:
 //   - package access is asked before a request reads a body or a stream;
@@ -16,6 +15,6 @@
 //   - an event is encoded once and shared by its readers, except for a client's own
 //     cursor.
 //
-// The package reads and writes streams through the interfaces of package store, and
-// waits at tails through package tail. It does not know nodes, groups, Raft or S3.
+// The package reads and writes streams through the interfaces of package store, and waits at tails through package
+// feed. It does not know nodes, groups, Raft or S3.
 package httpapi

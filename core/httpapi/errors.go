@@ -13,7 +13,7 @@ import (
 	"ursula/core/stream"
 )
 
-// Refusals that depend on the request alone.
+// Errors that this package detects by itself.
 var (
 	errNoRoute     = errors.New("no stream lives at this path: streams are at " + Root + "{path}")
 	errMethod      = errors.New("method is not part of the protocol")
@@ -109,8 +109,7 @@ var errorTable = problem.Access(
 // errorWriter responds with errors, and logs those that are the server's fault.
 type errorWriter struct{ log *slog.Logger }
 
-// fail responds with err, and with the headers that the protocol wants for some errors.
-// They come from the result.
+// fail responds with err. For some errors the protocol requires additional headers, whose values come from result.
 func (e errorWriter) fail(w http.ResponseWriter, r *http.Request, err error, result stream.Result) {
 	if isTemporary(errorTable.Match(err).Status) && isReconnect(r) {
 		tryLater(w)

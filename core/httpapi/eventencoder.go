@@ -17,17 +17,17 @@ import (
 type eventEncoder struct {
 	frames   *frameEncoders
 	pos      uint64 // end of the bytes that were read
-	limit    uint64 // most bytes of one data event; 0 without a limit of the client
-	cursor   uint64 // the client's own; 0 if the current interval is right
+	limit    uint64 // maximum bytes in one data event; 0 if the client set no limit
+	cursor   uint64 // the client's own cursor; 0 if it uses the current interval
 	nHeld    int    // bytes before pos that are held back
 	held     [3]byte
 	encoding sse.Encoding
-	envelope bool // records have their numbers
+	envelope bool // each record is sent with its number
 	lines    bool // JSON messages are sent as lines, and not as an array
 
 	records    *sse.Records // nil for a client that reads by offset
-	maxRecords uint64       // records of one data event; 0 without a limit
-	info       stream.Info  // at the time of the request
+	maxRecords uint64       // maximum records in one data event; 0 without a limit
+	info       stream.Info  // the stream's state at the time of the request
 }
 
 // describeData names the content type of the data in events, after any base64 is decoded.
@@ -45,10 +45,10 @@ func (enc *eventEncoder) describeData(head http.Header) {
 	}
 }
 
-// sent is the position behind the bytes that were sent, where a reconnect would begin.
+// sent returns the position after the bytes that were sent, where a reconnect would resume.
 func (enc *eventEncoder) sent() uint64 { return enc.pos - uint64(enc.nHeld) }
 
-// next is sent as an offset.
+// next returns the result of sent as an offset.
 func (enc *eventEncoder) next() stream.Offset { return enc.info.At(enc.sent()) }
 
 // exceeds reports whether an entry is larger than the client's limit.
@@ -58,9 +58,10 @@ func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 	})
 }
 
-// shared returns the encoding that readers share if the client can take it for entries: for a single one,
-// unless bytes are held back or the client needs its own cursor. An entry without data has none: it may end
-// a fork where that diverges, with an offset of the source.
+// shared returns the frame that all readers share, or nil if this client needs its own encoding. The shared frame fits
+// a single entry, unless bytes are held back, or the client reads records or lines, or needs its own cursor. An entry
+// without data is never shared: it may close a fork at its divergence point, where the offset has the source's
+// incarnation.
 func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil
@@ -100,8 +101,8 @@ func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []b
 	return out
 }
 
-// join returns the bytes held back and the event's text, without an incomplete character at
-// its end, which it holds back.
+// join returns the held-back bytes followed by the event's text. If the text ends inside a character, join holds those
+// bytes back instead of returning them.
 func (enc *eventEncoder) join(e *stream.Event) [][]byte {
 	text := append(enc.held[:enc.nHeld:enc.nHeld], e.Data...)
 	enc.nHeld = 0
@@ -113,7 +114,7 @@ func (enc *eventEncoder) join(e *stream.Event) [][]byte {
 	return [][]byte{text[:whole]}
 }
 
-// hold returns parts without the incomplete character at their end, which it keeps.
+// hold returns parts without a trailing incomplete character, and saves the bytes of that character in enc.held.
 func (enc *eventEncoder) hold(parts [][]byte, end bool) [][]byte {
 	enc.nHeld = 0
 	if enc.encoding != sse.Text || end {
@@ -146,7 +147,7 @@ func dropLast(parts [][]byte, n int) [][]byte {
 	return parts
 }
 
-// count counts the records in parts that are sent to a client who reads by record.
+// count advances the record number by the records in parts, if the client reads by record.
 func (enc *eventEncoder) count(parts ...[]byte) {
 	if enc.records == nil {
 		return
@@ -156,8 +157,8 @@ func (enc *eventEncoder) count(parts ...[]byte) {
 	}
 }
 
-// appendRecords appends data events with the whole records in stored, which begins at a position. Each has at most
-// enc.most records.
+// appendRecords appends data events with the complete records in stored, which starts at position at. Each event has
+// at most enc.maxRecords records.
 func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 	for len(stored) > 0 {
 		length, count := stream.SkipJSON(stored, enc.maxRecords)
@@ -179,8 +180,8 @@ func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 	return out
 }
 
-// sharesCursor reports whether the client can take the cursor of shared frames: it has none
-// of its own, or one that is older than the current interval.
+// sharesCursor reports whether the client can use the cursor of shared frames: it has none of its own, or one that is
+// older than the current interval.
 func (enc *eventEncoder) sharesCursor() bool {
 	if enc.cursor > 0 && enc.cursor < enc.frames.cursors.interval() {
 		enc.cursor = 0

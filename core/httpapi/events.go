@@ -30,9 +30,9 @@ type sseHandler struct {
 	cursors   cursors
 }
 
-// serve serves a GET in SSE mode. An error before the first byte has its status; after
-// that the connection is closed, and the client's next request gets the error. It ends the grant
-// unless it returns an error.
+// serve serves a GET in SSE mode. An error before the first byte is sent as an HTTP status. A later one closes the
+// connection, and the client gets the error on its next request. The grant is ended when the response ends, or by the
+// caller if serve returns an error.
 func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
 	f, page, err := h.openReader(w, r, name, q)
 	if err != nil {
@@ -50,8 +50,8 @@ func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	return nil
 }
 
-// openReader returns a live reader with its first page. It returns nil with an error, or if
-// it has responded, because there are no more events.
+// openReader returns a live reader with its first page. The reader is nil after an error. It is also nil if the client
+// already knows that the stream is closed; the response has then been written.
 func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) (*liveReader, *store.Page, error) {
 	if err := q.resume(r.Header); err != nil {
 		return nil, nil, err
@@ -109,8 +109,8 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 	return f, page, nil
 }
 
-// atLeastOneRune returns a limit that leaves room for any character, because an event of text
-// has no part of one. 0 means no limit.
+// atLeastOneRune raises a limit to the size of the longest UTF-8 character, because text events never split a
+// character. 0 means no limit.
 func atLeastOneRune(limit uint64) uint64 {
 	if limit == 0 {
 		return 0
@@ -185,8 +185,8 @@ func noMoreEvents(w http.ResponseWriter, page *store.Page) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// isReconnect reports whether r is the reconnect of an EventSource, which stops for good at
-// any status but 200.
+// isReconnect reports whether r is the reconnect of an EventSource, which gives up permanently on any status other
+// than 200.
 func isReconnect(r *http.Request) bool {
 	if r.Method != http.MethodGet || r.Header[hLastEventID] == nil {
 		return false
@@ -198,7 +198,8 @@ func isReconnect(r *http.Request) bool {
 	return err == nil && q.mode == events
 }
 
-// tryLater responds to a reconnect that cannot be served now.
+// tryLater responds to a reconnect that cannot be served now, with an empty event stream that makes the EventSource
+// try again.
 func tryLater(w http.ResponseWriter) {
 	head := w.Header()
 	head["Content-Type"] = eventStream

@@ -54,19 +54,19 @@ type followHandler struct {
 	pages      *pageWriter
 	responses  *memory
 	slots      *fair.Budget
-	listChecks *fair.Budget // turns to parse a long list
+	listChecks *fair.Budget // limits how many long lists are parsed at a time
 }
 
-// followRequest is a request for many streams, and what its client is charged for it.
+// followRequest is one request that follows many streams. It holds the resources that are charged to its client.
 type followRequest struct {
 	h        *followHandler
 	grant    access.Grant
 	slot     *slot
-	refusals reservation // of a list, until they are sent
+	refusals reservation // memory for the error events of a list's unreadable streams, until they are sent
 	client   follow.Client
 	list     *follow.List // nil for a prefix
 
-	attributes bool // of a prefix
+	attributes bool // for a prefix: include the attributes of streams
 }
 
 // serve serves a request for a list of streams, or for a prefix. Errors are as in route.
@@ -112,8 +112,8 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 	return err
 }
 
-// admitList reads the streams in the body of a request. Those that the client may not read take no slot, and the names for
-// their error events count as a response.
+// admitList reads the list of streams from the request body, and charges the client for it. Streams that the client
+// may not read take no slot, but the memory for their error events is charged to the budget of responses.
 func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	b := f.h.bodies.newBody(f.grant.Client)
 	defer b.release(true)
@@ -131,10 +131,10 @@ func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	return f.admit(r.Context(), f.list.Size())
 }
 
-// checkList parses a list and asks about its streams. That takes milliseconds for a long one, even without a credential, so
-// those take turns.
+// checkList parses a list and authorizes its streams. For a long list that takes milliseconds of CPU time, even
+// without a credential, so only a few are checked at a time.
 func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) error {
-	if b.mem.all > 0 { // it is above freeBody
+	if b.mem.all > 0 { // the body is larger than freeBody
 		turn := f.h.listChecks.Claim(f.grant.Client, nil)
 		defer turn.Release()
 		if err := b.mem.whileWaiting(ctx, func(ctx context.Context) { turn.Grow(ctx, 1, fair.Patient) }); err != nil {
@@ -143,7 +143,7 @@ func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) e
 	}
 	starts, err := parseFollowList(b.data, bucket)
 	if err != nil {
-		// Not %w: an invalid name or offset has the status of the list.
+		// Not %w: an invalid name or offset must be reported as an invalid list.
 		return fmt.Errorf(`%w: %v; the body is {"streams":[{"stream_id":"a","offset":"-1"}]}`, errFollowList, err)
 	}
 	f.list, err = f.h.server.List(&f.client, starts)
@@ -167,7 +167,7 @@ func (f *followRequest) admit(ctx context.Context, size follow.Size) error {
 // shrink implements follow.Client.Shrink.
 func (f *followRequest) shrink(size follow.Size) {
 	if f.grant.Follow != nil {
-		_ = f.grant.Follow(size.Streams) // fewer are always allowed
+		_ = f.grant.Follow(size.Streams) // reducing the number never fails
 	}
 	f.slot.claim.Shrink(int64(size.Slots()))
 }
@@ -205,7 +205,7 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 	defer to.end()
 	warned := false
 	defer f.grant.Watch(true, func() {
-		if cancel(); warned { // the client does not read
+		if cancel(); warned { // second call: the client is not reading
 			to.Interrupt()
 		}
 		warned = true

@@ -37,8 +37,8 @@ type Handler struct {
 	follows *followHandler
 	control *controlHandler
 
-	// parts is the table of subresources. A row asks the access policy before it reads a body or
-	// acts; its errors are as in route. A subresource without a row is not found.
+	// parts maps the name of each subresource to its handler. A handler must ask the access policy before it reads the
+	// body or acts. Errors are as in route.
 	parts map[string]func(http.ResponseWriter, *http.Request, target) error
 }
 
@@ -172,7 +172,7 @@ func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
 	}
 	advertisePath(w.Header(), t)
 	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read) {
-		return store.ErrElsewhere // before it reads the body
+		return store.ErrElsewhere // forward it while its body is still unread
 	}
 	if err := checkInputs(w, r, t); err != nil {
 		r = refuseAfterAsk(r, err)
@@ -218,13 +218,13 @@ func (h *Handler) serveStream(w http.ResponseWriter, r *http.Request, t target) 
 	return h.serveGranted(w, r, t, grant)
 }
 
-// notAllowed refuses the method of a request, and names those that are.
+// notAllowed sets the Allow header and returns the error for an unsupported method.
 func notAllowed(w http.ResponseWriter, methods string) error {
 	w.Header()["Allow"] = []string{methods}
 	return errMethod
 }
 
-// operation returns what a method does with a stream, "" for one that the protocol has not.
+// operation returns the operation that an HTTP method performs on a stream, or "" for an unsupported method.
 func operation(method string) access.Operation {
 	switch method {
 	case http.MethodGet, http.MethodHead:

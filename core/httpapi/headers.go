@@ -84,7 +84,7 @@ var (
 	byRequestHeaders = []string{"Access-Control-Request-Headers"}
 	byAuthorization  = []string{"Authorization"}
 	allow            = []string{methods}
-	corsMethods      = []string{methods + ", PATCH"} // buckets have that, too
+	corsMethods      = []string{methods + ", PATCH"} // PATCH is for buckets
 	exposed          = []string{responseHeaders}
 	retrySoon        = []string{"1"} // Retry-After, in seconds
 	accepted         = []string{"gzip, identity"}
@@ -123,8 +123,8 @@ func setContentType(h http.Header, contentType string) {
 	}
 }
 
-// isHeaderValue reports whether text has no control characters but the tab. HTTP parsers refuse others, but the values of
-// the console's forms and of transactions pass through none.
+// isHeaderValue reports whether text has no control characters but the tab. HTTP parsers refuse others, but values
+// from the console's forms and from transactions do not pass through an HTTP parser.
 func isHeaderValue(text string) bool {
 	for _, c := range []byte(text) {
 		if c < ' ' && c != '\t' || c == 0x7f {
@@ -134,7 +134,8 @@ func isHeaderValue(text string) bool {
 	return true
 }
 
-// safeContentType returns a stored content type for a header. The console of release 0.3 stored parameters that do not fit one.
+// safeContentType returns a stored content type in a form that is valid in a header. It drops parameters with control
+// characters, which the console of release 0.3 could store.
 func safeContentType(contentType string) string {
 	if isHeaderValue(contentType) {
 		return contentType
@@ -142,8 +143,8 @@ func safeContentType(contentType string) string {
 	return stream.MediaType(contentType)
 }
 
-// runsScripts reports whether browsers run scripts in such a stream. Without a sandbox these
-// could read and write all other streams. After a comma browsers expect another type, which counts.
+// runsScripts reports whether browsers run scripts in content of this type. Without a sandbox such scripts could read
+// and write all other streams. Any type with a comma counts, because browsers use the type after the comma.
 func runsScripts(contentType string) bool {
 	media := stream.MediaType(contentType)
 	return media == "text/html" || media == "text/xsl" ||

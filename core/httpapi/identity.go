@@ -38,7 +38,8 @@ func (ids identities) set(head http.Header, info *stream.Info) {
 	}
 }
 
-// describeCreation sets the headers that tell a stream from others of its name, and from its copies.
+// describeCreation sets the identity and the creation time, which distinguish a stream from others of the same name
+// and from its copies.
 func (ids identities) describeCreation(head http.Header, info *stream.Info) {
 	ids.set(head, info)
 	head[hCreatedAt] = []string{time.UnixMilli(info.Created).UTC().Format("2006-01-02T15:04:05.000Z")}

@@ -16,7 +16,7 @@ type input struct {
 	name     string
 	honoured routes
 	ignored  routes
-	where    string // tells the client where the input belongs
+	where    string // hint for the error message: where the input is valid
 }
 
 // The TypeScript and Python clients send the headers of a stream handle with each of its requests, and
@@ -122,8 +122,8 @@ func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
 	return nil
 }
 
-// reportIgnored lists the inputs that a write ignores in a header of the response. It does not for reads,
-// because caches share their responses.
+// reportIgnored lists the inputs that a write ignores in a header of the response. It skips reads, because caches
+// share their responses.
 func reportIgnored(response http.Header, header string, names []string, on routes) {
 	if names != nil && on&streamWrites != 0 {
 		slices.Sort(names)
@@ -141,7 +141,7 @@ func checkHeaders(response, request http.Header, on routes) error {
 		switch known := knownHeaders[i]; {
 		case known.ignored&on != 0:
 			ignored = append(ignored, name)
-		case name == hRecordMatch && on == createStream && slices.Equal(values, []string{"0"}): // holds for a new stream
+		case name == hRecordMatch && on == createStream && slices.Equal(values, []string{"0"}): // always true for a new stream
 		case known.honoured&on == 0:
 			return fmt.Errorf("%w: %s is not supported on this request: %s", errHeader, name, known.where)
 		case name != hIfMatch && name != hIfNoneMatch && slices.ContainsFunc(values[1:], func(v string) bool { return v != values[0] }):
@@ -152,11 +152,11 @@ func checkHeaders(response, request http.Header, on routes) error {
 	return nil
 }
 
-// maxParameters is below the number at which package url drops a whole query.
+// maxParameters is below the number of parameters at which package url discards a whole query.
 const maxParameters = 1000
 
-// checkParameters makes sure that URL.Query, which drops what it cannot parse, has each known parameter
-// of the request, with one value.
+// checkParameters makes sure that URL.Query, which silently drops malformed pairs, will return each known parameter of
+// the request with exactly one value.
 func checkParameters(response http.Header, query string, on routes) error {
 	if query == "" {
 		return nil
@@ -191,8 +191,8 @@ func checkParameters(response http.Header, query string, on routes) error {
 	return nil
 }
 
-// parameterOf returns the index of the known parameter in a key=value pair, or -1. Some clients separate
-// parameters with semicolons, so it also looks behind these.
+// parameterOf returns the index of the known parameter in a key=value pair, or -1. Some clients separate parameters
+// with semicolons, so it also checks the keys after a semicolon.
 func parameterOf(pair string) int {
 	for part := range strings.SplitSeq(pair, ";") {
 		key, _, _ := strings.Cut(part, "=")

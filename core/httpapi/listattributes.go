@@ -31,7 +31,7 @@ func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request
 	limit := min(int64(len(listed))*stream.MaxAttributes, maxListedAttributes)
 	mem := reservation{memory: h.responses, client: client, isLarge: 2*limit > smallBody}
 	defer mem.release()
-	if err := mem.growTo(r.Context(), 2*limit); err != nil { // the page, and a batch or the page's encoding
+	if err := mem.growTo(r.Context(), 2*limit); err != nil { // for the page, plus one batch of lookups or the encoded page
 		return err
 	}
 	if err := h.addWithAttributes(r.Context(), access.Further(r), list, listed); err != nil {
@@ -83,7 +83,8 @@ func (h *streamLister) addWithAttributes(ctx context.Context, r *http.Request, l
 	return nil
 }
 
-// readable returns the names of those streams that the client may read. It fails if the policy cannot tell.
+// readable returns the names of those streams that the client may read. It fails if the policy cannot decide, for
+// example because the token cannot be verified now.
 func (h *streamLister) readable(r *http.Request, streams []stream.Info) (names []stream.Name, err error) {
 	for i := range streams {
 		switch err := h.auth.allowed(r, access.Read, streams[i].Name); {

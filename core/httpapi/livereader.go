@@ -15,14 +15,14 @@ import (
 	"ursula/core/stream"
 )
 
-// liveReader sends a stream to one SSE client: first pages up to the tail, then events. While there is
-// nothing to send it sleeps (feed.Sleeper) and has no goroutine. Its fields belong to the goroutine that
-// woke it, but for timer, due, gone and revoked.
+// liveReader sends a stream to one SSE client: first pages up to the tail, then events. While there is nothing to send
+// it sleeps (feed.Sleeper) and has no goroutine. The goroutine that woke it owns its fields, except for timer,
+// timerFired, hungUp and revoked.
 type liveReader struct {
-	// What relay needs comes first: of many readers that have their turn, no cache has any.
+	// The fields that relay uses come first, for CPU cache locality during a fan-out.
 	h           *sseHandler
 	watch       *feed.Watch
-	direct      syscall.RawConn // takes events without wire; nil if none can
+	direct      syscall.RawConn // the socket, for writes that bypass wire; nil with TLS or HTTP/2
 	incarnation uint64          // incarnation of the next bytes
 	silent      bool
 	timerFired  atomic.Bool // the timer fired
@@ -31,18 +31,18 @@ type liveReader struct {
 	enc         eventEncoder
 
 	wire   wire
-	unsent []byte // end of an event before pos, for which the client had no room
+	unsent []byte // rest of an event that relay could not write because the socket buffer was full
 	name   stream.Name
 	grant  access.Grant
 	mem    reservation // memory of the data being sent
 	timer  *time.Timer
 	rotate time.Time
 
-	unwatch func() // ends the calls of revoke; nil if the grant cannot be revoked
+	unwatch func() // stops the policy's calls of revoke; nil if the grant cannot be revoked
 }
 
-// start has the reader run until the client leaves, the stream ends, or h.gate.stop does. startTimer comes
-// before it.
+// start runs the reader in the background until the client leaves, the stream ends, or the server drains. Call
+// startTimer first.
 func (r *liveReader) start(w wire, page *store.Page) {
 	r.wire = w
 	if r.grant.Watch != nil {
@@ -51,7 +51,8 @@ func (r *liveReader) start(w wire, page *store.Page) {
 	go func() { r.sleepOrClose(r.run(r.h.tracker.stop, page)) }()
 }
 
-// sleepOrClose returns when the reader sleeps or, if it is not idle, has ended.
+// sleepOrClose puts an idle reader to sleep, and closes one that is not idle. If new work arrives before the reader is
+// asleep, it does that work and tries again.
 func (r *liveReader) sleepOrClose(idle bool) {
 	for ; idle; idle = r.resume() {
 		if r.sleep() {
@@ -61,12 +62,13 @@ func (r *liveReader) sleepOrClose(idle bool) {
 	r.close()
 }
 
-// resume does what the reader was woken for. It returns as run.
+// resume does the pending work of a reader that was woken. Its result is that of run.
 func (r *liveReader) resume() (idle bool) {
 	return r.sendUnsent() && !r.handleSignals() && r.run(r.h.tracker.stop, nil)
 }
 
-// sleep returns true if another goroutine wakes the reader, perhaps before the return.
+// sleep parks the reader. If it returns true, the caller no longer owns the reader: another goroutine will wake it,
+// and may already have. It returns false if there is work to do.
 func (r *liveReader) sleep() bool {
 	return r.watch.Sleep(r, r.incarnation, r.enc.pos) && !(r.hasSignal() && r.watch.Rouse())
 }
@@ -97,7 +99,7 @@ func (r *liveReader) close() {
 	r.timer.Stop()
 }
 
-// abandon releases everything instead of start.
+// abandon releases the resources of a reader that will not be started.
 func (r *liveReader) abandon(page *store.Page) {
 	r.mem.release()
 	page.Release()
@@ -106,15 +108,15 @@ func (r *liveReader) abandon(page *store.Page) {
 	r.h.tracker.endLive()
 }
 
-// run sends all that there is: pages from this one on, and then events. Without a page it begins with
-// events. It returns true when it has to wait for more, and false if the connection must end.
+// run sends all available data: first page and the pages after it, and then events. If page is nil it starts with
+// events. It returns true if the reader must wait for more, and false if the connection must end.
 func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 	for first := true; ; first = false {
 		caughtUp := page == nil
 		if page != nil {
 			before := r.enc.pos
 			more := r.sendPage(ctx, page, first)
-			caughtUp = page.AtTail && (page.Info.Age == 0 || page.Next == before) // events may follow an old page
+			caughtUp = page.AtTail && (page.Info.Age == 0 || page.Next == before) // a page with an Age may be outdated, so read again
 			page.Release()
 			if !more || r.handleSignals() {
 				return false
@@ -133,8 +135,8 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 	}
 }
 
-// read returns the page behind the bytes that were sent. A new stream of the same name is
-// stream.ErrNotFound. The caller releases the page, also after an error.
+// read returns the page after the bytes that were sent. It returns stream.ErrNotFound if the stream was deleted and
+// created again. The caller releases the page, even after an error.
 func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	r.watch.Mark()
 	q := query{mode: events, from: r.enc.next(), explicit: true, limit: r.enc.limit}
@@ -149,8 +151,8 @@ func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	return page, err
 }
 
-// sendPage sends a page. It sends an empty one only if that is the first, to tell the
-// client its offset. It returns false if the connection must end.
+// sendPage sends a page. It sends an empty page only at the end of the stream, or as the first one, to tell the client
+// its offset. It returns false if the connection must end.
 func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool) bool {
 	end := page.Closed()
 	if r.enc.pos == page.Next && !first && !end {

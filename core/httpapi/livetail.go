@@ -14,8 +14,8 @@ import (
 // ended is the feed.Status of a connection that must end.
 const ended feed.Status = -1
 
-// tail sends events until there are no more. It returns tail.Idle then, tail.Stale if the stream must be
-// read, because events are missing or larger than the client's limit, or ended.
+// tail sends events until none is left, and then returns feed.Idle. It returns feed.Stale if the stream must be read
+// instead, because events are missing or exceed the client's limit. It returns ended if the connection must end.
 func (r *liveReader) tail(ctx context.Context) feed.Status {
 	var buffer [usualBatch]*feed.Entry
 	for {
@@ -34,8 +34,8 @@ func (r *liveReader) tail(ctx context.Context) feed.Status {
 	}
 }
 
-// relay sends one event in its shared encoding and sleeps again, without a wait. That is what nearly all
-// wakes are for. It returns false if there is more to do.
+// relay is the fast path, which handles nearly all wake-ups: it sends one event in its shared encoding without
+// blocking, and parks the reader again. It returns false if more work remains.
 func (r *liveReader) relay() bool {
 	if r.direct == nil || r.hasSignal() {
 		return false
@@ -53,23 +53,23 @@ func (r *liveReader) relay() bool {
 	r.enc.pos, r.silent = entries[0].To, false
 	if n < len(shared.wire) {
 		r.unsent = shared.wire[n:]
-		_ = r.wire.begin(nil) // the connection must not seem to end well now
+		_ = r.wire.begin(nil) // mark the event as partial, so that closing the connection resets it
 		return false
 	}
 	return err == nil && r.sleep()
 }
 
-// sendUnsent sends what relay could not.
+// sendUnsent sends the rest of an event that relay wrote only in part. It returns false if the write fails.
 func (r *liveReader) sendUnsent() bool {
 	cut := r.unsent
 	r.unsent = nil
 	return cut == nil || r.wire.send(cut) == nil
 }
 
-// hasSignal reports whether there may be something to do besides events.
+// hasSignal reports whether the timer has fired or the server is draining.
 func (r *liveReader) hasSignal() bool { return r.timerFired.Load() || r.h.tracker.stop.Err() != nil }
 
-// handleSignals does what there is to do besides events. It reports whether the connection must end.
+// handleSignals handles a drain or a fired timer. It reports whether the connection must end.
 func (r *liveReader) handleSignals() bool {
 	switch {
 	case r.h.tracker.stop.Err() != nil:
@@ -100,8 +100,8 @@ func (r *liveReader) hangUp() {
 	r.timer.Reset(0)
 }
 
-// revoke is called by the policy. The first call makes the timer fire, so that the reader ends
-// between two events. Later calls fail a send that waits for the client.
+// revoke is called by the policy. The first call makes the timer fire, so that the reader ends between two events.
+// Later calls interrupt a send that is blocked on the client.
 func (r *liveReader) revoke() {
 	if !r.revoked.Swap(true) {
 		r.timer.Reset(0)
@@ -110,9 +110,9 @@ func (r *liveReader) revoke() {
 	}
 }
 
-// tick runs twice per heartbeat, and when the client has left. It sends a comment if nothing was sent since the last
-// tick, so that a silence is no longer than a heartbeat and sending needs no clock. It
-// returns false when the connection has reached its age, or its grant is revoked.
+// tick runs twice per heartbeat interval, and after a hang-up or a revocation. It sends a heartbeat if nothing was
+// sent since the last tick, so sends need not read the clock. It returns false if the connection must end: it has
+// reached its lifetime, the client has left, or the grant is revoked.
 func (r *liveReader) tick() bool {
 	r.timerFired.Store(false)
 	left := time.Until(r.rotate)
@@ -120,7 +120,7 @@ func (r *liveReader) tick() bool {
 		return r.askToReconnect()
 	}
 	r.timer.Reset(min(left, r.h.heartbeat/2))
-	if r.hungUp.Load() { // after Reset, which may have undone that of hangUp
+	if r.hungUp.Load() { // check after Reset, which may have overridden the Reset in hangUp
 		return false
 	}
 	if r.revoked.Load() {

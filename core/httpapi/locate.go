@@ -14,7 +14,7 @@ type locator struct {
 	records store.Seeker // nil if reads by record need another server
 }
 
-// position returns a stream, and the position of the offset, or the record, that a subresource's URL names.
+// position returns a stream's state, and the position of the offset or record that a subresource's URL names.
 func (l *locator) position(r *http.Request, t target) (info stream.Info, at uint64, err error) {
 	if record := r.URL.Query().Get("record"); t.at == "" && record != "" {
 		return l.positionOfRecord(r, t, record)
@@ -47,8 +47,9 @@ func (l *locator) positionOfRecord(r *http.Request, t target, record string) (in
 	return info, at, err
 }
 
-// findRecord sets the offset of the first record that q asks for. The Last-Event-ID of an EventSource, which is an
-// offset, comes before the record in the URL. current is the stream's state if an earlier attempt was overtaken by retention.
+// findRecord sets q.from to the offset of the first record that q asks for. The Last-Event-ID of an EventSource, which
+// is an offset, overrides the record in the URL. current is the stream's state if a trim made an earlier attempt fail,
+// and otherwise nil.
 func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, head http.Header, current *stream.Info) (err error) {
 	if l.records == nil {
 		return store.ErrElsewhere
@@ -79,7 +80,7 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	if err != nil {
 		return &recordError{err, info}
 	}
-	if current != nil && q.mode != catchUp { // a live reader skips nothing that was appended since, and is retained
+	if current != nil && q.mode != catchUp { // on a retry, a live reader must not skip records appended since the first attempt
 		first = max(info.FirstRecord, min(first, q.records.first))
 	}
 	q.records.first = first

@@ -14,7 +14,7 @@ import (
 // maxPoll bounds the bytes of one long-poll. A larger JSON message is sent whole.
 const maxPoll = 1 << 20
 
-// usualBatch is the number of events for which a live reader has room without allocating.
+// usualBatch is the number of events that a live reader can fetch at once without allocating.
 const usualBatch = 8
 
 // longPoller serves long-polls.
@@ -62,9 +62,9 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	return nil
 }
 
-// poll waits for a page with data or the end of the stream. It returns an empty page at the
-// timeout and at a drain. If nothing is expected to follow the client's offset, it waits before it
-// reads: either way, the page shows the stream as it was during the request.
+// poll waits for a page with data or the end of the stream. It returns an empty page at the timeout and at a drain. If
+// the client's offset is probably the tail, it waits first and reads afterwards. Either way, the page shows a state
+// that the stream had during the request.
 func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time, name stream.Name, read store.ReadRequest) (*store.Page, error) {
 	last := !read.Now && h.isTail(name, read.From) && !h.awaitEvent(ctx, watch, timeout)
 	for {
@@ -97,8 +97,8 @@ func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, timeout 
 	return true
 }
 
-// await waits at the tail, where page ends, and adds the next events to page. It returns
-// stale if the stream must be read instead, also because the events have more than maxBytes bytes.
+// await waits at the tail, where page ends, and adds the next events to page. It returns stale = true if the stream
+// must be read instead, because events are missing or have more than maxBytes bytes.
 func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.Page, maxBytes uint64, timeout <-chan time.Time) (stale bool, err error) {
 	var buffer [usualBatch]*feed.Entry
 	for {

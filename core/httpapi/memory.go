@@ -21,23 +21,23 @@ const (
 	smallBody = 64 << 10
 )
 
-// memory is the budget of all request bodies, or of all responses. When it is used up, it
-// evicts transfers that have stalled, and those of the clients that use most.
+// memory is the budget of all request bodies, or of all responses. When it is used up, it evicts transfers that have
+// stalled, and those of the clients that use the most memory.
 type memory struct {
 	kind       string
-	stall      time.Duration // without progress, after which a transfer may be evicted
+	stall      time.Duration // a transfer may be evicted after this long without progress
 	all, large *fair.Budget
 	wait       time.Duration // longest wait for memory
 
-	mu     sync.Mutex // is taken after the lock of a budget
-	active list.List  // of *transfer that wait for their client, by the time of their last progress
+	mu     sync.Mutex // lock order: a budget's lock first, then mu
+	active list.List  // of *transfer that wait for their client, ordered by their last progress
 }
 
 func newMemory(kind string, size int64, wait, stall time.Duration) *memory {
 	return &memory{kind: kind, stall: stall, all: fair.New(size), large: fair.New(size - size/4), wait: wait}
 }
 
-// reservation is the memory of one body or response. The zero value has none.
+// reservation is the memory reserved for one request body or response. The zero value holds none.
 type reservation struct {
 	memory     *memory
 	client     string    // as in access.Grant
@@ -46,7 +46,7 @@ type reservation struct {
 	transfer   *transfer // nil until it needs memory
 }
 
-// transfer is the part of a share that other requests can evict.
+// transfer is the state of a reservation that other requests use to evict it.
 type transfer struct {
 	memory     *memory
 	all, large fair.Claim
@@ -54,9 +54,9 @@ type transfer struct {
 	// Guarded by memory.mu.
 	source   interrupter // nil while it cannot be evicted
 	evicted  bool
-	weight   int64 // of its share
+	weight   int64 // bytes of its reservation
 	progress time.Time
-	element  *list.Element // in memory.moving, or nil
+	element  *list.Element // in memory.active, or nil
 }
 
 var errEvicted = fmt.Errorf("%w: other requests needed the memory of this one", store.ErrUnavailable)
@@ -77,7 +77,7 @@ func (t *transfer) Evict() bool {
 	return t.evict()
 }
 
-// evict needs memory.mu.
+// evict interrupts the transfer if it can be evicted, and reports whether it is evicted. The caller holds memory.mu.
 func (t *transfer) evict() bool {
 	if t.source != nil {
 		t.source.Interrupt()
@@ -87,7 +87,7 @@ func (t *transfer) evict() bool {
 	return t.evicted
 }
 
-// stop needs memory.mu.
+// stop makes the transfer non-evictable. The caller holds memory.mu.
 func (t *transfer) stop() {
 	if t.element != nil {
 		t.memory.active.Remove(t.element)
@@ -95,7 +95,8 @@ func (t *transfer) stop() {
 	t.source, t.element = nil, nil
 }
 
-// reset makes source the way to evict the transfer, which does not count as stalled. It reports whether it was evicted before.
+// reset sets the interrupter that an eviction calls, and removes the transfer from stall detection. It reports whether
+// the transfer has already been evicted.
 func (t *transfer) reset(source interrupter) (evicted bool) {
 	t.memory.mu.Lock()
 	defer t.memory.mu.Unlock()
@@ -105,7 +106,7 @@ func (t *transfer) reset(source interrupter) (evicted bool) {
 	return t.evicted
 }
 
-// growTo grows the share to n bytes. It waits for memory, up to memory.wait.
+// growTo grows the reservation to n bytes. It waits for memory, up to memory.wait.
 func (s *reservation) growTo(ctx context.Context, n int64) error {
 	if n <= freeBody {
 		return nil
@@ -144,8 +145,9 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 	return err
 }
 
-// whileWaiting calls wait for a share that was raised above freeBody. Meanwhile the share does not count as stalled, but an eviction
-// for a smaller user ends the wait. The error is errEvicted, or that of ctx.
+// whileWaiting calls wait. The reservation must be larger than freeBody. During the call it does not count as stalled,
+// but an eviction in favour of a client with less memory cancels the context of wait. The error is errEvicted or that
+// of ctx.
 func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Context)) error {
 	evictable, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -161,8 +163,8 @@ func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Contex
 // evictionRounds is how often a wait for memory looks for transfers to evict.
 const evictionRounds = 4
 
-// await waits for n bytes. It evicts stalled transfers at once. Those of larger users have a fifth of each round to
-// end by themselves, as they do in a burst.
+// await waits for n bytes. It evicts stalled transfers at once. In each round it waits a fifth of the round before it
+// evicts the transfers of clients with more memory, because in a burst these soon finish by themselves.
 func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	for i := 0; i < evictionRounds && ctx.Err() == nil; i++ {
 		m.evictStalled(n)
@@ -210,8 +212,8 @@ func (s *reservation) markProgress(source any) {
 	}
 }
 
-// endTransfer ends the transfer, which cannot be evicted from now on. It reports whether it
-// was.
+// endTransfer makes the transfer non-evictable until the next markProgress. It reports whether the transfer has been
+// evicted.
 func (s *reservation) endTransfer() (evicted bool) { return s.transfer != nil && s.transfer.reset(nil) }
 
 // release returns all memory.

@@ -15,7 +15,7 @@ import (
 const (
 	// multipartBuffer is how many bytes of parts are written to the client at a time.
 	multipartBuffer = 64 << 10
-	// multipartOverhead is about how many bytes are around a few parts.
+	// multipartOverhead estimates the bytes of boundaries and headers around a few parts.
 	multipartOverhead = 1 << 10
 )
 
@@ -25,8 +25,8 @@ type multipartWriter struct {
 	out         *bufio.Writer
 	client      writeDeadline
 	contentType string    // of the next messages
-	part        io.Writer // the message under way; nil between two
-	comma       bool      // it has a comma as its last byte, which may belong to the end of the message
+	part        io.Writer // the current message; nil between messages
+	comma       bool      // a trailing comma is held back, because it may belong to the message separator
 	err         error
 }
 
@@ -62,7 +62,7 @@ func (p *multipartWriter) begin(contentType string) {
 	}
 }
 
-// write adds bytes to the message under way, or begins one.
+// write adds bytes to the current message, and begins one if there is none.
 func (p *multipartWriter) write(parts [][]byte) {
 	for _, part := range parts {
 		if p.part == nil {
@@ -74,7 +74,7 @@ func (p *multipartWriter) write(parts [][]byte) {
 	}
 }
 
-// end ends the message under way.
+// end ends the current message.
 func (p *multipartWriter) end() { p.part, p.comma = nil, false }
 
 // close ends the response.
@@ -88,7 +88,8 @@ func (p *multipartWriter) close() error {
 	return p.err
 }
 
-// binary adds messages of a stream that is not JSON. The piece begins at a position, and says where they end.
+// binary adds messages of a stream that is not JSON. The piece starts at position at, and piece.Ends has the message
+// boundaries.
 func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 	ends := piece.Ends
 	for _, part := range piece.Parts {
@@ -106,12 +107,12 @@ func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 	}
 }
 
-// json adds messages of a JSON stream, without the ends that they have there.
+// json adds messages of a JSON stream, without the separator that is stored after each.
 func (p *multipartWriter) json(piece *store.Piece, _ uint64) {
 	for _, part := range piece.Parts {
 		for len(part) > 0 {
 			message, rest, ended := bytes.Cut(part, []byte{'\n'})
-			if p.comma && len(message) > 0 { // it was one of the message's own
+			if p.comma && len(message) > 0 { // the held comma was part of the message
 				p.write([][]byte{{','}})
 				p.comma = false
 			}

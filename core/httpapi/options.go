@@ -20,47 +20,47 @@ type Tails interface {
 	WakeAll() // wakes all watches
 }
 
-// Options configure a Handler. Access, Reader, Tails and, without Elsewhere, Writer, Buckets and Changes are required;
-// a zero field elsewhere takes its default.
+// Options configure a Handler. Access, Reader and Tails are required. Writer, Buckets and Changes are required unless
+// Elsewhere is set. Other fields have defaults.
 type Options struct {
 	Access  access.Policy
 	Writer  store.Writer
 	Reader  store.Reader
 	Tails   Tails
 	Records store.Seeker // finds records by their number; without it, reads by record need another server
-	Present store.Reader // for writes, attributes and the like, which Reader may know in a past state; default: Reader
+	Present store.Reader // for reads that need the current state, where Reader may be stale; default: Reader
 	Buckets Buckets
 	Changes follow.Feed  // for requests that follow many streams
 	Control http.Handler // serves requests below __ds; default: 404
 
-	// IsTail reports whether the tail of an open stream is probably at an offset, and an event will tell
-	// Tails of the next change. A long-poll from there reads the stream after its wait instead of before:
-	// readers whom one event has woken can share a read. Default: nothing is known.
+	// IsTail reports whether the tail of an open stream is probably at an offset, and Tails will get an event for the next
+	// change. A long-poll from that offset then reads the stream after its wait instead of before, so that readers woken
+	// by one event can share a read. Default: always false.
 	IsTail func(name stream.Name, at stream.Offset) bool
 
 	// Level returns the cluster's feature version. It must not block. Default: that of this build.
 	Level func() uint64
 
-	// Elsewhere passes requests on to another server: all but reads of streams, and those for which
-	// Reader or Tails return store.ErrElsewhere. After an error it has written nothing. Default: there
-	// is no other server.
+	// Elsewhere forwards a request to another server. It gets all requests except reads of streams, and also the reads for
+	// which Reader or Tails return store.ErrElsewhere. If it returns an error, it must have written nothing. Default: no
+	// forwarding.
 	Elsewhere func(w http.ResponseWriter, r *http.Request) error
 
 	LongPoll  time.Duration // longest wait of a long-poll
 	Heartbeat time.Duration // longest silence on an SSE connection
-	Rotate    time.Duration // longest duration of an SSE connection; up to a tenth is taken off
+	Rotate    time.Duration // longest duration of an SSE connection, reduced at random by up to a tenth
 	BodyWait  time.Duration // longest wait for memory; default 2 s
 
-	LiveReaders int // most long-polls and SSE connections of single streams; default feed.DefaultWatches
-	Followers   int // most requests that follow many streams, a list counting as in follow.Size; default feed.DefaultWatches
+	LiveReaders int // limit of long-polls and SSE connections of single streams; default feed.DefaultWatches
+	Followers   int // limit of requests that follow many streams, weighted by follow.Size; default feed.DefaultWatches
 
 	MaxBody  int64 // bytes of one request body
 	InFlight int64 // bytes of all request bodies in memory
 
 	Answers   int64 // bytes of all responses in memory
-	PageBytes int64 // most bytes of a catch-up read
+	PageBytes int64 // maximum bytes of a catch-up read
 
-	PieceBytes int64 // of a page that Reader has in memory at a time; default store.PieceBytes
+	PieceBytes int64 // bytes of a page that Reader holds in memory at a time; default store.PieceBytes
 
 	Uncompressed bool // never compress responses
 	Uncached     bool // forbid all caching
@@ -72,7 +72,7 @@ type Options struct {
 
 	Now    func() time.Time // default time.Now
 	Random func(n int) int  // uniform in [0, n); default math/rand
-	Logger *slog.Logger     // of errors that are not in the table
+	Logger *slog.Logger     // logs errors that are not in errorTable
 }
 
 // Defaults of Options.

@@ -11,7 +11,7 @@ import (
 	"ursula/core/store"
 )
 
-// responseStall is how long a client may read no piece of a response while others wait for
+// responseStall is how long a client may stop reading a response before it can be evicted for requests that wait for
 // memory.
 const responseStall = 5 * time.Second
 
@@ -29,8 +29,8 @@ func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
 // Interrupt makes writes to the client fail.
 func (set writeDeadline) Interrupt() { _ = set(time.Unix(1, 0)) }
 
-// finish lifts the deadline of a client that was interrupted when it had read the last
-// piece: its connection is intact.
+// finish clears the write deadline if the eviction came after the last piece was written, so that the connection stays
+// usable.
 func (set writeDeadline) finish(mem *reservation) {
 	if mem.endTransfer() {
 		_ = set(time.Time{})
@@ -45,8 +45,8 @@ type pageWriter struct {
 	errs         errorWriter
 }
 
-// load takes memory for a page and reads its first piece, while an error can still be sent
-// as one. The caller releases the share.
+// load reserves memory for a page and reads its first piece. It runs before the headers are written, so an error can
+// still become a status. The caller releases the reservation.
 func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) (reservation, error) {
 	size := int64(page.Next - page.From)
 	s := reservation{memory: p.responses, client: client, isLarge: size > smallBody}
@@ -61,8 +61,8 @@ func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) 
 	return s, nil
 }
 
-// loadEvents is load for the events of a client. Events with at most so many records are made of a whole page, which takes three
-// times its size. Only a single record is larger than a piece.
+// loadEvents is load for SSE. If maxRecords is set, the events are encoded from the whole page at once, which takes
+// three times its size. Such a page is larger than a piece only if it is a single record.
 func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
 	mem, err := p.load(ctx, client, page)
 	if size := page.Next - page.From; err == nil && maxRecords > 0 && size > store.PieceBytes {
@@ -88,9 +88,8 @@ func (p *pageWriter) setTag(head http.Header, r *http.Request, page *store.Page,
 	head["Etag"] = []string{tag}
 }
 
-// writePage writes a page piece by piece, beginning with the loaded one. The length is sent
-// first, and the connection breaks where the rest cannot be read, so a client never takes a
-// part for the whole page.
+// writePage writes a page piece by piece, beginning with the loaded one. The length is sent first, and the connection
+// is aborted if the rest cannot be read, so a client never mistakes a partial page for a complete one.
 func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *store.Page, mem *reservation, lines bool) {
 	body := newPageBody(page, lines)
 	if p.compresses(r, page) {
@@ -104,9 +103,9 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 	for {
 		mem.markProgress(client)
 		if conn.Send(w, parts) != nil {
-			panic(http.ErrAbortHandler) // or the server would go on as if the response was whole
+			panic(http.ErrAbortHandler) // otherwise net/http would treat the response as complete
 		}
-		if !page.Last() && mem.endTransfer() { // while a piece is fetched, the client cannot stall
+		if !page.Last() && mem.endTransfer() { // the time to fetch a piece must not count as a stall of the client
 			panic(http.ErrAbortHandler)
 		}
 		switch err := page.Advance(r.Context()); {
@@ -122,13 +121,13 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 // messageEnd follows each message in a JSON stream.
 const messageEnd = ",\n"
 
-// pageBody encodes a page as a response body: bytes unchanged, and messages as an
-// array or as lines. The array's brackets have the size of the last message's end.
+// pageBody encodes a page as a response body: bytes unchanged, and messages as an array or as lines. The array's
+// brackets take as many bytes as the separator after the last message, which is dropped.
 type pageBody struct {
 	page *store.Page
 	size uint64
 	left uint64 // bytes of messages still to be written
-	open []byte // written before them
+	open []byte // the opening bracket, until it is written
 
 	lines      *lines      // nil for an array
 	compressor *compressor // nil for an uncompressed body
@@ -146,7 +145,7 @@ func newPageBody(page *store.Page, asLines bool) pageBody {
 	return pageBody{page: page, size: left + uint64(len("[]")), left: left, open: []byte{'['}}
 }
 
-// describe sets the headers of the body, which begins with the parts first.
+// describe sets the headers of the body, whose first parts are given in first.
 func (b *pageBody) describe(head http.Header, first [][]byte) {
 	setContentType(head, b.page.Info.ContentType)
 	if b.lines != nil {

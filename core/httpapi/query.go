@@ -21,7 +21,7 @@ const (
 	events
 )
 
-// query holds the protocol's parameters of a GET, what it is for, and what its client was granted.
+// query holds the protocol's parameters of a GET, its target, and its grant.
 type query struct {
 	target    target
 	grant     access.Grant
@@ -30,7 +30,7 @@ type query struct {
 	now       bool
 	hasOffset bool
 	explicit  bool          // from is an offset that the client sent
-	cursor    uint64        // 0 when absent or not a cursor of ours
+	cursor    uint64        // 0 when absent or invalid
 	timeout   time.Duration // timeout_ms; 0 when absent
 	limit     uint64        // max_bytes; 0 when absent
 	records   recordQuery

@@ -162,9 +162,9 @@ func setPosition(head http.Header, page *store.Page) {
 	}
 }
 
-// pageTag returns the page's entity tag: incarnation, range, and whether the stream ends
-// there or goes on, and its form. A cache keeps old headers when the tag still matches, so a page that was at
-// the tail needs another tag when it is not any more, and one that everybody could read when it takes a credential.
+// pageTag returns the page's entity tag. It consists of the incarnation, the byte range, and flags: c if the stream is
+// closed there, m if more data follows, n for NDJSON, and p for a private response. A cache keeps its old headers
+// while the tag matches, so the tag must change when a page is no longer at the tail or no longer public.
 func pageTag(page *store.Page, q *query) string {
 	tag := make([]byte, 0, 64)
 	tag = append(tag, '"')
@@ -209,9 +209,9 @@ func (q *query) earliest() bool { return !q.explicit && !q.now && q.records.by =
 // relative reports whether the start of q depends on what the stream retains.
 func (q *query) relative() bool { return q.earliest() || q.records.by == fromTail && !q.explicit }
 
-// followRetention calls serve, which returns an error only before it responds. If retention passed the start of a
-// relative read between planning and reading, it calls serve again with the stream's current state; the first call gets nil.
-// Every further attempt requires another trim.
+// followRetention calls serve, which must not have responded if it returns an error. If a trim removed the start of a
+// relative read between planning and reading, it calls serve again with the stream's current state; the first call
+// gets nil. It retries only as long as further trims occur.
 func (h *readHandler) followRetention(r *http.Request, q *query, serve func(current *stream.Info) error) error {
 	var first stream.Offset
 	for err := serve(nil); ; {
@@ -220,7 +220,7 @@ func (h *readHandler) followRetention(r *http.Request, q *query, serve func(curr
 		}
 		info, failed := h.present.Head(r.Context(), q.target.name)
 		switch {
-		case failed != nil && q.earliest(): // without nodes, the object store's 410 stands
+		case failed != nil && q.earliest(): // no node is reachable, so keep the 410 from the object store
 			return err
 		case failed != nil:
 			return failed
@@ -232,8 +232,8 @@ func (h *readHandler) followRetention(r *http.Request, q *query, serve func(curr
 	}
 }
 
-// wantsLines reports whether an Accept header prefers JSON messages as lines (NDJSON) to an array. It has to name
-// them: most clients accept everything.
+// wantsLines reports whether an Accept header prefers JSON messages as lines (NDJSON) to an array. The header must
+// name NDJSON explicitly, because most clients send a wildcard.
 func wantsLines(accept []string) bool {
 	if len(accept) == 0 {
 		return false
@@ -252,7 +252,7 @@ type lines struct {
 func (l *lines) add(parts [][]byte) [][]byte {
 	l.out = l.out[:0]
 	for _, part := range parts {
-		if len(part) == 0 { // a page begins with one if it begins where a part of memory does
+		if len(part) == 0 { // the first part is empty if a page starts at the boundary of a memory block
 			continue
 		}
 		if l.held && part[0] != '\n' {

@@ -22,7 +22,7 @@ var (
 	errBeyondRecord = errors.New("stream does not have so many records")
 )
 
-// recordError says which records a stream has.
+// recordError is an error about a record number, with the stream's state from which the valid range is reported.
 type recordError struct {
 	error
 	info stream.Info
@@ -30,21 +30,21 @@ type recordError struct {
 
 func (e *recordError) Unwrap() error { return e.error }
 
-// explain sets the headers that lead a client back to records that are there.
+// explain sets the headers with the range of retained records.
 func (e *recordError) explain(head http.Header) {
 	advertise(head, tokenRecords)
 	setUint(head, hRecordFirst, e.info.FirstRecord)
 	setUint(head, hRecordNext, e.info.Records)
 }
 
-// advertiseRecords says that the records of a stream have numbers, if they have.
+// advertiseRecords advertises the extension for record numbers if the stream's records are numbered.
 func advertiseRecords(head http.Header, info *stream.Info) {
 	if info.Counted {
 		advertise(head, tokenRecords)
 	}
 }
 
-// setRecords says which records an operation has added.
+// setRecords sets the headers with the range of records that an operation added.
 func setRecords(head http.Header, r stream.Records) {
 	if !r.Counted {
 		return
@@ -56,7 +56,8 @@ func setRecords(head http.Header, r stream.Records) {
 	}
 }
 
-// createdRecords returns the records of a stream that a request has made, or confirmed, with initial data that has some.
+// createdRecords returns the range of records that a create request added. initial is the number of records in its
+// body. The range is empty if the stream already existed.
 func createdRecords(result *stream.Result, initial uint64) stream.Records {
 	r := stream.Records{From: result.Info.Records, To: result.Info.Records, Counted: result.Info.Counted}
 	if result.Created && r.Counted {
@@ -65,7 +66,7 @@ func createdRecords(result *stream.Result, initial uint64) stream.Records {
 	return r
 }
 
-// describeRetained advertises numbers of records, and says which records a stream retains, if they have numbers.
+// describeRetained calls advertiseRecords and setRetained.
 func describeRetained(head http.Header, info *stream.Info) {
 	advertiseRecords(head, info)
 	setRetained(head, info)
@@ -80,7 +81,7 @@ func setRetained(head http.Header, info *stream.Info) {
 	}
 }
 
-// describeHistory sets what HEAD says of a stream's records, and of the digest of its bytes.
+// describeHistory sets the headers of a HEAD response about the retained range and the digest of the stream's bytes.
 func describeHistory(head http.Header, info *stream.Info) {
 	describeRetained(head, info)
 	if info.Digest != nil {
@@ -106,7 +107,7 @@ func recordMatch(head http.Header) (*uint64, error) {
 // recordQuery is the part of a query that reads by record. The zero value reads by offset.
 type recordQuery struct {
 	by         recordStart
-	number     uint64 // of the first record, or how many from the tail
+	number     uint64 // number of the first record; with fromTail, how many records before the tail
 	maxRecords uint64 // records of a response, or of one SSE event; 0 without a limit
 	envelope   bool   // each record with its number
 	first      uint64 // the record that the read begins with, once it is known
@@ -239,7 +240,7 @@ func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *
 	return nil
 }
 
-// envelopeBytes is about what an envelope has beside its record.
+// envelopeBytes estimates the bytes that an envelope adds to its record.
 const envelopeBytes = 32
 
 // size returns about how many bytes render appends.
@@ -250,7 +251,7 @@ func (r *recordQuery) size(stored []byte) int64 {
 	return int64(len(stored)) + envelopeBytes*int64(stream.CountRecords(stored))
 }
 
-// describeRecords sets the headers of a response with so many records.
+// describeRecords sets the headers of a response with count records.
 func describeRecords(head http.Header, page *store.Page, q *query, count uint64) {
 	setPosition(head, page)
 	setUint(head, hRecordFirst, page.Info.FirstRecord)
@@ -263,7 +264,8 @@ func describeRecords(head http.Header, page *store.Page, q *query, count uint64)
 	}
 }
 
-// recordsOf returns a copy of the bytes of a page. Unless maxRecords is 0, it stops after the piece that completes so many records.
+// recordsOf returns a copy of a page's bytes. Unless maxRecords is 0, it stops after the piece in which that many
+// records are complete.
 func recordsOf(ctx context.Context, page *store.Page, maxRecords uint64) (all []byte, _ error) {
 	if maxRecords == 0 {
 		all = make([]byte, 0, page.Next-page.From)

@@ -26,8 +26,8 @@ func (e goneOffsetError) Error() string {
 // Unwrap returns the sentinel.
 func (goneOffsetError) Unwrap() error { return stream.ErrForeignOffset }
 
-// suggestResume tells a client whose offset is not one of the stream where to resume. It returns the
-// error to respond with.
+// suggestResume tells a client whose offset does not belong to the stream where to resume. It returns the error to
+// respond with.
 func (a *resumeAdvisor) suggestResume(w http.ResponseWriter, r *http.Request, t target, err error) error {
 	if !errors.Is(err, stream.ErrForeignOffset) {
 		return err
@@ -45,8 +45,8 @@ func (a *resumeAdvisor) suggestResume(w http.ResponseWriter, r *http.Request, t 
 	return goneOffsetError{resume}
 }
 
-// suggestBootstrap tells a client that reads what the stream no longer retains where to go on: at a snapshot and what follows
-// it, or at the earliest retained offset.
+// suggestBootstrap handles a read of trimmed data. It sets headers that tell the client where to continue: at the
+// snapshot, or at the earliest retained offset.
 func (a *resumeAdvisor) suggestBootstrap(w http.ResponseWriter, r *http.Request, t target, err error) {
 	if !isTrimmed(err) {
 		return
@@ -62,7 +62,7 @@ func (a *resumeAdvisor) suggestBootstrap(w http.ResponseWriter, r *http.Request,
 	head["Link"] = []string{"<" + a.public.base(r) + t.subresource(partBootstrap, "", tokenQuery(r)) + `>; rel="alternate"`}
 }
 
-// explainTrimmed says which offset is the earliest one that the stream retains, if err is about that.
+// explainTrimmed sets the next offset to first, the earliest retained one, if err is about trimmed data.
 func explainTrimmed(head http.Header, err error, first stream.Offset) {
 	if isTrimmed(err) {
 		head["Cache-Control"] = noStore

@@ -16,7 +16,7 @@ type retentionHandler struct {
 	locator *locator
 }
 
-// serve serves PUT of a stream's first retained offset, which deletes what lies before.
+// serve serves PUT of a stream's first retained offset, which trims the data before it.
 func (h *retentionHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPut {
 		return notAllowed(w, "PUT, OPTIONS")
@@ -29,7 +29,7 @@ func (h *retentionHandler) serve(w http.ResponseWriter, r *http.Request, t targe
 		if _, err = h.writer.Change(r.Context(), &stream.Command{Op: stream.OpTrim, Name: t.name, ID: info.ID, Position: at}); err != nil {
 			return err
 		}
-		if info, err = h.present.Head(r.Context(), t.name); err == nil { // otherwise it is done all the same
+		if info, err = h.present.Head(r.Context(), t.name); err == nil { // the trim has succeeded even if this read fails
 			describeRetained(w.Header(), &info)
 		}
 		w.WriteHeader(http.StatusNoContent)

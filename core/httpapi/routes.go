@@ -104,7 +104,7 @@ func IsStream(u *url.URL) bool {
 	return err == nil && t.name != "" && t.part == ""
 }
 
-// Tokens of Stream-Extensions that say what a URL's form offers.
+// Tokens of Stream-Extensions for the extensions that a URL's form supports.
 const (
 	tokenAffinity    = "path-affinity-v1"
 	tokenTransaction = "group-append-transaction-v1"
@@ -121,7 +121,7 @@ func advertise(head http.Header, token string) {
 	head[hStreamExtensions] = []string{token}
 }
 
-// advertisePath names the extensions of a URL's form. Errors have them, too.
+// advertisePath advertises the extensions that the form of t's URL supports. Error responses get the header too.
 func advertisePath(head http.Header, t target) {
 	if t.affine {
 		head[hStreamExtensions] = byAffinity
@@ -141,7 +141,7 @@ The protocol: https://github.com/durable-streams/durable-streams
 All requests: BASE/v1/openapi.yaml
 `
 
-// descriptionPath is that of docs/openapi.yaml.
+// descriptionPath is the URL path of docs/openapi.yaml.
 const descriptionPath = "/v1/openapi.yaml"
 
 // greet serves "/", where it explains where streams are.

@@ -25,7 +25,7 @@ type slot struct {
 	evicted atomic.Bool
 
 	mu       sync.Mutex
-	revoked  func() // nil while nobody watches
+	revoked  func() // callback of Grant.Watch; nil while no watch is registered
 	released bool
 }
 
@@ -50,7 +50,7 @@ func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	return s
 }
 
-// take adds n to the slot, if need be at the cost of a client that has more.
+// take adds n units to the slot. If none are free, it evicts reads of a client that has more.
 func (s *slot) take(ctx context.Context, n int) bool {
 	if s.claim.TryGrow(int64(n)) {
 		return true
@@ -72,7 +72,7 @@ func (s *slot) Evict() bool {
 	return true
 }
 
-// revoke returns false once the read has ended.
+// revoke calls the read's revocation callback. It returns false once the read has ended.
 func (s *slot) revoke() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -128,8 +128,8 @@ func (h *snapshotHandler) readSnapshot(w http.ResponseWriter, r *http.Request, t
 	return nil
 }
 
-// snapshotAt returns a stream that has a snapshot at the offset in the URL, and errNoSnapshot for any other offset, also of a
-// deleted stream of the same name.
+// snapshotAt returns the stream's state if it has a snapshot at the offset in the URL. For any other offset, including
+// one of a deleted stream of the same name, it returns errNoSnapshot.
 func (h *snapshotHandler) snapshotAt(r *http.Request, t target) (info stream.Info, err error) {
 	info, at, err := h.locator.position(r, t)
 	if errors.Is(err, stream.ErrForeignOffset) || err == nil && (info.Snapshot == nil || info.Snapshot.At != at) {
@@ -155,7 +155,7 @@ func (h *snapshotHandler) redirect(w http.ResponseWriter, r *http.Request, t tar
 	return nil
 }
 
-// deleteSnapshot refuses: a stream has one snapshot, the newest one, which new clients need.
+// deleteSnapshot always fails: a stream keeps only its newest snapshot, and new clients need it.
 func (h *snapshotHandler) deleteSnapshot(r *http.Request, t target) error {
 	if _, err := h.snapshotAt(r, t); err != nil {
 		return err
@@ -163,7 +163,7 @@ func (h *snapshotHandler) deleteSnapshot(r *http.Request, t target) error {
 	return errNeededSnapshot
 }
 
-// setSnapshot says which snapshot of a stream is the newest one, if there is one.
+// setSnapshot sets the offset and digest of the stream's snapshot, if it has one.
 func setSnapshot(head http.Header, info *stream.Info) {
 	if info.Snapshot != nil {
 		head[hSnapshotOffset] = []string{info.At(info.Snapshot.At).String()}

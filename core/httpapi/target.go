@@ -13,10 +13,10 @@ import (
 	"ursula/core/stream"
 )
 
-// target is what a URL names: a stream, a bucket, or a subresource of one.
+// target is the resource that a URL names: a stream, a bucket, or a subresource of one.
 type target struct {
 	bucket string
-	name   stream.Name // "" for a bucket; of $transaction the affinity key in its bucket
+	name   stream.Name // "" for a bucket; for $transaction, "bucket/affinity-key"
 	part   string      // subresource, "" without one
 	at     string      // offset of a subresource: in the path, or ?offset= below __ds; "" without one
 	affine bool        // the path has an affinity key
@@ -61,8 +61,8 @@ func IsBucketName(name string) bool {
 		!slices.Contains(reservedBuckets, name)
 }
 
-// CutBucket returns what follows the name of a bucket in the path of a URL: "" for the bucket itself. found is false for all other paths, and
-// for those below Root.
+// CutBucket returns the part of a URL path after the bucket name, or "" for the bucket itself. found is false if the
+// path does not start with a valid bucket name, as for paths below Root.
 func CutBucket(path string) (below string, found bool) {
 	bucket, below, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	return below, IsBucketName(bucket)
@@ -89,7 +89,7 @@ func parseTarget(u *url.URL) (target, error) {
 	return bucketTarget(segments[0], segments[1:])
 }
 
-// subresource returns the path of a subresource of a stream, with the offset that it is about or "", and a query.
+// subresource returns the path of a subresource of a stream, with an optional offset and query.
 func (t target) subresource(part, at, query string) string {
 	path := t.url + "/" + part
 	if t.bucket == stream.DefaultBucket {
@@ -107,8 +107,8 @@ func (t target) subresource(part, at, query string) string {
 	return path
 }
 
-// builtInTarget parses a decoded path below Root. Below __ds are subresources, because streams
-// may have any other path, and the control APIs.
+// builtInTarget parses a decoded path below Root. Subresources and the control APIs are below __ds, because every
+// other path may name a stream.
 func builtInTarget(u *url.URL, path string) (t target, err error) {
 	t = target{bucket: stream.DefaultBucket}
 	if first, below, _ := strings.Cut(path, "/"); first == reserved {
@@ -130,7 +130,7 @@ func builtInTarget(u *url.URL, path string) (t target, err error) {
 	return t, err
 }
 
-// bucketTarget parses the segments below a bucket that a client has made.
+// bucketTarget parses the segments below a bucket that a client has created.
 func bucketTarget(bucket string, path []string) (t target, err error) {
 	if !IsBucketName(bucket) {
 		return t, errBucketName
@@ -182,7 +182,7 @@ func bucketedName(bucket string, path []string) (stream.Name, error) {
 	return name, nil
 }
 
-// maxSegments is that of /{bucket}/{affinity}/{stream}/snapshot/{offset}.
+// maxSegments is the number of segments in the longest path, /{bucket}/{affinity}/{stream}/snapshot/{offset}.
 const maxSegments = 5
 
 // splitPath returns the segments of a path, decoded one by one.
@@ -226,8 +226,8 @@ func tokenQuery(r *http.Request) string {
 	return "token=" + url.QueryEscape(token)
 }
 
-// setLocation sets the URL of a stream that the request has created. It keeps the token only if that belongs to a signed
-// URL, which is made to travel in URLs: backends pass this one on to their users, who must not get the backend's own token.
+// setLocation sets the URL of a stream that the request has created. It includes the request's token only if that is
+// the token of a signed URL. Backends pass the Location on to their users, who must not get the backend's own token.
 func setLocation(head http.Header, r *http.Request, base string, t target) {
 	location := base + t.url
 	if t.signed && access.QueryToken(r.URL.RawQuery) == access.Credential(r) { // not if it came in the header

@@ -7,12 +7,12 @@ import (
 	"ursula/core/base/dirty"
 )
 
-// requestTracker counts the requests and live readers under way, and refuses new ones during a drain.
-// Every request enters it, so it takes no lock.
+// requestTracker counts the requests and live readers in progress, and rejects new ones during a drain. Every request
+// passes through it, so it takes no lock.
 type requestTracker struct {
 	active   atomic.Int64
 	draining atomic.Bool
-	drained  chan struct{} // holds a token when the last one has left the shut gate
+	drained  chan struct{} // signalled when active falls to zero during a drain
 
 	live     atomic.Int64    // open long-polls and SSE connections
 	stop     context.Context // of live readers; done at a drain
@@ -24,7 +24,7 @@ func newRequestTracker(tails Tails) *requestTracker {
 	return &requestTracker{drained: make(chan struct{}, 1), stop: stop, stopLive: func() { cancel(); tails.WakeAll() }}
 }
 
-// enter counts a request in, unless the gate is shut. It counts first and looks second, so
+// enter registers a request, or returns false during a drain. It increments the count before it checks for a drain, so
 // that no request can enter after wait has seen a count of zero.
 func (g *requestTracker) enter() bool {
 	g.active.Add(1)
@@ -41,7 +41,7 @@ func (g *requestTracker) leave() {
 	}
 }
 
-// wait returns when the count of the shut gate is zero, or with ctx's error.
+// wait blocks during a drain until no request is active, or returns ctx's error.
 func (g *requestTracker) wait(ctx context.Context) error {
 	for g.active.Load() > 0 {
 		select {
@@ -53,8 +53,8 @@ func (g *requestTracker) wait(ctx context.Context) error {
 	return nil
 }
 
-// beginLive counts a live reader in. Its request calls it, which an SSE connection over
-// HTTP/1.1 outlives. The caller calls endLive later.
+// beginLive registers a live reader, separately from its request, because an SSE connection over HTTP/1.1 outlives the
+// request. The caller must call endLive later.
 func (g *requestTracker) beginLive() {
 	g.live.Add(1)
 	g.active.Add(1)

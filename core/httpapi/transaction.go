@@ -66,7 +66,7 @@ func acknowledge(c *stream.Command, result *stream.Result) frameResult {
 	return a
 }
 
-// transactionBody reads the appends of a transaction, and asks about each one's stream.
+// transactionBody reads the appends of a transaction, and authorizes each for its stream.
 func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, t target) error {
 	contentType, err := parseContentType(r.Header)
 	if err == nil && !stream.IsJSON(contentType) {
@@ -105,8 +105,8 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 	return nil
 }
 
-// operations decodes the body. What it makes of it takes as much memory again, three times at most: it stops after one
-// operation too many, because small ones take thirty times as much.
+// operations decodes a transaction's body, and reserves three times the body's size for the result. It stops as soon
+// as there are more than maxOperations, because tiny operations take thirty times their size when decoded.
 func (b *body) operations(ctx context.Context) (all []transactionAppend, err error) {
 	if size := int64(len(b.data)); size > freeBody {
 		if err := b.mem.growTo(ctx, b.mem.all+3*size); err != nil {
@@ -114,7 +114,7 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 		}
 	}
 	d := json.NewDecoder(bytes.NewReader(b.data))
-	d.DisallowUnknownFields() // one may be a condition
+	d.DisallowUnknownFields() // an unknown field may be a condition, which must not be ignored
 	err = expect(d, "operations", json.Delim('{'), "operations", json.Delim('['))
 	for err == nil && d.More() && len(all) <= maxOperations {
 		all = append(all, transactionAppend{})
@@ -132,7 +132,8 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 	return all, nil
 }
 
-// expect reads tokens, of which nil is the end of the text, in an object that has one list.
+// expect reads the given tokens from d; a nil token stands for the end of the input. list is the name of the object's
+// only member, for the error message.
 func expect(d *json.Decoder, list string, tokens ...json.Token) error {
 	for _, want := range tokens {
 		token, err := d.Token()

@@ -26,7 +26,7 @@ type wire interface {
 // goroutine.
 type rawWire struct {
 	conn   *writev.Conn
-	hangup *socket.Hangup // nil where a goroutine watches
+	hangup *socket.Hangup // nil if a goroutine of its own detects the hang-up
 }
 
 func (c rawWire) send(p []byte) error { return c.conn.WriteWhole(p) }
@@ -71,8 +71,8 @@ func (s *sseConns) lifetime() time.Duration {
 	return age
 }
 
-// watch has gone called when the client closes the connection: by the goroutine that watches for all
-// clients, or by one of its own for connections that are no sockets.
+// watch arranges for gone to be called when the client closes the connection. One shared goroutine watches all
+// sockets. A connection that is not a socket gets its own goroutine.
 func (s *sseConns) watch(c rawWire, gone func()) rawWire {
 	raw, err := c.conn.Socket()
 	if err == nil {
@@ -110,7 +110,7 @@ func (s *sseConns) hijack(w http.ResponseWriter) (c rawWire, err error) {
 	return c, err
 }
 
-// servedWire is a response that net/http frames. Its handler calls wait.
+// servedWire sends events through an http.ResponseWriter. The HTTP handler must call wait before it returns.
 type servedWire struct {
 	w     http.ResponseWriter
 	ctl   *http.ResponseController
@@ -141,8 +141,8 @@ func (s *servedWire) Interrupt() { _ = s.ctl.SetWriteDeadline(time.Unix(1, 0)) }
 
 func (s *servedWire) end() { close(s.ended) }
 
-// wait returns after end. It breaks the connection if the response would end within an event that the
-// client, whose context is ctx, could take for a whole one.
+// wait blocks until end is called. If the response stops inside an event and the client (ctx) is still connected, it
+// aborts the connection, so that the client does not mistake the partial event for a complete one.
 func (s *servedWire) wait(ctx context.Context) {
 	<-s.ended
 	if s.begun && ctx.Err() == nil {

@@ -8,8 +8,8 @@
 // subscription request is proxied with the client's headers, because the node that
 // serves it parses the body, and asks about the streams named there.
 //
-// There is no question for CORS preflights, the greeting at "/", /healthz and
-// /readyz: their clients send no credentials, and the responses reveal no stream.
+// The policy is not asked for CORS preflights, the greeting at "/", /healthz and /readyz: their clients send no
+// credentials, and the responses reveal no stream.
 //
 // Two credentials are checked in addition: the cluster's admin secret for changes by
 // the admin API, and the token of a wake for its acks, callback and release.
@@ -26,7 +26,7 @@ import (
 	"time"
 )
 
-// Operation is what a client wants to do with a name.
+// Operation is the action that a client wants to perform on a name.
 type Operation string
 
 // The operations, with the kind of name that each is about.
@@ -36,7 +36,7 @@ const (
 	Append  Operation = "append"  // a stream, also as the wake stream of a subscription
 	Create  Operation = "create"  // a stream
 	Delete  Operation = "delete"  // a stream
-	Manage  Operation = "manage"  // a bucket: make, change or delete it; "*" is the list of all buckets
+	Manage  Operation = "manage"  // a bucket: create, change or delete it; "*" is the list of all buckets
 
 	// Subscribe is any request below __ds; its name is "bucket/__ds/...". The
 	// Authorization header of acks, callbacks and releases is the token of a wake, and
@@ -48,8 +48,8 @@ const (
 	// subscriptions, and does not count as another request.
 	Scope Operation = "scope"
 
-	// Follow is a request for a list of streams; its name is "bucket/". It grants no stream: Further questions do. It
-	// needs no credential, but refuses an invalid one.
+	// Follow is a request for a list of streams; its name is "bucket/". It grants access to no stream: each is checked
+	// separately, with Further. It needs no credential, but refuses an invalid one.
 	Follow Operation = "follow"
 
 	// Administer is any request to the admin port; its name is the URL's path.
@@ -69,8 +69,8 @@ type Policy interface {
 
 type furtherKey struct{}
 
-// Further returns r for the questions that follow the first one while a long request runs. They do not count against
-// the client's limits, and their grants need no Watch: the caller asks again before it sends more.
+// Further marks r for the additional Allow calls that a long request makes after its first. These calls do not count
+// against the client's limits, and their grants need no Watch, because the caller asks again before it sends more.
 func Further(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), furtherKey{}, true))
 }
@@ -92,26 +92,26 @@ type Grant struct {
 	Signed  bool      // the credential is the token of a signed URL, for a stream or a prefix
 	Done    func()    // releases the request's share of a concurrency limit; nil: there is none
 
-	// Client names who is charged for the request's share of the server's resources. A policy leaves it empty if it does
-	// not know, and httpapi.Ask then uses the address.
+	// Client identifies the client that is charged for the request's share of the server's resources. A policy leaves it
+	// empty if it does not know, and httpapi.Ask then uses the address.
 	Client string
 
 	// Subscriptions are the ids that the client may use, and prefixes of ids followed by "*". Nil is every id.
 	// They must not be modified, and are valid for the operation Scope only.
 	Subscriptions []string
 
-	// Watch follows the permission of a read that may take long; nil: it cannot be revoked. From a few
-	// seconds after a revocation, the policy calls revoked about once a second until stop is called.
-	// The calls do not overlap, must not block, and are over when stop returns. The expiry at Until
-	// counts as a revocation for a live read only.
+	// Watch watches the permission of a read that may take long. It is nil if the permission cannot be revoked. From a few
+	// seconds after a revocation, the policy calls revoked about once a second until stop is called. The calls do not
+	// overlap, must not block, and are over when stop returns. The expiry at Until counts as a revocation for a live read
+	// only.
 	Watch func(live bool, revoked func()) (stop func())
 
 	// Follow sets the number of streams that a request for a list or a prefix follows, until Done; nil: any number is
 	// allowed. A higher number than before may get an error that wraps a *Throttled, and then changes nothing.
 	Follow func(streams int) error
 
-	// Notify follows the permissions for the streams of a list; nil: they do not change. The policy calls changed within
-	// a few seconds after its answers to Further questions may have changed. The calls are like those of Watch.
+	// Notify watches the permissions for the streams of a list. It is nil if they cannot change. The policy calls changed
+	// within a few seconds after its answers to Further requests may have changed. The calls are like those of Watch.
 	Notify func(changed func()) (stop func())
 }
 
@@ -144,7 +144,7 @@ func QueryToken(query string) string {
 	return token
 }
 
-// cutToken returns what is before and after the value of the query's first token.
+// cutToken returns the parts of the query before and after the value of its first token parameter.
 func cutToken(query string) (before, after string, found bool) {
 	const name = "token="
 	start := 0
@@ -161,7 +161,7 @@ func cutToken(query string) (before, after string, found bool) {
 	return query[:start], query[start+end:], true
 }
 
-// Refusals of a Policy.
+// Errors that a Policy returns.
 var (
 	// ErrDenied is status 403: the client may see the stream, but may not do this.
 	ErrDenied = errors.New("not allowed")

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// The states of a connection that is not idle. The state of an idle one is the time since
-// when, in nanoseconds after its listener's start.
+// Values of Conn.state for a connection that is not idle. For an idle one, state is positive: the time at which it
+// became idle, in nanoseconds since the listener's start.
 const (
 	active int64 = 0
 	closed int64 = -1
@@ -23,17 +23,17 @@ type Conn struct {
 	listener  *Listener
 	accepted  time.Time
 	address   string                 // of the peer, as the name of an anonymous client
-	refused   atomic.Bool            // it got no place, or it has no client and a request was refused
+	refused   atomic.Bool            // it got no slot, or a request was refused before its client was identified
 	index     int                    // in listener.conns, or in listener.spares; guarded by its mutex
 	spare     atomic.Bool            // it is above the limit; changes under that mutex
-	displaced atomic.Bool            // it has lost its place to a spare one
+	displaced atomic.Bool            // a spare connection has taken its slot
 	client    atomic.Pointer[string] // of the last request that was charged
 	state     atomic.Int64
 	lingering atomic.Bool
 }
 
-// usedBonus is added to the idle time that a connection with earlier requests may have
-// before it is evicted, compared with one without any.
+// usedBonus is how much longer a connection that has served requests may stay idle before eviction, compared with one
+// that has served none.
 const usedBonus = 10 * time.Second
 
 // MarkIdle records that the server waits for the next request. The connection may be
@@ -58,8 +58,8 @@ func (c *Conn) MarkActive() bool {
 	}
 }
 
-// CloseIdle closes the connection if it is idle, and reports whether it was. A
-// connection with an unread request is not.
+// CloseIdle closes the connection if it is idle, and reports whether it was. A connection with an unread request does
+// not count as idle.
 func (c *Conn) CloseIdle() bool {
 	state := c.state.Load()
 	if state <= 0 || !c.lingering.Load() && c.hasUnread() || !c.state.CompareAndSwap(state, closed) {
@@ -130,8 +130,8 @@ func From(ctx context.Context) *Conn {
 	return c
 }
 
-// Charge names the client whose request the connection carries. It returns false if the connection is a spare one and gets
-// no place, and the server must refuse the request. c may be nil.
+// Charge attributes the connection to the client of its current request. It returns false if the connection is a spare
+// one and cannot get a slot within the limit; the server must then refuse the request. c may be nil.
 func (c *Conn) Charge(client string) bool {
 	if c == nil {
 		return true
@@ -150,8 +150,8 @@ func (c *Conn) Charge(client string) bool {
 	return !c.spare.Load() || c.listener.promote(c, client)
 }
 
-// MarkRefused records that a request was refused before it could be charged. If the connection has no client, it yields
-// before those that still wait for their first request. c may be nil.
+// MarkRefused records that a request was refused before it could be charged. If the connection has no client, it is
+// evicted before those that still wait for their first request. c may be nil.
 func (c *Conn) MarkRefused() {
 	if c != nil && c.client.Load() == nil {
 		c.refused.Store(true)
@@ -169,7 +169,7 @@ func (c *Conn) Client() string {
 	return c.address
 }
 
-// displacedWait is how long the server has to finish a response on a connection that has lost its place.
+// displacedWait is how long the server has to finish a response on a connection that has lost its slot.
 const displacedWait = time.Second
 
 // displace ends an active connection. To its server it looks as if the client had left.

@@ -28,8 +28,8 @@ type Options struct {
 	// Refusal is the complete HTTP response to a connection above the limit.
 	Refusal []byte
 
-	// Spare accepts up to MaxRefused connections above the limit in place of that refusal. Their
-	// server must call Charge for each request.
+	// Spare accepts up to MaxRefused connections above the limit instead of sending Refusal. Their server must call Charge
+	// for each request.
 	Spare bool
 
 	Log *slog.Logger // nil discards
@@ -41,7 +41,7 @@ type Listener struct {
 	net.Listener
 	options Options
 	began   time.Time
-	refused [MaxRefused]*net.TCPConn // of the goroutine in Accept
+	refused [MaxRefused]*net.TCPConn // used only by the goroutine in Accept
 	closing sync.Once
 	closed  chan struct{}
 
@@ -97,7 +97,7 @@ func (l *Listener) Close() error {
 	return l.Listener.Close()
 }
 
-// admit counts a connection in, or refuses it and returns nil.
+// admit registers a connection, or refuses it and returns nil.
 func (l *Listener) admit(conn net.Conn) net.Conn {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -169,11 +169,11 @@ func (l *Listener) Stats() Stats {
 	return Stats{len(l.conns), l.evictions.Load(), l.refusals.Load()}
 }
 
-// searchLimit bounds the connections that one search examines. With more connections, the
-// result has been idle for longer than most, not than all.
+// searchLimit limits how many connections one search examines. With more connections, a search finds one that has been
+// idle for long, but not necessarily the longest.
 const searchLimit = 256
 
-// evictTries bounds the searches whose result is no longer idle.
+// evictTries limits the retries when the chosen connection becomes active before it can be closed.
 const evictTries = 16
 
 // evict closes the connection that has been idle for longest. It reports whether there
@@ -192,8 +192,8 @@ func (l *Listener) evict() bool {
 	return false
 }
 
-// longestIdle continues where the last search ended, so that all connections have their
-// turn.
+// longestIdle returns the examined connection that has been idle for longest, or nil. Each search continues where the
+// last one ended, so that all connections are examined eventually.
 func (l *Listener) longestIdle() (found *Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

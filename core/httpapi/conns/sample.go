@@ -8,9 +8,9 @@ import (
 	"ursula/core/base/fair"
 )
 
-// sample is a sample of a listener's connections. It decides which of them yield when the limit is reached.
+// sample is a sample of a listener's connections. It decides which of them to evict when the limit is reached.
 type sample struct {
-	now      int64 // on the scale of Conn.state
+	now      int64 // nanoseconds since the listener's start, as in Conn.state
 	keepUsed time.Duration
 
 	clients      fair.Sample[*Conn] // of the connections within the limit, except for unidentified
@@ -45,8 +45,9 @@ func (l *Listener) takeSample() *sample {
 	return s
 }
 
-// expendable returns the idle connections that may be closed, in that order. They are those of large users, which have
-// more than floor connections and at least half as many as the largest, and all that have been idle for usedBonus.
+// expendable returns the idle connections that may be closed, in eviction order. A connection qualifies if it has been
+// idle for usedBonus, or if it has been idle for keepUsed and its client has more than floor connections and at least
+// half as many as the largest client.
 func (s *sample) expendable(floor int) (order []*Conn) {
 	_, largest := s.clients.Largest()
 	var found []idleConn
@@ -65,8 +66,8 @@ func (s *sample) expendable(floor int) (order []*Conn) {
 	return order
 }
 
-// ofLargestUser returns a connection of the client that has most, an idle one if possible. It returns nil if the other
-// client would have as many with one more.
+// ofLargestUser returns a connection of the client with the most connections, preferably an idle one. It returns nil
+// unless that client has at least two more than the client other.
 func (s *sample) ofLargestUser(other string) *Conn {
 	first, count := s.clients.Largest()
 	if count <= s.clients.Count(other)+1 {
@@ -80,9 +81,9 @@ func (s *sample) ofLargestUser(other string) *Conn {
 	return first
 }
 
-// evictionOrder returns the connections that yield to one whose client is not known yet, in that order. Connections without
-// a client count as one user, in which the oldest of the address that has most goes first. So a flood of them replaces
-// itself, and takes nothing but idle connections from others.
+// evictionOrder returns the connections to evict for a new, unidentified one, in order. All unidentified connections
+// count as one client; among them, the oldest from the address with the most connections goes first. So a flood of new
+// connections evicts its own, and takes only idle connections from other clients.
 func (s *sample) evictionOrder(spares []*Conn) []*Conn {
 	var refused, waiting []*Conn
 	byAddress := make(map[string]int)

@@ -3,7 +3,7 @@ package conns
 import "slices"
 
 // admitSpare accepts a connection although the limit is reached, because only its request shows who the client is. It
-// closes another one only if all places for spare connections are taken, or if the limit has fallen.
+// closes another one only if all slots for spare connections are taken, or if the limit has fallen.
 func (l *Listener) admitSpare(c *Conn) {
 	for l.Stats().Open > l.limit() {
 		if !l.evictExpendable() {
@@ -27,7 +27,7 @@ func (l *Listener) addSpare(c *Conn) bool {
 	return true
 }
 
-// evictForSpare closes one connection, unless a place for a spare one has become free.
+// evictForSpare closes one connection, unless a slot for a spare one has become free.
 func (l *Listener) evictForSpare() {
 	l.mu.Lock()
 	s, spares := l.takeSample(), l.spares
@@ -37,7 +37,7 @@ func (l *Listener) evictForSpare() {
 	}
 	order := s.evictionOrder(spares[:])
 	for _, c := range order {
-		if c.displaced.Load() || c.refused.Load() && c.client.Load() != nil { // it is counted already
+		if c.displaced.Load() || c.refused.Load() && c.client.Load() != nil { // already counted in Stats
 			_ = c.CloseNow()
 			return
 		}
@@ -52,7 +52,8 @@ func (l *Listener) evictForSpare() {
 	}
 }
 
-// evictExpendable closes an idle connection of a large user, or one that has long been idle. It reports whether there was one.
+// evictExpendable closes an idle connection of a client that has many, or one that has long been idle. It reports
+// whether there was one.
 func (l *Listener) evictExpendable() bool {
 	l.mu.Lock()
 	s := l.takeSample()
@@ -66,8 +67,9 @@ func (l *Listener) evictExpendable() bool {
 	return false
 }
 
-// promote gives a spare connection a place within the limit: a free one, that of a connection without a client, that of an
-// expendable one, or that of one of a client that has more. It reports whether there was one.
+// promote moves a spare connection to a slot within the limit, and reports whether it succeeded. It tries a free slot,
+// the slot of an unidentified connection, that of an expendable one, and finally one of a client with more
+// connections.
 func (l *Listener) promote(c *Conn, client string) bool {
 	if l.takeSlot(c, client, false) {
 		return true
@@ -83,14 +85,15 @@ func (l *Listener) promote(c *Conn, client string) bool {
 	return false
 }
 
-// takeSlot moves c from l.spares to l.conns. The connection that yields goes the other way, so the number of descriptors
-// stays. One without a client remains usable there. One of the largest user yields only with displace, and ends.
+// takeSlot moves c from l.spares to l.conns. If no slot is free, another connection moves to l.spares in exchange, so
+// the number of descriptors is unchanged. An unidentified connection stays usable there. A connection of the largest
+// client is chosen only if displace is true, and is then closed.
 func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 	limit := l.limit()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case !c.spare.Load(): // by another request on the same connection
+	case !c.spare.Load(): // already promoted by another request on the same connection
 		return true
 	case l.spares[c.index] != c || c.displaced.Load():
 		return false
@@ -115,7 +118,7 @@ func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 	return true
 }
 
-// swap exchanges the places of a spare connection and one within the limit. It needs l.mu.
+// swap exchanges the slots of a spare connection and one within the limit. It needs l.mu.
 func (l *Listener) swap(spare, other *Conn) {
 	l.spares[spare.index], l.conns[other.index] = other, spare
 	spare.index, other.index = other.index, spare.index

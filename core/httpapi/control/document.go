@@ -94,7 +94,7 @@ func writeJSON(w http.ResponseWriter, status int, document any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(document) // a failed write is the connection's
+	_ = json.NewEncoder(w).Encode(document) // fails only if the client has left
 }
 
 func noContent(w http.ResponseWriter, err error) error {
@@ -137,7 +137,7 @@ func summarise(s wake.Subscription) summary {
 	return short
 }
 
-// scope asks which ids the client may use.
+// scope asks the access policy which subscription ids the client may use.
 func (h *handler) scope(r *http.Request) (subscription.Scope, error) {
 	grant, err := httpapi.Ask(h.options.Access, r, access.Scope, stream.DefaultBucket+"/__ds/subscriptions")
 	if err != nil {

@@ -73,7 +73,7 @@ type handler struct {
 	options       Options
 }
 
-// route is a line of the routing table. If serve returns an error, it has written nothing.
+// route is an entry of the routing table. If serve returns an error, it has written nothing.
 type route struct {
 	method  string
 	pattern string

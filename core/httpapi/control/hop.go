@@ -48,8 +48,8 @@ func NewHop(leader func(home string) (node string, here bool),
 	}}
 }
 
-// Or returns a handler that passes requests to other drivers, and has here serve the rest. Without a
-// known leader, a request waits for one in its own writes.
+// Or returns a handler that forwards a request if another node drives its subscription, and otherwise calls here. If
+// no leader is known, here serves the request, and its writes wait for a leader.
 func (h *Hop) Or(here http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rest, about := strings.CutPrefix(r.URL.Path, Root+"/subscriptions/")

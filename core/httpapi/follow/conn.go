@@ -19,7 +19,7 @@ type conn struct {
 	tick   *time.Ticker // twice per heartbeat
 	expiry *time.Timer  // nil until the lifetime has begun
 
-	out    []byte // from the pool; nil while nothing waits
+	out    []byte // unsent events, in a pooled buffer; nil if there are none
 	silent bool   // nothing was sent since the last tick
 	broken bool
 }
@@ -43,7 +43,7 @@ func (c *conn) close() {
 	c.flush()
 }
 
-// beginLifetime starts the time after which the client has to reconnect, unless it is running.
+// beginLifetime starts the timer that ends the connection after Client.Lifetime, unless it is already running.
 func (c *conn) beginLifetime() {
 	if c.expiry == nil {
 		c.expiry = time.AfterFunc(c.Lifetime, c.end)
@@ -62,7 +62,7 @@ func (c *conn) heartbeat() {
 
 func (c *conn) write(text string) { c.out = append(c.buffer(len(text)), text...) }
 
-// buffer returns the waiting events, for the caller to append about n bytes.
+// buffer returns the buffer of unsent events, to which the caller will append about n bytes.
 func (c *conn) buffer(n int) []byte {
 	if c.out == nil {
 		return c.server.buffers.Get(n)
@@ -70,8 +70,8 @@ func (c *conn) buffer(n int) []byte {
 	return c.out
 }
 
-// begin returns the waiting events and the beginning of another one, whose data has about n bytes. The caller appends
-// the data, and passes the result to finish.
+// begin appends the start of an event with about n bytes of data to the unsent events, and returns the buffer. The
+// caller appends the data and passes the result to finish.
 func (c *conn) begin(event string, n int) []byte {
 	return append(append(append(c.buffer(n), "event: "...), event...), "\ndata:"...)
 }

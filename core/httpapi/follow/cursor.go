@@ -18,14 +18,14 @@ type Start struct {
 	Earliest bool // at the earliest retained message instead
 }
 
-// phase is what a stream of a list waits for.
+// phase is the state of one stream in a list.
 type phase uint8
 
 const (
-	idle    phase = iota // a change: the client has everything
-	queued               // its turn to be read, or a retry
-	reading              // the result of a read
-	done                 // nothing: it is closed or has failed
+	idle    phase = iota // the client is up to date; waiting for a change
+	queued               // waiting for a read to start, or for a retry
+	reading              // waiting for the result of a read
+	done                 // the stream is closed or has failed
 )
 
 // cursor is a client's position in one stream of its list.
@@ -37,18 +37,18 @@ type cursor struct {
 	legacy   bool
 	phase    phase
 	again    bool // the stream has changed since the read in progress began
-	tried    bool // a read has ended
-	delayed  bool // the client knows that reads fail
+	tried    bool // at least one read has finished
+	delayed  bool // the client was sent a "delayed" event
 	lagging  bool // its last event was not up to date
 	flagged  bool // it is in inbox.flagged; guarded by inbox.mu
 }
 
-// request asks for one turn of the stream.
+// request returns the request for the next turnBytes of the stream.
 func (s *Start) request() store.ReadRequest {
 	return store.ReadRequest{From: s.From, Now: s.Now, Earliest: s.Earliest, Max: turnBytes, Live: true}
 }
 
-// covers reports whether the client has everything that a change tells.
+// covers reports whether the client has already received everything in a change.
 func (c *cursor) covers(e *stream.Event) bool {
 	return e.ID == c.present && c.id != 0 && e.To <= c.From.Position && !e.Closed && !e.Gone
 }
@@ -58,7 +58,7 @@ func (c *cursor) isContiguous(e *stream.Event) bool {
 	return c.phase == idle && e.ID == c.present && e.From == c.From.Position && !e.Gone && uint64(len(e.Data)) == e.To-e.From
 }
 
-// part is what one data event says about a stream.
+// part is the content of one data event.
 type part struct {
 	data             []byte
 	contentType      string // only in the stream's first event
@@ -73,7 +73,7 @@ func (c *cursor) held(p *part) int {
 	return store.UnfinishedRune(p.data)
 }
 
-// takeChange moves the cursor behind a change that joins it, and returns what the client gets.
+// takeChange advances the cursor past a contiguous change, and returns the content to send.
 func (c *cursor) takeChange(e *stream.Event) part {
 	p := part{data: e.Data, upToDate: true, closed: e.Closed}
 	if p.data = p.data[:len(p.data)-c.held(&p)]; len(p.data) == 0 {
@@ -86,7 +86,7 @@ func (c *cursor) takeChange(e *stream.Event) part {
 	return p
 }
 
-// takePage moves the cursor behind a page, and returns what the client gets.
+// takePage advances the cursor past a page, and returns the content to send.
 func (c *cursor) takePage(page *store.Page, data []byte) part {
 	info := &page.Info
 	p := part{data: data, upToDate: page.UpToDate() || page.Closed(), closed: page.Closed()}

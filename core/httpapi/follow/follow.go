@@ -1,8 +1,9 @@
 // Package follow sends many streams to one SSE client: the bytes of a list of streams (List), or the states of all
 // streams with a prefix (Prefix). docs/use/following.md describes the events.
 //
-// Both add their keys to the change feed, wait until the nodes know them, and read afterwards. So every change shows in
-// a read, is reported, or is followed by a gap, after which everything is read again.
+// Both add their keys to the change feed, wait until the nodes know them, and read afterwards. So every change is
+// either visible in a read, or reported by the feed, or covered by a gap notification, after which everything is read
+// again.
 //
 // Invariants:
 //   - a List sends the bytes of each stream once and in order. It uses the data of a change only if that begins at
@@ -35,7 +36,7 @@ type Lister interface {
 	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
 }
 
-// Problem is what a GET would tell a client about an error.
+// Problem describes an error as a GET of the stream would report it.
 type Problem struct {
 	Status    int    `json:"status"`
 	Code      string `json:"code"`
@@ -46,7 +47,7 @@ type Problem struct {
 // Options configure a Server. All are required.
 type Options struct {
 	Feed    Feed
-	Reader  store.Reader // of pages, which may be of a past state
+	Reader  store.Reader // reads pages; may be stale
 	Present store.Reader // linearizable
 	Lister  Lister
 	Explain func(stream.Name, error) Problem
@@ -56,7 +57,7 @@ type Options struct {
 
 // Client is the connection and the permissions of one request. Only Load and Holder are called concurrently.
 type Client struct {
-	// Name is who is charged for the request.
+	// Name identifies the client that is charged for the request.
 	Name string
 	// Holder ends the request when it is evicted.
 	Holder fair.Holder
@@ -81,7 +82,8 @@ const (
 	MaxStreams = 10_000
 
 	// maxQueued bounds the bytes of the changes that wait for one request, and maxAllQueued of those for all. The first
-	// freeQueued bytes of a request are not counted, so a request that keeps up takes no shared lock and always has room.
+	// freeQueued bytes of a request are not counted, so a request that keeps up takes no shared lock and can always queue
+	// a change.
 	freeQueued   = 4 << 10
 	maxQueued    = 256 << 10
 	maxAllQueued = 64 << 20
@@ -92,16 +94,17 @@ const (
 	// retryEvery is the pause before a read that failed temporarily is repeated.
 	retryEvery = time.Second
 
-	// maxTurns bounds the reads of all requests that use the processor. A read that takes longer than turnTime is waiting
-	// for a disk or another node, and gives its turn up.
+	// maxTurns limits the concurrent reads of all requests, to bound their CPU use. A read that takes longer than turnTime
+	// is presumably waiting for a disk or another node, and stops counting against the limit.
 	maxTurns = 64
 	turnTime = 10 * time.Millisecond
 )
 
-// Size is what a request follows. A prefix is one stream.
+// Size measures the streams that a request follows. A prefix counts as one stream.
 type Size struct{ Streams, NameBytes int }
 
-// Slots returns as how many requests it counts: 10 streams take about as much memory as one request, and so do 4 KiB of names.
+// Slots returns the request's weight against the limit on requests: 10 streams take about as much memory as one
+// request, and so do 4 KiB of names.
 func (s Size) Slots() int { return max((s.Streams+9)/10, s.NameBytes/(4<<10)) }
 
 // Server holds the limits that all clients share. Its methods may be called concurrently.
@@ -129,7 +132,7 @@ func (s *Server) inTurn(ctx context.Context, client *Client, read func() error) 
 	return read()
 }
 
-// allowance is one request's share of the memory for waiting changes. Its owner locks it.
+// allowance is one request's share of the memory for waiting changes. The owner's mutex guards it.
 type allowance struct {
 	claim fair.Claim // of what exceeds freeQueued
 	used  int
@@ -148,7 +151,7 @@ func (a *allowance) take(bytes int) bool {
 	return true
 }
 
-// shrinkTo releases all but so many bytes.
+// shrinkTo reduces the allowance to the given number of bytes.
 func (a *allowance) shrinkTo(bytes int) {
 	if a.used > freeQueued {
 		a.claim.Shrink(int64(max(0, bytes-freeQueued)))

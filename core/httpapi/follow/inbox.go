@@ -10,15 +10,15 @@ import (
 	"ursula/core/stream"
 )
 
-// inbox is the feed.Consumer of a list. It keeps changes with their bytes while it has room, and beyond that only flags
-// their streams.
+// inbox is the feed.Consumer of a list. It keeps changes with their bytes while its memory allowance lasts. Beyond
+// that it only flags their streams to be read again.
 type inbox struct {
 	signal chan struct{}
 
 	mu      sync.Mutex
 	cursors []*cursor // sorted by name, which takes less memory than a map
 	mem     allowance
-	waiting int // bytes of changes; room also has those that the list is sending
+	waiting int // bytes in changes; mem also counts the changes that the list is sending
 	changes []change
 	flagged []*cursor
 	gap     bool
@@ -76,7 +76,7 @@ func (in *inbox) releaseTaken() {
 	in.mem.shrinkTo(in.waiting)
 }
 
-// take empties the inbox. The caller calls sent when it no longer holds the changes.
+// take empties the inbox. The caller calls releaseTaken when it no longer holds the changes.
 func (in *inbox) take() (changes []change, flagged []*cursor, gap bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -41,8 +41,8 @@ type refusal struct {
 // refusalOverhead is the memory of a refusal without its name.
 const refusalOverhead = 32
 
-// List prepares a request for streams with distinct names. It takes nothing before Run, and needs client.Send and client.Load
-// only then. The error is that of client.MayFollow.
+// List prepares a request for streams with distinct names. It acquires no resources before Run, and needs client.Send
+// and client.Load only then. The error is that of client.MayFollow.
 func (s *Server) List(client *Client, starts []Start) (*List, error) {
 	l := &List{server: s, client: client, recheck: make(chan struct{}, 1)}
 	problems := make(map[Problem]*Problem) // most are the same
@@ -73,7 +73,7 @@ func (s *Server) List(client *Client, starts []Start) (*List, error) {
 // Size returns the size of the streams that the client may read.
 func (l *List) Size() Size { return l.open }
 
-// RefusedBytes returns the memory of the others.
+// RefusedBytes returns the memory held for the streams that the client may not read.
 func (l *List) RefusedBytes() (bytes int64) {
 	for _, r := range l.refused {
 		bytes += int64(len(r.name) + refusalOverhead)
@@ -105,7 +105,7 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 		l.inbox.clear()
 	}()
 	l.changes.Await(ctx)
-	l.inbox.clear() // the first reads show all of it
+	l.inbox.clear() // the first reads will cover these changes
 	l.readAll()
 	for ctx.Err() == nil && l.open.Streams > 0 {
 		l.step(ctx)
@@ -116,8 +116,8 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 // stream that it may no longer read.
 const recheckWithin = 3 * time.Second
 
-// Recheck makes the list ask again which of its streams the client may read. It does not wait. One other goroutine than
-// that of Run may call it.
+// Recheck makes the list ask again which of its streams the client may read. It does not wait. It may run concurrently
+// with Run, but not with itself.
 func (l *List) Recheck() {
 	if l.overdue.Load() == nil {
 		l.overdue.Store(time.AfterFunc(recheckWithin, func() { l.client.Holder.Evict() }))
@@ -138,7 +138,7 @@ func (l *List) checkAll(ctx context.Context) {
 	}
 }
 
-// step starts the reads that are due, and handles what happens next.
+// step starts the reads that are due, and then waits for and handles one event.
 func (l *List) step(ctx context.Context) {
 	for c := l.reads.next(); c != nil && ctx.Err() == nil; c = l.reads.next() {
 		if c.phase != queued { // it has left the list
@@ -248,14 +248,15 @@ func (l *List) takeResult(r *result) {
 	case c.phase == done:
 	case !r.page.AtTail:
 		l.reread(c, &l.reads.backlog)
-	case c.lagging: // the page is of a past state, and no change may follow
+	case c.lagging: // the page is stale, and the feed may never report the difference
 		l.retryLater(c)
 	case c.again:
 		l.reread(c, &l.reads.changed)
 	}
 }
 
-// deliver sends a part that the cursor has taken. It sends one without bytes only at the end, or if always is true.
+// deliver sends a part that the cursor has taken. It sends an empty part only if the stream is closed, or if always is
+// true.
 func (l *List) deliver(c *cursor, p part, always bool) {
 	if len(p.data) > 0 || p.closed || always {
 		c.send(l.conn, p)

@@ -12,8 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// AttributeBatch is how many streams are looked up together with their attributes, which then take at most 1 MiB. Lists
-// from nodes have no attributes, but every release answers a look-up with them.
+// AttributeBatch is how many streams are looked up together with their attributes, which then take at most 1 MiB.
+// Lists from nodes have no attributes, but nodes of every release include them in a look-up.
 const AttributeBatch = 64
 
 // Found is the outcome of a look-up.
@@ -27,7 +27,8 @@ func (f *Found) Deleted() bool {
 	return errors.Is(f.Err, stream.ErrNotFound) || errors.Is(f.Err, stream.ErrGone)
 }
 
-// Since completes the state with what an earlier listing said: a node of release 0.3 has the time of the last write only there.
+// Since returns the looked-up state, and fills in the time of the last write from an earlier listing if it is missing.
+// A node of release 0.3 reports that time only in listings.
 func (f *Found) Since(listed *stream.Info) *stream.Info {
 	f.Touched = cmp.Or(f.Touched, max(listed.Touched, f.Created))
 	return &f.Info

@@ -36,7 +36,7 @@ type prefix struct {
 	changed changedNames
 	conn    *conn
 
-	attributes bool // states have them, and their changes are reported
+	attributes bool // include attributes in states, and report their changes
 }
 
 // Prefix sends the events of "bucket/prefix" until ctx or the connection ends.
@@ -72,7 +72,7 @@ func (s *Server) Prefix(ctx context.Context, client *Client, text string, attrib
 	}
 }
 
-// catchUp reports what has changed, and returns how long to wait before the next time.
+// catchUp reports the changed streams, and returns how long to wait before the next time.
 func (p *prefix) catchUp(ctx context.Context) time.Duration {
 	names, gap := p.changed.take()
 	defer p.changed.releaseTaken()
@@ -120,7 +120,7 @@ func (p *prefix) list(ctx context.Context) {
 	p.conn.event("listed", struct{}{})
 }
 
-// listPage reports the next streams after a name, and returns the last one, also with an error.
+// listPage reports the next streams after a name, and returns the last name that it reported, even with an error.
 func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.Name, more bool, err error) {
 	var found []stream.Info
 	err = p.server.inTurn(ctx, p.conn.Client, func() (err error) {
@@ -151,7 +151,7 @@ func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.N
 	return after, more, nil
 }
 
-// attributeBytes returns the most memory that attributes take while so many streams are reported.
+// attributeBytes returns the maximum memory that attributes need while that number of streams is reported.
 func (p *prefix) attributeBytes(streams int) int64 {
 	if !p.attributes {
 		return 0
@@ -241,7 +241,7 @@ type state struct {
 	Next        string `json:"next_offset"`
 	Size        uint64 `json:"size"`
 	Created     int64  `json:"created_at_ms"`
-	Written     int64  `json:"last_write_at_ms,omitempty"` // a node of release 0.3 does not tell it in a look-up
+	Written     int64  `json:"last_write_at_ms,omitempty"` // a node of release 0.3 omits it in a look-up
 
 	Attributes json.RawMessage `json:"attrs,omitempty"`
 }
@@ -251,7 +251,7 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 	switch err := p.conn.MayRead(name); {
 	case ctx.Err() != nil:
 	case err != nil && (p.server.options.Explain(name, err).Temporary || p.conn.MayFollow() != nil):
-		p.conn.end() // an omission would pass for a deletion
+		p.conn.end() // the client would mistake a missing stream for a deleted one
 	case err != nil:
 	case info == nil:
 		p.conn.event("deleted", map[string]string{"stream_id": name.Path()})
@@ -276,14 +276,15 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 	return ctx.Err() == nil
 }
 
-// changedNames is the feed.Consumer of a prefix. When it has no room for a name, it holds a gap instead of all names.
+// changedNames is the feed.Consumer of a prefix. If its memory allowance is used up, it records a gap instead of the
+// names, which causes a new listing.
 type changedNames struct {
 	prefix string
 	signal chan struct{}
 
 	mu      sync.Mutex
 	mem     allowance
-	waiting int // bytes of names; room also has those that are being reported
+	waiting int // bytes in names; mem also counts the names that are being reported
 	names   map[stream.Name]struct{}
 	gap     bool
 }

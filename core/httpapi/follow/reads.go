@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// turnBytes is what a stream may send before it is the next one's turn, unless a single JSON message is larger.
+	// turnBytes is how many bytes one stream may send before the next stream is served. A single JSON message may exceed
+	// it.
 	turnBytes = 64 << 10
 
 	// maxReads bounds the pages of one client that are being read or wait to be sent.
@@ -88,7 +89,7 @@ func (rs *reads) abandon() {
 	}
 }
 
-// read reads one turn. A new stream in the place of incarnation id is stream.ErrNotFound.
+// read reads up to turnBytes. It returns stream.ErrNotFound if the stream is no longer incarnation id.
 func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err error) {
 	if r.page, err = rs.server.options.Reader.Read(ctx, s.Name, s.request()); err != nil {
 		return err
@@ -113,7 +114,7 @@ func (rs *reads) resumeAt(ctx context.Context, s *Start, err error) (*stream.Off
 		return nil, failed
 	case !trimmed:
 		return new(info.Resume(s.From)), err
-	case s.Earliest && info.Snapshot == nil: // retention overtook the read
+	case s.Earliest && info.Snapshot == nil: // a trim raced with the read; retry
 		return nil, store.ErrUnavailable
 	}
 	return new(info.At(info.First)), err

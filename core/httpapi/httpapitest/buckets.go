@@ -17,7 +17,7 @@ type Buckets struct {
 // Buckets returns the store's buckets.
 func (s *Store) Buckets() Buckets { return Buckets{namespace.Registry{Cluster: registry{s}}, s} }
 
-// Usage returns what a bucket has.
+// Usage returns a bucket's usage.
 func (b Buckets) Usage(_ context.Context, bucket string) (stream.BucketUsage, error) {
 	b.store.mu.Lock()
 	defer b.store.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// resolve fills in what a fork's creator leaves to the server: where the source
-// is divided, and the content type and expiry that are taken over.
+// resolve fills in the fields of a fork that the server determines: the divergence point, and the inherited content
+// type and expiry.
 func (s *Store) resolve(c *stream.Command) error {
 	f := c.Fork
 	source, err := s.machine.Stat(f.Source, s.now())
@@ -72,7 +72,7 @@ func beyond(is bool) error {
 	return nil
 }
 
-// drive takes a pending fork through retain to its activation.
+// drive retains the source of a pending fork and then activates the fork.
 func (s *Store) drive(name stream.Name, f *stream.Fork) (stream.Result, error) {
 	retained := s.apply(&stream.Command{Op: stream.OpRetain, First: s.machine.First(name), Name: f.Source, ID: f.SourceID, Position: f.At, Ref: f.Ref})
 	if retained.Err != nil {

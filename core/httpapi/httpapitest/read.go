@@ -24,7 +24,7 @@ func (s *Store) Read(ctx context.Context, name stream.Name, r store.ReadRequest)
 	})
 }
 
-// Sources is the number of pages that can read on and were not released.
+// Sources is the number of pages with further pieces that were not released.
 func (s *Store) Sources() int { return int(s.sources.Load()) }
 
 func (s *Store) first(name stream.Name, r store.ReadRequest) (stream.Plan, error) {
@@ -42,7 +42,7 @@ func (s *Store) first(name stream.Name, r store.ReadRequest) (stream.Plan, error
 
 func (s *Store) pieceBytes() uint64 { return cmp.Or(s.Piece, store.PieceBytes) }
 
-// planner plans in memory, where a test has everything.
+// planner plans in memory, where this store keeps all data.
 type planner struct{ machine *stream.Machine }
 
 // Plan implements page.Planner.
@@ -79,7 +79,7 @@ func (s *Store) seek(ctx context.Context, info *stream.Info, at stream.Seek) (ui
 	return at.Answer(mark), err
 }
 
-// source reads on in a stream for as long as it is there.
+// source reads further pieces of a stream for as long as the stream exists.
 type source struct {
 	store *Store
 	info  stream.Info

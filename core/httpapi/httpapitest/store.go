@@ -51,7 +51,7 @@ func (s *Store) Watch(name stream.Name) (*feed.Watch, error) { return s.Hub.Watc
 // WakeAll wakes all watches of the store's hub.
 func (s *Store) WakeAll() { s.Hub.WakeAll() }
 
-// Create makes a stream; a fork is driven to its end under the lock.
+// Create creates a stream. It completes a fork under the lock.
 func (s *Store) Create(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	if err := s.before("create", c.Name); err != nil {
 		return stream.Result{}, err
@@ -83,7 +83,7 @@ func (s *Store) Append(_ context.Context, c *stream.Command) (stream.Result, err
 	return s.change("append", c)
 }
 
-// Change carries out any other command. Like a node it tells how many records lie before what a stream is to retain.
+// Change applies any other command. For a trim it sets the number of records before the new start, as a node does.
 func (s *Store) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	if info, err := s.Head(ctx, c.Name); c.Op == stream.OpTrim && err == nil && info.Counted {
 		before, err := s.Seek(ctx, &info, stream.Seek{Number: c.Position, ByPosition: true})
@@ -105,7 +105,7 @@ func (s *Store) change(op string, c *stream.Command) (stream.Result, error) {
 	return result, result.Err
 }
 
-// Delete deletes, and releases what forks held.
+// Delete deletes a stream. For a fork it also releases the reference to the source.
 func (s *Store) Delete(_ context.Context, name stream.Name) error {
 	if err := s.before("delete", name); err != nil {
 		return err
@@ -138,8 +138,7 @@ func (s *Store) before(op string, name stream.Name) error {
 
 func (s *Store) now() int64 { return s.Now().UnixMilli() }
 
-// apply runs a command, publishes its events and carries the outbox out. The
-// machine keeps nothing of c.
+// apply runs a command, publishes its events and processes the outbox. The machine keeps nothing of c.
 func (s *Store) apply(c *stream.Command) stream.Result {
 	c.Now = s.now()
 	result, changes := s.machine.Apply(c, nil)

@@ -65,8 +65,8 @@ func (c *conn) serveRequests() (fallback bool) {
 	}
 }
 
-// next waits for the next request, unless its first bytes are there. Like net/http it
-// skips the line ends that old clients send behind the body of a POST.
+// next waits for the next request, unless its first bytes are there. Like net/http it skips the line ends that old
+// clients send after the body of a POST.
 func (c *conn) next() bool {
 	limit := 0
 	if c.request.target.method == http.MethodPost {
@@ -120,7 +120,7 @@ func (c *conn) recovered() {
 		"panic", reason, "stack", string(debug.Stack()))
 }
 
-// dropBody reads the part of the body that the handler left.
+// dropBody discards the part of the body that the handler did not read. It reports whether it succeeded.
 func (c *conn) dropBody() bool {
 	if c.body.left == 0 {
 		return true

@@ -1,11 +1,10 @@
 // Package lean is the fast path for small HTTP/1.1 requests. It parses them itself and
 // leaves all other connections to net/http, the fallback. Both call the same handler.
 //
-// A request takes the fast path if its head arrives as a whole and can be read in one
-// way only; parse.go has the rules. At the first other request the connection moves to
-// net/http and stays there. Nothing of that request has been consumed, so no request is
-// answered twice or in part. TLS, HTTP/2, chunked bodies, heads that arrive in pieces
-// and live reads reach net/http this way.
+// A request takes the fast path if its head (request line and headers) arrives in full and is unambiguous; parse.go
+// has the rules. At the first other request the connection moves to net/http and stays there. Nothing of that request
+// has been consumed, so no request is answered twice or in part. TLS, HTTP/2, chunked bodies, heads that arrive in
+// pieces and live reads reach net/http this way.
 //
 // Invariants:
 //   - the handler sees the same request as from net/http;

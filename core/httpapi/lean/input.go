@@ -18,7 +18,7 @@ type input struct {
 	conn     *conns.Conn
 	raw      syscall.RawConn
 	blocks   *buffer.Pool
-	timeout  time.Duration // of the wait for a request; up to a quarter more may pass
+	timeout  time.Duration // idle timeout; the actual wait may be up to a quarter longer
 	pacer    *pace.Pacer   // of bodies
 	deadline time.Time     // as set on conn
 
@@ -81,7 +81,7 @@ func (in *input) more() bool {
 	return err == nil && in.err == nil && in.end-in.start > before
 }
 
-// receive reads once into the block's free room. It returns false if nothing has arrived.
+// receive reads once into the block's free space. It returns false if nothing has arrived.
 func (in *input) receive(fd uintptr) bool {
 	if in.block == nil {
 		in.block = in.blocks.Get(blockSize)[:blockSize]
@@ -109,8 +109,8 @@ func (in *input) compact() {
 	}
 }
 
-// arm sets a read deadline that lies at least the timeout after now. It sets a later one,
-// so that most calls need no system call.
+// arm sets a read deadline at least the timeout after now. It adds a margin of a quarter, so that most calls need no
+// system call.
 func (in *input) arm(now time.Time) error {
 	if in.deadline.Sub(now) >= in.timeout {
 		return nil

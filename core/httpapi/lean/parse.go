@@ -70,7 +70,7 @@ func isFastQuery(query string) bool {
 	return consistsOf(query, func(c byte) bool { return c == '=' || c == '&' || isUnreserved(c) })
 }
 
-// purpose is a field's meaning for the framing.
+// purpose classifies the header fields that the parser itself needs.
 type purpose uint8
 
 const (

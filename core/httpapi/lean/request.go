@@ -21,7 +21,7 @@ type request struct {
 	header   http.Header
 	url      url.URL
 	target   target
-	fields   []field // of this request, then left over from longer ones
+	fields   []field // those of this request, followed by leftovers from earlier requests with more fields
 }
 
 // start prepares for a connection's first request.
@@ -124,7 +124,7 @@ type body struct {
 	input       *input
 	left        int // bytes still to be read
 	closed      bool
-	err         error // of the last read; no other one follows
+	err         error // error of the last read; all later reads return it
 	deadline    pace.Deadline
 	interrupted atomic.Bool
 }
@@ -205,8 +205,7 @@ func (b *body) Close() error {
 	return nil
 }
 
-// drop reads the rest of the body, behind which the next request begins. It reports
-// whether it could.
+// drop discards the rest of the body, to reach the next request. It reports whether it succeeded.
 func (b *body) drop(scratch []byte) bool {
 	b.closed = false
 	if b.left > 0 {

@@ -44,7 +44,7 @@ func (w *response) start(method string) {
 // Header returns the header fields of the response.
 func (w *response) Header() http.Header { return w.header }
 
-// WriteHeader fixes status and header.
+// WriteHeader sets the status and encodes the header. Later changes to the header have no effect.
 func (w *response) WriteHeader(status int) {
 	switch {
 	case status < 100 || status > 999:
@@ -125,7 +125,7 @@ func (w *response) finish() bool {
 		w.write([]byte(lastChunk))
 	}
 	if w.declared > w.written && !w.noBody && allowsBody(w.status) {
-		w.closeAfter = true // the client waits for the rest
+		w.closeAfter = true // the body is shorter than declared, so the client would wait for the rest
 	}
 	return w.err == nil && !w.closeAfter && w.conn.dropBody()
 }
@@ -262,8 +262,8 @@ func (d *date) line() string {
 
 const lastChunk = "0\r\n\r\n"
 
-// sendWhole sends a response that was collected as a whole. Copying the body behind the
-// head is cheaper than writing two pieces.
+// sendWhole sends a response that was collected as a whole. Appending the body to the head is cheaper than writing two
+// pieces.
 func (w *response) sendWhole() {
 	if w.declared == unknown && allowsBody(w.status) && !(w.noBody && w.written == 0) {
 		w.declared = w.written
@@ -313,7 +313,7 @@ func (w *response) frame(parts ...[]byte) [][]byte {
 	return append(append([][]byte{head}, parts...), []byte("\r\n"))
 }
 
-// finishHead completes the head; p is the part of the body behind the collected one.
+// finishHead completes the head; p is the part of the body that follows the collected bytes.
 func (w *response) finishHead(p []byte) {
 	w.closeAfter = w.closeAfter || w.conn.body.isBroken() || w.conn.server.isDraining()
 	w.encodeRest(p)

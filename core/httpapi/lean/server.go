@@ -20,13 +20,13 @@ import (
 type Options struct {
 	Handler http.Handler
 
-	// IdleTimeout bounds the wait for a request; up to a quarter more may pass. Default
+	// IdleTimeout bounds the wait for a request; the actual wait may be up to a quarter longer. Default
 	// DefaultIdleTimeout.
 	IdleTimeout time.Duration
 
 	Pacer *pace.Pacer // of bodies that arrive after their head; default: with pace.Default
 
-	Log *slog.Logger // of handlers' faults; nil discards
+	Log *slog.Logger // logs panics and misuse by handlers; nil discards
 }
 
 // Server serves the small requests of a listener. Methods may be called concurrently.
@@ -44,11 +44,11 @@ type Server struct {
 
 	mu    sync.Mutex
 	conns map[*conn]struct{}
-	empty chan struct{} // made by the first Shutdown, closed without connections
+	empty chan struct{} // created by Shutdown; closed when no connection is left
 }
 
-// blockSize is the size of all buffers: a plain head and the small body behind it, or a
-// response that is sent with one write.
+// blockSize is the size of all buffers: enough for a typical head and a small body, or a response that is sent with
+// one write.
 const blockSize = 4 << 10
 
 // DefaultIdleTimeout is the default of Options.IdleTimeout.
@@ -128,9 +128,9 @@ func (s *Server) signalIfEmpty() {
 	}
 }
 
-// Shutdown stops accepting and closes each connection when it is idle. Responses under way
-// announce the end. It returns when all connections are closed, or with ctx's error. It
-// neither closes the fallback listener nor waits for the connections behind it.
+// Shutdown stops accepting and closes each connection when it is idle. Responses in progress get "Connection: close".
+// It returns when all connections are closed, or with ctx's error. It neither closes the fallback listener nor waits
+// for the connections that were passed to it.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop()
 	select {
@@ -141,8 +141,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 }
 
-// Close closes all connections at once, with requests under way. It returns the error of
-// closing the listener.
+// Close closes all connections at once, including those with requests in progress. It returns the error of closing the
+// listener.
 func (s *Server) Close() error {
 	err := s.stop()
 	s.cancel()
@@ -163,7 +163,7 @@ func (s *Server) stop() error {
 	return s.listener.Close()
 }
 
-// drain closes idle connections and returns a channel that is closed without connections.
+// drain closes idle connections, and returns a channel that is closed when no connection is left.
 func (s *Server) drain() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

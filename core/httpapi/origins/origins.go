@@ -22,7 +22,7 @@ const wildcard = "*."
 var ErrSyntax = errors.New("not an origin")
 
 // Normalize returns an allowed origin as browsers spell it: in lower case and Punycode, without a default port or a
-// trailing slash. An error other than ErrSyntax says why no page can, or safely may, match the origin.
+// trailing slash. An error other than ErrSyntax means that the origin can never match, or is unsafe to allow.
 func Normalize(text string) (string, error) {
 	u, err := url.Parse(text)
 	switch {
@@ -67,7 +67,7 @@ func normalizeHost(scheme, host string) (string, error) {
 	return wildcard + domain, checkWildcard(strings.TrimSuffix(domain, "."))
 }
 
-// checkWildcard refuses a domain whose subdomains belong to strangers, such as com or github.io.
+// checkWildcard refuses a domain whose subdomains anybody can register, such as com or github.io.
 func checkWildcard(domain string) error {
 	if _, err := strconv.Atoi(domain[strings.LastIndexByte(domain, '.')+1:]); err == nil {
 		return errors.New("an IP address has no subdomains")

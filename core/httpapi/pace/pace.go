@@ -1,10 +1,9 @@
 // Package pace bounds how slowly a client may send a request body and read a response.
 //
-// A body must bring each kilobyte within half a minute, and end within ten minutes. So a
-// short body may arrive slowly, over a bad line or from a program that writes as it
-// thinks; a long one needs some speed. Handler applies this to any http.Handler, also to
-// the part of a body that the handler did not read. Servers without net/http apply a
-// Deadline. A Pacer also bounds the number of bodies that the server waits for.
+// Each kilobyte of a body must arrive within 30 seconds, and the whole body within ten minutes. So a short body may
+// arrive slowly, over a bad link or from a program that generates it gradually; a long one needs a higher rate.
+// Handler applies this to any http.Handler, also to the part of a body that the handler did not read. Servers without
+// net/http apply a Deadline. A Pacer also bounds the number of bodies that the server waits for.
 //
 // Reading a body that is too slow fails with os.ErrDeadlineExceeded.
 //
@@ -26,9 +25,9 @@ import (
 	"ursula/core/httpapi/conns"
 )
 
-// Pacer applies limits to the bodies of one or several servers, and bounds how many of them
-// the servers wait for. Above the bound it interrupts a body of the client that has most, the
-// one that has been waited for longest, so that silent clients do not keep others from being served.
+// Pacer applies limits to the bodies of one or several servers, and bounds how many of them the servers wait for.
+// Above the bound it interrupts the longest-waiting body of the client with the most waiting bodies, so that silent
+// clients do not keep others from being served.
 type Pacer struct {
 	limits    Limits
 	maxBodies int
@@ -43,10 +42,10 @@ type Interrupter interface {
 	Client() string // as in conns.Conn
 }
 
-// sampleSize is the number of the oldest bodies in which a Pacer looks for the client that has most.
+// sampleSize is how many of the oldest waiting bodies a Pacer examines to find the client with the most.
 const sampleSize = 64
 
-// New returns a pacer for up to maxBodies bodies at a time; 0: any number.
+// New returns a pacer that waits for up to maxBodies bodies at a time. 0 means no limit.
 func New(limits Limits, maxBodies int) *Pacer { return &Pacer{limits: limits, maxBodies: maxBodies} }
 
 // Begin returns the deadline of a body that begins now.
@@ -75,8 +74,8 @@ func (p *Pacer) Done(e *list.Element) {
 	p.awaited.Remove(e)
 }
 
-// Limits bound the time of a body. Each part of Step bytes must arrive within Wait, or
-// three quarters of it, and the whole body within Total.
+// Limits bound the time of a body. Each part of Step bytes must arrive within Wait, and the whole body within Total.
+// The deadline is renewed lazily, so a part may get only three quarters of Wait.
 type Limits struct {
 	Step  int
 	Wait  time.Duration
@@ -128,9 +127,8 @@ func (d *Deadline) Received(n int) (moved bool) {
 	return true
 }
 
-// Handler wraps the handler of an http.Server. It bounds the time of request bodies
-// and, over HTTP/2, of responses that the client does not read. Over HTTP/1 connections
-// bound the latter by Send.
+// Handler wraps the handler of an http.Server. It bounds the time of request bodies and, over HTTP/2, of responses
+// that the client does not read. Over HTTP/1 connections limit slow readers with Send.
 //
 // A handler may respond before the body has arrived. Over HTTP/1 the rest is then
 // dropped and the connection closed. Closing it at once would reset it, and a client
@@ -289,8 +287,8 @@ func Send(conn net.Conn, parts net.Buffers) (written int64, err error) {
 	}
 }
 
-// response is a response over HTTP/2. Each one has its own flow control, so a client
-// may read from the connection and nothing of this response.
+// response is a response over HTTP/2. Each one has its own flow control, so a client can keep reading the connection
+// while this response stalls.
 type response struct {
 	http.ResponseWriter
 	stream *http.ResponseController
@@ -300,7 +298,7 @@ func newResponse(w http.ResponseWriter) *response {
 	return &response{ResponseWriter: w, stream: http.NewResponseController(w)}
 }
 
-// writeChunk is the number of bytes that have one deadline.
+// writeChunk is how many bytes are written under one deadline.
 const writeChunk = 16 << 10
 
 // Write implements http.ResponseWriter. The deadline also covers the bytes that it

@@ -127,7 +127,8 @@ func (p Ports) Public(o PublicOptions) *Public {
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	// A client that sends its body slowly holds a connection for minutes, so those get a quarter.
+	// A client that sends its body slowly holds a connection for minutes, so such clients may use at most a quarter of the
+	// connections.
 	pacer := pace.New(pace.Default(), max(o.Connections()/4, 1))
 	return &Public{ports: p, options: o, pacer: pacer, Server: &http.Server{
 		Handler:           pacer.Handler(o.Handler),

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// State is how far a server is between its start and its stop. Its methods are safe for concurrent use.
+// State tracks a server's progress from start to stop. Its methods are safe for concurrent use.
 type State struct {
 	Log *slog.Logger
 	// Unserved says why a server that has started cannot serve now, or returns "".
@@ -55,7 +55,7 @@ func (s *State) LogStart(ctx context.Context) {
 // SetReady records that the start is complete.
 func (s *State) SetReady() { s.ready.Store(true) }
 
-// SetStopping makes /readyz fail for good.
+// SetStopping makes /readyz fail permanently.
 func (s *State) SetStopping() { s.stopping.Store(true) }
 
 // SetClosing makes the handlers from UntilClosing refuse requests.
@@ -122,7 +122,7 @@ func probes(readyz http.HandlerFunc) *http.ServeMux {
 	return mux
 }
 
-// UntilClosing keeps requests away from h once the parts behind it are being closed.
+// UntilClosing keeps requests away from h after SetClosing, when the components that h uses are being closed.
 func (s *State) UntilClosing(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.closing.Load() {

@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// forwarded is what proxies say about a request. Empty fields were not told.
+// forwarded holds the values that proxies report about a request. Fields that they did not report are empty.
 type forwarded struct {
 	addresses []string // of the client and of the proxies after it
 	scheme    string
 	host      string
 }
 
-// parseForwarded reads the headers. Forwarded counts only without the others: a proxy that sets those
-// may pass on a Forwarded of the client.
+// parseForwarded reads the headers. Forwarded is used only if no X-Forwarded header is present: a proxy that sets
+// those may pass on a Forwarded header from the client.
 func parseForwarded(head http.Header) forwarded {
 	f := forwarded{
 		addresses: list(head["X-Forwarded-For"]),

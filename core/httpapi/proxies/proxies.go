@@ -1,10 +1,10 @@
 // Package proxies lets a handler see a request as its client has sent it, when it came
 // through proxies that the operator trusts.
 //
-// Proxies tell the client's address, scheme and host in X-Forwarded-For, -Proto and -Host,
-// or in Forwarded (RFC 7239). Anybody can send these headers, so they count only if the
-// connection comes from a trusted address. Of several values the last counts, which the
-// nearest proxy has added; of addresses the last that is not a proxy's.
+// Proxies report the client's address, scheme and host in X-Forwarded-For, -Proto and -Host, or in Forwarded (RFC
+// 7239). Anybody can send these headers, so they count only if the connection comes from a trusted address. If a
+// header has several values, the last one is used, which the nearest proxy added. For addresses it is the last one
+// that is not a trusted proxy.
 //
 // Handlers find the result in RemoteAddr, URL.Scheme and Host, and never read the headers.
 package proxies
@@ -60,12 +60,13 @@ func (t Trusted) contains(address netip.Addr) bool {
 	return slices.ContainsFunc(t, func(network netip.Prefix) bool { return network.Contains(address) })
 }
 
-// original returns a copy of r with what the proxies say. What they do not say stays.
+// original returns a copy of r with the address, scheme and host that the proxies report. Values that they omit are
+// unchanged.
 func (t Trusted) original(r *http.Request) *http.Request {
 	from := parseForwarded(r.Header)
 	original := r.WithContext(r.Context())
 	if client := t.client(from.addresses); client.IsValid() {
-		original.RemoteAddr = net.JoinHostPort(client.String(), "0") // the port is not told
+		original.RemoteAddr = net.JoinHostPort(client.String(), "0") // proxies do not report the port
 	}
 	if from.scheme == "http" || from.scheme == "https" {
 		target := *r.URL
@@ -78,8 +79,8 @@ func (t Trusted) original(r *http.Request) *http.Request {
 	return original
 }
 
-// client returns the last address that is not a proxy's: a client can write whatever it
-// likes before that. It returns the zero address if there is none.
+// client returns the last address that is not a proxy's: a client can forge the addresses before it. It returns the
+// zero address if there is none.
 func (t Trusted) client(addresses []string) netip.Addr {
 	for _, text := range slices.Backward(addresses) {
 		address, err := netip.ParseAddr(text)

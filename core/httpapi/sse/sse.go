@@ -76,17 +76,17 @@ const End = "\n\n"
 
 // Control is the content of a control event.
 type Control struct {
-	Next     stream.Offset // offset to go on from
+	Next     stream.Offset // offset at which to resume
 	Cursor   uint64        // left out when Closed
 	UpToDate bool
 	Closed   bool // implies UpToDate
 	Records  *Records
 }
 
-// Records are the numbers that control events have for those who read by record.
+// Records are the numbers that control events have for clients that read by record.
 type Records struct {
-	First uint64 // that is kept
-	Next  uint64 // to go on from
+	First uint64 // first retained record
+	Next  uint64 // record at which to resume
 }
 
 // AppendControl appends a control event.

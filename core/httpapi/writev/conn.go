@@ -1,12 +1,11 @@
-// Package writev lets an HTTP handler send many pieces of memory with one system call.
-// net/http makes a system call for each piece, and each one wakes the client: for a page in
-// pieces of 64 KiB that is half as much CPU time again in the kernel.
+// Package writev lets an HTTP handler send many pieces of memory with one system call. net/http makes a system call
+// for each piece, and each one wakes the client: for a page in pieces of 64 KiB that costs 50% more CPU time in the
+// kernel.
 //
-// Listener returns connections that can buffer writes. A handler finds its request's
-// connection with Of and calls Send. net/http frames the pieces as usual; the connection
-// keeps what net/http writes, without copying the pieces, and sends everything with one
-// writev. Of returns nil for HTTP/2, where several requests write at a time, and for TLS;
-// a nil Conn does not buffer.
+// Listener returns connections that can buffer writes. A handler finds its request's connection with Of and calls
+// Send. net/http frames the pieces as usual; the connection buffers net/http's writes, without copying the pieces, and
+// sends everything with one writev. Of returns nil for HTTP/2, where several requests write at a time, and for TLS; a
+// nil Conn does not buffer.
 //
 // A write fails if the client does not read for too long (package pace).
 package writev
@@ -66,7 +65,7 @@ func Over(c net.Conn) *Conn {
 // NetConn returns the wrapped connection.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 
-// Direct returns the socket for socket.TryWrite between two writes, or nil if something like TLS lies between.
+// Direct returns the socket for socket.TryWrite between two writes, or nil if the connection has a layer such as TLS.
 func (c *Conn) Direct() syscall.RawConn { return c.direct }
 
 // Socket returns the socket below the wrapped connection and TLS, to watch and not to read or write. The
@@ -151,7 +150,7 @@ func (c *Conn) writeNow(p []byte) (n int, err error) {
 	return n + int(rest), err
 }
 
-// tryWrite makes one system call, for which the socket mostly has room for all of p.
+// tryWrite makes one non-blocking write, which usually takes all of p.
 func (c *Conn) tryWrite(p []byte) (int, error) {
 	if c.direct == nil {
 		return 0, nil

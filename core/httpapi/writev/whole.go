@@ -9,12 +9,11 @@ import (
 // Large is the size from which a part of a response may not fit into a socket at once.
 const Large = 64 << 10
 
-// WriteWhole writes p, a part of a response that ends with the connection. If the
-// connection ends within p, because the client reads too slowly or the process dies,
-// the client sees a reset. After a regular end it would take the beginning of p for the
-// whole.
+// WriteWhole writes p, a part of a response that ends with the connection. If the connection ends within p, because
+// the client reads too slowly or the process dies, the client sees a reset. After a normal close it would mistake the
+// partial p for a complete one.
 func (c *Conn) WriteWhole(p []byte) error {
-	if len(p) >= Large { // the process may die while the system takes a piece of it
+	if len(p) >= Large { // the process may die after the kernel has accepted only part of p
 		c.markPartial()
 	}
 	n, err := c.tryWrite(p)
@@ -52,8 +51,8 @@ func (c *Conn) resetAtEnd(reset bool) {
 	}
 }
 
-// Close closes the connection. Within a part it does not close TLS first, which would tell
-// the client that nothing is missing.
+// Close closes the connection. After a partial write it skips the TLS close_notify, which would tell the client that
+// nothing is missing.
 func (c *Conn) Close() error {
 	if c.partial {
 		return innermost(c.Conn).Close()

@@ -22,7 +22,7 @@ import (
 // Set is the payload of a JWT.
 type Set map[string]any
 
-// ErrPayload is the error of Parse. Its text is a predicate for "the token".
+// ErrPayload is the error of Parse. Its text is worded to follow "the token".
 var ErrPayload = errors.New("has a payload that is not a JSON object with unique names")
 
 // Parse decodes a payload.
@@ -151,8 +151,8 @@ func decimal(number string) string {
 	return exact.FloatString(digits)
 }
 
-// millisecondsFrom is the smallest time that is taken for milliseconds by mistake. As milliseconds
-// it is in 2001, and as seconds in the year 33658, so "the end of 9999" is still valid.
+// millisecondsFrom is the smallest timestamp that is rejected as probably being in milliseconds. As milliseconds it is
+// in 2001, and as seconds in the year 33658, so the end of 9999 in seconds is still valid.
 const millisecondsFrom = 1e12
 
 var errNoExpiry = errors.New("lacks the claim exp")
@@ -173,9 +173,8 @@ func (s Set) time(name string) (t time.Time, found bool, err error) {
 	return time.Unix(int64(seconds), 0), true, nil
 }
 
-// Until returns when a token expires: at its claim exp plus the leeway for clocks that differ. It
-// fails unless that is after now, and the claims that starts names, such as nbf, are absent or have
-// passed. The error is a predicate for "the token".
+// Until returns when a token expires: its claim exp plus leeway for clock skew. It fails if that time has passed, or
+// if one of the claims named in starts, such as nbf, is in the future. The error text is worded to follow "the token".
 func (s Set) Until(now time.Time, leeway time.Duration, starts ...string) (time.Time, error) {
 	expiry, found, err := s.time("exp")
 	switch {
@@ -198,7 +197,7 @@ func (s Set) Until(now time.Time, leeway time.Duration, starts ...string) (time.
 	return expiry.Add(leeway), nil
 }
 
-// Times puts a credential's time beside the server's, for a refusal.
+// Times formats a credential's time and the server's time for an error message.
 func Times(name string, t, now time.Time) string {
 	return fmt.Sprintf("%s is %s, and the server's time is %s", name, t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 }
@@ -235,8 +234,8 @@ const (
 	maxQuotedValues = 4
 )
 
-// Quote shows values that a client or an issuer has chosen in a message. The result is short and
-// printable ASCII. Without values it is "missing".
+// Quote formats untrusted values for a message. The result is short and printable ASCII. Without values it is
+// "missing".
 func Quote(values ...string) string {
 	if len(values) == 0 {
 		return "missing"

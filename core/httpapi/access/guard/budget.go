@@ -26,16 +26,16 @@ type account struct {
 	bucket string          // "" for all buckets together
 }
 
-// budget is what is left of a limit. The lock of its shard protects it.
+// budget tracks one account's use of a limit. The lock of its shard protects it.
 type budget struct {
 	shard    *budgetShard
-	limit    *policy.Limit // whose numbers rate has
+	limit    *policy.Limit // the limit that rate is configured for
 	rate     *rate.Limiter // nil: any
 	open     int           // requests that have not ended
 	followed int           // streams that they follow
 }
 
-// setLimit changes the numbers of a budget, and keeps what has been used of it.
+// setLimit applies a new limit to the budget, and keeps its current usage.
 func (b *budget) setLimit(l *policy.Limit, now time.Time) {
 	if b.limit == l {
 		return
@@ -119,7 +119,7 @@ const (
 	// evictionSample is how many budgets an eviction compares.
 	evictionSample = 16
 
-	// retryConcurrent is when a request may succeed that came beside too many others.
+	// retryConcurrent is the Retry-After for a request that exceeded a concurrency limit.
 	retryConcurrent = time.Second
 )
 
@@ -142,8 +142,8 @@ func newBudgets() *budgets {
 	return all
 }
 
-// acquire takes a request about name from all of a client's accounts that cover its bucket, or from none.
-// The caller leaves them when the request has ended.
+// acquire charges a request for name to all of the client's accounts that cover its bucket, or to none if one is
+// exhausted. The caller releases the entries when the request has ended.
 func (all *budgets) acquire(accounts []account, name string, clock func() time.Time) (entries, error) {
 	if len(accounts) == 0 {
 		return nil, nil
@@ -178,7 +178,7 @@ func (all entries) refund(now time.Time) {
 	}
 }
 
-// acquire takes a request from a budget, or returns after what time there may be room.
+// acquire charges a request to a budget. If the budget is exhausted, it returns how long to wait instead.
 func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
 	s.Lock()
 	defer s.Unlock()
@@ -187,7 +187,7 @@ func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
 		for len(s.of) >= maxBudgets/shards && s.evict(now) {
 		}
 		b = &budget{shard: s}
-		a.bucket = strings.Clone(a.bucket) // or the table would keep the whole name
+		a.bucket = strings.Clone(a.bucket) // otherwise the map would keep the whole stream name alive
 		s.of[a] = b
 	}
 	b.setLimit(a.rule.limit.Load(), now)
@@ -226,7 +226,7 @@ func (s *budgetShard) evict(now time.Time) bool {
 	return victim.rule != nil
 }
 
-// retain deletes the budgets of all other rules than these, and gives the rest their rules' new numbers.
+// retain deletes the budgets whose rule is not in rules, and applies the new limits to the others.
 func (all *budgets) retain(rules limitRules, now time.Time) {
 	for i := range all.shards {
 		s := &all.shards[i]
@@ -246,7 +246,7 @@ func (all *budgets) retain(rules limitRules, now time.Time) {
 // as long as it selects the same requests.
 type limitRule struct {
 	selector string
-	position int                          // in the newest file; belongs to Reset
+	position int                          // index in the newest policy file; only Reset uses it
 	limit    atomic.Pointer[policy.Limit] // the newest numbers
 }
 
@@ -308,7 +308,7 @@ func (s *state) accounts(p *policy.Principal) (accounts []account) {
 	return accounts
 }
 
-// The log has at most this many refusals, so that nobody can fill it.
+// Rate limit for logging refusals, so that clients cannot flood the log.
 const (
 	logsPerSecond = 10
 	logBurst      = 100
@@ -326,10 +326,10 @@ func newRefusals(log *slog.Logger) refusals {
 	return refusals{log: log, allowed: rate.NewLimiter(logsPerSecond, logBurst)}
 }
 
-// maxLoggedName bounds what a client can write into a line.
+// maxLoggedName limits the bytes of a client-chosen name in a log line.
 const maxLoggedName = 200
 
-// record returns err.
+// record counts a refusal, logs it within the rate limit, and returns err.
 func (r *refusals) record(subject string, op access.Operation, name string, err error) error {
 	r.total.Add(1)
 	if !r.allowed.Allow() {

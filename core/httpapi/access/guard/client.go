@@ -13,7 +13,7 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// client is what the guard knows about the holder of a credential.
+// client is the cached identity, permissions and accounts of a credential's holder.
 type client struct {
 	subject  string
 	name     string    // as in access.Grant.Client
@@ -34,7 +34,7 @@ func (s *state) client(p *policy.Principal) *client {
 	return c
 }
 
-// maxCredential bounds the bytes of a credential that is looked at.
+// maxCredential is the size of the longest credential that is accepted.
 const maxCredential = 16 << 10
 
 // identify returns the client that sent a request. Errors are *access.Unauthenticated, or wrap
@@ -68,7 +68,7 @@ func (g *Guard) clientOf(s *state, credential string, now time.Time) (*client, e
 	return c, nil
 }
 
-// hashOf does without an allocation for usual credentials.
+// hashOf hashes a credential. It does not allocate for credentials of the usual size.
 func hashOf(credential string) [sha256.Size]byte {
 	var usual [2048]byte
 	if len(credential) <= len(usual) {
@@ -120,7 +120,7 @@ func (k *clients) find(hash *[sha256.Size]byte) *client {
 	return shard.of[*hash]
 }
 
-// add forgets any other client if there are too many: its next request authenticates again.
+// add caches a client. If the shard is full it evicts an arbitrary one, whose next request authenticates again.
 func (k *clients) add(hash *[sha256.Size]byte, c *client) {
 	shard := &k[hash[0]%shards]
 	shard.Lock()

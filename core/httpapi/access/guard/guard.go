@@ -1,10 +1,9 @@
-// Package guard is the access.Policy of a server with authentication. It finds out who has
-// sent a request, asks the rules of package policy, and holds clients to their limits.
+// Package guard is the access.Policy of a server with authentication. It authenticates a request, applies the rules of
+// package policy, and enforces each client's limits.
 //
-// What is known about a client is kept until its credential expires, or until Reset, which
-// must follow each change of the rules and of what the authenticators accept. A request with
-// a known credential costs a hash and two look-ups. Budgets outlive a Reset, and reads in
-// progress are decided again.
+// An authenticated client is cached until its credential expires or Reset is called. Reset must be called after each
+// change to the rules or to the credentials that the authenticators accept. A request with a known credential costs a
+// hash and two look-ups. Budgets outlive a Reset, and reads in progress are authorized again.
 package guard
 
 import (
@@ -31,7 +30,7 @@ type Authenticator func(credential string, now time.Time) (*policy.Principal, er
 type Options struct {
 	Authenticators []Authenticator // asked in this order
 	Rules          func() *policy.Rules
-	AdminSecret    func() string            // also admits to the admin port; "" is none
+	AdminSecret    func() string            // also grants access to the admin port; "" means no secret
 	IsPublic       func(bucket string) bool // reports whether reading the bucket's streams takes no credential; it must not wait
 	Now            func() time.Time
 	Log            *slog.Logger // of refusals
@@ -47,7 +46,7 @@ type Guard struct {
 	reset    sync.Mutex // files and keys change independently
 }
 
-// state is what follows from the rules and credentials in force. Reset replaces it.
+// state is derived from the current rules and credentials. Reset replaces it.
 type state struct {
 	generation uint64 // counts the calls of Reset
 	rules      *policy.Rules
@@ -165,7 +164,7 @@ func (g *Guard) inPublicBucket(name string) bool {
 	return g.options.IsPublic != nil && g.options.IsPublic(bucket)
 }
 
-// isVisibleToAll reports whether a write is about a public stream, which there is no point in hiding.
+// isVisibleToAll reports whether a write is about a public stream, whose existence need not be hidden.
 func (g *Guard) isVisibleToAll(s *state, op access.Operation, name string) bool {
 	return g.isPublic(s, access.Read, name) || errors.Is(s.public.grants.Decide(op, name), access.ErrDenied)
 }
@@ -189,14 +188,15 @@ func (g *Guard) hasSecret(r *http.Request) bool {
 // subscriptions is the path of requests that also ask to append, because of a wake stream.
 const subscriptions = "/v1/stream/__ds/subscriptions/"
 
-// isSnapshotOrTrim reports whether a request publishes a snapshot of a stream, or deletes what lies before one.
+// isSnapshotOrTrim reports whether a request publishes a snapshot of a stream, or trims a stream.
 func isSnapshotOrTrim(r *http.Request, op access.Operation) bool {
 	return r.Method == http.MethodPut && (op == access.Append || op == access.Delete) && !strings.HasPrefix(r.URL.Path, subscriptions)
 }
 
 const transaction = "/$transaction"
 
-// isTransactionPart reports whether a question is about one of the streams of a transaction, which counts as one request.
+// isTransactionPart reports whether an Allow call is for one of a transaction's streams. The whole transaction counts
+// as one request.
 func isTransactionPart(r *http.Request, name string) bool {
 	return strings.HasSuffix(r.URL.Path, transaction) && !strings.HasSuffix(name, transaction)
 }
@@ -213,8 +213,8 @@ func hasWakeToken(r *http.Request, name string) bool {
 	return r.Method == http.MethodPost && (action == "ack" || action == "callback" || action == "release")
 }
 
-// isFirstCheck reports whether this is the first question about a request. A fork's source and the
-// streams of a subscription are asked for, too, and count as one request with it.
+// isFirstCheck reports whether this is the first Allow call for a request. A fork's source and a subscription's
+// streams get further calls, which must not count as additional requests.
 func isFirstCheck(r *http.Request, op access.Operation) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
@@ -242,7 +242,7 @@ func missingCredential(r *http.Request) error {
 	return &access.Unauthenticated{Challenge: realm, Reason: reason}
 }
 
-// invalidCredential is the refusal of a credential, as RFC 6750 wants it.
+// invalidCredential returns the error for an invalid credential, with the challenge that RFC 6750 specifies.
 func invalidCredential(reason error) error {
 	text := reason.Error()
 	return &access.Unauthenticated{Challenge: realm + `, error="invalid_token", error_description="` + description(text) + `"`, Reason: text}

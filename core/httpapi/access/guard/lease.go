@@ -20,7 +20,7 @@ const (
 	maxUnverified = 4
 )
 
-// permit is the reason why a read was allowed.
+// permit records how a read was authorized, so that the decision can be repeated.
 type permit struct {
 	op         access.Operation // Read, or Follow or ReadAll for a list or a prefix
 	name       string
@@ -33,10 +33,10 @@ type permit struct {
 type lease struct {
 	permit
 	live       bool
-	verdict    atomic.Pointer[verdict] // the newest about the credential
+	verdict    atomic.Pointer[verdict] // latest verification of the credential
 	unverified atomic.Int32            // sweeps since the verdict became outdated
 	ended      atomic.Bool
-	seen       *revision // of a lease that only reports changes, and otherwise nil; belongs to sweep
+	seen       *revision // last revision, for a lease from notify; otherwise nil. Only sweep uses it
 
 	mu      sync.Mutex
 	revoked func()    // nil after the read has ended
@@ -71,7 +71,7 @@ func (ls *leases) watch(s *state, p permit) func(live bool, revoked func()) (sto
 	}
 }
 
-// revision is all that decides which streams of a bucket a valid credential may read.
+// revision identifies the inputs that determine which streams of a bucket a valid credential may read.
 type revision struct {
 	generation uint64
 	public     bool
@@ -100,7 +100,7 @@ func (ls *leases) add(l *lease) (stop func()) {
 	return func() { ls.remove(l) }
 }
 
-// observe calls a lease of notify if the revision is another one than before.
+// observe calls the callback of a lease from notify if the revision has changed.
 func (l *lease) observe(now revision) {
 	if *l.seen == now {
 		return
@@ -188,8 +188,8 @@ func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 	return v.generation >= s.generation || l.unverified.Add(1) <= maxUnverified
 }
 
-// verify decides about reads again, with the present rules and keys but at the time of their request. It
-// ends those that are refused.
+// verify authorizes reads again with the current rules and keys, as of the time of each request. It revokes those that
+// are refused.
 func (ls *leases) verify(outdated []*lease) {
 	defer ls.verifying.Store(false)
 	refusedBy := make(map[string]*state) // by credential: the guard itself remembers only valid ones

@@ -41,20 +41,20 @@ type grant struct {
 	may operations
 }
 
-// Grants are what one principal may do.
+// Grants are the permissions of one principal.
 type Grants struct {
 	streams       []grant
 	prefix        grant    // of a signed URL: all names that begin with its name, whatever the segments
 	subscriptions []string // ids, or beginnings of ids that end in "*"
 	administer    bool
-	single        bool // they are about one stream, whose name may look like a pattern
+	single        bool // the grants are for one stream, whose name may look like a pattern
 }
 
 // Decide returns nil, access.ErrDenied or access.ErrHidden. Op and name are as for
 // access.Policy.
 //
-// A principal that may do anything with a stream may know that it exists. Refusals to
-// create streams and to read all that match a pattern say nothing about any stream.
+// A principal that may do anything with a stream may know that it exists. Create, ReadAll and Manage are denied rather
+// than hidden, because their refusal reveals nothing about any stream.
 func (g *Grants) Decide(op access.Operation, name string) error {
 	switch op {
 	case access.Administer:
@@ -105,8 +105,9 @@ func (g *Grants) seesTransaction(name string) bool {
 	return isBelow(g.prefix) || slices.ContainsFunc(g.streams, isBelow)
 }
 
-// mayConfigureBuiltIn decides about the settings of the built-in bucket, which can publish and trim all its streams. In release
-// 0.2 a rule to manage all buckets gave no power over those, so it counts only for principals that may read and delete them.
+// mayConfigureBuiltIn reports whether the principal may change the settings of the built-in bucket, which can make all
+// its streams public or trim them. In release 0.2 a rule to manage all buckets gave no access to those streams, so
+// such a rule suffices only if the principal may also read and delete them.
 func (g *Grants) mayConfigureBuiltIn() bool {
 	var may operations
 	for _, granted := range g.streams {

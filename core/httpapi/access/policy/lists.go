@@ -31,8 +31,9 @@ func (n Numbers) Of(kind string, i int) int {
 	return i + 1
 }
 
-// DecodeLists is Decode for a file that consists of arrays of tables, with the notations of lists. The TOML library
-// has one type for each key, so tables in another notation are rewritten first. Their errors name the table, not the line.
+// DecodeLists is Decode for a file that consists of arrays of tables, in which the keys named in lists may be a string
+// or an array. The TOML library has one type for each key, so tables in another notation are rewritten first. Their
+// errors name the table, not the line.
 func DecodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err error) {
 	plainErr := Decode(raw, &file)
 	if plainErr == nil {
@@ -70,7 +71,8 @@ func DecodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err e
 	return all, numbers, err
 }
 
-// withoutLine removes the line from an error of Decode, because that of a rewritten table means nothing to its author.
+// withoutLine removes the line from an error of Decode, because line numbers in a rewritten table do not match the
+// file.
 func withoutLine(err error) error {
 	at, ok := errors.AsType[*toml.DecodeError](err)
 	switch {

@@ -21,7 +21,7 @@ type file struct {
 	Limit  []Limit  `toml:"limit"`
 }
 
-// Parse reads a policy file. The error joins all that is wrong with its rules.
+// Parse reads a policy file. The error joins the errors of all invalid rules.
 func Parse(text []byte) (*Rules, error) {
 	f, numbers, err := DecodeLists[file](text, Lists{
 		Items: []string{"may", "streams", "subscriptions"}, Alternatives: []string{"credential", "subject", "group", "bucket"},

@@ -1,12 +1,12 @@
 // Package policy decides who may do what: from the rules of a policy file and a
 // principal, without a clock, a request or the network.
 //
-// Parse reads the rules. Rules.Grants picks those that concern a principal, once for
-// each credential. Grants.Decide then answers for each request.
+// Parse reads the rules. Rules.Grants selects those that apply to a principal, once for each credential. Grants.Decide
+// then answers for each request.
 //
-// Names are those that package access passes to a Policy: decoded, and compared byte by
-// byte. Names of streams have no empty segments and no dots as segments, so a prefix of
-// whole segments is a tree that no other spelling of a name leaves or enters.
+// Names are those that package access passes to a Policy: decoded, and compared byte by byte. Names of streams have no
+// empty segments and no dots as segments, so a prefix of whole segments defines a subtree that no alternative spelling
+// of a name can escape or enter.
 package policy
 
 import (
@@ -41,8 +41,8 @@ func Default() *Rules {
 	return &Rules{allow: []allowRule{{who: Who{Subject: Everyone}, streams: all, subscriptions: []string{"*"}}}}
 }
 
-// Administered reports whether a rule says who may use the admin port. Without one, who
-// reaches the port may use it.
+// Administered reports whether a rule says who may use the admin port. Without such a rule, anyone who can reach the
+// port may use it.
 func (r *Rules) Administered() bool { return r.administered }
 
 // Grants returns what a principal may do. A nil principal is a client without a credential.
@@ -80,8 +80,7 @@ func (g *Grants) add(rule *allowRule, who *Principal) {
 	g.administer = g.administer || rule.administer
 }
 
-// Limits returns the limits that a principal must keep. A nil principal is a client without a
-// credential.
+// Limits returns the limits that apply to a principal. A nil principal is a client without a credential.
 func (r *Rules) Limits(who *Principal) (limits []*Limit) {
 	for i := range r.limits {
 		l := &r.limits[i]
@@ -112,14 +111,14 @@ type Limit struct {
 	Who
 	Public     bool    `toml:"public"`              // requests without a credential, all together
 	Bucket     string  `toml:"bucket"`              // empty: all buckets together; see BucketOf
-	Shared     bool    `toml:"shared"`              // one budget for all that fit, in place of one for each subject
+	Shared     bool    `toml:"shared"`              // one budget for all matching principals, instead of one for each subject
 	Rate       float64 `toml:"requests-per-second"` // 0: any
 	Burst      int     `toml:"burst"`               // requests at once; default: those of a second
 	Concurrent int     `toml:"concurrent"`          // requests at a time, live reads included; 0: any
 	Followed   int     `toml:"followed-streams"`    // streams in the lists that are followed at a time, a prefix counting as one; 0: any
 }
 
-// Only is what a signed URL permits.
+// Only holds the permissions of a signed URL.
 type Only struct {
 	Bucket string // "" is the default bucket
 	Stream string // path in the bucket, with the affinity key if there is one
@@ -148,8 +147,8 @@ func (g *Grants) Signed() bool { return g.single || g.prefix.may != 0 }
 // EachBucket is the bucket of a limit that has a separate budget for each bucket.
 const EachBucket = anyBucket
 
-// BucketOf returns the bucket in which a limit holds for a principal, who may be nil: a name, EachBucket,
-// or "" for all buckets together. A variable without a value stays as it is, and is no bucket's name.
+// BucketOf returns the bucket in which a limit applies to a principal, who may be nil: a name, EachBucket, or "" for
+// all buckets together. A variable without a value stays as it is, and is no bucket's name.
 func (l *Limit) BucketOf(who *Principal) string {
 	if who == nil {
 		return l.Bucket

@@ -10,10 +10,10 @@ import (
 // DefaultBucket is the bucket of streams below /v1/stream/.
 const DefaultBucket = "v1"
 
-// treeWildcard is the last segment of a place that means "this and everything below".
+// treeWildcard is the last segment of a pattern that matches a path and everything below it.
 const treeWildcard = "**"
 
-// anyBucket is the bucket of rules that hold in each one.
+// anyBucket is the bucket name of rules that apply to every bucket.
 const anyBucket = "*"
 
 // streamSet is a stream, or a tree of streams.
@@ -22,8 +22,9 @@ type streamSet struct {
 	tree bool
 }
 
-// covers reports whether a stream is in the place. For a pattern it reports whether all
-// streams that the pattern matches are: wildcards are whole segments, and places have none.
+// covers reports whether the set contains a stream. If name is a pattern, it reports whether the set contains every
+// stream that the pattern matches. The same comparison works for both, because wildcards are whole segments and the
+// set's path has none.
 func (p streamSet) covers(name string) bool {
 	path := p.name
 	if below, found := strings.CutPrefix(path, anyBucket); found {
@@ -64,8 +65,8 @@ func parseStreamSet(bucket, text string) (streamSet, error) {
 	return streamSet{bucket + path, tree}, nil
 }
 
-// Variables are whole segments that a place takes from a principal: "{subject}" and
-// "{claims.NAME}". NAME may contain slashes.
+// Variables are whole segments that are filled in from the principal: "{subject}" and "{claims.NAME}". NAME may
+// contain slashes.
 const (
 	openBrace    = "{"
 	closeBrace   = "}"
@@ -95,8 +96,8 @@ func segments(name string) (all []string) {
 	}
 }
 
-// resolve fills in the variables of a place. It returns false if one has no value, or a value that
-// is more than the plain name of one segment.
+// resolve fills in the set's variables. It returns false if a variable has no value, or if its value is not a plain
+// single segment.
 func (p streamSet) resolve(who *Principal) (streamSet, bool) {
 	if !strings.Contains(p.name, openBrace) {
 		return p, true

@@ -36,7 +36,7 @@ func (p *Principal) Identity() Identity {
 	return Identity{p.Kind, p.Subject}
 }
 
-// Who selects principals. All fields that are set must fit.
+// Who selects principals. All fields that are set must match.
 type Who struct {
 	Credential Kind           `toml:"credential"`
 	Subject    string         `toml:"subject"` // Everyone: each valid credential
@@ -114,7 +114,7 @@ func flatten(texts map[string]any, prefix string, table map[string]any) error {
 	return nil
 }
 
-// Principal is who sent a request, as its credential says.
+// Principal is the sender of a request, as identified by its credential.
 type Principal struct {
 	Kind    Kind
 	Subject string
@@ -122,7 +122,6 @@ type Principal struct {
 	Claims  claims.Set // of a token from an issuer
 	Until   time.Time  // the credential expires then; zero: never
 
-	// Only is set for a signed URL, which may do this and nothing else, whatever the
-	// rules say.
+	// Only is set for a signed URL, which has exactly these permissions, regardless of the rules.
 	Only *Only
 }

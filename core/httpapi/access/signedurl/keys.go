@@ -17,13 +17,13 @@ const (
 // ErrNoSecret is the error of ParseKeys for a file with only comments and empty lines.
 var ErrNoSecret = errors.New("0 secrets")
 
-// Keys are the secrets of a key file. The first signs, and each is accepted.
+// Keys are the secrets of a key file. The first one signs; all are accepted for verification.
 type Keys [][]byte
 
 // ParseKeys reads a key file in any encoding: a secret in each line. The text itself is the secret.
 //
-// Earlier releases took a BOM before a secret for a part of it, and so may a backend that reads the same file. The
-// secret with its BOM is therefore accepted too, and never signs.
+// Earlier releases treated a BOM before a secret as part of the secret, and so may a backend that reads the same file.
+// The secret with its BOM is therefore accepted too, and never signs.
 func ParseKeys(raw []byte) (Keys, error) {
 	text, err := textfile.DecodeSecrets(raw)
 	if err != nil {

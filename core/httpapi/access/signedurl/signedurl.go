@@ -1,6 +1,6 @@
-// Package signedurl makes and checks the tokens of signed URLs: JWTs, signed by HMAC with a
-// secret that the servers share with an application's backend. A token permits some
-// operations on one stream, or on all with a prefix, until it expires, whatever the policy file says.
+// Package signedurl creates and verifies the tokens of signed URLs: JWTs, signed by HMAC with a secret that the
+// servers share with an application's backend. A token permits some operations on one stream, or on all with a prefix,
+// until it expires, whatever the policy file says.
 //
 // The claims are "may", "exp", for logs and limits "sub", and the name of the stream: "stream" in the built-in
 // bucket, or "bucket" and "path" in any other. "prefix" takes the place of "stream" or "path". Any JWT library can make them.

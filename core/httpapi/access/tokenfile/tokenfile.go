@@ -1,5 +1,5 @@
-// Package tokenfile knows clients by random tokens. Its file has their hashes, so that
-// nobody who reads the file can use them.
+// Package tokenfile authenticates clients by random tokens. Its file has their hashes, so that nobody who reads the
+// file can use them.
 package tokenfile
 
 import (
@@ -33,7 +33,7 @@ type file struct {
 	Token []Entry `toml:"token"`
 }
 
-// TOML returns the entry as the end of a file. The error says what is wrong with it.
+// TOML returns the entry as text to append to a token file. The error says what is wrong with it.
 func (e Entry) TOML() ([]byte, error) {
 	if _, err := e.token(); err != nil {
 		return nil, err
@@ -107,8 +107,7 @@ func (e *Entry) token() (t token, err error) {
 	return t, nil
 }
 
-// Find returns the client with a token, or nil. The time that it takes tells nothing about
-// the tokens.
+// Find returns the client with a token, or nil. Its running time reveals nothing about the tokens.
 func (t *Tokens) Find(text string) *policy.Principal {
 	hash := sha256.Sum256([]byte(text))
 	var found *policy.Principal
