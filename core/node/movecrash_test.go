@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/core/stream"
 	"ursula/integration/scenario"
 )
 
@@ -90,9 +89,11 @@ func (m *moving) crashInMove(victim, step int) bool {
 	const group = 0
 	from, to := m.peers[0], m.peers[3]
 	name := inGroup(from.Node, group, "s")
-	mustCreate(m.t, from.Node, creation(name, octets))
-	w := &steady{moving: m, name: name, through: m.peers[4].Node} // which has no replica, and no accident
-	w.write(10, 4000)
+	h := m.newHistory()
+	write := h.producer(m.peers[4].Node, name) // which has no replica, and no accident
+	for range 10 {
+		write(4000)
+	}
 	for _, p := range m.peers[:3] {
 		if err := p.group(name).Engine.Compact(m.t.Context()); err != nil {
 			m.t.Fatal(err)
@@ -110,7 +111,7 @@ func (m *moving) crashInMove(victim, step int) bool {
 	var writing sync.WaitGroup
 	writing.Go(func() {
 		for ctx.Err() == nil {
-			w.write(1, 100)
+			write(100)
 			time.Sleep(100 * time.Millisecond) // few of the operations are its own
 		}
 	})
@@ -124,7 +125,7 @@ func (m *moving) crashInMove(victim, step int) bool {
 	writing.Wait()
 	m.finish(group)
 	m.ready()
-	w.check()
+	h.verify()
 	m.wantFolders(cut.victim)
 	if m.t.Failed() {
 		m.t.Logf("the power was cut after %s", strings.Join(cut.ops, ", "))
@@ -158,34 +159,4 @@ func (m *moving) carryOutOr(group uint32, accident func() bool) {
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-}
-
-// steady is a producer that repeats each append until it is acknowledged.
-type steady struct {
-	*moving
-	name    stream.Name
-	through *Node
-	seq     uint64
-	want    strings.Builder
-}
-
-func (s *steady) write(times, size int) {
-	for range times {
-		data := filler(int(s.seq), size)
-		for {
-			c := addition(s.name, octets, data)
-			c.Producer = stream.Producer{ID: "p", Seq: s.seq}
-			if _, err := s.through.Append(context.Background(), c); err == nil {
-				break
-			}
-			time.Sleep(100 * time.Millisecond)
-		}
-		s.seq++
-		s.want.Write(data)
-	}
-}
-
-func (s *steady) check() {
-	s.t.Helper()
-	s.wantContent(s.name, s.want.String())
 }

@@ -5,131 +5,87 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"ursula/core/stream"
+	"ursula/integration/chaos/clients"
+	"ursula/integration/linear"
 	"ursula/integration/scenario"
+	"ursula/integration/wire"
 )
 
-// client appends numbered records to a stream of its own, and others read it. The stream is a register that only grows:
-// a read must not show less than was acknowledged before it began, nor more than was begun before it ended.
-type client struct {
-	*moving
-	name                stream.Name
-	acknowledged, begun atomic.Uint64
-	reads               atomic.Uint64
-	longest             atomic.Int64 // time that a request took
-	patient             bool         // requests may fail
-}
-
-// node is one that runs at the moment.
-func (c *client) node(rng *rand.Rand) *Node {
+// anyNode returns one that runs at the moment.
+func (m *moving) anyNode(rng *rand.Rand) *Node {
 	for {
-		if n := c.running[rng.IntN(len(c.running))].Load(); n != nil {
+		if n := m.running[rng.IntN(len(m.running))].Load(); n != nil {
 			return n
 		}
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// write appends until ctx ends, each time through another node. A producer repeats what was not acknowledged.
-func (c *client) write(ctx context.Context, rng *rand.Rand, producer string) {
-	for i := uint64(0); ctx.Err() == nil; {
-		c.begun.Store(i + 1)
-		command := addition(c.name, octets, []byte{byte('0' + i%10)})
-		command.Producer = stream.Producer{ID: producer, Seq: i}
-		if producer == "" {
-			command.Producer = stream.Producer{}
-		}
-		if c.took("append", func(ctx context.Context) error {
-			_, err := c.node(rng).Append(ctx, command)
-			return err
-		}) {
-			i++
-			c.acknowledged.Store(i)
-		}
-		time.Sleep(time.Duration(rng.Int64N(int64(20 * time.Millisecond))))
-	}
-}
-
-// took reports whether a request succeeded.
-func (c *client) took(what string, request func(context.Context) error) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	began := time.Now()
-	err := request(ctx)
-	if err != nil && !c.patient {
-		c.t.Errorf("%v: %s to %s after %v: %v", time.Now().Format("05.000"), what, c.name, time.Since(began), err)
-	}
-	if took := int64(time.Since(began)); took > c.longest.Load() {
-		c.longest.Store(took)
-	}
-	return err == nil
-}
-
-func (c *client) read(ctx context.Context, rng *rand.Rand) {
-	for ctx.Err() == nil {
-		before := c.acknowledged.Load()
-		var info stream.Info
-		if c.took("read", func(ctx context.Context) (err error) {
-			info, err = c.node(rng).Head(ctx, c.name)
-			return err
-		}) {
-			c.reads.Add(1)
-			if info.Tail < before || info.Tail > c.begun.Load() {
-				c.t.Errorf("%v: %s shows %d of %d acknowledged", time.Now().Format("05.000"), c.name, info.Tail, before)
-			}
-		}
-		time.Sleep(time.Duration(rng.Int64N(int64(20 * time.Millisecond))))
-	}
-}
-
-// load has a client for each group while test runs, and checks in the end what they wrote.
+// load has a writer and two readers for a stream of each group while test runs, and checks their history. Each request
+// goes to a random node. Unless the clients are patient, no request may fail or take long.
 func (m *moving) load(seed uint64, patient bool, test func()) {
 	m.t.Helper()
 	ctx, stop := context.WithCancel(m.t.Context())
+	defer stop()
 	var running sync.WaitGroup
-	var clients []*client
+	h := m.newHistory()
+	run := func(id uint32, request func(*clients.Client)) {
+		rng := rand.New(rand.NewPCG(seed, uint64(id)))
+		client := h.Client(func() *wire.Client { return h.wire(m.anyNode(rng)) })
+		running.Go(func() {
+			for ctx.Err() == nil {
+				request(client)
+				time.Sleep(time.Duration(rng.Int64N(int64(20 * time.Millisecond))))
+			}
+		})
+	}
+	var names []string
 	for g := range uint32(movingGroups) {
-		c := &client{moving: m, name: inGroup(m.peers[0].Node, g, "load"), patient: patient}
-		mustCreate(m.t, m.peers[0].Node, creation(c.name, octets))
-		clients = append(clients, c)
-		producer := ""
-		if patient || g%2 == 0 {
-			producer = "p"
-		}
-		running.Go(func() { c.write(ctx, rand.New(rand.NewPCG(seed, uint64(g))), producer) })
-		for r := range uint64(2) {
-			running.Go(func() { c.read(ctx, rand.New(rand.NewPCG(seed, 100*(r+1)+uint64(g)))) })
+		name := h.create(m.peers[0].Node, inGroup(m.peers[0].Node, g, "load"))
+		names = append(names, name)
+		run(g, func(c *clients.Client) {
+			if !patient && g%2 == 1 {
+				_, _ = c.Append(ctx, name, linear.MinSize) // the history has the answer
+			} else if err := c.Produce(ctx, name, linear.MinSize); err != nil && ctx.Err() == nil {
+				m.t.Error(err)
+			}
+		})
+		for r := range uint32(2) {
+			run(100*(r+1)+g, func(c *clients.Client) { _, _ = c.Head(ctx, name) })
 		}
 	}
 	test()
 	stop()
 	running.Wait()
-	for _, c := range clients {
-		c.check()
+	for _, name := range names {
+		m.wantService(h.Ops(), name, patient)
 	}
+	h.verify()
 }
 
-func (c *client) check() {
-	c.t.Helper()
-	var want strings.Builder
-	for i := range c.acknowledged.Load() {
-		fmt.Fprint(&want, i%10)
+// wantService checks how the requests for a stream were answered.
+func (m *moving) wantService(ops []linear.Op, name string, patient bool) {
+	m.t.Helper()
+	done := map[linear.Kind]int{}
+	for _, o := range ops {
+		if o.Stream != name {
+			continue
+		}
+		ok := o.Outcome == linear.OK || o.Outcome == linear.Repeated
+		if ok {
+			done[o.Kind]++
+		}
+		if !patient && (!ok || o.Returned-o.Invoked > time.Second) {
+			m.t.Errorf("a request failed or took long: %v: %s", &o, o.Note)
+		}
 	}
-	c.wantContent(c.name, want.String())
-	if c.acknowledged.Load() < 50 || c.reads.Load() < 100 {
-		c.t.Errorf("%d appends and %d reads prove little", c.acknowledged.Load(), c.reads.Load())
+	if done[linear.Append] < 50 || done[linear.Head] < 100 {
+		m.t.Errorf("%s: %v proves little", name, done)
 	}
-	longest := time.Duration(c.longest.Load())
-	if !c.patient && longest > time.Second {
-		c.t.Errorf("a request for %s took %v", c.name, longest)
-	}
-	c.t.Logf("%s: %d appends, %d reads, the longest took %v", c.name, c.acknowledged.Load(), c.reads.Load(), longest)
 }
 
 // Clients notice nothing of groups that move: no request fails, and none waits for long.

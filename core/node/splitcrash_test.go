@@ -36,10 +36,10 @@ func TestCrashAtEveryStepOfASplit(t *testing.T) {
 func (m *moving) crashInSplit(leads bool, step int) bool {
 	victim := m.peers[slices.IndexFunc(m.peers[:3], func(p *peer) bool { return p.groups.Leads(0) == leads })]
 	outside := m.peers[4].Node // which has no replica, and no accident
-	var writers []*steady
+	h := m.newHistory()
+	var writers []func(size int)
 	for _, name := range halves() {
-		mustCreate(m.t, outside, creation(name, octets))
-		writers = append(writers, &steady{moving: m, name: name, through: outside})
+		writers = append(writers, h.producer(outside, name))
 	}
 	cut := &powerCut{
 		victim: victim, step: step, rng: rand.New(rand.NewPCG(uint64(step), 13)), cut: func() { m.net.Isolate(victim.id) },
@@ -49,10 +49,10 @@ func (m *moving) crashInSplit(leads bool, step int) bool {
 	victim.disk.Observe(cut.observe)
 	ctx, stop := context.WithCancel(m.t.Context())
 	var writing sync.WaitGroup
-	for _, w := range writers {
+	for _, write := range writers {
 		writing.Go(func() {
 			for ctx.Err() == nil {
-				w.write(1, 100)
+				write(100)
 				time.Sleep(200 * time.Millisecond) // few of the operations are theirs
 			}
 		})
@@ -72,10 +72,10 @@ func (m *moving) crashInSplit(leads bool, step int) bool {
 	stop()
 	writing.Wait()
 	m.ready()
-	for _, w := range writers {
-		w.write(1, 100)
-		w.check()
+	for _, write := range writers {
+		write(100)
 	}
+	h.verify()
 	if m.t.Failed() {
 		m.t.Logf("the power was cut after %s", strings.Join(cut.ops, ", "))
 	}
