@@ -123,7 +123,8 @@ func (h *history) restoreAfterStop() {
 }
 
 func (h *history) createBackup() {
-	b := backup{name: fmt.Sprint("backup-", h.model.serial.Add(1)), has: h.acknowledged()}
+	h.model.backups++
+	b := backup{name: fmt.Sprint("backup-", h.model.backups), has: h.acknowledged()}
 	h.must(h.cluster.CreateBackup(b.name))
 	h.backups = append(h.backups, b)
 }

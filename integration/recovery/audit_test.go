@@ -10,54 +10,53 @@ import (
 	"strconv"
 	"strings"
 
+	"ursula/integration/linear"
 	"ursula/integration/wire"
 )
 
 // audit compares a server that has no writers with the model.
 type audit struct {
 	client wire.Patient
+	model  *model
 	count  func(event string, n int)
 }
 
 // settle finds the state of a stream among those that are allowed, and continues the model from it.
 // report is the output of the recovery, if there was one.
 func (a audit) settle(ctx context.Context, s *stream, allowed []*state, report string) error {
-	if strings.Contains(report, "trimmed: "+theFork(s.name)) {
+	if strings.Contains(report, "trimmed: "+theFork(s.Name)) {
 		if err := a.removeTrimmedFork(ctx, s, allowed); err != nil {
-			return fmt.Errorf("trimmed fork %s: %w", s.name, err)
+			return fmt.Errorf("trimmed fork %s: %w", s.Name, err)
 		}
 		allowed = []*state{{}}
 	}
-	reply, err := a.client.ReadAll(ctx, s.name)
+	reply, err := a.client.ReadAll(ctx, s.Name)
 	if err != nil || !reply.OK() && !reply.Gone() {
-		return fmt.Errorf("read %s: %v, %v", s.name, reply, err)
+		return fmt.Errorf("read %s: %v, %v", s.Name, reply, err)
 	}
-	found, err := match(s.name, reply, allowed, report)
+	found, err := a.model.match(s.Name, reply, allowed, report)
 	if err != nil {
 		return err
 	}
-	if found.life != s.current().life || found.last != s.current().last {
+	if was := s.Acknowledged(); found.Life != was.Life || found.Record != was.Record {
 		a.count(changedStreams, 1)
 	}
-	s.states, s.pending, s.retried = []*state{found}, false, false
-	for kept := found; kept != nil; kept = kept.source() {
-		kept.safe = true
-	}
-	if found.life == nil {
+	s.Reset(found, reply.Next())
+	a.model.keep(found)
+	if found.Life == nil {
 		return nil
 	}
-	found.life.deleted = false
 	return errors.Join(s.noteOffset(reply.Next(), found), a.repeatLastAppend(ctx, s))
 }
 
-// match returns the allowed state that a stream's content shows.
-func match(name string, content wire.Reply, allowed []*state, report string) (*state, error) {
+// match returns the allowed state whose history explains a stream's content.
+func (m *model) match(name string, content wire.Reply, allowed []*state, report string) (*state, error) {
 	for _, s := range slices.Backward(allowed) {
-		if content.Gone() == (s.life == nil) && (s.life == nil || bytes.Equal(content.Body, s.last.content())) {
+		if s.Explains(content) == nil {
 			return s, nil
 		}
 	}
-	onlyInherits := func(s *state) bool { return s.sourceAtRisk() && s.appends == 0 }
+	onlyInherits := func(s *state) bool { return m.sourceAtRisk(s) && s.Kind == linear.Create }
 	if content.Gone() && slices.ContainsFunc(allowed, onlyInherits) && strings.Contains(report, "lost: "+theFork(name)) {
 		return new(state), nil
 	}
@@ -71,25 +70,25 @@ func theFork(name string) string { return "the fork " + strconv.Quote("v1/"+name
 // removeTrimmedFork checks a fork that has lost what it inherited, and deletes it, because the model
 // has no trimmed streams.
 func (a audit) removeTrimmedFork(ctx context.Context, s *stream, allowed []*state) error {
-	refusal, err := a.client.Read(ctx, s.name, "0000000000000000_0000000000000000")
+	refusal, err := a.client.Read(ctx, s.Name, "0000000000000000_0000000000000000")
 	if err != nil || refusal.Status != http.StatusGone {
 		return fmt.Errorf("read from position 0: %v, %v", refusal, err)
 	}
-	own, err := a.client.Read(ctx, s.name, refusal.Next())
+	own, err := a.client.Read(ctx, s.Name, refusal.Next())
 	if err != nil || !own.UpToDate() {
 		return fmt.Errorf("read from %s: %v, %v", refusal.Next(), own, err)
 	}
-	earliest, err := a.client.Read(ctx, s.name, "-1")
+	earliest, err := a.client.Read(ctx, s.Name, "-1")
 	if first := earliest.Header.Get("Stream-Retained-Offset"); err != nil || first != refusal.Next() || !bytes.Equal(earliest.Body, own.Body) {
 		return fmt.Errorf("read from -1: %v at %q, %v, want %v at %s", earliest, first, err, own, refusal.Next())
 	}
 	at, err := wire.Position(refusal.Next())
 	if err != nil || !slices.ContainsFunc(allowed, func(st *state) bool {
-		return st.sourceAtRisk() && int(at) == st.source().last.end && bytes.Equal(own.Body, st.last.content()[at:])
+		return a.model.sourceAtRisk(st) && at == source(st).Tail && bytes.Equal(own.Body, st.Content()[at:])
 	}) {
 		return fmt.Errorf("got %s at %s, want the own bytes of one of %v", markers().FindAll(own.Body, -1), refusal.Next(), allowed)
 	}
-	if reply, err := a.client.Delete(ctx, s.name); err != nil || !reply.OK() {
+	if reply, err := a.client.Delete(ctx, s.Name); err != nil || !reply.OK() {
 		return fmt.Errorf("delete: %v, %v", reply, err)
 	}
 	a.count(trimmedForks, 1)
@@ -97,84 +96,84 @@ func (a audit) removeTrimmedFork(ctx context.Context, s *stream, allowed []*stat
 }
 
 func (a audit) repeatLastAppend(ctx context.Context, s *stream) error {
-	now := s.current()
-	if now.appends == 0 {
+	now := s.Acknowledged()
+	if now.Kind != linear.Append {
 		return nil
 	}
-	reply, err := a.client.Do(ctx, http.MethodPost, s.name, now.last.body(), wire.Producer(now.life.producer, 0, now.appends-1)...)
+	reply, err := a.client.Do(ctx, http.MethodPost, s.Name, now.Body(), now.Fields()...)
 	if err != nil || reply.Status != http.StatusNoContent {
-		return fmt.Errorf("%s: the repeated append of %s is not recognized as a duplicate: %v, %v", s.name, now.last.marker, reply, err)
+		return fmt.Errorf("%s: the repeated append of %v is not recognized as a duplicate: %v, %v", s.Name, now.Token, reply, err)
 	}
 	return nil
 }
 
 // checkTokens tries every offset and ETag that was ever issued for a stream.
 func (a audit) checkTokens(ctx context.Context, s *stream) error {
-	now := s.current()
-	content := now.last.content()
+	now := s.Acknowledged()
+	content := now.Content()
 	for offset, was := range s.offsets {
 		if err := a.checkOffset(ctx, s, content, offset, was); err != nil {
-			return fmt.Errorf("%s (%v): offset %s, issued after %s: %w", s.name, now, offset, was.last.marker, err)
+			return fmt.Errorf("%s (%v): offset %s, issued after %v: %w", s.Name, now, offset, was, err)
 		}
 	}
 	for etag, was := range s.etags {
-		if now.life == nil || was.last.end != now.last.end {
+		if now.Life == nil || was.Tail != now.Tail {
 			continue // only a page that ends at the tail can have this tag
 		}
-		reply, err := a.client.Do(ctx, http.MethodGet, s.name+"?offset="+was.from, nil, wire.Field{Name: "If-None-Match", Value: etag})
-		if err != nil || reply.Unsure() || reply.Status == http.StatusNotModified && was.last != now.last {
-			return fmt.Errorf("%s (%v): ETag %s of %s: %v, %v", s.name, now, etag, was.last.marker, reply, err)
+		reply, err := a.client.Do(ctx, http.MethodGet, s.Name+"?offset="+was.From, nil, wire.Field{Name: "If-None-Match", Value: etag})
+		if err != nil || reply.Unsure() || reply.Status == http.StatusNotModified && was.Record != now.Record {
+			return fmt.Errorf("%s (%v): ETag %s of %v: %v, %v", s.Name, now, etag, was, reply, err)
 		}
 	}
 	return nil
 }
 
-func (a audit) checkOffset(ctx context.Context, s *stream, content []byte, offset string, was issued) error {
-	now := s.current()
-	reply, err := a.client.Read(ctx, s.name, offset)
-	shared := common(was.last, now.last)
+func (a audit) checkOffset(ctx context.Context, s *stream, content []byte, offset string, was *state) error {
+	now := s.Acknowledged()
+	reply, err := a.client.Read(ctx, s.Name, offset)
+	shared := common(was.Record, now.Record)
 	switch {
 	case err != nil:
 		return err
-	case now.life == nil && reply.Gone():
+	case now.Life == nil && reply.Gone():
 		return nil
-	case reply.OK() && shared != was.last:
+	case reply.OK() && shared != was.Record:
 		return errors.New("it is accepted, but the stream has other bytes before it")
 	case reply.OK():
-		return checkPage(reply, content, was.last.end)
+		return checkPage(reply, content, int(was.Tail))
 	case reply.Status != http.StatusGone:
 		return fmt.Errorf("got %v", reply)
 	}
-	if err := checkResume(reply.Next(), was, now); err != nil {
+	if err := a.model.checkResume(reply.Next(), was, now); err != nil {
 		return err
 	}
-	if was.life == now.life {
+	if was.Life == now.Life {
 		a.count(lostOffsets, 1)
 	}
-	position, _ := wire.Position(reply.Next()) // checkResume has parsed it
-	resumed, err := a.client.Read(ctx, s.name, reply.Next())
+	at, _ := wire.Position(reply.Next()) // checkResume has parsed it
+	resumed, err := a.client.Read(ctx, s.Name, reply.Next())
 	if err != nil || !resumed.OK() {
 		return fmt.Errorf("resume at %s: %v, %v", reply.Next(), resumed, err)
 	}
-	return checkPage(resumed, content, int(position))
+	return checkPage(resumed, content, int(at))
 }
 
 // checkResume judges the refusal of an offset, and the offset that it suggests.
-func checkResume(resume string, was issued, now *state) error {
-	position, err := wire.Position(resume)
+func (m *model) checkResume(resume string, was *state, now *state) error {
+	suggested, err := wire.Position(resume)
 	if err != nil {
 		return fmt.Errorf("the 410 does not say where to resume: %w", err)
 	}
-	at, shared := int(position), common(was.last, now.last)
+	at, shared := int(suggested), common(was.Record, now.Record)
 	switch {
-	case at > shared.position():
-		return fmt.Errorf("resuming at %d skips bytes: only %d are the same", at, shared.position())
-	case was.life != now.life || shared.renewable:
+	case at > position(shared):
+		return fmt.Errorf("resuming at %d skips bytes: only %d are the same", at, position(shared))
+	case was.Life != now.Life || m.of(shared).renewable:
 		return nil
-	case shared == was.last:
+	case shared == was.Record:
 		return errors.New("it is refused although its bytes are there")
-	case shared.life == now.life && shared.generation == was.last.generation && at != shared.end:
-		return fmt.Errorf("the 410 suggests position %d, want %d", at, shared.end)
+	case shared.Life == now.Life && m.of(shared).generation == m.of(was.Record).generation && at != position(shared):
+		return fmt.Errorf("the 410 suggests position %d, want %d", at, position(shared))
 	}
 	return nil
 }

@@ -28,10 +28,10 @@ func TestAForkIsRestoredWithoutItsSource(t *testing.T) {
 		h.faults = append(h.faults, h.cluster.AddStoreFault(func(r sim.StoreRequest) sim.StoreFault {
 			return sim.StoreFault{Refuse: r.Write && r.Concerns(sourceGroup)}
 		}))
-		ctx, w := context.Background(), &worker{workload: h.load()}
-		h.must(w.create(ctx, source, nil))
-		h.must(w.create(ctx, fork, source))
-		h.must(w.append(ctx, fork))
+		ctx, w := context.Background(), h.load()
+		h.must(w.note(w.owners[0].Create(ctx, source.Owned)))
+		h.must(w.note(w.owners[0].Fork(ctx, fork.Owned, source.Owned)))
+		h.must(w.note(w.owners[0].Append(ctx, fork.Owned)))
 		time.Sleep(15 * time.Second) // for a checkpoint of the fork's group
 		w.abort()
 		h.takeDisks()

@@ -267,7 +267,7 @@ func (h *history) recoverFrom(survivors []*sim.Disk, allowed outcomes, flags ...
 	h.must(err)
 	disk, report, err := h.cluster.Recover(h.first, survivors, flags...)
 	h.must(err)
-	h.startFirst(disk, allowed.renew(), report)
+	h.startFirst(disk, h.model.renew(allowed), report)
 }
 
 // restore runs "ctl restore" and starts the new node.

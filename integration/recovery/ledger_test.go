@@ -50,7 +50,7 @@ func (l *ledger) work(operations int) {
 
 // verify checks that each stream is in one of the allowed states, and continues the model from there.
 func (l *ledger) verify(allowed outcomes, report string) {
-	l.audit(func(ctx context.Context, a audit, s *stream) error { return a.settle(ctx, s, allowed[s.name], report) })
+	l.audit(func(ctx context.Context, a audit, s *stream) error { return a.settle(ctx, s, allowed[s.Name], report) })
 	l.audit(func(ctx context.Context, a audit, s *stream) error { return a.checkTokens(ctx, s) })
 }
 
@@ -64,7 +64,7 @@ func (l *ledger) audit(check func(context.Context, audit, *stream) error) {
 		client := clients[i%len(clients)]
 		defer client.Forget()
 		all.Go(func() {
-			if err := check(ctx, audit{client: wire.Patient{Client: client}, count: l.count}, s); err != nil {
+			if err := check(ctx, audit{client: wire.Patient{Client: client}, count: l.count, model: l.model}, s); err != nil {
 				l.t.Error(err)
 			}
 		})
@@ -95,16 +95,4 @@ func (l *ledger) survived(segments [][]byte) outcomes {
 	}
 	l.count(foundInJournal, l.model.secureFound(found))
 	return l.model.outcomes()
-}
-
-// renew records that a recovery from directories may give the last record of each state a new offset.
-func (o outcomes) renew() outcomes {
-	for _, states := range o {
-		for _, s := range states {
-			if s.last != nil {
-				s.last.renewable = true
-			}
-		}
-	}
-	return o
 }

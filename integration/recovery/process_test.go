@@ -38,7 +38,7 @@ func TestCommandsOnRealProcesses(t *testing.T) {
 	w.abort()
 
 	survivor, dir := c.Node(3).Dir(), filepath.Join(t.TempDir(), "data")
-	allowed := l.survived(readSegments(t, survivor)).renew()
+	allowed := l.model.renew(l.survived(readSegments(t, survivor)))
 	counts.require(t, foundInJournal)
 	report := harness.Command(t, store.Env, "ctl", "recover", "--data", survivor, "--into", dir, "--node-id", "1", "--force")
 	server := harness.Start(t, harness.Config{Dir: dir, Args: store.Serve(flags...), Env: store.Env})
