@@ -1,16 +1,16 @@
-// Package election holds failover elections: it gives groups another leader as soon as
-// theirs is known to have failed, where Raft's own timers would wait for a long silence.
+// Package election runs failover elections. It replaces a group's leader as soon as that is known to have failed,
+// instead of waiting for Raft's long election timeout.
 //
-// Three events lead to one. The process of a member has ended (Ended): nothing is left to
-// find out. A member is silent (Suspect), as the failure detector says or the first group
-// whose timer ended: other members are asked first, for this node may be the one that hung
-// or is cut off, and would unseat a leader that all others follow. A node has started, and
-// knows no leader of some groups: the others are asked in the same way.
+// Three events start a failover election:
+//   - A member's process has exited (Ended). This needs no further check.
+//   - A member is silent (Suspect), according to the failure detector or to the first group whose timer expired.
+//     Other members are asked first, because this node may be the one that was paused or partitioned, and must not
+//     depose a leader that all others follow.
+//   - This node has started, and knows no leader of some groups. Other members are asked in the same way.
 //
-// An election is safe at any time. One for nothing costs a moment, and never an
-// acknowledged write.
+// An election is safe at any time. A needless one causes a short pause, but never loses an acknowledged write.
 //
-// The package does not know Raft, or how nodes talk.
+// The package knows nothing about Raft or the transport.
 package election
 
 import (
@@ -33,37 +33,37 @@ type Replica interface {
 	Voters() []string
 	// Campaign makes a follower a candidate at once.
 	Campaign()
-	// Compete makes the replica a candidate as soon as another one asks for its vote and
-	// lacks entries that it has, until end is called.
+	// Compete makes the replica campaign as soon as it gets a vote request from a candidate whose log is behind its
+	// own, until end is called.
 	Compete() (end func())
 }
 
-// Options are what Elections are made of. All must be given.
+// Options configures Elections. All fields are required.
 type Options struct {
 	Self     string           // id of this node
-	Replicas func() []Replica // of this node
-	// Hears asks a member whether it has heard from the leaders of some groups within a
-	// time, or leads them.
+	Replicas func() []Replica // returns this node's replicas
+	// Hears asks peer, for each of the groups, whether it leads the group or has heard from its leader within the
+	// given duration.
 	Hears func(ctx context.Context, peer string, within time.Duration, groups []uint32) ([]bool, error)
-	// Timeout is how long a leader must be silent until Raft elects another one, and
-	// Contact how long two of its messages may be apart.
+	// Timeout is how long a leader must be silent before Raft starts an election. Contact is the longest normal
+	// interval between two messages from a leader.
 	Timeout, Contact time.Duration
 }
 
-// Elections are those of one node. Methods may be called concurrently.
+// Elections runs the failover elections of one node. Methods may be called concurrently.
 type Elections struct {
 	Options
 	silent *dirty.Set[string]
 }
 
-// New returns elections that wait for Run.
+// New returns the Elections of a node. The caller must call Run.
 func New(o Options) *Elections { return &Elections{Options: o, silent: dirty.NewSet[string]()} }
 
-// startDelay lets the nodes of a cluster that starts find each other.
+// startDelay gives the nodes of a starting cluster time to connect to each other.
 const startDelay = 250 * time.Millisecond
 
-// Run elects leaders for the groups that have none once those that lead have had the time
-// to say so, and then replaces the members that Silent reports, until ctx ends.
+// Run waits until existing leaders have had time to contact this node, and then starts elections for the groups
+// without a leader. It also replaces the leaders that Silent reports, until ctx ends.
 func (e *Elections) Run(ctx context.Context) {
 	started := time.After(e.Contact + startDelay)
 	for {
@@ -72,7 +72,7 @@ func (e *Elections) Run(ctx context.Context) {
 			e.Suspect(ctx, "", e.Timeout)
 		case <-e.silent.Kicked():
 			for id := range e.silent.Take() {
-				// The last message to another group may have come later by Contact.
+				// Other groups may have heard from this leader up to Contact later than the reporting group.
 				e.Suspect(ctx, id, e.Timeout-e.Contact)
 			}
 		case <-ctx.Done():
@@ -81,46 +81,43 @@ func (e *Elections) Run(ctx context.Context) {
 	}
 }
 
-// Silent says that a group has not heard from its leader for Timeout. Left to itself each
-// group looks at random moments, up to three times as late. It never waits.
+// Silent reports that a group has not heard from its leader for Timeout, so that Run replaces that leader in all
+// groups. Raft's randomized timers would take up to three times as long. Silent never blocks.
 func (e *Elections) Silent(leader string) { e.silent.Mark(leader) }
 
-// Ended replaces a member whose process has ended as the leader of its groups.
+// Ended elects new leaders for the groups of a member whose process has exited.
 func (e *Elections) Ended(ctx context.Context, id string) {
 	Failure{Leader: id}.Elect(ctx, e.Self, e.Replicas())
 }
 
-// Suspect replaces a member as the leader of those groups of which most voters have not
-// heard from a leader for so long. With "" it elects a leader where none is known.
+// Suspect elects new leaders for the groups led by member id in which a majority of voters has heard from no leader
+// for the duration silence. If id is "", it considers only groups without a known leader.
 func (e *Elections) Suspect(ctx context.Context, id string, silence time.Duration) {
 	f := Failure{Leader: id, Silence: silence}
 	f.Elect(ctx, e.Self, e.agreed(ctx, f))
 }
 
-// Failure is the reason of a failover election: the leader of some groups has failed, or,
-// with "", none is known. A replica that has heard from the leader within Silence does not
-// campaign.
+// Failure is the reason for a failover election. Leader is the failed node, or "" for groups without a known leader.
+// A replica that has heard from Leader within Silence does not campaign.
 type Failure struct {
 	Leader  string
 	Silence time.Duration
 }
 
 const (
-	// turnTimeout is how long no group may get a leader until the turn of the next candidate.
+	// turnTimeout ends a candidate's turn when no group has elected a leader for this long.
 	turnTimeout = 200 * time.Millisecond
-	// maxCampaigns bounds the elections that a node has under way: each makes every voter
-	// write.
+	// maxCampaigns limits a node's concurrent elections, because each one causes a disk write on every voter.
 	maxCampaigns = 64
 )
 
-// Elect gives the groups another leader. It returns when all have one, every candidate has
-// had its turn, or ctx has ended.
+// Elect elects new leaders for the affected groups. It returns when all have one, every candidate has had its turn,
+// or ctx has ended.
 //
-// The survivors take turns, the first of them another one in each group, so that they
-// neither split the votes nor all fall to one. A turn is over when no group has got a leader
-// for a while: many elections at once, or a starved host, take longer than one. Where two
-// survive, the second does not wait for its turn if the first asks for its vote and lacks
-// entries that it has: then only the second can be elected.
+// The surviving voters campaign in turns, which avoids split votes. The order differs by group, which spreads the
+// leaderships over the nodes. A turn ends only when no group has elected a leader for turnTimeout, because many
+// concurrent elections or an overloaded host can be slow. With two survivors, the second campaigns early if the
+// first requests its vote with a log that is behind, because then only the second can win.
 func (f Failure) Elect(ctx context.Context, self string, groups []Replica) {
 	left, turns := f.candidates(self, groups)
 	for _, c := range left {
@@ -140,7 +137,7 @@ func (f Failure) Elect(ctx context.Context, self string, groups []Replica) {
 	}
 }
 
-// affects reports whether a group has lost its leader, as far as this node knows.
+// affects reports whether the failure has left r's group without a leader, as far as this node knows.
 func (f Failure) affects(r Replica) bool {
 	id, _ := r.Leader()
 	return id == "" || id == f.Leader && r.Silence() >= f.Silence
@@ -149,11 +146,11 @@ func (f Failure) affects(r Replica) bool {
 // candidate is the replica of a group without a leader.
 type candidate struct {
 	Replica
-	turn, survivors int // this node's place among the voters that are left
+	turn, survivors int // this node's turn, and the number of surviving voters
 }
 
-// candidates returns the replicas with a vote in groups without a leader, and the greatest
-// number of turns.
+// candidates returns this node's voting replicas in the affected groups, and the largest number of turns that any of
+// these groups needs.
 func (f Failure) candidates(self string, groups []Replica) (list []candidate, turns int) {
 	for _, r := range groups {
 		if !f.affects(r) {
@@ -169,8 +166,8 @@ func (f Failure) candidates(self string, groups []Replica) (list []candidate, tu
 	return list, turns
 }
 
-// await returns the groups that have no leader yet, once none of them has got one for a
-// while.
+// await waits until all groups in list have a leader, or none has elected one for turnTimeout. It returns those that
+// still have none.
 func (f Failure) await(ctx context.Context, list []candidate) []candidate {
 	left := f.leaderless(list)
 	timer := time.NewTimer(turnTimeout)
@@ -199,11 +196,11 @@ func (f Failure) leaderless(list []candidate) []candidate {
 	return slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !f.affects(c) })
 }
 
-// answerTimeout bounds the question to other members. Those that run answer at once.
+// answerTimeout limits the Hears calls to other members. A running member responds at once.
 const answerTimeout = 250 * time.Millisecond
 
-// agreed returns the groups that have lost their leader in the eyes of most of their voters.
-// A missing answer counts as an objection.
+// agreed returns the groups in which a majority of voters has lost contact with the leader. A voter that does not
+// respond is assumed to still have contact.
 func (e *Elections) agreed(ctx context.Context, f Failure) []Replica {
 	lost := slices.DeleteFunc(slices.Clone(e.Replicas()), func(r Replica) bool { return !f.affects(r) })
 	if len(lost) == 0 {
@@ -213,7 +210,7 @@ func (e *Elections) agreed(ctx context.Context, f Failure) []Replica {
 	agreed := make([]Replica, 0, len(lost))
 	for i, r := range lost {
 		voters := r.Voters()
-		agree := 1 // this node, which campaigns only where it has a vote
+		agree := 1 // counts this node; if it is not a voter, it does not campaign anyway
 		for _, voter := range voters {
 			if says, answered := heard[voter]; answered && !says[i] {
 				agree++
@@ -226,8 +223,8 @@ func (e *Elections) agreed(ctx context.Context, f Failure) []Replica {
 	return agreed
 }
 
-// ask returns the answers of the groups' other voters but the failed one, by group: whether they hear
-// from its leader. One that has no replica of a group does not count there.
+// ask calls Hears on the other voters of the groups in lost, except the failed leader. It returns each node's
+// responses in the order of lost. The caller ignores responses for groups in which the node is not a voter.
 func (e *Elections) ask(ctx context.Context, f Failure, lost []Replica) map[string][]bool {
 	groups := make([]uint32, len(lost))
 	var others []string

@@ -8,8 +8,9 @@ import (
 	"ursula/core/stream"
 )
 
-// ForEarlierEdges returns a server like s for edges of releases 0.2 and 0.3. Feature versions do not wait for edges, and
-// these cannot decode a stream's stored identity, so it is left out of their results and plans.
+// ForEarlierEdges returns a server like s for edges of releases 0.2 and 0.3. They cannot decode a stream's stored
+// identity, and the feature version does not take edges into account. So the server omits the identity from results
+// and plans.
 func (s *Server) ForEarlierEdges() *Server {
 	return &Server{node: forEarlierEdges{s.node}, tracer: s.tracer}
 }
@@ -45,7 +46,8 @@ type earlierReply struct{ group.Reply }
 // Outcome implements group.Reply.
 func (e earlierReply) Outcome(r stream.Result, err error) { e.Reply.Outcome(withoutIdentities(r), err) }
 
-// withoutIdentities modifies nothing that r points to, because other callers may share it.
+// withoutIdentities returns a copy of r without stored identities. It does not modify data that r points to, because
+// other callers may share it.
 func withoutIdentities(r stream.Result) stream.Result {
 	if r.Info != nil && r.Info.StoredIdentity != "" {
 		info := *r.Info

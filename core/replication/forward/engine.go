@@ -14,8 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Engine is a group.Engine that proposes and confirms wherever its group is led.
-// Everything else is about this node's own replica.
+// Engine is a group.Engine that forwards Propose and Confirm to the group's leader. All other methods use this
+// node's own replica.
 type Engine struct {
 	Local
 	sender
@@ -30,8 +30,8 @@ func New(id uint32, self string, local Local, calls rpc.Caller, readIndex *ReadI
 	return &Engine{Local: local, sender: sender{id: id, calls: calls}, self: self, readIndex: readIndex, clock: clock}
 }
 
-// retryDelay is the pause before a request is sent again: the node could not be reached, or does not know
-// yet that it leads.
+// retryDelay is the wait before a request is resent, for example to a node that was unreachable or did not know yet
+// that it is the leader.
 const retryDelay = 25 * time.Millisecond
 
 // Propose implements group.Engine.
@@ -63,7 +63,8 @@ func (e *Engine) propose(ctx context.Context, leader string, c *stream.Command) 
 	return e.Local.Propose(ctx, c)
 }
 
-// await bounds the wait for an election. While this node leads it costs nothing.
+// await returns a context that limits the wait for an election. If this node is the leader, it returns ctx itself,
+// to save a timer.
 func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc) {
 	if e.Local.Leads() {
 		return ctx, func() {}
@@ -71,8 +72,8 @@ func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc
 	return context.WithTimeout(ctx, electionTimeout)
 }
 
-// leader returns the node to ask. While no leader is known, that is this node, whose own engine waits
-// for the election.
+// leader returns the node to send a request to. While no leader is known, it returns this node, whose local engine
+// waits for the election.
 func (e *Engine) leader() (id string, changed <-chan struct{}) {
 	if e.Local.Leads() {
 		return e.self, nil
@@ -83,8 +84,8 @@ func (e *Engine) leader() (id string, changed <-chan struct{}) {
 	return id, changed
 }
 
-// mayRepeat reports whether a command can be sent again after err: the group did not carry it out, or
-// recognises it.
+// mayRepeat reports whether it is safe to resend a command after err: the command was not executed, or the group
+// would detect the duplicate.
 func mayRepeat(c *stream.Command, err error) bool {
 	var remote *remoteError
 	switch {
@@ -93,28 +94,29 @@ func mayRepeat(c *stream.Command, err error) bool {
 	case errors.Is(err, group.ErrNoLeader):
 		return true
 	case errors.Is(err, group.ErrShutdown):
-		return errors.As(err, &remote) // the leader's node ends; this one does not
+		return errors.As(err, &remote) // retry only if the leader's node is shutting down, not this one
 	}
 	return false
 }
 
-// retryOutcome returns group.ErrUnknownOutcome if a command was refused that had been sent before without an outcome. The refusal is about
-// the repetition only: the first one may have been carried out, and the stream have changed since, or it is still on its way.
+// retryOutcome checks the result of a command that was resent after an unknown outcome. If the retry was refused, it
+// returns group.ErrUnknownOutcome, because the refusal says nothing about the first attempt. That may still be in
+// flight, or may have been executed before the stream changed.
 func retryOutcome(r *stream.Result) error {
-	if r.Err == nil || errors.Is(r.Err, stream.ErrMoved) { // the other group knows
+	if r.Err == nil || errors.Is(r.Err, stream.ErrMoved) { // the stream's new group detects the duplicate
 		return nil
 	}
 	return fmt.Errorf("%w: it was sent again and refused: %v", group.ErrUnknownOutcome, r.Err)
 }
 
-// retries bound how long a request is sent again. The time begins with the first pause, so that a
-// request which succeeds at once does not read the clock.
+// retries limits how long a request is retried. The time starts at the first pause, so that a request which succeeds
+// at once does not read the clock.
 type retries struct{ end time.Time }
 
-// retryTimeout is how long a request is sent again.
+// retryTimeout is how long a request is retried.
 const retryTimeout = 10 * time.Second
 
-// pause waits before the next attempt. It returns false when there is to be none.
+// pause waits for retryDelay or a change of leader. It reports whether the caller should make another attempt.
 func (r *retries) pause(ctx context.Context, changed <-chan struct{}) bool {
 	if r.end.IsZero() {
 		r.end = time.Now().Add(retryTimeout)
@@ -130,8 +132,8 @@ func (r *retries) pause(ctx context.Context, changed <-chan struct{}) bool {
 	return time.Now().Before(r.end)
 }
 
-// Drive has the leader complete a pending fork. It is not sent again: every new leader finds the fork and
-// completes it.
+// Drive asks the leader to complete a pending fork. It does not retry, because every new leader completes the
+// pending forks itself.
 func (e *Engine) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	leader, _ := e.leader()
 	if leader == e.self {
@@ -146,15 +148,16 @@ type sender struct {
 	calls   rpc.Caller
 	counts  counts
 	buffers buffer.Pool  // for encoded commands
-	tracer  trace.Tracer // nil: nothing is traced
-	left    func() bool  // nil, or as Leave says
+	tracer  trace.Tracer // nil disables tracing
+	left    func() bool  // set by Leave; may be nil
 }
 
-// Leave has requests that wait end with group.ErrShutdown once left reports true: requests for the group go another way
-// then. Call it before the first request.
+// Leave sets a function that reports whether the group's requests now take another route, for example because the
+// replica was dropped. Once it returns true, waiting requests fail with group.ErrShutdown. Call Leave before the
+// first request.
 func (s *sender) Leave(left func() bool) { s.left = left }
 
-// checkRoute returns nil while requests for the group go this way.
+// checkRoute returns errLeft if the group's requests now take another route (see Leave).
 func (s *sender) checkRoute() error {
 	if s.left != nil && s.left() {
 		return errLeft
@@ -164,8 +167,8 @@ func (s *sender) checkRoute() error {
 
 var errLeft = fmt.Errorf("%w here", group.ErrShutdown)
 
-// send has the leader carry out a command. When replaced is closed, another node leads: the
-// leader is left then if the command can be sent again.
+// send sends a command to the leader and returns its result. replaced is closed when another node becomes the
+// leader. send then stops waiting, if the command is safe to resend.
 func (s *sender) send(
 	ctx context.Context, leader string, replaced <-chan struct{}, m rpc.Method, c *stream.Command,
 ) (stream.Result, error) {
@@ -190,10 +193,11 @@ func (s *sender) sendWith(
 	return decodeOutcome(leader, answer)
 }
 
-// commandOverhead is what most commands take beside their data, in bytes.
+// commandOverhead is the encoded size of a typical command without its data, in bytes.
 const commandOverhead = 512
 
-// callError says what a call means that has no answer.
+// callError classifies a call that got no response. If the node was unreachable, the command was not executed.
+// Otherwise its outcome is unknown.
 func callError(err error) error {
 	if errors.Is(err, rpc.ErrUnreachable) {
 		return fmt.Errorf("%w: %w", group.ErrNoLeader, err)
@@ -201,28 +205,28 @@ func callError(err error) error {
 	return fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
 }
 
-// callWatch notices calls that take long. It does not set its timer for each call: when the timer
-// fires, it looks at the call that is under way. The mutex of the batches guards it.
+// callWatch detects slow read-index calls. To save a timer reset for each call, it lets the timer run, and checks
+// the age of the current call when it fires. requestQueue.mu guards it.
 type callWatch struct {
-	current     *batch    // under way; nil if none is
-	began       time.Time // when now began
-	slow        bool      // now takes long
-	silentSince time.Time // when the first of the calls in a row without a response began; zero after a response, and while no call is under way
+	current     *batch    // the call in flight, or nil
+	began       time.Time // when current was sent
+	slow        bool      // current is late
+	silentSince time.Time // start of the current series of unanswered calls; zero after a response, and while idle
 	timer       *time.Timer
-	armed       bool // the timer runs
+	armed       bool // the timer is running
 
-	ctx    context.Context // of calls, until one times out
+	ctx    context.Context // shared by all calls; replaced when one times out
 	cancel context.CancelFunc
 }
 
 const (
-	// callTimeout bounds a call. A leader that waits that long has lost its lease.
+	// callTimeout limits a read-index call. A leader without a response for that long has lost its lease.
 	callTimeout = 2 * time.Second
-	// hedgeDelay is after how long a response is late, and other nodes are asked too.
+	// hedgeDelay is the time after which a response counts as late, and other nodes are asked too.
 	hedgeDelay = 20 * time.Millisecond
 )
 
-// startWatch notes that a call begins, and returns its context.
+// startWatch records that the call for c begins, and returns its context.
 func (b *requestQueue) startWatch(c *batch) context.Context {
 	b.current, b.began = c, time.Now()
 	if b.silentSince.IsZero() {
@@ -248,8 +252,8 @@ func (b *requestQueue) stopTimer() {
 	b.armed, b.slow = false, false
 }
 
-// onTimer wakes the readers of a call that takes long, and of the next one, and cancels the call
-// when it times out.
+// onTimer checks the call in flight. If it is late, onTimer wakes its readers and those of the next batch. If it has
+// timed out, onTimer cancels it.
 func (b *requestQueue) onTimer() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -275,7 +279,7 @@ func (b *requestQueue) onTimer() {
 	}
 }
 
-// markLate notes that a call is late.
+// markLate marks the batch as late, and wakes its readers.
 func (c *batch) markLate() {
 	if !c.late {
 		c.late = true
@@ -283,13 +287,13 @@ func (c *batch) markLate() {
 	}
 }
 
-// Stats count the commands of a group that were sent to other nodes since the start.
+// Stats counts the commands of a group that this node has forwarded since it started, by outcome.
 type Stats struct {
-	Done     uint64 // the leader carried it out, refusals of the group's state among them
-	NoLeader uint64 // no leader was where one was believed to be
+	Done     uint64 // the leader applied the command, even if the state machine refused it
+	NoLeader uint64 // the target was unreachable or not the leader
 	Unknown  uint64 // the outcome is unknown
-	Refused  uint64 // the leader did not take it for another reason: it is full, or ends
-	Repeated uint64 // it was tried again, here or elsewhere
+	Refused  uint64 // the leader rejected it for another reason, such as overload or shutdown
+	Repeated uint64 // retries, on this node or another
 }
 
 // Add returns the sum.
@@ -300,10 +304,10 @@ func (s Stats) Add(o Stats) Stats {
 	}
 }
 
-// counts are an engine's Stats as they grow.
+// counts holds the live counters behind Stats.
 type counts struct{ done, noLeader, unknown, refused, repeated atomic.Uint64 }
 
-// sent counts a command that another node was asked to carry out.
+// sent counts a forwarded command by its outcome.
 func (c *counts) sent(err error) {
 	switch {
 	case err == nil:
@@ -317,7 +321,7 @@ func (c *counts) sent(err error) {
 	}
 }
 
-// Stats may be called at any time.
+// Stats returns the current counts. It may be called at any time.
 func (s *sender) Stats() Stats {
 	c := &s.counts
 	return Stats{
@@ -326,13 +330,13 @@ func (s *sender) Stats() Stats {
 	}
 }
 
-// ReadIndexStats count the read-index requests of a node since the start.
+// ReadIndexStats counts the read-index requests that a node has sent since it started.
 type ReadIndexStats struct {
 	Requests uint64
-	Calls    uint64 // that carried them; requests share calls
+	Calls    uint64 // calls that carried the requests; one call carries many
 }
 
-// Stats may be called at any time.
+// Stats returns the current counts. It may be called at any time.
 func (r *ReadIndex) Stats() ReadIndexStats {
 	return ReadIndexStats{Requests: r.requests.Load(), Calls: r.called.Load()}
 }

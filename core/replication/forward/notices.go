@@ -9,29 +9,28 @@ import (
 	"ursula/core/base/rpc"
 )
 
-// Notices tells followers what is committed when no further entry does. Raft tells them only after its
-// commit timeout, which is long because idle groups should cost little, and live readers on followers
-// would wait for it.
+// Notices sends the commit index to followers when no further entry would carry it. Raft itself sends it only after
+// its commit timeout, which is long to keep idle groups cheap, and would delay live readers on followers.
 type Notices struct {
 	node  Node
 	calls rpc.Caller
 	nodes func(group uint32) []string
 
 	mu     sync.Mutex
-	groups map[uint32]struct{} // that committed since the last notice
+	groups map[uint32]struct{} // groups with a commit since the last notice
 	armed  bool
 }
 
-// noticeDelay lets commits of many groups share a message, and lets the next
-// entry make the notice unnecessary.
+// noticeDelay batches the commits of many groups into one message. It also gives the next entry time to make the
+// notice unnecessary.
 const noticeDelay = 2 * time.Millisecond
 
-// NewNotices returns notices to the nodes that have a replica of a group, as nodes names the others.
+// NewNotices returns the notice sender of node n. nodes returns the other nodes that have a replica of a group.
 func NewNotices(n Node, calls rpc.Caller, nodes func(group uint32) []string) *Notices {
 	return &Notices{node: n, calls: calls, nodes: nodes, groups: make(map[uint32]struct{})}
 }
 
-// Committed notes that an entry of a group that this node leads is committed. It does not wait.
+// Committed schedules a notice for a group that this node leads. It does not block.
 func (n *Notices) Committed(group uint32) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -57,7 +56,8 @@ func (n *Notices) take() map[uint32]struct{} {
 	return groups
 }
 
-// encode returns what each node is told. It leaves out groups whose next entry is on its way, because that entry carries the commit index.
+// encode returns the notice payload for each node. It omits groups with an entry in flight, because that entry
+// carries the commit index.
 func (n *Notices) encode(groups map[uint32]struct{}) map[string][]byte {
 	payloads := make(map[string][]byte)
 	for id := range groups {
@@ -74,8 +74,7 @@ func (n *Notices) encode(groups map[uint32]struct{}) map[string][]byte {
 	return payloads
 }
 
-// Hears asks a node whether it has heard from the leaders of some groups within a time,
-// which it says for each of them.
+// Hears asks peer, for each of the groups, whether it has heard from the group's leader within the given duration.
 func Hears(ctx context.Context, calls rpc.Caller, peer string, within time.Duration, groups []uint32) ([]bool, error) {
 	payload := binary.LittleEndian.AppendUint32(nil, uint32(within.Milliseconds()))
 	for _, id := range groups {
@@ -95,7 +94,7 @@ func Hears(ctx context.Context, calls rpc.Caller, peer string, within time.Durat
 	return heard, nil
 }
 
-// Hear answers rpc.Hear. It waits for nothing.
+// Hear answers rpc.Hear. It does not block.
 func (s *Server) Hear(payload []byte) ([]byte, error) {
 	if len(payload) < 4 || len(payload)%4 != 0 {
 		return nil, errWire

@@ -13,13 +13,13 @@ import (
 	"ursula/core/stream"
 )
 
-// Plans sends queries to other nodes. All queries that wait for the same node share its next call,
-// whatever their groups are, and equal ones share an answer. A query never gets the answer to a call
-// that began before its reader began to wait. Methods may be called concurrently.
+// Plans sends queries to other nodes in batches. All queries that wait for the same node share its next call,
+// whatever their groups are, and identical queries share a response. For linearizability, a query never gets the
+// response to a call that began before its read did. Methods may be called concurrently.
 type Plans struct {
 	calls  rpc.Caller
 	method rpc.Method // rpc.Plan, or rpc.List
-	lists  *Plans     // those of the other method; nil there
+	lists  *Plans     // the sender for rpc.List; nil in that sender itself
 
 	queries, called atomic.Uint64
 
@@ -33,8 +33,9 @@ func NewPlans(calls rpc.Caller) *Plans {
 	return &Plans{calls: calls, method: rpc.Plan, lists: lists, peers: make(map[string]*planQueue)}
 }
 
-// ask returns the answer of a node, which begins with a status, to a query for size bytes. Others may
-// have the answer, too. With since, it may be one to a call that began after that.
+// ask sends a query for size bytes to peer, and returns the response, which begins with a status byte. Other callers
+// may share the returned slice. If since is not zero, ask may reuse the response to an identical query sent after
+// that time.
 func (p *Plans) ask(ctx context.Context, peer string, query []byte, size uint64, since time.Time) ([]byte, error) {
 	p.queries.Add(1)
 	q := p.queueFor(peer)
@@ -57,7 +58,7 @@ func (p *Plans) queueFor(peer string) *planQueue {
 	return q
 }
 
-// call returns the answers to queries: as many, also after an error.
+// call sends queries in one call. It returns one response for each query, even with an error.
 func (p *Plans) call(ctx context.Context, peer string, queries [][]byte) ([][]byte, error) {
 	p.called.Add(1)
 	answer, err := p.calls.Call(ctx, peer, p.method, joinParts(queries))
@@ -71,57 +72,58 @@ func (p *Plans) call(ctx context.Context, peer string, queries [][]byte) ([][]by
 	return make([][]byte, len(queries)), err
 }
 
-// PlanStats count the queries that a node has sent since the start.
+// PlanStats counts the queries that a node has sent since it started.
 type PlanStats struct {
 	Queries uint64
-	Calls   uint64 // that carried them
+	Calls   uint64 // calls that carried the queries
 }
 
-// Stats may be called at any time.
+// Stats returns the current counts. It may be called at any time.
 func (p *Plans) Stats() PlanStats {
 	return PlanStats{Queries: p.queries.Load(), Calls: p.called.Load()}
 }
 
 const (
-	// planOverlapDelay is how long the next call to a node waits for the answer to the one before.
+	// planOverlapDelay is how long the next call to a node waits for the response to the previous call.
 	planOverlapDelay = 2 * time.Millisecond
-	// planTimeout bounds a call. A node answers earlier, also when it waits for an election.
+	// planTimeout limits a call. A live node responds sooner, even if it waits for an election.
 	planTimeout = 15 * time.Second
-	// planBytes is how many bytes the queries of a call ask for, beside the last one.
+	// planBytes is the total of requested bytes at which a batch is full. The last query may exceed it.
 	planBytes = 1 << 20
-	// maxQueries bounds the queries of a call.
+	// maxQueries limits the number of queries in a call.
 	maxQueries = 1 << 10
-	// planYields is how often a call lets others join, at most.
+	// planYields is the maximum number of times that a sender yields to let more queries join its batch.
 	planYields = 16
 )
 
-// planQueue are the queries to one node.
+// planQueue batches the queries to one node.
 type planQueue struct {
 	*Plans
 	peer string
 
 	mu     sync.Mutex
-	next   *planBatch // takes queries; nil while none waits
-	active *planBatch // that next waits for, or next itself while it is about to leave; nil for none
-	last   *planBatch // that has left; its answers, about planBytes, are kept for those who come late
+	next   *planBatch // the batch that accepts new queries; nil while none waits
+	active *planBatch // the batch that next waits for, or next itself just before it is sent; may be nil
+	last   *planBatch // the batch sent last; its responses (about planBytes) are kept for late readers
 }
 
-// planBatch is a call with the queries that waited when it began.
+// planBatch is a set of queries that are sent in one call.
 type planBatch struct {
 	queries [][]byte
-	indexOf map[string]int // of each query in queries
-	joined  int            // queries, and those that equal them
-	bytes   uint64         // that the queries ask for
-	began   time.Time      // before the call; what is above does not change any more
+	indexOf map[string]int // encoded query to its index in queries
+	joined  int            // number of queries added, including duplicates
+	bytes   uint64         // total bytes that the queries request
+	began   time.Time      // set just before the call; the fields above are final from then on
 
-	done    chan struct{} // closed when the call is over, and what follows does not change any more
-	answers [][]byte      // an empty one: ask again, alone
+	done    chan struct{} // closed when the call has ended, and answers and err are final
+	answers [][]byte      // an empty response means that the query must be resent in its own call
 	err     error
 
-	retries map[int]*planBatch // calls that ask again; belongs to the queue's lock
+	retries map[int]*planBatch // calls that resend single queries, by index; guarded by planQueue.mu
 }
 
-// join puts a query into the next call, or finds it in the last one if that began after since.
+// join adds a query to the next batch, and returns the batch and the query's index in it. It reuses the last batch
+// instead if that has the same query and was sent after since.
 func (q *planQueue) join(query []byte, size uint64, since time.Time) (b *planBatch, place int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -142,7 +144,7 @@ func (q *planQueue) join(query []byte, size uint64, since time.Time) (b *planBat
 	case q.active == nil:
 		q.active = b
 		go q.send(b)
-	case q.next == nil && q.active != b: // a full one waits for nobody
+	case q.next == nil && q.active != b: // a full batch is sent without waiting for the active one
 		go q.send(b)
 	}
 	return b, place
@@ -185,7 +187,8 @@ func (b *planBatch) wait(ctx context.Context, place int) ([]byte, error) {
 	}
 }
 
-// retryAlone returns the call that repeats a query of b which has no answer, alone, for all its readers.
+// retryAlone resends an unanswered query of b in a call of its own, and returns that call. All readers of the query
+// share it.
 func (q *planQueue) retryAlone(b *planBatch, place int) *planBatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -201,8 +204,8 @@ func (q *planQueue) retryAlone(b *planBatch, place int) *planBatch {
 	return a
 }
 
-// gather yields for as long as queries join, so that all readers whom one event has woken share the
-// call. Nobody joins after it.
+// gather yields the processor while queries keep joining b, so that all readers woken by one event share the call.
+// It then closes b to new queries.
 func (q *planQueue) gather(b *planBatch) {
 	for range planYields {
 		before := q.size(b)
@@ -225,7 +228,7 @@ func (q *planQueue) size(b *planBatch) int {
 	return b.joined
 }
 
-// sendNext gives the turn to the next batch, if b has it.
+// sendNext sends the next batch, if b is still the active one.
 func (q *planQueue) sendNext(b *planBatch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -237,11 +240,12 @@ func (q *planQueue) sendNext(b *planBatch) {
 	}
 }
 
-// sharedCallTimeout is how long queries of one call wait for each other. The answer to one that takes
-// longer is empty, and its reader asks again, alone.
+// sharedCallTimeout limits how long a slow query may delay the others in its call. It then gets an empty response,
+// and the caller resends it alone.
 const sharedCallTimeout = 50 * time.Millisecond
 
-// Plan answers rpc.Plan: one query or more, whose readers do not wait for each other for long.
+// Plan answers rpc.Plan, which carries one or more queries. A slow query delays the others by sharedCallTimeout at
+// most.
 func (s *Server) Plan(ctx context.Context, payload []byte) ([]byte, error) {
 	queries, err := decodeQueries(payload)
 	if err != nil {
@@ -250,7 +254,7 @@ func (s *Server) Plan(ctx context.Context, payload []byte) ([]byte, error) {
 	return answerAll(ctx, len(queries), func(ctx context.Context, i int) []byte { return s.plan(ctx, &queries[i]) }), nil
 }
 
-// answerAll returns the answers to the queries of a call.
+// answerAll runs the queries of a call concurrently, and returns their joined responses.
 func answerAll(ctx context.Context, queries int, answer func(ctx context.Context, i int) []byte) []byte {
 	answers := make([][]byte, queries)
 	if queries == 1 {
@@ -263,7 +267,7 @@ func answerAll(ctx context.Context, queries int, answer func(ctx context.Context
 	for i := range queries {
 		asked.Go(func() {
 			a := answer(ctx, i)
-			if a[0] == statusAnswer || ctx.Err() == nil { // on a busy node it may come late
+			if a[0] == statusAnswer || ctx.Err() == nil { // keep a successful response even after the timeout
 				answers[i] = a
 			}
 		})
@@ -302,7 +306,7 @@ func (s *Server) plan(ctx context.Context, q *groupQuery) []byte {
 	if unanswered(err) {
 		endSpan(span, err)
 	} else {
-		endSpan(span, nil) // that there is no such stream is an answer
+		endSpan(span, nil) // a refusal, such as a missing stream, is not an error of the span
 	}
 	if err != nil {
 		return encodeOutcome(&stream.Result{}, err)

@@ -1,25 +1,20 @@
-// Package forward lets every node answer for every group: locally where this
-// node leads, and otherwise in one hop to the node that does.
+// Package forward lets every node serve every group: locally if the node is the group's leader, and otherwise with
+// one hop to the leader.
 //
-// It owns the engine that a node's requests go through, the calls between nodes
-// that this takes, and their encoding (docs/internals/formats/forward.md). A write travels
-// as its command; the leader's node stamps its clock, admits and proposes it. A
-// read travels as the question how far the leader is; it is answered from this
-// node's own replica once that is as far. Of a group without a replica here
-// (Remote) the leader plans the read, and this node makes the page.
+// It owns the engine that a node's requests go through, the calls between nodes, and their encoding
+// (docs/internals/formats/forward.md). A write is forwarded as a command, which the leader timestamps, admits and
+// proposes. A read asks the leader for its read index, and is served from the local replica once that has caught up.
+// For a group without a local replica (Remote), the leader returns a read plan, and this node builds the page.
 //
-// An error means the same on both sides: wire.go has the list of those that travel.
+// The errors listed in wire.go keep their identity across nodes.
 //
 // Invariants:
-//   - a call is answered by the node that it reached, or refused: it is never
-//     forwarded again;
-//   - a command whose outcome is unknown is sent again only if the group would
-//     recognise it;
-//   - nothing waits for a leader longer than its context, but for the 20 ms in which
-//     an answer to a read's question is not late yet.
+//   - the node that receives a call serves or rejects it, and never forwards it again;
+//   - a command with an unknown outcome is resent only if the group would detect the duplicate;
+//   - no request waits for a leader after its context has ended, except that a read notices the end up to 20 ms late
+//     (hedgeDelay).
 //
-// The package does not know how leaders are chosen, what carries the calls, or
-// HTTP.
+// The package knows nothing about elections, the transport of calls, or HTTP.
 package forward
 
 import (
@@ -38,9 +33,10 @@ type Local interface {
 	Leader() (id string, changed <-chan struct{})
 	// LeaderReplaced returns a channel that is closed once a node other than id is known to lead.
 	LeaderReplaced(id string) <-chan struct{}
-	// Hears reports whether this node leads, or has heard from the leader within a time.
+	// Hears reports whether this node is the leader, or has heard from the leader within the given duration.
 	Hears(within time.Duration) bool
-	// TryReadIndex is ReadIndex if the voter's vote is enough, which ok reports. It does not wait.
+	// TryReadIndex is the non-blocking form of ReadIndex. ok is false unless this node leads and forms a majority
+	// with voter.
 	TryReadIndex(voter string, term uint64) (p group.Position, ok bool)
 	// ReadIndex returns a position that covers everything committed before voter confirmed
 	// that it knows of no later term. It returns an error unless this node leads.
@@ -48,14 +44,14 @@ type Local interface {
 	Progress
 }
 
-// Progress is how a follower keeps up with what a leader says of itself.
+// Progress is the part of a replica through which followers catch up with the leader's commit index.
 type Progress interface {
 	CurrentTerm() uint64
-	// Position is how far this node is as a leader.
+	// Position returns this node's commit position, and whether it is the leader.
 	Position() (p group.Position, leads bool)
-	// Idle reports that nothing is under way that will tell followers of p.
+	// Idle reports whether no entry is in flight that would carry p to the followers.
 	Idle(p group.Position) bool
-	// Advance takes over the leader's commit index as far as Raft agrees.
+	// Advance passes the leader's commit position to the local Raft, which validates it.
 	Advance(leader string, p group.Position)
 	// Applied is the index of the last command applied here.
 	Applied() uint64
@@ -66,12 +62,11 @@ type Progress interface {
 type Node interface {
 	// Local returns the replica of a group, nil if this node has none.
 	Local(group uint32) Local
-	// ProposeHere admits a command, stamps the clock into it and proposes it to
-	// this node's own engine.
+	// ProposeHere admits a command, sets its timestamp, and proposes it to this node's own engine.
 	ProposeHere(ctx context.Context, group uint32, c *stream.Command) (stream.Result, error)
-	// BeginHere is ProposeHere for callers that cannot wait. After an error the command was not
-	// carried out, and reply is not called. The error is group.ErrNoLeader if this node does not lead, and ErrWaits if only
-	// ProposeHere can do it. The command is unchanged then.
+	// BeginHere is the asynchronous form of ProposeHere. If it returns an error, the command was not executed, and
+	// reply is not called. The error is group.ErrNoLeader if this node is not the leader. It is ErrWaits, with the
+	// command unchanged, if the caller must use ProposeHere instead.
 	BeginHere(group uint32, c *stream.Command, reply group.Reply) error
 	// DriveHere completes a pending fork of a group that this node leads.
 	DriveHere(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error)
@@ -79,10 +74,10 @@ type Node interface {
 	PlanHere(ctx context.Context, group uint32, q *Query) (stream.Plan, error)
 	// ListHere lists streams or metadata entries from this node's replica of a group.
 	ListHere(ctx context.Context, l *List) (Listed, error)
-	// ReleaseHere returns nil if a node may drop its replica of a group, which this node leads, and a position that
-	// the group has committed.
+	// ReleaseHere returns a committed position and nil if node may drop its replica of a group that this node leads.
 	ReleaseHere(ctx context.Context, group uint32, node string) (group.Position, error)
-	// AgreeToVote returns nil if this node has a replica of a group that may vote, and keeps it.
+	// AgreeToVote returns nil if this node has a replica of the group that is ready to vote and is not being
+	// dropped.
 	AgreeToVote(group uint32) error
 	// Clock returns this node's time in Unix milliseconds.
 	Clock() int64

@@ -13,34 +13,34 @@ import (
 // Query asks a node that has a replica of a group about one of the group's streams.
 type Query struct {
 	Name stream.Name
-	// Max is how many bytes to plan for from From, or with Now from the tail. With 0 the
-	// query is about the stream alone.
+	// Max is the number of bytes to plan, starting at From, or at the tail if Now is set. 0 requests only the
+	// stream's metadata.
 	Max  uint64
 	From stream.Offset
 	Now  bool
-	// ID is that of an incarnation that a client, with Renew, or a fork reads on,
-	// whatever has become of its name. With 0 the query is about the present stream.
+	// ID selects an incarnation of the stream, even if its name was since deleted or reused. Clients set Renew with
+	// it, and forks do not. 0 selects the current incarnation.
 	ID    uint64
 	Renew bool
-	// RecordEnd asks for the end of the record that has the byte at From instead.
+	// RecordEnd requests the end of the record that contains the byte at From, instead of a plan.
 	RecordEnd bool
-	// Cold asks for the places of bytes that are not in memory, up to the first that is.
+	// Cold requests the locations of bytes in cold objects, up to the first byte that is in memory.
 	Cold bool
-	// Seek asks what Max is of the incarnation, a record or a position, and gets the position or the number of records in
-	// Plan.From instead.
+	// Seek requests a lookup instead of a plan. Max is then a record number (SeekRecord) or a position
+	// (SeekPosition) in the incarnation, and Plan.From returns the matching position or record count.
 	Seek SeekBy
-	// Records asks where the records end that are in memory, too.
+	// Records also requests the record boundaries of the bytes in memory.
 	Records bool
-	// Touched asks for Info.Touched, in a query about the stream alone. Release 0.3 ignores it.
+	// Touched requests Info.Touched in a metadata-only query. Release 0.3 ignores it.
 	Touched bool
 	// Since is as in store.ReadRequest. It is not sent.
 	Since time.Time
 }
 
-// SeekBy says what a Query seeks.
+// SeekBy selects the kind of lookup that a Query makes.
 type SeekBy uint8
 
-// What a Query may seek.
+// Values of Query.Seek.
 const (
 	SeekNothing SeekBy = iota
 	SeekRecord
@@ -50,14 +50,15 @@ const (
 // List asks for streams or metadata entries of a group.
 type List struct {
 	Group    uint32      `json:"group"`
-	Prefix   string      `json:"prefix"`          // of the streams' names or the metadata entries' keys
-	First    stream.Name `json:"first"`           // name that may be listed; there may be more streams than an answer has
-	Limit    int         `json:"limit,omitempty"` // streams that are enough; 0 for a whole answer. Earlier releases ignore it
+	Prefix   string      `json:"prefix"`          // prefix of the stream names or metadata keys
+	First    stream.Name `json:"first"`           // the smallest name to list, for pagination
+	Limit    int         `json:"limit,omitempty"` // number of streams wanted; 0 for a full response. Earlier releases ignore it
 	Metadata bool        `json:"metadata,omitempty"`
-	Home     string      `json:"home,omitempty"`   // that the metadata entries belong to
-	Bucket   string      `json:"bucket,omitempty"` // whose usage is wanted, and nothing else
+	Home     string      `json:"home,omitempty"`   // the home that the metadata entries belong to
+	Bucket   string      `json:"bucket,omitempty"` // if set, only this bucket's usage is returned
 
-	// For the deletion of a bucket, from level 2 on: its stream.Machine.Leftovers, or its stream.Machine.ForeignForks.
+	// Leftovers and ForksOf name a bucket that is being deleted, and request its stream.Machine.Leftovers or
+	// stream.Machine.ForeignForks. They need feature version 2.
 	Leftovers string `json:"leftovers,omitempty"`
 	ForksOf   string `json:"forks_of,omitempty"`
 }
@@ -66,7 +67,7 @@ type List struct {
 type Listed struct {
 	Streams  []stream.Info `json:"streams,omitempty"`
 	Metadata []Entry       `json:"metadata,omitempty"`
-	Given    []uint32      `json:"given,omitempty"` // groups that this one has given slots to
+	Given    []uint32      `json:"given,omitempty"` // child groups to which this group has moved slots
 
 	Usage *stream.BucketUsage `json:"usage,omitempty"`
 }
@@ -103,7 +104,7 @@ func (q *Query) encode(group uint32) []byte {
 	return append(b, q.Name...)
 }
 
-// size is how many bytes the answer may have, beside a few.
+// size estimates the number of data bytes in the response.
 func (q *Query) size() uint64 {
 	if q.Cold || q.RecordEnd || q.Seek != SeekNothing {
 		return 0
@@ -133,10 +134,10 @@ func decodeQuery(b []byte) (q groupQuery, err error) {
 	return q, nil
 }
 
-// listBytes is about what a list has of a group's streams, in bytes.
+// listBytes is the approximate size of a list response, in bytes.
 const listBytes = 64 << 10
 
-// List answers rpc.List: one list or more, as Plan does.
+// List answers rpc.List, which carries one or more list requests. They are handled like the queries of Plan.
 func (s *Server) List(ctx context.Context, payload []byte) ([]byte, error) {
 	parts, err := cutParts(payload)
 	if err != nil || len(parts) == 0 || len(parts) > maxQueries {
@@ -167,8 +168,8 @@ func (s *Server) list(ctx context.Context, l *List) []byte {
 	return append([]byte{statusAnswer}, encoded...)
 }
 
-// Leader answers rpc.Leader with the id of the node that this one believes to lead a group. During an election it waits for
-// the outcome, but less than the caller does.
+// Leader answers rpc.Leader with the id of the group's leader, as far as this node knows. During an election it
+// waits for the result, for half of the caller's timeout.
 func (s *Server) Leader(ctx context.Context, payload []byte) ([]byte, error) {
 	if len(payload) != 4 {
 		return nil, errWire

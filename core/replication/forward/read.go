@@ -9,9 +9,9 @@ import (
 	"ursula/core/replication/group"
 )
 
-// Confirm implements group.Engine. On a follower it sends the leader a read-index request, and
-// waits until this replica has applied as much. Reads that wait at the same time share the request.
-// While no node leads, Confirm waits for the election.
+// Confirm implements group.Engine. On a follower it sends the leader a read-index request, and waits until this
+// replica has applied that index. Concurrent reads share the request. While there is no leader, Confirm waits for
+// the election.
 func (e *Engine) Confirm(ctx context.Context) error {
 	var waited retries
 	for {
@@ -26,8 +26,8 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	}
 }
 
-// historyTimeout is how long reads below the tail wait for a leader that does not respond. They do
-// not wait for an election. The time runs for all of them together.
+// historyTimeout is how long reads below the tail wait for an unresponsive leader. It counts from the first
+// unanswered call, so later reads do not wait again. These reads never wait for an election.
 const historyTimeout = 250 * time.Millisecond
 
 // Current makes this replica current, as Confirm does, if the known leader responds within
@@ -61,8 +61,8 @@ func (e *Engine) confirm(ctx context.Context, leader string) error {
 	return e.Local.Confirm(ctx)
 }
 
-// catchUp returns when this replica has applied everything that was committed before the request.
-// It returns group.ErrNoLeader if another node leads.
+// catchUp waits for the response to a read-index request, and then until this replica has applied the read index. It
+// returns group.ErrNoLeader if leader does not respond or no longer leads.
 func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
 	a, err := p.wait(ctx, e.Local.LeaderReplaced(leader))
 	if err != nil {
@@ -80,9 +80,10 @@ func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
 }
 
 const (
-	// applyTimeout is how long a read waits for this replica before it looks again for the leader.
+	// applyTimeout is how long a read waits for this replica to catch up before it asks the leader again.
 	applyTimeout = 2 * time.Second
-	// routeCheckInterval is how often it looks meanwhile whether the replica has left the group, and gets no more entries.
+	// routeCheckInterval is how often a waiting read checks whether the replica has left the group, after which it
+	// would get no more entries.
 	routeCheckInterval = 100 * time.Millisecond
 )
 
@@ -102,8 +103,8 @@ func (e *Engine) awaitApplied(ctx context.Context, index uint64) (err error) {
 	return err
 }
 
-// Clock returns the group's time in Unix milliseconds: the leader's clock, as of the last Confirm.
-// All nodes judge by it what has expired.
+// Clock returns the group's time in Unix milliseconds: the local clock, corrected by the leader's skew at the last
+// Confirm. All nodes use it to decide whether a stream has expired.
 func (e *Engine) Clock() int64 {
 	if e.Local.Leads() {
 		return e.clock()
@@ -131,7 +132,7 @@ type skew struct {
 	ahead  int64
 }
 
-// recordSkew keeps the newest leader's skew. A late response does not replace it.
+// recordSkew stores s, unless the skew of a later term's leader is already known.
 func (e *Engine) recordSkew(s skew) {
 	for {
 		known := e.skew.Load()
@@ -141,17 +142,17 @@ func (e *Engine) recordSkew(s skew) {
 	}
 }
 
-// pending is a request in a batch.
+// pending refers to one read-index request in a batch.
 type pending struct {
 	*batch
 	index int
 }
 
-// errLeaderChanged means that nobody needs the response any more.
+// errLeaderChanged ends the wait for a response from a leader that has been replaced.
 var errLeaderChanged = fmt.Errorf("%w: another node leads", group.ErrNoLeader)
 
-// wait returns the response. It looks at over and ctx only when the response is late, because
-// selecting on them costs more than the rest of the call.
+// wait returns the response, or an error when over is closed or ctx ends. It checks these two only once the response
+// is late, because a select on them costs more than the rest of the call.
 func (p pending) wait(ctx context.Context, over <-chan struct{}) (a response, err error) {
 	<-p.doneOrLate
 	select {
@@ -169,7 +170,7 @@ func (p pending) wait(ctx context.Context, over <-chan struct{}) (a response, er
 	}
 }
 
-// waitUnlessLate is wait, but gives up when the response is late.
+// waitUnlessLate is like wait, but returns false as soon as the response is late.
 func (p pending) waitUnlessLate() (a response, there bool) {
 	<-p.doneOrLate
 	select {
@@ -180,8 +181,8 @@ func (p pending) waitUnlessLate() (a response, there bool) {
 	}
 }
 
-// read returns the response once the call is done. A missing response counts as a refusal:
-// a request changes nothing and can be sent again.
+// read returns the response once the call is done. A failed call yields the zero response, which confirms nothing.
+// That is safe, because a read-index request has no side effects and can be retried.
 func (p pending) read() response {
 	if p.answer == nil {
 		return response{}
@@ -189,9 +190,9 @@ func (p pending) read() response {
 	return decodeResponse(p.answer[p.index*responseBytes:])
 }
 
-// Verify returns nil once need of the other voters have confirmed, after the call, that they know of
-// no later term of the group than term, in which this node leads. It asks only as many as it needs,
-// and passes over nodes that were silent lately. When one of these refuses or is late, it asks all.
+// Verify confirms that this node still leads group id in term. It returns nil once need of the other voters have
+// responded, after the call, that they know of no later term. It first asks only need voters, skipping those that
+// were recently unresponsive. If one of them refuses or is late, it asks all.
 func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others []string, need int) error {
 	var places [4]pending
 	asked := places[:0]
@@ -212,15 +213,14 @@ func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others [
 	return r.verifyAll(ctx, id, term, others, need)
 }
 
-// verifyQueue returns the queue for a leader's request to another voter. Among three voters a node
-// responds to followers at once, so leaders' requests can share their calls. Among more, the response
-// to a follower may wait for leaders' requests: in one queue, nodes could wait for each other in a
-// circle.
+// verifyQueue returns the queue for a leader's request to another voter. With three voters, a leader answers
+// followers without asking other nodes, so both kinds of request can share a queue. With more voters, the response
+// to a follower may wait for the leader's own requests. These then need a separate queue, or nodes could deadlock.
 func verifyQueue(others []string, turn int) queueKey {
 	return queueKey{peer: others[turn], vote: len(others) > 2}
 }
 
-// verifyAll asks all of them.
+// verifyAll is the slow path of Verify, which asks all other voters.
 func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, others []string, need int) error {
 	agreed := make(chan bool, len(others))
 	for i := range others {
@@ -244,6 +244,6 @@ func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, other
 	return fmt.Errorf("%w: %d more of %d nodes had to agree", group.ErrNoLeader, need, len(others))
 }
 
-// confirms reports whether a response confirms term. When the call began in a later term, this node
-// does not lead in term any more.
+// confirms reports whether a response confirms term. The request must have carried that term: if it carried a later
+// one, this node no longer leads in term.
 func (p pending) confirms(a response, term uint64) bool { return a.agrees && p.terms[p.index] == term }

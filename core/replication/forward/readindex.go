@@ -13,10 +13,12 @@ import (
 	"ursula/core/replication/group"
 )
 
-// ReadIndex sends read-index requests to other nodes. A request asks whether the node knows of a
-// later term of a group, which confirms a leader, and if the node leads, how far it is, which a
-// follower's replica then catches up to. All reads that wait for the same node share its next call,
-// whatever their groups are. A call has each group once. Its methods may be called concurrently.
+// ReadIndex sends read-index requests to other nodes. A request serves two purposes. A leader uses it to confirm
+// that the other node knows of no later term. A follower uses it to get the leader's read index, to which its
+// replica then catches up.
+//
+// All reads that wait for the same node share its next call, with one request for each group. Methods may be called
+// concurrently.
 type ReadIndex struct {
 	node  Node
 	calls rpc.Caller
@@ -32,14 +34,14 @@ func NewReadIndex(n Node, calls rpc.Caller) *ReadIndex {
 	return &ReadIndex{node: n, calls: calls, peers: make(map[queueKey]*requestQueue)}
 }
 
-// queueKey identifies the requests that wait for a node. Leaders' requests have a queue of their own
-// where the responses to followers may wait for them.
+// queueKey identifies a queue of requests to one node. vote selects the separate queue for leaders' requests in
+// groups with more than three voters (see verifyQueue).
 type queueKey struct {
 	peer string
 	vote bool
 }
 
-// queueFor returns the batches of a queue.
+// queueFor returns the queue with the given key, and creates it if necessary.
 func (r *ReadIndex) queueFor(to queueKey) *requestQueue {
 	r.mu.RLock()
 	a := r.peers[to]
@@ -59,8 +61,8 @@ func (r *ReadIndex) queueFor(to queueKey) *requestQueue {
 // ask puts a request into the next call to a node.
 func (r *ReadIndex) ask(to queueKey, id uint32) pending { return r.queueFor(to).ask(id) }
 
-// ReadIndex answers rpc.ReadIndex. Where further voters have to confirm that this node leads, it
-// asks them for all groups at the same time.
+// ReadIndex answers rpc.ReadIndex. For groups in which further voters must confirm this node's leadership, it asks
+// them concurrently.
 func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]byte, error) {
 	if len(payload)%requestBytes != 0 {
 		return nil, errWire
@@ -74,8 +76,8 @@ func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]
 	return answers, nil
 }
 
-// ReadIndexPromptly is ReadIndex if the sender's vote is enough for every response, which ok reports.
-// It does not wait.
+// ReadIndexPromptly is the non-blocking form of ReadIndex. ok is false if any request needs a confirmation from
+// further voters.
 func (s *Server) ReadIndexPromptly(from string, payload []byte) (answers []byte, ok bool) {
 	if len(payload)%requestBytes != 0 {
 		return nil, false
@@ -84,15 +86,15 @@ func (s *Server) ReadIndexPromptly(from string, payload []byte) (answers []byte,
 	return answers, len(open) == 0
 }
 
-// answerLocally responds to what needs no other node. open are the places of the requests that need the
-// votes of others.
+// answerLocally answers the requests from local state. open lists the indexes of the requests that also need a
+// confirmation from further voters.
 func (s *Server) answerLocally(from string, payload []byte) (answers []byte, open []int) {
 	answers = make([]byte, len(payload)/requestBytes*responseBytes)
 	for i := range len(payload) / requestBytes {
 		q := decodeRequest(payload[i*requestBytes:])
 		g := s.node.Local(q.group)
 		if g == nil {
-			continue // the zero response says nothing
+			continue // the zero response confirms nothing
 		}
 		a := response{agrees: g.CurrentTerm() <= q.term}
 		if p, ok := g.TryReadIndex(from, q.term); ok {
@@ -105,7 +107,7 @@ func (s *Server) answerLocally(from string, payload []byte) (answers []byte, ope
 	return answers, open
 }
 
-// answerWithQuorum completes the response to a request that needs the votes of others.
+// answerWithQuorum confirms this node's leadership with further voters, and completes the encoded response in said.
 func (s *Server) answerWithQuorum(ctx context.Context, from string, asked, said []byte) {
 	q, a := decodeRequest(asked), decodeResponse(said)
 	g := s.node.Local(q.group)
@@ -131,15 +133,15 @@ func decodeRequest(b []byte) request {
 	return request{group: binary.LittleEndian.Uint32(b), term: binary.LittleEndian.Uint64(b[4:])}
 }
 
-// response is what a node says of a group. The zero response says nothing.
+// response is a node's reply to a read-index request. The zero value confirms nothing.
 type response struct {
 	agrees bool // the node knows of no later term than the request's
-	leads  bool // it leads; at covers all that was committed before the request
+	leads  bool // the node is the leader, and at covers everything committed before the request
 	at     group.Position
 	clock  int64 // Unix milliseconds
 }
 
-// responseBytes is a byte of flags, a position and a clock.
+// responseBytes is the size of an encoded response: a byte of flags, a position and a clock.
 const responseBytes = 1 + positionBytes + 8
 
 const (
@@ -166,13 +168,12 @@ func decodeResponse(b []byte) response {
 	}
 }
 
-// requestQueue are the requests to one node: one batch is under way, and the next one fills
-// meanwhile.
+// requestQueue batches the read-index requests to one node. One batch is in flight while the next one fills.
 type requestQueue struct {
 	*ReadIndex
 	peer       string
 	created    time.Time
-	avoidUntil atomic.Int64 // nanoseconds after born, until which others are asked instead
+	avoidUntil atomic.Int64 // nanoseconds after created until which Verify prefers other nodes
 
 	mu       sync.Mutex
 	next     *batch // nil while no request waits
@@ -181,21 +182,21 @@ type requestQueue struct {
 	callWatch
 }
 
-// batch is a call with the requests that waited when it began. A later request needs the next
-// batch, because a response says nothing about what happens after it.
+// batch is a set of requests that are sent in one call. A request cannot join a batch in flight, because the
+// response could predate its read.
 type batch struct {
-	silentSince time.Time // when the peer ceased to respond, as of the first request; zero if it responds
+	silentSince time.Time // callWatch.silentSince when the batch was created; zero if the peer was responding
 	groups      []uint32
-	indexOf     map[uint32]int // of each group in groups
-	// doneOrLate is closed when the call is done or late, whichever comes first. A reader can wait
-	// for it without looking at anything else.
+	indexOf     map[uint32]int // group id to its index in groups
+	// doneOrLate is closed when the call is done or late, whichever comes first. So in the common case a reader
+	// waits on one channel, without a select.
 	doneOrLate chan struct{}
-	late       bool          // soon was closed because the call is late
-	done       chan struct{} // closed when the call is done, and what follows does not change any more
-	// terms are the newest that this node knew of when the call began, not when a request
-	// joined: this node may have voted in between.
+	late       bool          // doneOrLate was closed because the call is late
+	done       chan struct{} // closed when the call is done, and the fields below are final
+	// terms holds this node's current term for each group. They are read when the call begins, not when a request
+	// joins, because this node may vote in between.
 	terms  []uint64
-	answer []byte // nil for none
+	answer []byte // nil if the call failed
 }
 
 func newRequestQueue(r *ReadIndex, peer string) *requestQueue {
@@ -278,22 +279,22 @@ func (b *requestQueue) finish(c *batch) {
 		close(c.doneOrLate)
 	}
 	if b.slow {
-		b.stopTimer() // its deadline is this batch's, not the next one's
+		b.stopTimer() // the timer is set for this batch's timeout, which is too late for the next batch
 	}
 }
 
-// avoidDuration is how long others are asked instead of a node that did not respond in time.
+// avoidDuration is how long Verify prefers other nodes over one that did not respond in time.
 const avoidDuration = time.Second
 
 func (b *requestQueue) markSilent() { b.avoidUntil.Store(int64(time.Since(b.created) + avoidDuration)) }
 
-// avoided reports whether the node was silent lately, so that callers with a choice ask another.
+// avoided reports whether the node recently failed to respond in time. Callers with a choice then ask another node.
 func (b *requestQueue) avoided() bool {
 	until := b.avoidUntil.Load()
 	return until != 0 && int64(time.Since(b.created)) < until
 }
 
-// encode notes the terms and encodes the requests.
+// encode records the current term of each group in c, and encodes the requests.
 func (b *requestQueue) encode(c *batch) []byte {
 	payload := make([]byte, 0, len(c.groups)*requestBytes)
 	c.terms = make([]uint64, len(c.groups))

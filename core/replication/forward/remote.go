@@ -18,22 +18,22 @@ import (
 	"ursula/core/stream"
 )
 
-// Remote is a group of which this node has no replica. Everything is asked of the node that
-// leads the group, in one call.
+// Remote gives access to a group of which this node has no replica. Each operation is one call to the group's
+// leader.
 type Remote struct {
 	sender
 	plans    *Plans
-	replicas func(group uint32) []string // names the nodes that have one
-	leader   atomic.Pointer[string]      // that answered last; nil if it has to be asked for
-	lookup   singleflight.Group          // for it
+	replicas func(group uint32) []string // returns the nodes that have a replica
+	leader   atomic.Pointer[string]      // the cached leader; nil if it must be looked up
+	lookup   singleflight.Group          // merges concurrent lookups of the leader
 }
 
-// NewRemote returns the group with this id. Its queries go with those of other groups.
+// NewRemote returns the Remote for group id. Its queries are batched with those of other groups that use plans.
 func NewRemote(id uint32, replicas func(group uint32) []string, plans *Plans) *Remote {
 	return &Remote{sender: sender{id: id, calls: plans.calls}, plans: plans, replicas: replicas}
 }
 
-// Propose carries out a command, as group.Engine's.
+// Propose forwards a command to the leader. It has the contract of group.Engine.Propose.
 func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.Result, err error) {
 	uncertain := false
 	again := func(err error) bool {
@@ -50,20 +50,20 @@ func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.
 	return result, err
 }
 
-// Drive has the leader complete a fork. It is not tried again, as Engine's.
+// Drive asks the leader to complete a pending fork. Like Engine.Drive, it does not retry.
 func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	return askLeader(ctx, r, func(error) bool { return false }, func(leader string) (stream.Result, error) {
 		return r.send(ctx, leader, nil, rpc.Drive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
 	})
 }
 
-// Plan answers a query, linearizably where it is about the present stream.
+// Plan sends a query to the leader. The result is linearizable if the query is for the stream's current incarnation.
 func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 	query, since := q.encode(r.id), q.Since
 	return askLeader(ctx, r, unanswered, func(leader string) (stream.Plan, error) {
 		query, call := r.tracedQuery(ctx, leader, query)
 		answer, err := r.plans.ask(ctx, leader, query, q.size(), since)
-		since = time.Time{} // what failed need not be heard again
+		since = time.Time{} // a retry must not reuse the failed response
 		endSpan(call, err)
 		if answer, err = answerBody(leader, answer, err); err != nil {
 			return stream.Plan{}, err
@@ -88,14 +88,14 @@ func (r *Remote) List(ctx context.Context, l List) (Listed, error) {
 	})
 }
 
-// unanswered says that a question may be asked again.
+// unanswered reports whether err means that a read-only request got no result and may be retried.
 func unanswered(err error) bool {
 	return errors.Is(err, group.ErrNoLeader) || errors.Is(err, group.ErrUnknownOutcome) || errors.Is(err, group.ErrShutdown)
 }
 
-// askLeader asks the node that leads, and again while the question may be repeated. A node that has handed its leadership
-// over knows to whom, so its successor is asked at once. The node may have waited for an election as long as a request
-// may, so the time runs from the beginning.
+// askLeader calls ask with the group's leader, and retries errors for which again returns true. If a node rejects
+// the request because it has transferred its leadership, the new leader is asked without a delay. The retry timeout
+// starts before the first attempt, because that attempt may itself wait long for an election.
 func askLeader[T any](ctx context.Context, r *Remote, again func(error) bool, ask func(leader string) (T, error)) (answer T, err error) {
 	waited, redirected := retries{end: time.Now().Add(retryTimeout)}, false
 	for {
@@ -107,12 +107,12 @@ func askLeader[T any](ctx context.Context, r *Remote, again func(error) bool, as
 			return answer, nil
 		}
 		if known := r.leader.Load(); known != nil && *known == leader && unanswered(err) {
-			r.leader.CompareAndSwap(known, nil) // unless another one is known by now
+			r.leader.CompareAndSwap(known, nil) // unless another request has already found a new leader
 		}
 		if !again(err) {
 			return answer, err
 		}
-		redirected = !redirected && r.leaderReplaced(ctx, leader, err) // not twice in a row: two nodes may name each other
+		redirected = !redirected && r.leaderReplaced(ctx, leader, err) // not twice in a row: two nodes may each name the other as leader
 		if !redirected && !waited.pause(ctx, nil) {
 			return answer, err
 		}
@@ -122,7 +122,7 @@ func askLeader[T any](ctx context.Context, r *Remote, again func(error) bool, as
 	}
 }
 
-// answerBody returns what follows the status in a node's answer to a question.
+// answerBody returns the body of a node's response to a read-only request, or the error that the response encodes.
 func answerBody(node string, answer []byte, err error) ([]byte, error) {
 	if err != nil {
 		return nil, callError(err)
@@ -140,10 +140,10 @@ func answerBody(node string, answer []byte, err error) ([]byte, error) {
 	return nil, err
 }
 
-// leaderTimeout is how long a node is asked who leads.
+// leaderTimeout limits the lookup of a group's leader.
 const leaderTimeout = 250 * time.Millisecond
 
-// Known returns the leader that answered last, "" if it has to be asked for. It may lead no more.
+// Known returns the cached leader, which may be outdated, or "" if there is none.
 func (r *Remote) Known() string {
 	if known := r.leader.Load(); known != nil {
 		return *known
@@ -158,7 +158,8 @@ func (r *Remote) lastLeader(ctx context.Context) (string, error) {
 	return r.Leader(ctx)
 }
 
-// leaderReplaced reports whether another node leads than the one that has refused a request with err.
+// leaderReplaced reports whether the node refused rejected a request with err because it is not the leader, and
+// another node is known to be.
 func (r *Remote) leaderReplaced(ctx context.Context, refused string, err error) bool {
 	var remote *remoteError
 	if !errors.As(err, &remote) || !errors.Is(err, group.ErrNoLeader) {
@@ -171,10 +172,10 @@ func (r *Remote) leaderReplaced(ctx context.Context, refused string, err error) 
 	return err == nil && leader != refused
 }
 
-// Leader asks the replicas which node leads the group. All who ask at the same time share the answer.
+// Leader asks the replicas which node leads the group. Concurrent callers share one lookup.
 func (r *Remote) Leader(ctx context.Context) (string, error) { return r.ask(ctx, "") }
 
-// ask is Leader after a node has refused a request, or "".
+// ask implements Leader. refused is the node that has just rejected a request, or "".
 func (r *Remote) ask(ctx context.Context, refused string) (string, error) {
 	found := r.lookup.DoChan("", func() (any, error) { return r.find(refused) })
 	select {
@@ -185,8 +186,9 @@ func (r *Remote) ask(ctx context.Context, refused string) (string, error) {
 	}
 }
 
-// find asks all replicas at once, because one that is cut off or about to be dropped may not hear of an election. refused is
-// the node that has just refused a request, or "". It may still believe that it leads, and so may others.
+// find asks all replicas for the leader in parallel, because a partitioned or removed replica may have missed an
+// election. refused is the node that has just rejected a request, or "". find prefers a response that names another
+// node, because some replicas may still believe that refused leads.
 func (r *Remote) find(refused string) (leader string, err error) {
 	asking, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
@@ -217,16 +219,16 @@ func (r *Remote) find(refused string) (leader string, err error) {
 
 // consent is the answer to rpc.Release and rpc.Agree.
 type consent struct {
-	Refused string `json:"refused,omitempty"` // why not; empty for a yes
-	Term    uint64 `json:"term,omitempty"`    // of an entry that the group has committed, with rpc.Release
-	Index   uint64 `json:"index,omitempty"`   // of the same
+	Refused string `json:"refused,omitempty"` // the reason for a refusal; empty if the node agrees
+	Term    uint64 `json:"term,omitempty"`    // for rpc.Release: the term of a committed entry
+	Index   uint64 `json:"index,omitempty"`   // for rpc.Release: the index of that entry
 }
 
-// ErrRefused says that another node does not agree.
+// ErrRefused reports that another node has refused a Release or Agree request.
 var ErrRefused = errors.New("refused")
 
-// Release asks the group's leader whether this node may drop its replica. It returns a position that is committed
-// by then.
+// Release asks the group's leader whether this node may drop its replica. If so, it returns the leader's commit
+// position.
 func (r *Remote) Release(ctx context.Context) (group.Position, error) {
 	return askLeader(ctx, r, unanswered, func(leader string) (group.Position, error) {
 		c, err := askConsent(ctx, r.calls, leader, rpc.Release, r.id)
@@ -268,7 +270,8 @@ func (s *Server) Agree(payload []byte) ([]byte, error) {
 	return encodeConsent(consent{}, s.node.AgreeToVote(binary.LittleEndian.Uint32(payload)))
 }
 
-// encodeConsent encodes an answer. The asker may ask again after an error that keeps its identity between nodes.
+// encodeConsent encodes the response to rpc.Release or rpc.Agree. An error from wireErrors is sent as such, so that
+// the caller can retry. Any other error is sent as a refusal.
 func encodeConsent(c consent, err error) ([]byte, error) {
 	if err != nil && statusOf(err) != 0 {
 		return encodeOutcome(nil, err), nil

@@ -24,12 +24,11 @@ type Server struct {
 // NewServer returns the server of a node.
 func NewServer(n Node) *Server { return &Server{node: n} }
 
-// electionTimeout is how long a call waits on a node that was elected and does not serve yet. The caller
-// knows no other node to ask.
+// electionTimeout is how long a request waits for this node to win an election and start serving. Waiting is better
+// than failing, because the caller knows no other node to ask.
 const electionTimeout = 2 * time.Second
 
-// Propose answers rpc.Propose. The command becomes the group's; payload must
-// not be used again.
+// Propose answers rpc.Propose. The decoded command shares payload's memory, so the caller must not reuse it.
 func (s *Server) Propose(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	p, err := decodePropose(payload)
 	if err != nil {
@@ -50,7 +49,7 @@ func (s *Server) propose(ctx context.Context, p *proposal) (stream.Result, error
 	return s.node.ProposeHere(ctx, p.group, &p.command)
 }
 
-// Drive answers rpc.Drive, which names the fork in a command.
+// Drive answers rpc.Drive. The payload is a command that identifies the fork.
 func (s *Server) Drive(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	p, err := decodePropose(payload)
 	if err != nil || p.command.Fork == nil {
@@ -62,7 +61,8 @@ func (s *Server) Drive(ctx context.Context, _ string, payload []byte) ([]byte, e
 	return encodeOutcome(&r, err), nil
 }
 
-// await bounds a call to a node that may be about to lead. It costs nothing while the node leads.
+// await returns a context that limits the wait for this node to become the leader. If it already leads, await
+// returns ctx itself, to save a timer.
 func (s *Server) await(ctx context.Context, id uint32) (context.Context, context.CancelFunc, error) {
 	g := s.node.Local(id)
 	if g == nil {
@@ -85,8 +85,8 @@ func (s *Server) has(id uint32) error {
 
 func notOpen(id uint32) error { return fmt.Errorf("%w: group %d is not open", group.ErrNoLeader, id) }
 
-// Advance answers rpc.Advance: the sender has committed entries, and sends no further entry that would
-// tell so.
+// Advance answers rpc.Advance, which carries the commit positions of idle groups that the sender leads (see
+// Notices).
 func (s *Server) Advance(_ context.Context, from string, payload []byte) ([]byte, error) {
 	const size = 4 + positionBytes
 	if len(payload)%size != 0 {
@@ -107,7 +107,7 @@ func Methods() []rpc.Method {
 	return []rpc.Method{rpc.Propose, rpc.ReadIndex, rpc.Advance, rpc.Drive, rpc.Hear, rpc.Plan, rpc.List, rpc.Leader, rpc.Release, rpc.Agree}
 }
 
-// Answer answers a call of another node, whichever it is.
+// Answer dispatches a call from another node to the handler for method m.
 func (s *Server) Answer(ctx context.Context, m rpc.Method, from string, payload []byte) ([]byte, error) {
 	switch m {
 	case rpc.Propose:
@@ -134,8 +134,8 @@ func (s *Server) Answer(ctx context.Context, m rpc.Method, from string, payload 
 	return nil, fmt.Errorf("%w: method %d", errWire, m)
 }
 
-// NotServing is the answer to a call while the node is not open. Who sent a
-// command learns from it that nothing happened.
+// NotServing returns the response to a call that arrives while the node is starting. For a command, the response
+// tells the sender that it was not executed.
 func NotServing(m rpc.Method) ([]byte, error) {
 	err := fmt.Errorf("%w: the node is starting", group.ErrNoLeader)
 	if m == rpc.Propose || m == rpc.Drive {
@@ -144,11 +144,12 @@ func NotServing(m rpc.Method) ([]byte, error) {
 	return nil, err
 }
 
-// ErrWaits says that a command has to wait before it is proposed.
+// ErrWaits reports that a command cannot be proposed without blocking.
 var ErrWaits = errors.New("the command waits for another one")
 
-// Begin answers rpc.Propose through reply, without waiting, if this node leads and the command is not
-// traced. It reports whether it does. The payload belongs to the command then.
+// Begin answers rpc.Propose asynchronously through reply, and takes ownership of payload. It returns false, and does
+// nothing, if this node is not the leader, or the command is malformed, traced or would block. The caller then uses
+// Propose.
 func (s *Server) Begin(payload []byte, reply Reply) (ok bool) {
 	p, err := decodePropose(payload)
 	if err != nil || p.trace != nil {
@@ -169,14 +170,14 @@ func (s *Server) Begin(payload []byte, reply Reply) (ok bool) {
 	return true
 }
 
-// Reply takes the answer to a call. Its methods are called once each, and do not wait.
+// Reply receives the response to a call. Each method is called once, and must not block.
 type Reply interface {
 	Answer(answer []byte)
-	// Send has what was answered go out, together with what others have answered.
+	// Send transmits the response, together with other responses that are ready.
 	Send()
 }
 
-// asyncProposal is a command whose caller is answered when its outcome is known.
+// asyncProposal is a command that Begin has queued. It passes the outcome to reply.
 type asyncProposal struct {
 	command stream.Command
 	reply   Reply
@@ -188,8 +189,8 @@ func (b *asyncProposal) Outcome(r stream.Result, err error) { b.reply.Answer(enc
 // Send implements group.Reply.
 func (b *asyncProposal) Send() { b.reply.Send() }
 
-// ForEdges returns the node as edges may use it. They propose what clients ask for, and not what nodes
-// decide among themselves, such as the member list or where cold objects are.
+// ForEdges restricts n to the commands that edges may propose: those that come from client requests. It rejects
+// internal commands, such as changes of the member list or of the locations of cold objects.
 func ForEdges(n Node) Node { return forEdges{n} }
 
 type forEdges struct{ Node }

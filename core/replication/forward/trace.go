@@ -10,15 +10,14 @@ import (
 	"ursula/core/base/trace"
 )
 
-// Trace continues the traces of commands on the node that carries them out. Call it before
-// the first Propose.
+// Trace enables tracing of forwarded requests, and propagates the trace context to the leader. Call it before the
+// first Propose.
 func (s *sender) Trace(t trace.Tracer) { s.tracer = t }
 
-// Trace continues the traces of other nodes' commands. Call it before the first call.
+// Trace makes the server continue the traces of forwarded requests. Call it before the first call.
 func (s *Server) Trace(t trace.Tracer) { s.tracer = t }
 
-// traced returns the head of a call to a node, and the span of the call, nil if it is not
-// traced.
+// traced returns the header of a call, and the call's span, which is nil if the request is not traced.
 func (s *sender) traced(ctx context.Context, leader string, m rpc.Method) (head []byte, call trace.Span) {
 	if call = s.span(ctx, leader, m); call == nil {
 		return proposeHead(s.id), nil
@@ -26,8 +25,8 @@ func (s *sender) traced(ctx context.Context, leader string, m rpc.Method) (head 
 	return appendContext(proposeHead(s.id|hasTrace), call.Context()), call
 }
 
-// tracedQuery is traced for an encoded query, which begins with its group. A traced one equals
-// no other, so it has an answer of its own.
+// tracedQuery adds the trace context to an encoded query, after its group id. That makes the query unique, so it
+// does not share its response with others.
 func (s *sender) tracedQuery(ctx context.Context, leader string, query []byte) ([]byte, trace.Span) {
 	call := s.span(ctx, leader, rpc.Plan)
 	if call == nil {
@@ -36,7 +35,7 @@ func (s *sender) tracedQuery(ctx context.Context, leader string, query []byte) (
 	return append(appendContext(proposeHead(s.id|hasTrace), call.Context()), query[groupBytes:]...), call
 }
 
-// span begins the span of a call to a node, nil if its request is not traced.
+// span starts the span of a call to a node. It returns nil if the request is not traced.
 func (s *sender) span(ctx context.Context, leader string, m rpc.Method) trace.Span {
 	if s.tracer == nil {
 		return nil
@@ -75,17 +74,16 @@ func spanName(m rpc.Method) string {
 	return "forward/propose"
 }
 
-// hasTrace marks the group of a call whose head has a trace context. No group has a number
-// as high.
+// hasTrace is set in the group id of a call whose header has a trace context. Real group ids never use this bit.
 const hasTrace = 1 << 31
 
 const (
 	groupBytes   = 4
 	contextBytes = 16 + 8 + 1 + 2
-	maxState     = 512 // what the recommendation asks to be passed on
+	maxState     = 512 // the tracestate size that W3C Trace Context recommends to propagate
 )
 
-// appendContext leaves out a state that is too long: the trace goes on without.
+// appendContext encodes a trace context. It omits a tracestate that is longer than maxState.
 func appendContext(dst []byte, c trace.Context) []byte {
 	if len(c.State) > maxState {
 		c.State = ""
@@ -94,7 +92,8 @@ func appendContext(dst []byte, c trace.Context) []byte {
 	return append(binary.LittleEndian.AppendUint16(dst, uint16(len(c.State))), c.State...)
 }
 
-// cutGroup reads the group of a call, and its context if it has one, and returns what follows.
+// cutGroup decodes the header of a call: the group id and an optional trace context. It also returns the remaining
+// bytes.
 func cutGroup(src []byte) (group uint32, c *trace.Context, rest []byte, err error) {
 	if len(src) < groupBytes {
 		return 0, nil, nil, errWire
@@ -107,7 +106,7 @@ func cutGroup(src []byte) (group uint32, c *trace.Context, rest []byte, err erro
 	return group, c, rest, err
 }
 
-// cutContext reads a context and returns what follows it.
+// cutContext decodes a trace context, and returns the remaining bytes.
 func cutContext(src []byte) (*trace.Context, []byte, error) {
 	if len(src) < contextBytes {
 		return nil, nil, errWire

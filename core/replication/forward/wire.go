@@ -12,13 +12,13 @@ import (
 	"ursula/core/stream"
 )
 
-// errWire says that a call is not what this version sends.
+// errWire reports a payload that this version cannot decode.
 var errWire = errors.New("malformed call between nodes")
 
-// proposeHead goes in front of a command: the group's number.
+// proposeHead returns the header of a call, which is the group id.
 func proposeHead(id uint32) []byte { return binary.LittleEndian.AppendUint32(nil, id) }
 
-// proposal is a command for a group, and its place in a trace, if it is traced.
+// proposal is a decoded rpc.Propose call. trace is nil unless the command is traced.
 type proposal struct {
 	group   uint32
 	trace   *trace.Context
@@ -49,7 +49,7 @@ func decodePosition(src []byte) group.Position {
 	}
 }
 
-// joinParts returns parts as one payload, each behind its length.
+// joinParts concatenates parts into one payload, each prefixed with its length.
 func joinParts(parts [][]byte) []byte {
 	size := 0
 	for _, part := range parts {
@@ -75,11 +75,10 @@ func cutParts(payload []byte) (parts [][]byte, err error) {
 	return parts, nil
 }
 
-// wireErrors lists the errors that keep their identity between nodes. The first byte of an
-// answer is the error's place in this list, 0 for none (docs/internals/formats/forward.md). An error
-// that is several of them travels as the first: a command that may have taken effect must
-// not be sent again, whatever else the error says. All other errors are refusals: they travel
-// in the result, where core/stream has a code for each of its own.
+// wireErrors lists the errors that keep their identity across nodes. The first byte of a response is the error's
+// index in this list, or 0 for none (docs/internals/formats/forward.md). An error that matches several is sent as
+// the first match. ErrUnknownOutcome comes first, because a command that may have taken effect must not look safe to
+// resend. All other errors are refusals, which are sent inside the result with the error codes of core/stream.
 func wireErrors() []error {
 	return []error{
 		nil, group.ErrUnknownOutcome, group.ErrNoLeader, group.ErrOverloaded, group.ErrNoSpace, group.ErrShutdown,
@@ -87,10 +86,11 @@ func wireErrors() []error {
 	}
 }
 
-// statusAnswer is that of an answer without a result, to a question.
+// statusAnswer is the status of a successful response to a read-only request. A body follows instead of a
+// stream.Result.
 const statusAnswer = 255
 
-// statusOf returns the place of an error in the list, 0 for a refusal.
+// statusOf returns the index of err in wireErrors, or 0 for a refusal.
 func statusOf(err error) byte {
 	for status, known := range wireErrors() {
 		if known != nil && errors.Is(err, known) {
@@ -112,7 +112,7 @@ func encodeOutcome(r *stream.Result, err error) []byte {
 	return stream.AppendResult([]byte{0}, r)
 }
 
-// decodeOutcome returns the outcome of a call to another node.
+// decodeOutcome decodes the output of encodeOutcome. A malformed response means an unknown outcome.
 func decodeOutcome(peer string, answer []byte) (stream.Result, error) {
 	known := wireErrors()
 	switch {
@@ -128,7 +128,7 @@ func decodeOutcome(peer string, answer []byte) (stream.Result, error) {
 	return r, nil
 }
 
-// remoteError is an error that another node answered with.
+// remoteError is an error that another node returned.
 type remoteError struct {
 	peer, text string
 	kind       error
@@ -136,5 +136,5 @@ type remoteError struct {
 
 func (e *remoteError) Error() string { return "node " + e.peer + ": " + e.text }
 
-// Unwrap returns the error of the list that it travelled as.
+// Unwrap returns the matching error from wireErrors.
 func (e *remoteError) Unwrap() error { return e.kind }

@@ -7,34 +7,34 @@ import (
 	"ursula/core/stream"
 )
 
-// Backlog tracks the changes of a group that no checkpoint in the object store has yet. Every
-// replica keeps one, so that a new leader knows how old the oldest of them is. It is not part of
-// the replicated state. All methods may be called concurrently.
+// Backlog tracks the changes of a group that are not yet in a checkpoint in the object store. Every replica keeps
+// one, so that a new leader knows the age of the oldest such change. It is not part of the replicated state. All
+// methods may be called concurrently.
 type Backlog struct {
 	mu       sync.Mutex
-	known    StorePosition // the newest that this replica has written or heard of
+	known    StorePosition // the newest checkpoint position that this replica has written or learned
 	changes  []period      // applied after known.Index, oldest first
 	applied  uint64        // index of the newest change
-	cutIndex uint64        // the same at the last cut
+	cutIndex uint64        // the value of applied when the last checkpoint began
 	written  bool          // this process has completed a checkpoint
 }
 
-// StorePosition says how much of a group the object store has.
+// StorePosition describes how much of a group's log is checkpointed in the object store.
 type StorePosition struct {
-	Index  uint64 `json:"index"`            // it has all changes up to this log index
+	Index  uint64 `json:"index"`            // all changes up to this log index are checkpointed
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
 }
 
-// period is a series of changes. A checkpoint that ends inside of one leaves all of it in the
-// backlog, which overstates the age by the length of the period at most.
+// period summarizes consecutive changes. If a checkpoint ends inside a period, the whole period stays in the
+// backlog, which overstates the backlog's age by at most the period's length.
 type period struct {
 	began int64  // time of the first change
-	last  uint64 // index of the last one
+	last  uint64 // log index of the last change
 }
 
 const (
 	periodMillis = 1000 // length of a new period
-	maxPeriods   = 512  // beyond this, neighbours are merged
+	maxPeriods   = 512  // at this count, adjacent periods are merged
 )
 
 // LineageKey is the metadata entry in which a group records its leaderships. The prefix makes every
@@ -50,13 +50,13 @@ func changesState(c *stream.Command, r *stream.Result) bool {
 	return !onlyLineage
 }
 
-// add records a log entry that changed the state at a time.
+// add records that the log entry at index changed the state at time at.
 func (b *Backlog) add(index uint64, at int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.applied = index
 	if index <= b.known.Index {
-		return // replayed, or there is no log
+		return // already checkpointed, or the engine has no log
 	}
 	if n := len(b.changes); n > 0 && b.changes[n-1].last > b.cutIndex && at-b.changes[n-1].began < periodMillis {
 		b.changes[n-1].last = index
@@ -71,14 +71,15 @@ func (b *Backlog) add(index uint64, at int64) {
 	b.changes = append(b.changes, period{at, index})
 }
 
-// beginCheckpoint records that a cut has all changes so far.
+// beginCheckpoint records that the checkpoint now being taken includes all changes so far.
 func (b *Backlog) beginCheckpoint() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.cutIndex = b.applied
 }
 
-// Checkpointed records that the object store has the last cut, in a root with this log index.
+// Checkpointed records that the checkpoint from the last Replica.Cut is in the object store. index is the log index
+// in its root.
 func (b *Backlog) Checkpointed(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -100,8 +101,8 @@ func (b *Backlog) Checkpoint() uint64 {
 	return b.known.Index
 }
 
-// Learn takes over what the leader reports, or what an earlier process saved. Both may know
-// changes that this replica received only as part of a Raft snapshot.
+// Learn merges a position that the leader reported or an earlier process saved. Either may know of changes that this
+// replica received only as part of a Raft snapshot.
 func (b *Backlog) Learn(s StorePosition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -125,12 +126,12 @@ func (b *Backlog) stored() StorePosition {
 	return s
 }
 
-// Backlog returns the changes that no checkpoint has yet.
+// Backlog returns the changes that are not checkpointed yet.
 func (r *Replica) Backlog() *Backlog { return &r.backlog }
 
-// Stored says how much of the group the object store has, as far as this replica knows. Until it
-// knows of a checkpoint, unflushed bytes that came with a Raft snapshot or a split count from the
-// last command. Later they prove nothing: a final checkpoint stores bytes without flushing them.
+// Stored returns how much of the group is checkpointed, as far as this replica knows. Until it knows of a
+// checkpoint, unflushed bytes from a Raft snapshot or a split count as a change at the time of the last command.
+// After that, unflushed bytes are ignored, because a final checkpoint stores bytes without flushing them.
 func (r *Replica) Stored() StorePosition {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -11,41 +11,40 @@ import (
 	"ursula/core/stream"
 )
 
-// Bounds of a batch and of what may wait for the next one.
+// Size limits of a batch and of the queue.
 const (
 	maxBatchCommands  = 1024
 	maxBatchBytes     = 4 << 20
 	maxQueuedCommands = 32 << 10
 	maxQueuedBytes    = 64 << 20
 
-	// smallCommand is the size of data up to which only the number of commands counts, so that large ones leave room.
+	// smallCommand is the data size up to which a command is exempt from maxQueuedBytes, so that large commands
+	// cannot crowd out small ones.
 	smallCommand = 4 << 10
 )
 
-// Submit replicates one encoded entry and returns the results of its commands
-// in order. It keeps entry.
+// Submit replicates one encoded entry and returns the results of its commands in order. It takes ownership of entry.
 type Submit func(entry []byte) ([]stream.Result, error)
 
-// Batcher packs waiting commands into one entry and submits one entry at a time. It adds no
-// delay: it forms the next entry as soon as the last one is done, from all commands that
-// arrived in the meantime. When no entry is under way, the proposer submits its own command
-// on its own goroutine, which saves a lone append a switch of goroutines.
+// Batcher packs waiting commands into one entry and submits one entry at a time. It adds no delay: it forms the next
+// entry as soon as the last one is done, from all commands that arrived in the meantime. When no entry is in flight,
+// the proposer submits its command on its own goroutine, which saves a goroutine switch.
 type Batcher struct {
 	submit Submit
 	pace   func() // waits until the log can take an entry; may be nil
-	limit  int    // bytes of an entry of several commands
+	limit  int    // maximum size of an entry with several commands
 
 	tracer     trace.Tracer // nil: no tracing
 	attributes []trace.Attribute
-	submitting atomic.Pointer[Timings] // of the entry under way, if it is traced
+	submitting atomic.Pointer[Timings] // timings of the entry in flight, if it is traced
 
 	replies []Reply // scratch space of the goroutine that processes a batch
 
 	mu     sync.Mutex
 	queue  []*proposal
-	bytes  int           // of data in queue
-	busy   bool          // a batch is under way
-	closed bool          // no proposal is taken any more
+	bytes  int           // total data size of the queued commands
+	busy   bool          // a batch is in flight
+	closed bool          // new proposals are rejected
 	idle   chan struct{} // closed when closed and not busy
 }
 
@@ -97,8 +96,7 @@ func (b *Batcher) Close() {
 	<-b.idle
 }
 
-// enqueue adds p to the queue. If first is true, no batch is under way and the caller must
-// process the next one.
+// enqueue adds p to the queue. If first is true, no batch is in flight and the caller must process the next one.
 func (b *Batcher) enqueue(p *proposal) (first bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -142,8 +140,7 @@ func (b *Batcher) linger() {
 	runtime.Gosched()
 }
 
-// pending reports whether commands wait in the queue. If none do, the batcher is idle from
-// now on.
+// pending reports whether commands wait in the queue. If none do, it marks the batcher as idle.
 func (b *Batcher) pending() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -226,11 +223,11 @@ func encode(batch []*proposal) []byte {
 	return entry
 }
 
-// proposal is a command on its way through a Batcher.
+// proposal is a command that is queued or in flight in a Batcher.
 type proposal struct {
 	command *stream.Command
 	traced  *traced // nil unless the request is traced
-	reply   Reply   // nil when its proposer waits
+	reply   Reply   // set by Begin; nil for Propose, which waits on done
 	result  stream.Result
 	err     error
 	done    chan struct{} // holds one token when result and err are set
@@ -252,18 +249,18 @@ func (p *proposal) wait(ctx context.Context) bool {
 	}
 }
 
-// Reply takes the outcome of a proposal whose proposer does not wait. The batcher calls each
-// method once, on the goroutine that answers all proposals of an entry: they must not wait.
+// Reply receives the outcome of an asynchronous proposal (see Begin). The batcher calls each method once, on the
+// goroutine that answers all proposals of an entry, so the methods must not block.
 type Reply interface {
-	// Outcome takes the result, or an error as Propose returns it.
+	// Outcome receives the result or error that Propose would return.
 	Outcome(r stream.Result, err error)
 	// Send is called when every proposal of the entry has its outcome, so that the answers
 	// can be sent together.
 	Send()
 }
 
-// Begin queues a command and returns; reply gets the outcome. An error means that nothing
-// happened, and reply is not called. Such a proposal needs no goroutine of its own.
+// Begin queues a command without waiting, and later passes the outcome to reply. So the proposal needs no goroutine
+// of its own. If Begin returns an error, the command was not queued, and reply is not called.
 func (b *Batcher) Begin(c *stream.Command, reply Reply) error {
 	first, err := b.enqueue(&proposal{command: c, reply: reply})
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Cache counts the stream entries that the replicas of a node have in memory, and the bytes of large ones. It says where the
-// others are. Its methods may be called concurrently.
+// Cache counts the stream entries that a node's replicas keep in memory, and the extra bytes of large entries. Index
+// stores the entries that are not in memory. Its methods may be called concurrently.
 type Cache struct {
 	Index *stream.Index
 
@@ -16,23 +16,23 @@ type Cache struct {
 	wake            chan struct{}
 }
 
-// gauge is one measure of what is in a cache.
+// gauge tracks one measure of a Cache: the number of entries, or their extra bytes.
 type gauge struct {
-	limit        int64 // of idle
+	limit        int64 // applies to idle only
 	idle, pinned atomic.Int64
-	alarm        atomic.Int64 // the sum of both at which to wake
+	alarm        atomic.Int64 // the total of idle and pinned at which to wake the cache's consumer
 }
 
 func (g *gauge) total() int64 { return g.idle.Load() + g.pinned.Load() }
 func (g *gauge) full() bool   { return g.idle.Load() > g.limit }
 func (g *gauge) resetAlarm()  { g.alarm.Store(g.total() + g.limit/4 + 1) }
 
-// add reports whether to wake.
+// add adjusts the gauge, and reports whether the cache's consumer should be woken.
 func (g *gauge) add(idle, pinned int64) bool {
 	return (idle != 0 || pinned != 0) && (g.idle.Add(idle)+g.pinned.Add(pinned) >= g.alarm.Load() || g.full())
 }
 
-// NewCache returns a cache for about limit idle entries, and for their stream.ExcessLimit.
+// NewCache returns a cache for about limit idle entries. Their extra bytes are limited to stream.ExcessLimit(limit).
 func NewCache(index *stream.Index, limit int) *Cache {
 	return &Cache{
 		Index: index, entries: gauge{limit: int64(limit)}, excess: gauge{limit: stream.ExcessLimit(limit)}, wake: make(chan struct{}, 1),
@@ -42,7 +42,7 @@ func NewCache(index *stream.Index, limit int) *Cache {
 // Entries returns how many entries are in memory, and how many of them cannot be spilled.
 func (c *Cache) Entries() (entries, pinned int64) { return c.entries.total(), c.entries.pinned.Load() }
 
-// Excess returns what large entries take beyond the memory of ordinary ones.
+// Excess returns the memory that large entries use beyond the size of ordinary entries.
 func (c *Cache) Excess() stream.Excess {
 	return stream.Excess{Idle: c.excess.idle.Load(), Pinned: c.excess.pinned.Load()}
 }
@@ -50,7 +50,8 @@ func (c *Cache) Excess() stream.Excess {
 // Full reports whether the idle entries are too many or too large.
 func (c *Cache) Full() bool { return c.entries.full() || c.excess.full() }
 
-// Load returns what a spill of a machine would free, as a part of the limit that is exceeded. It is 0 unless the cache is full.
+// Load returns how much spilling m would free, as a fraction of the exceeded limits. It is 0 unless the cache is
+// full.
 func (c *Cache) Load(m *stream.Machine) (load float64) {
 	if entries, pinned := m.Cached(); c.entries.full() {
 		load = float64(entries-pinned) / float64(c.entries.limit)
@@ -61,13 +62,14 @@ func (c *Cache) Load(m *stream.Machine) (load float64) {
 	return load
 }
 
-// Woken has a token when the cache is full, when it has grown by a quarter of a limit since Rest, and after Wake.
+// Woken returns a channel that is signaled when the cache is full, when it has grown by a quarter of a limit since
+// Rest, and by Wake.
 func (c *Cache) Woken() <-chan struct{} { return c.wake }
 
-// Wake puts the token into Woken. It does not block.
+// Wake signals the Woken channel. It does not block.
 func (c *Cache) Wake() { dirty.Wake(c.wake) }
 
-// Rest is called before waiting for Woken.
+// Rest sets the current size as the baseline for the growth that signals Woken. Call it before waiting for Woken.
 func (c *Cache) Rest() {
 	c.entries.resetAlarm()
 	c.excess.resetAlarm()
@@ -78,10 +80,10 @@ type cacheShare struct {
 	cache           *Cache // nil: the replica has no index, or was closed
 	entries, pinned int
 	excess          stream.Excess
-	tables          atomic.Int64 // bytes of those that the machine has
+	tables          atomic.Int64 // size of the machine's index tables, in bytes
 }
 
-// count publishes what a machine has in memory.
+// count updates the cache's totals with the entries that m has in memory.
 func (s *cacheShare) count(m *stream.Machine) {
 	if s.cache == nil {
 		return
@@ -104,14 +106,14 @@ func (s *cacheShare) set(entries, pinned int, excess stream.Excess) {
 // IndexBytes returns the size of the replica's tables. It never waits.
 func (r *Replica) IndexBytes() int64 { return r.cacheShare.tables.Load() }
 
-// UseCache gives a new replica an index. c may be nil.
+// UseCache attaches a new replica to a cache and its stream index. c may be nil.
 func (r *Replica) UseCache(c *Cache) {
 	if r.cacheShare.cache = c; c != nil {
 		r.machine.UseIndex(c.Index)
 	}
 }
 
-// LeaveCache takes the entries of a closed replica out of the count.
+// LeaveCache subtracts the entries of a closed replica from the cache's totals.
 func (r *Replica) LeaveCache() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -121,7 +123,8 @@ func (r *Replica) LeaveCache() {
 	}
 }
 
-// fetch returns what find says is missing in the cache. It takes no lock if the replica has no tables.
+// fetch calls find under the read lock to get the index reads that an operation needs. If the replica has no index
+// tables, it returns nil without locking.
 func (r *Replica) fetch(find func(*stream.Machine) *stream.Fetch) (f *stream.Fetch) {
 	if r.IndexBytes() > 0 {
 		r.View(func(m *stream.Machine) { f = find(m) })
@@ -129,15 +132,15 @@ func (r *Replica) fetch(find func(*stream.Machine) *stream.Fetch) (f *stream.Fet
 	return f
 }
 
-// Cached reports whether an operation on a stream would do without the disk.
+// Cached reports whether an operation on the stream needs no read from the index on disk.
 func (r *Replica) Cached(name stream.Name) bool {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.Fetch(name) })
 	f.Release()
 	return f == nil
 }
 
-// Fetch reads a stream's entry into the cache, unless it is there. It holds no lock meanwhile, unlike a View that meets a miss.
-// The error wraps stream.ErrIndex.
+// Fetch loads a stream's entry from the index, unless it is in memory. It holds no lock during the disk read, unlike
+// a cache miss inside View. The error wraps stream.ErrIndex.
 func (r *Replica) Fetch(name stream.Name) error {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.Fetch(name) })
 	err := f.Read()
@@ -151,7 +154,7 @@ func (r *Replica) Fetch(name stream.Name) error {
 func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int64) {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchDue(now, grace, limit) })
 	if f.Read() != nil {
-		f = nil // the repair of the index wakes the caller
+		f = nil // the caller is woken again after the index is repaired
 	}
 	r.Maintain(func(m *stream.Machine) {
 		admitted := m.Admit(f)
@@ -162,7 +165,7 @@ func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int6
 	return due, next
 }
 
-// Spill moves the idle entries to the index while the replica goes on. Calls must not overlap.
+// Spill moves the idle entries to the index. The replica keeps serving meanwhile. Calls must not overlap.
 func (r *Replica) Spill(o stream.SpillOptions) error {
 	for {
 		var spill *stream.Spill

@@ -1,20 +1,20 @@
-// Package group is the seam between the protocol and replication: a group of
-// streams that takes commands and shows its state.
+// Package group is the interface between the protocol and replication. A group is a set of streams that accepts
+// commands and exposes its state for reading.
 //
-// It owns the Engine contract and what every engine is built from: the Replica,
-// which is a stream.Machine with one writer and many readers, and the Batcher,
-// which packs the commands that wait into one log entry without adding delay.
+// The package owns the Engine contract and the parts that all engines share: the Replica, which is a stream.Machine
+// with one writer and many readers, and the Batcher, which packs waiting commands into one log entry without adding
+// delay.
 //
 // Invariants:
-//   - a Result is returned only after the command is as durable as the engine
-//     promises, and after it was applied here;
+//   - a Result is returned only after the command is as durable as the engine promises, and after it was applied
+//     here;
 //   - readers of a Replica never see a command that is not committed;
-//   - an error from Propose that wraps ErrUnknownOutcome means "perhaps":
-//     nothing is undone, and only the client can make the retry safe;
+//   - after an error that wraps ErrUnknownOutcome, the command may still take effect: nothing is undone, and only
+//     the client can make a retry safe;
 //   - no lock is held while waiting for disk or network.
 //
-// The engines are in memgroup and raftgroup, the acceptance suite that all of
-// them pass in grouptest. The package does not know HTTP.
+// The engines are in memgroup and raftgroup, and their shared acceptance suite is in grouptest. The package knows
+// nothing about HTTP.
 package group
 
 import (
@@ -24,41 +24,40 @@ import (
 	"ursula/core/stream"
 )
 
-// Why a proposal did not go through.
+// Errors of a failed proposal.
 var (
-	// ErrOverloaded says that as many commands wait as may. Nothing happened.
+	// ErrOverloaded reports that the proposal queue is full. The command was not executed.
 	ErrOverloaded = errors.New("too many commands wait for the group")
-	// ErrNoSpace says that the journal has no room. Nothing happened.
+	// ErrNoSpace reports that the journal has no free space. The command was not executed.
 	ErrNoSpace = errors.New("no space left for the group's log")
-	// ErrNoLeader says that no leader was known in time. Nothing happened.
+	// ErrNoLeader reports that no leader was found in time. The command was not executed.
 	ErrNoLeader = errors.New("group has no leader")
-	// ErrUnknownOutcome says that the command may or may not take effect.
+	// ErrUnknownOutcome reports that the command may or may not take effect.
 	ErrUnknownOutcome = errors.New("outcome of the command is unknown")
-	// ErrShutdown says that the engine is closed. Nothing happened.
+	// ErrShutdown reports that the engine is closed. The command was not executed.
 	ErrShutdown = errors.New("group is shut down")
 )
 
 // Engine replicates the commands of one group. All methods may be called
 // concurrently.
 type Engine interface {
-	// Propose replicates and applies a command and returns its result. The
-	// command's own refusal is in Result.Err; an error here means that it was
-	// not, or perhaps not, carried out. c and what it refers to belong to the
-	// engine until Propose returns nil, and for good after an error.
+	// Propose replicates and applies a command and returns its result. A refusal by the state machine is in
+	// Result.Err. A returned error means that the command was not executed, or that its outcome is unknown. The
+	// engine owns c and its data during the call, and keeps them forever after an error.
 	Propose(ctx context.Context, c *stream.Command) (stream.Result, error)
-	// Confirm returns nil once this node is known to lead and to have applied
-	// everything acknowledged or visible on any replica before the call: a read of the
-	// Replica that follows is linearizable. ErrNoLeader otherwise.
+	// Confirm returns nil once this node is confirmed as the leader, and has applied everything that was
+	// acknowledged or visible on any replica before the call. A following read of the Replica is then linearizable.
+	// Otherwise it returns ErrNoLeader.
 	Confirm(ctx context.Context) error
 	// Replica is the state of the group on this node.
 	Replica() *Replica
-	// Leads reports whether this node led the group a moment ago.
+	// Leads reports whether this node is the leader. The answer may be slightly out of date.
 	Leads() bool
 	// Term is the term in which this node leads, 0 when it does not. No two
 	// nodes lead in one term, and no process leads twice in one.
 	Term() uint64
-	// Compact takes a snapshot and shortens the log. It does not hold up
-	// proposals. It returns nil when there is nothing to do.
+	// Compact takes a snapshot and shortens the log. It does not block proposals. It returns nil when there is
+	// nothing to do.
 	Compact(ctx context.Context) error
 	// Close stops the engine. Proposals that wait fail.
 	Close() error

@@ -8,15 +8,15 @@ import (
 	"ursula/core/stream"
 )
 
-// Load is what a group asks of each node that has a replica of it.
+// Load describes the resources that a group uses on each node that has a replica of it.
 type Load struct {
-	Bytes   int64 // of its streams, in memory or in cold objects
+	Bytes   int64 // size of its streams, in memory or in cold objects
 	Streams int64
-	Appends float64 // a second, averaged over about an hour
+	Appends float64 // per second, averaged over about an hour
 }
 
-// Load returns the load of the group at a time. The bytes may be a minute old: they are the sum of all
-// cold objects, and several members ask each second.
+// Load returns the group's load at time now. Bytes is cached for a minute, because computing it sums all cold
+// objects, and several members ask every second.
 func (r *Replica) Load(now time.Time) Load {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -25,7 +25,7 @@ func (r *Replica) Load(now time.Time) Load {
 	}
 }
 
-// cachedSize keeps the bytes of a group for a minute.
+// cachedSize caches the total bytes of a group for a minute.
 type cachedSize struct {
 	mu    sync.Mutex
 	until time.Time
@@ -42,14 +42,14 @@ func (v *cachedSize) bytes(m *stream.Machine, now time.Time) int64 {
 	return v.sum
 }
 
-// hour is the time after which an append counts a third, in milliseconds.
+// hour is the time constant of rate, in milliseconds: an event's weight decays to 1/e in this time.
 const hour = 60 * 60 * 1000.0
 
-// rate averages how often something happens. It goes by the times that the log entries carry, so that a log that is
-// replayed after a restart counts like the appends in it did. Times are Unix milliseconds.
+// rate is an exponentially weighted average of events per second. It uses the timestamps in the log entries, so that
+// a replay after a restart gives the same rate as the original appends. Times are Unix milliseconds.
 type rate struct {
 	since, last int64
-	sum         float64 // of what happened, less the longer ago it is
+	sum         float64 // number of events, each decayed by its age at time last
 }
 
 func (r *rate) count(n int, at int64) {
@@ -66,15 +66,15 @@ func (r *rate) count(n int, at int64) {
 	r.sum += float64(n)
 }
 
-// perSecond is the mean over the last hour, or over the time that is known if that is shorter. Less than
-// a minute counts as one.
+// perSecond returns the average rate over the last hour, or since the first event if that is more recent. It
+// averages over at least a minute.
 func (r *rate) perSecond(now int64) float64 {
 	known := max(float64(now-r.since), 60*1000)
 	sum := r.sum * math.Exp(min(0, float64(r.last-now))/hour)
 	return 1000 * sum / (hour * (1 - math.Exp(-known/hour)))
 }
 
-// appended counts the events that tell of new bytes.
+// appended counts the events that add bytes to a stream.
 func appended(events []stream.Event) (n int) {
 	for i := range events {
 		if events[i].To > events[i].From {

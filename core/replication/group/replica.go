@@ -11,11 +11,11 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Observer learns what a replica applied. Its methods are called by
-// goroutines of the engine and must not block or call back into it.
+// Observer is notified of the changes that a replica applies. Its methods run on the engine's goroutines, and must
+// not block or call back into the engine.
 type Observer interface {
-	// Applied reports the events of one log entry, valid until it returns
-	// except for their Data, and by how many bytes ring memory grew.
+	// Applied reports the events of one log entry, and the change of hot memory in bytes. The events are valid only
+	// during the call, but their Data may be kept.
 	Applied(events []stream.Event, memory int64)
 	// Restored reports that the state was replaced as a whole.
 	Restored(memory int64)
@@ -27,7 +27,7 @@ type Observer interface {
 // entries; any number read.
 type Replica struct {
 	observer     Observer
-	initialSlots slot.Share // of the slots, unless the state says another one
+	initialSlots slot.Share // the slots that the group owns, unless its state records others
 
 	mu         sync.RWMutex
 	machine    *stream.Machine
@@ -36,7 +36,7 @@ type Replica struct {
 	size       cachedSize
 	backlog    Backlog
 	cacheShare cacheShare
-	streams    atomic.Int64                // the machine's count, readable without the lock
+	streams    atomic.Int64                // copy of the machine's count, readable without the lock
 	expired    atomic.Int64                // likewise
 	half       atomic.Pointer[stream.Half] // likewise
 	level      atomic.Int64                // likewise
@@ -81,13 +81,13 @@ func (r *Replica) View(read func(*stream.Machine)) {
 // never waits.
 func (r *Replica) Streams() (streams, expired int64) { return r.streams.Load(), r.expired.Load() }
 
-// Half returns what the newest split gave away, for as long as the group keeps it. It never waits.
+// Half returns the child state of the latest split, or nil if the group no longer keeps it. It never blocks.
 func (r *Replica) Half() *stream.Half { return r.half.Load() }
 
-// Level returns the level of the rules that the group follows. It never waits.
+// Level returns the group's feature version. It never blocks.
 func (r *Replica) Level() uint64 { return uint64(r.level.Load()) }
 
-// count publishes the machine's counts, and its half.
+// count copies the machine's counts, feature version and child state to the fields that are read without the lock.
 func (r *Replica) count() {
 	publish(&r.streams, r.machine.Streams())
 	publish(&r.expired, r.machine.Expired())
@@ -98,15 +98,15 @@ func (r *Replica) count() {
 	}
 }
 
-// publish stores n only if it changed, because other cores read the counter.
+// publish stores n only if it changed, to avoid invalidating the cache line on the cores that read the counter.
 func publish(counter *atomic.Int64, n int) {
 	if int64(n) != counter.Load() {
 		counter.Store(int64(n))
 	}
 }
 
-// Maintain calls change with the machine, so that it can change state that is local to this
-// node (stream.Machine's Due and Evict). The limits of View hold here, too.
+// Maintain calls change with the machine under the write lock, for changes to node-local state such as
+// stream.Machine.Due and Evict. As with View, change must not block or keep the machine.
 func (r *Replica) Maintain(change func(*stream.Machine)) {
 	r.mu.Lock()
 	before := r.machine.Memory()
@@ -119,10 +119,11 @@ func (r *Replica) Maintain(change func(*stream.Machine)) {
 	}
 }
 
-// ApplyEntry applies the commands of a committed log entry and returns their
-// results. If the entry cannot be decoded, the caller must stop: its state no longer
-// matches the group's. After stream.ErrIndex it may repair the state, and try again. Index and term are the entry's, or 0 for an engine without a log. The
-// timings are nil for an entry that is not traced.
+// ApplyEntry applies the commands of a committed log entry and returns their results. index and term are the
+// entry's, or 0 for an engine without a log. t is nil unless the entry is traced.
+//
+// After stream.ErrIndex, the caller may repair the state and try again. If the entry cannot be decoded, the caller
+// must stop, because its state no longer matches the group's.
 func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]stream.Result, error) {
 	results := make([]stream.Result, 0, stream.CommandsIn(entry))
 	missing := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchEntry(entry) })
@@ -173,15 +174,14 @@ func (r *Replica) digest(name stream.Name) (d *stream.Digest) {
 	return d
 }
 
-// Freeze takes a snapshot of the replicated state. It returns before the snapshot is
-// written. The caller releases it.
+// Freeze returns a point-in-time snapshot of the replicated state, without encoding it. The caller releases it.
 func (r *Replica) Freeze() *stream.Snapshot {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.machine.Freeze()
 }
 
-// Cut returns the replicated state, and what changed since a checkpoint.
+// Cut begins a checkpoint. It returns the replicated state, and the changes since the checkpoint base.
 func (r *Replica) Cut(base stream.Base) *stream.Cut {
 	r.mu.Lock()
 	defer r.mu.Unlock()

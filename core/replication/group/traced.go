@@ -7,7 +7,7 @@ import (
 	"ursula/core/base/trace"
 )
 
-// Stage is a point that an entry reaches on its way.
+// Stage is a step in the processing of a log entry.
 type Stage uint8
 
 // The stages in their order. An engine without a log or without other nodes skips some.
@@ -20,11 +20,11 @@ const (
 	stages
 )
 
-// Timings holds the times at which an entry reached its stages. It exists only for an entry
-// with a traced command: all methods do nothing on nil.
+// Timings holds the times at which an entry reached its stages. It exists only for an entry with a traced command,
+// and Reached and Index do nothing on nil.
 //
-// The goroutines that take an entry through its stages do so one after the other, and all
-// before the entry's outcome is known, unless that is an error. So there is no lock.
+// It needs no lock. The stages are recorded one after the other, and all before the proposal succeeds. After an
+// error the timings are not read.
 type Timings struct {
 	entry    []byte
 	commands int
@@ -46,9 +46,8 @@ func (t *Timings) Index(i uint64) {
 	}
 }
 
-// report adds the steps of the entry to the span of one of its commands. What lies between them
-// needs no step of its own: the wait in the queue before the first, and applying the command
-// before the last.
+// report adds the entry's steps to the span of one of its commands. Two intervals get no step, because the gaps show
+// them: the wait in the queue before the first step, and applying the command before the last.
 func (t *Timings) report(span trace.Span) {
 	span.Note(
 		trace.Attribute{Key: "ursula.entry.commands", Number: int64(t.commands)},
@@ -85,7 +84,7 @@ func (b *Batcher) Timings(entry []byte) *Timings {
 	return t
 }
 
-// traced is the trace of a proposal; nil is a proposal that is not traced.
+// traced holds the span of a proposal. Its methods do nothing on nil, which stands for an untraced proposal.
 type traced struct {
 	span    trace.Span
 	timings *Timings // set before the proposal is answered, unless the answer is an error
@@ -105,8 +104,8 @@ func (b *Batcher) trace(ctx context.Context) *traced {
 	return t
 }
 
-// timingsOf returns the timings of a batch's entry, or nil if none of its commands is
-// traced. It links the spans of the others to the first of them: they share the entry.
+// timingsOf returns new timings for a batch's entry, or nil if none of its commands is traced. It links the spans of
+// all traced commands to the first one, because they share the entry.
 func (b *Batcher) timingsOf(batch []*proposal) *Timings {
 	if b.tracer == nil {
 		return nil

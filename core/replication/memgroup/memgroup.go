@@ -1,8 +1,7 @@
-// Package memgroup is the engine without replication: commands are applied in
-// memory and nothing survives the process.
+// Package memgroup is the engine without replication. It applies commands in memory, and its state is lost when the
+// process exits.
 //
-// It takes the same path through batches and the codec as the replicated
-// engines, so that what works here works there.
+// It uses the same batcher and command encoding as the replicated engines, so that it behaves like them.
 package memgroup
 
 import (
@@ -14,7 +13,7 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Engine is a group.Engine that keeps nothing.
+// Engine is a group.Engine without a log or durable storage.
 type Engine struct {
 	batcher *group.Batcher
 	replica *group.Replica
@@ -43,7 +42,7 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 	return e.batcher.Propose(ctx, c)
 }
 
-// Confirm implements group.Engine. There is no one else who could lead.
+// Confirm implements group.Engine. It always succeeds, because no other node can be the leader.
 func (e *Engine) Confirm(context.Context) error { return nil }
 
 // Replica implements group.Engine.

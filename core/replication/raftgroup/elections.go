@@ -10,12 +10,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Elections count how a group's leaders came about since the start, as this node saw
-// it.
+// Elections counts the elections and leader changes of a group that this node has seen since it started.
 type Elections struct {
 	Begun   uint64 // times that this node campaigned
 	Won     uint64 // times that it was elected
-	Changes uint64 // times that another node than before was known to lead
+	Changes uint64 // times that the known leader changed to another node
 }
 
 // Add returns the sum.
@@ -23,7 +22,7 @@ func (e Elections) Add(o Elections) Elections {
 	return Elections{Begun: e.Begun + o.Begun, Won: e.Won + o.Won, Changes: e.Changes + o.Changes}
 }
 
-// electionCounters are the counts as they grow.
+// electionCounters holds the live counters behind Elections.
 type electionCounters struct{ begun, won, changes atomic.Uint64 }
 
 // record counts a change of Raft's state on this node.
@@ -36,17 +35,17 @@ func (c *electionCounters) record(state raft.RaftState) {
 	}
 }
 
-// Elections may be called at any time.
+// Elections returns the current counts. It may be called at any time.
 func (e *Engine) Elections() Elections {
 	c := &e.elections
 	return Elections{Begun: c.begun.Load(), Won: c.won.Load(), Changes: c.changes.Load()}
 }
 
-// Compete makes this node a candidate as soon as another one asks for its vote and lacks
-// entries that it has: that one cannot be elected without it. It lasts until end is called.
+// Compete makes this node campaign as soon as it gets a vote request from a candidate whose log is behind its own.
+// In a failover with two survivors, that candidate cannot win. The mode lasts until end is called.
 func (e *Engine) Compete() (end func()) {
 	e.competing.Add(1)
-	e.counterCampaign(e.raft.CurrentTerm()) // the other one may have known of the failure earlier
+	e.counterCampaign(e.raft.CurrentTerm()) // the vote request may have arrived before this call
 	return func() { e.competing.Add(-1) }
 }
 
@@ -57,8 +56,8 @@ func (e *Engine) Campaign() {
 	}
 }
 
-// observeCandidate notes a candidate that needs this node's vote and lacks entries that this one has.
-// It runs on Raft's main loop, which looks at the request afterwards.
+// observeCandidate records a vote request, and starts a counter-campaign if this node is competing and the
+// candidate's log is behind. It runs on Raft's main loop, before Raft handles the request.
 func (e *Engine) observeCandidate(r *raft.RequestVoteRequest) {
 	e.candidate = *r
 	if r.Term <= e.raft.CurrentTerm() || !e.candidateIsBehind(r) {
@@ -70,18 +69,19 @@ func (e *Engine) observeCandidate(r *raft.RequestVoteRequest) {
 	}
 }
 
-// counterCampaign campaigns once against each candidate that lacks entries.
+// counterCampaign makes this node a candidate if the candidate of term had an outdated log. It does so at most once
+// for each such request.
 func (e *Engine) counterCampaign(term uint64) {
 	if term != 0 && e.staleCandidateTerm.CompareAndSwap(term, 0) {
 		e.injector.campaign(e.options.NodeID)
 	}
 }
 
-// candidateIsBehind is Raft's own comparison of two logs.
+// candidateIsBehind reports whether the candidate's log is less up to date than this node's, by Raft's own rule.
 func (e *Engine) candidateIsBehind(r *raft.RequestVoteRequest) bool {
 	var last raft.Log
 	if err := e.options.Logs.GetLog(e.raft.LastIndex(), &last); err != nil {
-		return false // it is in a snapshot only; the turns go on
+		return false // the last entry is only in a snapshot; this node waits for its turn to campaign
 	}
 	return r.LastLogTerm < last.Term || r.LastLogTerm == last.Term && r.LastLogIndex < last.Index
 }
@@ -93,32 +93,33 @@ const (
 	voteCandidateKey = "LastVoteCand"
 )
 
-// atomicStore is a stable store that can set several values so that a crash keeps all or none.
+// atomicStore is a stable store that can write several values atomically with respect to crashes.
 type atomicStore interface {
 	SetAll(values map[string][]byte) error
 }
 
-// voteStore is the stable store that Raft uses. It guards votes in ways that the library does not:
+// voteStore is the stable store that Raft uses. It protects votes in ways that the library does not:
 //
-//   - Raft stores a vote's term and its candidate in two calls. voteStore writes them together, because the new term with the
-//     previous candidate would be a vote for a node whose log was never compared.
-//   - Raft repeats a stored vote without comparing logs. voteStore compares them, because earlier releases may have left such
-//     a torn vote on the disk, and it looks like any other.
-//   - A replica that has forgotten entries votes only for candidates that have them (Engine.mayVote).
-//   - The stored term never decreases, and no vote is given for an earlier one. Raft handles heartbeats outside its main loop,
-//     and one that coincides with the start of a campaign writes the leader's term over the new one.
-//   - Raft panics if it cannot store a term, so that error is withheld. Until the term is stored, the replica sends no
-//     response and no request for a vote, and no leader changes its log or snapshot (requireTerm). After a crash meanwhile,
-//     it is as if it had never heard of the term.
+//   - Raft stores a vote's term and its candidate in two calls. voteStore writes them together, because the new term
+//     with the previous candidate would be a vote for a node whose log was never compared.
+//   - Raft grants a stored vote again without comparing logs. voteStore compares them, because earlier releases may
+//     have left such a torn vote on the disk, and it cannot be told from a valid one.
+//   - A replica that has dropped acknowledged entries votes only for candidates that have them (Engine.mayVote).
+//   - The stored term never decreases, and no vote is granted for an earlier term. Raft handles heartbeats outside
+//     its main loop, so a heartbeat that races with the start of a campaign could overwrite the new term with the
+//     leader's.
+//   - Raft panics if it cannot store a term, so voteStore hides that error. Until the term is stored, the replica
+//     sends no response and no vote request, and accepts no entry or snapshot from a leader (requireTerm). So a
+//     crash in between is equivalent to never having seen the term.
 //
-// Raft stores a vote before it grants it, and grants none after an error.
+// Raft stores a vote before it grants it, and does not grant it if the write fails.
 type voteStore struct {
 	raft.StableStore
 	engine *Engine
 
 	termWrite iolock.Mutex  // orders writes of the current term
 	unstored  atomic.Uint64 // the newest term if its write has failed, else 0
-	voteTerm  uint64        // of the vote that Raft is storing, else 0; only for Raft's main loop
+	voteTerm  uint64        // term of the vote that Raft is storing, else 0; used only by Raft's main loop
 }
 
 var (
@@ -130,7 +131,7 @@ var (
 func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	switch string(key) {
 	case termKey:
-		_ = s.storeTerm(value) // repeated before anything depends on it
+		_ = s.storeTerm(value) // requireTerm retries a failed write before anything depends on the term
 		return nil
 	case voteTermKey:
 		return s.beginVote(value)
@@ -151,7 +152,7 @@ func (s *voteStore) storeTerm(term uint64) error {
 	return err
 }
 
-// requireTerm returns an error unless Raft's current term is stored. It repeats a write that has failed.
+// requireTerm returns an error unless Raft's current term is stored. It first retries a write that has failed.
 func (s *voteStore) requireTerm() error {
 	if s.unstored.Load() == 0 {
 		return nil
@@ -159,7 +160,7 @@ func (s *voteStore) requireTerm() error {
 	return s.storeTerm(0)
 }
 
-// termLog lets a leader change the log only while Raft's current term is stored.
+// termLog is a log store that rejects changes from a leader until Raft's current term is stored.
 type termLog struct {
 	monotonicLog
 	votes     *voteStore
@@ -169,7 +170,8 @@ type termLog struct {
 // StoreLog implements raft.LogStore.
 func (l termLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements raft.LogStore. A correction of the log's end stores nothing, and must work on a full disk.
+// StoreLogs implements raft.LogStore. An injected correction of the log's end (sentinelIndex) is always allowed,
+// because it writes nothing and must work on a full disk.
 func (l termLog) StoreLogs(entries []*raft.Log) error {
 	if err := l.votes.requireTerm(); err != nil && entries[0].Index != sentinelIndex {
 		return err
@@ -177,7 +179,8 @@ func (l termLog) StoreLogs(entries []*raft.Log) error {
 	return l.monotonicLog.StoreLogs(entries)
 }
 
-// DeleteRange implements raft.LogStore. Entries that a snapshot covers may always be deleted: that makes room for the term.
+// DeleteRange implements raft.LogStore. Entries that a snapshot covers may always be deleted, because that frees the
+// disk space to store the term.
 func (l termLog) DeleteRange(from, to uint64) error {
 	if unstored := l.votes.requireTerm(); unstored != nil {
 		if newest, err := l.snapshots.List(); len(newest) == 0 || newest[0].Index < to {
@@ -187,7 +190,7 @@ func (l termLog) DeleteRange(from, to uint64) error {
 	return l.monotonicLog.DeleteRange(from, to)
 }
 
-// beginVote keeps the term of a vote until Raft names the candidate.
+// beginVote checks that a vote in term is allowed, and buffers the term until Raft sets the candidate.
 func (s *voteStore) beginVote(term uint64) error {
 	if err := s.requireTerm(); err != nil {
 		return err
@@ -219,7 +222,8 @@ func (s *voteStore) Set(key, value []byte) error {
 	if store, ok := s.StableStore.(atomicStore); ok {
 		return store.SetAll(map[string][]byte{voteTermKey: binary.BigEndian.AppendUint64(nil, term), voteCandidateKey: value})
 	}
-	// Stores in memory. With the term last, a failure in between changes only the vote of a term that is over.
+	// In-memory stores have no SetAll. The term is written last, so a failure in between only changes the vote of a
+	// past term.
 	if err := s.StableStore.Set(key, value); err != nil {
 		return err
 	}
@@ -237,13 +241,13 @@ func (s *voteStore) Get(key []byte) ([]byte, error) {
 		return nil, err
 	}
 	if !s.mayRepeat(term) {
-		return []byte("\x00"), nil // no node has this address; nil would let Raft vote again
+		return []byte("\x00"), nil // matches no candidate; nil would let Raft vote a second time
 	}
 	return value, nil
 }
 
-// mayRepeat reports whether the request that Raft is answering is for the term of the stored vote, and passes the checks of a
-// first request.
+// mayRepeat reports whether the stored vote may be granted again: the current vote request must be for the same
+// term, and pass the same checks as a first request.
 func (s *voteStore) mayRepeat(term uint64) bool {
 	e := s.engine
 	request := &e.candidate

@@ -1,13 +1,12 @@
-// Package raftgroup is the group engine over hashicorp/raft.
+// Package raftgroup implements group.Engine with hashicorp/raft.
 //
-// It owns the Raft instance of one group: its configuration, its state machine
-// (three short delegations to the Replica), leadership as proposals and reads
-// need it, and the adapter that keeps Raft's snapshots in a raftsnap.Store. Logs
-// and transport are given: with a durable log it is the raft-wal engine, with
-// one in memory raft-memory.
+// It owns the Raft instance of one group: its configuration, its state machine (which delegates to a group.Replica),
+// the tracking of leadership for proposals and reads, and the adapter that keeps Raft's snapshots in a
+// raftsnap.Store. The caller provides the log and the transport. With a durable log this is the raft-wal engine, and
+// with an in-memory log the raft-memory engine.
 //
-// A new leader serves nothing before a barrier of its own term has been
-// applied. The package does not know shards, HTTP or what commands mean.
+// A new leader serves no request until a barrier of its own term has been applied. The package knows nothing about
+// shards, HTTP or the meaning of commands.
 package raftgroup
 
 import (
@@ -43,27 +42,28 @@ type Engine struct {
 	votes      *voteStore
 	released   atomic.Pointer[End]     // see releasedEnd
 	ready      atomic.Bool             // Ready has returned nil
-	candidate  raft.RequestVoteRequest // the newest one; only for Raft's main loop
-	// alone says that this node is the only member of the group. It is cleared
-	// before another may count, and set when that is committed.
+	candidate  raft.RequestVoteRequest // the latest vote request; used only by Raft's main loop
+	// alone is true while this node is the group's only member. It is cleared before another node is added, and set
+	// when a configuration with only this node is committed.
 	alone              atomic.Bool
-	changing           atomic.Int32  // changes of members without outcome
-	competing          atomic.Int32  // failover elections in which one other node may be elected
-	staleCandidateTerm atomic.Uint64 // newest term whose candidate lacked entries; 0 once it was outbid
+	changing           atomic.Int32  // number of membership changes in progress
+	competing          atomic.Int32  // number of active Compete calls
+	staleCandidateTerm atomic.Uint64 // latest term whose candidate's log was behind; 0 after the counter-campaign
 	voters             atomic.Pointer[voters]
-	failedTransfers    sync.Map // by node id, the term of the last transfer to it that failed
-	// proposalSlot has a token while an entry is under way, or the leadership is handed over.
+	failedTransfers    sync.Map // node id to the term of the last failed leadership transfer to that node
+	// proposalSlot is a semaphore of size one. It is held while an entry is in flight, and during a leadership
+	// transfer.
 	proposalSlot   chan struct{}
-	lastChild      *stream.Half // the last one that Options.Split was told of; for the goroutine that applies entries
+	lastChild      *stream.Half // the last value passed to Options.Split; used only by the goroutine that applies entries
 	stored         atomic.Bool  // the group can be restored from its own snapshots
 	snapshotTables snapshotTables
 	repairPause    repairPause
-	repaired       atomic.Bool // since the last Save
-	dropping       atomic.Bool // entries, until a repair
-	// snapshotting has a token while a snapshot is taken on request.
+	repaired       atomic.Bool // the index was repaired since the last Save
+	dropping       atomic.Bool // committed entries are dropped until a repair succeeds
+	// snapshotting is a semaphore that serializes requested snapshots.
 	snapshotting chan struct{}
 	started      chan struct{} // closed once raft is set
-	// closing ends when Close begins.
+	// closing is canceled when Close begins.
 	closing   context.Context
 	cancel    context.CancelFunc
 	done      sync.WaitGroup
@@ -77,7 +77,7 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 			return stream.Result{}, err
 		}
 		if e.options.Clock != nil {
-			c.Now = e.options.Clock() // the election took its time
+			c.Now = e.options.Clock() // the timestamp is stale after waiting for the election
 		}
 	}
 	if err := e.reserve(c); err != nil {
@@ -86,8 +86,8 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 	return e.batcher.Propose(ctx, c)
 }
 
-// Begin is Propose for who cannot wait (group.Batcher.Begin): where this node does
-// not lead it is refused with group.ErrNoLeader.
+// Begin is the asynchronous form of Propose (see group.Batcher.Begin). It does not wait for an election: if this
+// node is not the leader, it returns group.ErrNoLeader.
 func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
 	if !e.Leads() {
 		return group.ErrNoLeader
@@ -98,9 +98,9 @@ func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
 	return e.batcher.Begin(c, reply)
 }
 
-// reserve asks for room for what grows the log, renewals by reads included: there may be
-// any number of them while the disk is full. Commands that help to free space are let
-// through to the journal's own reserve.
+// reserve reserves disk space for a command that grows the log. That includes TTL renewals by reads, because any
+// number of them may arrive while the disk is full. Commands that help to free space skip the reservation, and use
+// the journal's own reserve.
 func (e *Engine) reserve(c *stream.Command) error {
 	if e.options.Reserve == nil || !c.Op.ReservesDisk() {
 		return nil
@@ -108,8 +108,8 @@ func (e *Engine) reserve(c *stream.Command) error {
 	return e.options.Reserve(len(c.Data) + len(c.Attributes) + len(c.Name) + 256)
 }
 
-// submit replicates one entry. Only errors that Raft gives before it takes the
-// entry are certain to mean that nothing happened.
+// submit replicates one entry. An error is group.ErrNoLeader only if Raft rejected the entry before accepting it.
+// After any other error the outcome is unknown.
 func (e *Engine) submit(entry []byte) ([]stream.Result, error) {
 	e.proposalSlot <- struct{}{}
 	defer func() { <-e.proposalSlot }()
@@ -145,9 +145,8 @@ func (e *Engine) Term() uint64 { return e.leadership.term() }
 // Compact implements group.Engine.
 func (e *Engine) Compact(ctx context.Context) error { return e.snapshot(ctx, e.options.TrailingLogs) }
 
-// Shrink is Compact for a disk that has no room: it keeps as little of the log as possible,
-// so that a follower which is behind needs a snapshot. It does nothing if the newest snapshot
-// holds all commands and the log is that short already.
+// Shrink is Compact for a full disk. It keeps as little of the log as possible, even though a lagging follower will
+// then need a snapshot. It does nothing if the newest snapshot covers all commands and the log is already minimal.
 func (e *Engine) Shrink(ctx context.Context) error {
 	if done, err := e.shrunk(); done || err != nil {
 		return err
@@ -164,7 +163,7 @@ func (e *Engine) shrunk() (bool, error) {
 	return newest[0].Index >= e.progress.get() && (first == 0 || first >= newest[0].Index), err
 }
 
-// compactMemoryLog keeps a log in memory from growing for ever.
+// compactMemoryLog takes a snapshot whenever an in-memory log exceeds its size limit, until the engine closes.
 func (e *Engine) compactMemoryLog(log *memoryLog) {
 	for {
 		select {
@@ -178,17 +177,17 @@ func (e *Engine) compactMemoryLog(log *memoryLog) {
 	}
 }
 
-// waitingTransport is a transport on which a leader's requests wait for followers that are
-// away.
+// waitingTransport is a transport on which a leader's requests block while the follower is unreachable.
 type waitingTransport interface {
 	Reaches(node string) bool
-	Quit() // ends the waits, and has all further requests of a leader fail
+	Quit() // unblocks waiting requests, and fails all further requests of a leader
 }
 
-// Close implements group.Engine. Proposals and barriers under way end first: Raft's shutdown
-// forgets entries that are committed and not yet applied, and leaves their proposers without
-// an answer. While followers answer heartbeats and have no room for an entry, it has no
-// outcome. So this leader stops to hear from them after Lease, and steps down.
+// Close implements group.Engine. It waits for proposals and barriers in flight before it shuts Raft down, because
+// Raft's shutdown discards committed entries that are not applied yet, and never answers their proposers.
+//
+// That wait could be endless if followers answer heartbeats but have no disk space for the entry. So after
+// Timers.Lease, Close stops the transport, which makes the leader step down and fail the entry.
 func (e *Engine) Close() (err error) {
 	e.closeOnce.Do(func() {
 		stuck := time.AfterFunc(e.options.Timers.Lease, e.stopTransport)
@@ -212,9 +211,8 @@ func (e *Engine) stopTransport() {
 	}
 }
 
-// Open starts the group: it restores the last snapshot, reads the log, and goes
-// on from there. When this node is the only voter it elects itself at once.
-// Damage is a *raftsnap.CorruptionError, or one of the log store's.
+// Open starts the group from its last snapshot and its log. If this node is the only voter, it elects itself at
+// once. Damaged data is reported as a *raftsnap.CorruptionError, or as the log store's error.
 func Open(o Options) (*Engine, error) {
 	o = o.withDefaults()
 	e := &Engine{
@@ -295,23 +293,23 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	return nil
 }
 
-// campaignAlone makes a follower look at its leader's silence now instead of when its
-// timer ends: shortening the timeout wakes it. Only for an only voter, whom
-// nobody else can have heard from.
+// campaignAlone starts an election without waiting for the heartbeat timer: shortening the timeout makes a Raft
+// follower check for a missing leader at once. Call it only if this node is the only voter, so that no other leader
+// can exist.
 func (e *Engine) campaignAlone() error {
 	c := e.raft.ReloadableConfig()
 	c.HeartbeatTimeout -= time.Millisecond
 	return e.raft.ReloadConfig(c)
 }
 
-// OnlyVoter reports whether this node is all there is of the group.
+// OnlyVoter reports whether this node is the group's only member.
 func (e *Engine) OnlyVoter() bool {
 	f := e.raft.GetConfiguration()
 	return f.Error() == nil && onlyServer(f.Configuration(), e.options.NodeID)
 }
 
-// bootstrap writes the first entry of a group that has none: who its voters are. A crash
-// may leave a part of that; the next start then does all of it again.
+// bootstrap writes the initial configuration entry of a group that has no state yet. If a crash interrupts it, the
+// next start repeats all of it.
 func (e *Engine) bootstrap(config *raft.Config) error {
 	o := &e.options
 	if len(o.Bootstrap) == 0 {
@@ -335,10 +333,9 @@ func (e *Engine) bootstrap(config *raft.Config) error {
 	return nil
 }
 
-// bootstrapStore is a stable store that does not take the bootstrap's own term for a sign of a
-// group. Raft stores term 1 first and the entry second, and would take a group that has
-// only the first for one that exists, without voters for ever. No vote is lost: the first
-// election is for term 2.
+// bootstrapStore is a stable store that reports the bootstrap term as 0. Raft's bootstrap stores term 1 first and
+// the configuration entry second. After a crash in between, Raft would treat the group as bootstrapped, and it would
+// never have voters. Hiding the term loses no vote, because the first election is for term 2.
 type bootstrapStore struct{ raft.StableStore }
 
 const bootstrapTerm = 1
@@ -368,7 +365,7 @@ func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
 	return nil
 }
 
-// SetTerm has a group that is not open know of a term, so that its next leader's is later.
+// SetTerm stores the current term of a group that is not open, so that its next leader gets a later term.
 func SetTerm(stable raft.StableStore, term uint64) error {
 	return stable.SetUint64([]byte(termKey), term)
 }

@@ -12,20 +12,20 @@ import (
 	"ursula/core/stream"
 )
 
-// childSnapshots is the snapshot store of a group that another one split off. Until the group has a
-// snapshot of its own, the store shows what the group began with, as a snapshot that ends with
-// the entry of the split. That is in memory, and on disk with the other group.
+// childSnapshots is the snapshot store of a group that was created by a split. Until the child has stored a snapshot
+// of its own, the store lists its initial state as a snapshot that ends at the split entry. That state is in memory,
+// and durable only as part of the parent group.
 type childSnapshots struct {
 	raft.SnapshotStore
-	half *stream.Half // without its state
+	half *stream.Half // describes the split; has no state
 }
 
-// firstID is the id of the snapshot that is not stored yet.
+// firstID is the id under which the initial state is listed until it is stored.
 const firstID = "split"
 
 var errNotStored = errors.New("the state that the group began with is not on disk yet")
 
-// meta describes the first snapshot. The entry of the split made the configuration.
+// meta describes the first snapshot. The split entry counts as its configuration entry.
 func (s *childSnapshots) meta() *raft.SnapshotMeta {
 	h := s.half
 	m := &raft.SnapshotMeta{
@@ -46,8 +46,8 @@ func (s *childSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{s.meta()}, nil
 }
 
-// Open implements raft.SnapshotStore. The first snapshot has no content yet: at the start the
-// machine has its state already, and a follower that lacks it waits until it is stored.
+// Open implements raft.SnapshotStore. Reading the first snapshot fails until it is stored. The local state machine
+// does not read it, because it gets the state directly, and a follower that needs it has to wait.
 func (s *childSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if id != firstID {
 		return s.SnapshotStore.Open(id)
@@ -72,8 +72,9 @@ func (s *childSnapshots) store(state *stream.Snapshot, t raft.Transport, named *
 	return named.store(stateSnapshot{s.half.Index, state}, sink)
 }
 
-// loadChildState has the group begin with Options.Half, if that is not outdated. It returns the state for
-// Raft to restore. The engine keeps only the description of the split, so that the state's tables can be deleted.
+// loadChildState initializes a child of a split from Options.Half, unless that is outdated, and returns the state
+// for Raft to restore. The engine keeps only the description of the split, so that the state's index tables can be
+// deleted later.
 func (e *Engine) loadChildState() (*decoder, error) {
 	o := &e.options
 	half := o.Half
@@ -98,9 +99,10 @@ func (e *Engine) loadChildState() (*decoder, error) {
 	return &decoder{applied: o.Half.Index, state: state}, nil
 }
 
-// childStateOutdated reports whether the group does not begin with Options.Half: there is none, or this node
-// has a newer state, or had one when it released its replica. The old group may tell of its split
-// again after a restart. Voters of that time, who have left the group, must not begin anew.
+// childStateOutdated reports whether the group must not start from Options.Half: it is nil, or this node has a
+// snapshot of the group, or has released an earlier replica of it. The last case matters because the parent may
+// report its split again after a restart, and initial voters that have since left the group must not start it a
+// second time.
 func (o *Options) childStateOutdated() (bool, error) {
 	if o.Half == nil {
 		return true, nil
@@ -112,11 +114,11 @@ func (o *Options) childStateOutdated() (bool, error) {
 	return at != (End{}), err
 }
 
-// firstKey is the stable key of the index of the entry of the split. The node acknowledges that entry to the new group's
-// leader, and has it in the old group's log only until the first snapshot is stored (LogEnd).
+// firstKey is the stable key for the index of the split entry. The node acknowledges that entry to the child's
+// leader, although only the parent's log has it until the first snapshot is stored. LogEnd therefore counts it.
 const firstKey = "First"
 
-// raiseTerm has the group know of the term in which it was split off: the next leader's is later.
+// raiseTerm raises the stored term to at least term, so that the next leader gets a later one.
 func raiseTerm(stable raft.StableStore, term uint64) error {
 	known, err := stableUint64(stable, termKey)
 	if err != nil {
@@ -128,11 +130,12 @@ func raiseTerm(stable raft.StableStore, term uint64) error {
 	return SetTerm(stable, term)
 }
 
-// firstSnapshotDelay is how long the first snapshot waits for the requests that waited for a leader. They need the same disk.
+// firstSnapshotDelay postpones a child's first snapshot, so that requests which waited for its election get the disk
+// first.
 const firstSnapshotDelay = 100 * time.Millisecond
 
-// storeFirst stores the first snapshot once the group has a leader: clients wait for that. It
-// repeats what fails until the engine is closed.
+// storeFirst stores a child's first snapshot. It waits for the election first, which is more urgent for clients. It
+// retries until it succeeds or the engine is closed.
 func (e *Engine) storeFirst(first *childSnapshots, state *stream.Snapshot) {
 	if id, changed := e.Leader(); id == "" {
 		select {
@@ -157,13 +160,13 @@ func (e *Engine) storeFirst(first *childSnapshots, state *stream.Snapshot) {
 	}
 }
 
-// Stored reports whether this node can restore the group without the one that it was split from. A replica that is empty
-// still cannot.
+// Stored reports whether this node can restore the group without the state of its parent group. It is false for an
+// empty replica.
 func (e *Engine) Stored() bool { return e.stored.Load() && e.raft.LastIndex() > 0 }
 
-// LeadFirst makes this node the first leader of a group that was split off. It campaigns once a
-// majority of the voters has opened the group: before, its request would be lost, and repeated
-// only after the election timeout.
+// LeadFirst makes this node the first leader of a child of a split. It campaigns only once a majority of the voters
+// has opened the group. An earlier vote request would be lost, and Raft would repeat it only after the election
+// timeout.
 func (e *Engine) LeadFirst(ctx context.Context) error {
 	for h := e.options.Half; h != nil && e.raft.CurrentTerm() <= h.Term; {
 		others, need := e.quorum()
@@ -181,7 +184,7 @@ func (e *Engine) LeadFirst(ctx context.Context) error {
 	return nil
 }
 
-// reportSplit passes on what a split gave away.
+// reportSplit calls Options.Split if the replica has a new child state.
 func (e *Engine) reportSplit() {
 	half := e.replica.Half()
 	if half == e.lastChild {

@@ -6,12 +6,13 @@ import (
 	"ursula/core/replication/group"
 )
 
-// rpcInjector hands this node's Raft messages that nobody sent, in the form in which another
-// node would send them. It is for what the library has no call for. Each method names the
-// lines of the library that it relies on; TestInjectedRPCs fails when they change.
-type rpcInjector struct{ transport injectableTransport } // nil where there are no other nodes
+// rpcInjector passes locally built RPCs to this node's Raft, as if another node had sent them. It provides
+// operations for which the library has no API. Each method names the library code that it relies on, and
+// TestInjectedRPCs fails when that code changes.
+type rpcInjector struct{ transport injectableTransport } // nil if the group has no other nodes
 
-// injectableTransport takes a message as if it had come over the network, without waiting.
+// injectableTransport is a transport that accepts a local RPC as if it had arrived over the network. Inject does not
+// block.
 type injectableTransport interface{ Inject(raft.RPC) bool }
 
 func newRPCInjector(t Transport) rpcInjector {
@@ -19,14 +20,14 @@ func newRPCInjector(t Transport) rpcInjector {
 	return rpcInjector{to}
 }
 
-// inject reports whether Raft will see the message.
+// inject reports whether the RPC was queued for Raft.
 func (f rpcInjector) inject(message any, answer chan raft.RPCResponse) bool {
 	return f.transport != nil && f.transport.Inject(raft.RPC{Command: message, RespChan: answer})
 }
 
-// heartbeat says that a leader has committed up to p. Raft.appendEntries checks the term
-// and the entry at p as ever, and then commits ("Update the commit index"). Without it a
-// follower learns of the last commit with the next entry, or after the commit timeout.
+// heartbeat injects an empty AppendEntries request which says that the leader has committed up to p.
+// Raft.appendEntries checks the term and the entry at p as usual, and then commits ("Update the commit index").
+// Otherwise a follower would learn of the latest commit only with the next entry, or after the commit timeout.
 func (f rpcInjector) heartbeat(leader string, p group.Position) bool {
 	return f.inject(&raft.AppendEntriesRequest{
 		RPCHeader: rpcHeader(raft.ServerID(leader), raft.ServerAddress(leader)),
@@ -34,10 +35,10 @@ func (f rpcInjector) heartbeat(leader string, p group.Position) bool {
 	}, make(chan raft.RPCResponse, 1))
 }
 
-// campaign makes this node a candidate at once. Raft.timeoutNow is how a leader hands its
-// place over, and Raft.runCandidate then asks for no pre-vote. Without it a node waits for
-// its own timer, and for that of another follower. The channel gets a value when the node is
-// a candidate; it is nil if the message was dropped.
+// campaign makes this node a candidate at once, by injecting the TimeoutNow request of a leadership transfer
+// (Raft.timeoutNow). Raft.runCandidate then skips the pre-vote. Otherwise the node would wait for its own election
+// timer, and for that of another follower. The returned channel receives a value when the node is a candidate. It is
+// nil if the RPC was dropped.
 func (f rpcInjector) campaign(self string) <-chan raft.RPCResponse {
 	answer := make(chan raft.RPCResponse, 1)
 	if !f.inject(&raft.TimeoutNowRequest{RPCHeader: rpcHeader(raft.ServerID(self), raft.ServerAddress(self))}, answer) {
@@ -46,15 +47,17 @@ func (f rpcInjector) campaign(self string) <-chan raft.RPCResponse {
 	return answer
 }
 
-// sentinelIndex is the index of an entry that is none: it lies behind any log.
+// sentinelIndex is larger than any real log index. An entry with this index marks an injected correction (logEnd).
 const sentinelIndex = 1<<63 - 1
 
-// logEnd says where the log ends on disk when Raft has it wrong: after a full disk, and also
-// after Raft.installSnapshot, which leaves the end of a replaced log as it was. Nothing else
-// than such a message corrects it. Raft.appendEntries stores entries behind its log ("Process
-// any new entries"), and takes the last of them for the end ("Update the lastLog"). The log
-// store stores nothing of an entry that is beyond. answer gets a value when Raft has seen the
-// message.
+// logEnd corrects Raft's cached last index and term to end, the real end of the log. The cache is wrong after some
+// failed writes on a full disk, and after Raft.installSnapshot has replaced the log. Only an AppendEntries request
+// can correct it.
+//
+// Raft.appendEntries passes entries beyond its last index to the log store ("Process any new entries"), and caches
+// the last of them as the end of the log ("Update the lastLog"). So the request has two entries: one at
+// sentinelIndex, which tells tailLog to store nothing, and end. answer receives a value when Raft has handled the
+// request.
 func (f rpcInjector) logEnd(r *raft.Raft, end raft.Log, answer chan raft.RPCResponse) bool {
 	address, id := r.LeaderWithID()
 	return f.inject(&raft.AppendEntriesRequest{

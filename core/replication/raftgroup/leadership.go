@@ -14,14 +14,15 @@ import (
 	"ursula/core/stream"
 )
 
-// leadership is whether this node may serve for its group: it was elected and a
-// barrier of its term has been applied. Those who need it wait for the event.
+// leadership tracks whether this node may serve as the group's leader: it was elected, and a barrier of its term has
+// been applied. Callers can wait for that state.
 type leadership struct {
 	changed func(leads bool)
 
-	closed chan struct{} // closed for good when the engine ends
+	closed chan struct{} // closed when the engine closes
 
-	// failed ends, with its cause, when the state no longer follows the log. The node must then never serve.
+	// failed is canceled, with the cause, when the state machine can no longer apply the log. The node must never
+	// serve after that.
 	failed context.Context
 	fail   context.CancelCauseFunc
 
@@ -36,7 +37,7 @@ func newLeadership(changed func(bool)) *leadership {
 	return l
 }
 
-// follow keeps up with Raft's own view until the engine is closed.
+// follow updates the leadership from Raft's notifications until the engine is closed.
 func (l *leadership) follow(notify <-chan bool, e *Engine) {
 	for {
 		select {
@@ -48,24 +49,23 @@ func (l *leadership) follow(notify <-chan bool, e *Engine) {
 	}
 }
 
-// servingTerm returns the term in which this node may serve, or 0. The term is read
-// on both sides of the barrier: when it moved, the news is outdated and more is
-// on its way.
+// servingTerm prepares a newly elected leader, and returns the term in which it may serve, or 0. If the term changes
+// meanwhile, the notification was stale, and Raft will send another.
 func (e *Engine) servingTerm(elected bool) uint64 {
 	r := e.raft
 	term := r.CurrentTerm()
 	if !elected || barrier(r) != nil || r.CurrentTerm() != term || e.commitFirst(term) != nil || r.CurrentTerm() != term {
 		return 0
 	}
-	if e.leadership.failed.Err() != nil || e.dropping.Load() { // Raft reports entries as applied that the state machine has refused
+	if e.leadership.failed.Err() != nil || e.dropping.Load() { // Raft completes the barrier even if the state machine rejected entries
 		return 0
 	}
 	return term
 }
 
-// barrier returns when everything before it has been applied. A leader that was elected
-// again while a transfer of its former term is under way gets nothing from Raft until that
-// has ended, and Raft has no event for it.
+// barrier returns when all earlier entries have been applied. If this node was re-elected while a leadership
+// transfer from its previous term is still running, Raft rejects the barrier until the transfer ends. Raft has no
+// event for that, so barrier polls.
 func barrier(r *raft.Raft) error {
 	for {
 		err := r.Barrier(0).Error()
@@ -100,9 +100,9 @@ func (l *leadership) term() uint64 {
 	return l.held
 }
 
-// wait returns nil once leadership is held. While nobody leads it waits for the
-// election; it gives up when elsewhere names another node.
-func (l *leadership) wait(ctx context.Context, elsewhere func() (string, <-chan struct{})) error {
+// wait returns nil once this node holds the leadership. While there is no leader, it waits for the election. It
+// returns group.ErrNoLeader if otherLeader names another node.
+func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-chan struct{})) error {
 	for {
 		l.mu.Lock()
 		open, held := l.open, l.held
@@ -110,7 +110,7 @@ func (l *leadership) wait(ctx context.Context, elsewhere func() (string, <-chan 
 		if held != 0 {
 			return nil
 		}
-		other, changed := elsewhere()
+		other, changed := otherLeader()
 		if other != "" {
 			return fmt.Errorf("%w here: node %s leads", group.ErrNoLeader, other)
 		}
@@ -130,8 +130,8 @@ func (l *leadership) wait(ctx context.Context, elsewhere func() (string, <-chan 
 // Start is the position at which a leadership begins.
 type Start struct {
 	Term    uint64
-	Applied uint64 // index of the last command before it
-	Index   uint64 // that its first command gets, unless a change of members comes first
+	Applied uint64 // index of the last command before this leadership
+	Index   uint64 // index that its first command gets, unless a membership change comes first
 }
 
 // commitFirst commits Options.FirstCommand for a term whose barrier has been applied.
@@ -148,7 +148,8 @@ func (e *Engine) commitFirst(term uint64) error {
 	}
 }
 
-// tryFirst holds the turn, because a proposal that was queued in an earlier term of this node may still be under way.
+// tryFirst makes one attempt to commit Options.FirstCommand. It holds proposalSlot, because a proposal that this
+// node queued in an earlier term may still be in flight.
 func (e *Engine) tryFirst(term uint64) error {
 	select {
 	case e.proposalSlot <- struct{}{}:
@@ -162,19 +163,18 @@ func (e *Engine) tryFirst(term uint64) error {
 	return e.raft.Apply(stream.AppendToBatch(stream.BeginBatch(nil), c), 0).Error()
 }
 
-// leaderTracker is whom this node believes to lead, with an event for those who wait
-// for that to change.
+// leaderTracker tracks the leader that this node knows, and notifies waiters when it changes.
 type leaderTracker struct {
 	mu         sync.Mutex // orders refreshes
 	current    atomic.Pointer[knownLeader]
-	closedChan chan struct{} // closed
+	closedChan chan struct{} // always closed
 }
 
 type knownLeader struct {
 	id      string
-	changed chan struct{} // closed when another id is known
-	last    string        // that was known to lead, also while none is
-	next    chan struct{} // closed when another than last leads
+	changed chan struct{} // closed when id is outdated
+	last    string        // the most recent leader; unlike id, it is kept while there is none
+	next    chan struct{} // closed when a node other than last becomes the leader
 }
 
 func newLeaderTracker() *leaderTracker {
@@ -184,9 +184,9 @@ func newLeaderTracker() *leaderTracker {
 	return l
 }
 
-// refresh takes over what Raft believes, and reports whether another node leads than
-// the last one that did. Raft reports changes from several goroutines; reading and
-// storing under one lock lets the newest win.
+// refresh copies the current leader from Raft, and reports whether it is a different node than the previous leader.
+// Raft reports changes from several goroutines, so refresh reads and stores under one lock, which keeps a stale
+// value from overwriting a newer one.
 func (l *leaderTracker) refresh(r *raft.Raft) (another bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -207,15 +207,15 @@ func (l *leaderTracker) refresh(r *raft.Raft) (another bool) {
 	return another
 }
 
-// Leader returns the node that leads as far as this one knows, "" for none, and
-// a channel that is closed when that may have changed.
+// Leader returns the leader that this node knows, or "" for none, and a channel that is closed when that may have
+// changed.
 func (e *Engine) Leader() (id string, changed <-chan struct{}) {
 	k := e.leader.current.Load()
 	return k.id, k.changed
 }
 
-// LeaderReplaced returns a channel that is closed once another node than id is known to
-// lead: id's answer may never come then.
+// LeaderReplaced returns a channel that is closed once a node other than id is known to be the leader. Callers use
+// it to stop waiting for a response from id, which may never come.
 func (e *Engine) LeaderReplaced(id string) <-chan struct{} {
 	k := e.leader.current.Load()
 	if k.last != id && k.last != "" {
@@ -224,19 +224,18 @@ func (e *Engine) LeaderReplaced(id string) <-chan struct{} {
 	return k.next
 }
 
-// Silence is the time since the last message of a leader.
+// Silence returns the time since the last message from a leader.
 func (e *Engine) Silence() time.Duration { return time.Since(e.raft.LastContact()) }
 
-// Hears reports whether this node leads, or has heard within a time from the node that
-// does.
+// Hears reports whether this node is the leader, or has heard from the leader within the given duration.
 func (e *Engine) Hears(within time.Duration) bool {
 	id, _ := e.Leader()
 	return id == e.options.NodeID || id != "" && e.Silence() < within
 }
 
-// followLeader hears of every change of leader, and of candidates. Raft asks the
-// filter about each observation on the goroutine that makes it, and needs no channel
-// for a no.
+// followLeader subscribes to Raft's leader changes, state changes and vote requests. It handles them in the
+// observer's filter, which Raft calls synchronously. The filter always returns false, so the observer needs no
+// channel.
 func (e *Engine) followLeader() {
 	e.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		switch news := o.Data.(type) {
@@ -253,7 +252,8 @@ func (e *Engine) followLeader() {
 	e.refreshLeader()
 }
 
-// reportSilentLeader tells of a leader for whose silence this node has become a candidate.
+// reportSilentLeader calls Options.Silent if this node has become a candidate because its leader stopped sending
+// heartbeats.
 func (e *Engine) reportSilentLeader(state raft.RaftState) {
 	last := e.leader.current.Load().last
 	if state != raft.Candidate || e.options.Silent == nil || last == "" || last == e.options.NodeID {
@@ -276,7 +276,7 @@ func (e *Engine) refreshLeader() {
 	}
 }
 
-// otherLeader returns the node that leads if it is known to be another one.
+// otherLeader is Leader, but returns "" if the leader is this node.
 func (e *Engine) otherLeader() (id string, changed <-chan struct{}) {
 	id, changed = e.Leader()
 	if id == e.options.NodeID {

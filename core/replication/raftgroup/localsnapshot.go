@@ -15,18 +15,20 @@ import (
 	"ursula/core/stream"
 )
 
-// A replica with an index stores local snapshots, which name its tables, and sends portable ones.
+// A replica with a stream index uses two snapshot forms. On disk it stores local snapshots, which refer to its index
+// tables. To other nodes it sends portable snapshots, which are self-contained.
 
-// snapshotTables retains the tables that stored snapshots name, so that they are not deleted. It keeps them when the engine is closed.
+// snapshotTables retains the index tables that stored snapshots refer to, so that they are not deleted. They stay
+// retained after the engine is closed.
 type snapshotTables struct {
-	committing iolock.Mutex // so that of two snapshots with one id, the one recorded last is the one on disk
+	committing iolock.Mutex // serializes commits, so that for a reused id the recorded tables match the file on disk
 
 	mu     sync.Mutex
-	tables map[string][]stream.Table // by the id of a snapshot; "" is the one that the engine started from
-	newest []stream.Table            // of the last one that was stored
+	tables map[string][]stream.Table // by snapshot id; "" is the snapshot that the engine started from
+	newest []stream.Table            // tables of the most recently stored snapshot
 }
 
-// add is called before a snapshot is stored. If that fails, the file may exist all the same.
+// add retains the tables of a snapshot before it is committed, because the file may exist even if the commit fails.
 func (n *snapshotTables) add(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -39,7 +41,8 @@ func (n *snapshotTables) add(id string, tables []stream.Table) {
 	n.tables[id] = append(n.tables[id], tables...)
 }
 
-// stored is called once a snapshot is durable. It has replaced those with smaller ids, and an earlier one with the same id.
+// stored is called once a snapshot is durable. It releases the tables of the replaced snapshots: those with smaller
+// ids, and an earlier one with the same id.
 func (n *snapshotTables) stored(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -60,7 +63,7 @@ func (n *snapshotTables) stored(id string, tables []stream.Table) {
 	n.tables[id], n.newest = slices.Clip(tables), tables
 }
 
-// store writes a snapshot to a sink, and closes or cancels that.
+// store writes a snapshot to sink, and then commits the sink, or cancels it after an error.
 func (n *snapshotTables) store(f stateSnapshot, sink raft.SnapshotSink) error {
 	if err := f.writeLocal(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
@@ -68,7 +71,7 @@ func (n *snapshotTables) store(f stateSnapshot, sink raft.SnapshotSink) error {
 	return n.commit(sink, f.state.Tables())
 }
 
-// commit closes a sink whose snapshot names tables.
+// commit closes sink, and retains the tables that its snapshot refers to.
 func (n *snapshotTables) commit(sink raft.SnapshotSink, tables []stream.Table) error {
 	n.committing.Lock()
 	defer n.committing.Unlock()
@@ -80,8 +83,10 @@ func (n *snapshotTables) commit(sink raft.SnapshotSink, tables []stream.Table) e
 	return err
 }
 
-// Unsaved returns about how many rows of the index are in tables that no stored snapshot names. A start would have to derive them
-// from the log again. It is 0 while snapshots cannot name tables, and all after a repair, or if only the stored snapshot has a damaged table.
+// Unsaved estimates the number of index rows in tables that no stored snapshot refers to. A restart would have to
+// rebuild them from the log. It returns 0 while the feature version does not allow local snapshots. It returns
+// math.MaxInt, to force a snapshot, after a repair, or if the stored snapshot refers to a damaged table that the
+// state no longer uses.
 func (e *Engine) Unsaved() (rows int) {
 	e.snapshotTables.mu.Lock()
 	saved := e.snapshotTables.newest
@@ -105,7 +110,7 @@ func (e *Engine) Replaced() (bytes int64) {
 	replaced := slices.Clone(e.snapshotTables.newest)
 	e.snapshotTables.mu.Unlock()
 	e.replica.View(func(m *stream.Machine) {
-		if m.Half() != nil || m.Err() != nil { // the next snapshot would name them too, or fail
+		if m.Half() != nil || m.Err() != nil { // the next snapshot would refer to them too, or fail
 			replaced = nil
 		}
 		m.EachTable(func(used stream.Table, _ int) {
@@ -118,8 +123,8 @@ func (e *Engine) Replaced() (bytes int64) {
 	return bytes
 }
 
-// Save takes a snapshot so that a start has less to replay. Unlike Compact, it keeps the log if there are other members: to send them
-// a large group again would cost more.
+// Save takes a snapshot so that a restart has less log to replay. Unlike Compact, it keeps the whole log if the
+// group has other members, because sending a large snapshot to a lagging follower would cost more.
 func (e *Engine) Save(ctx context.Context) error {
 	repaired, trailing := e.repaired.Swap(false), uint64(math.MaxInt64)
 	if e.alone.Load() {
@@ -132,7 +137,7 @@ func (e *Engine) Save(ctx context.Context) error {
 	return err
 }
 
-// snapshot takes a snapshot, and keeps so many entries of the log before its end.
+// snapshot takes a snapshot, and keeps the last trailing entries of the log.
 func (e *Engine) snapshot(ctx context.Context, trailing uint64) error {
 	select {
 	case e.snapshotting <- struct{}{}:
@@ -149,7 +154,7 @@ func (e *Engine) snapshot(ctx context.Context, trailing uint64) error {
 		if err := e.setTrailing(trailing); err != nil {
 			return err
 		}
-		defer func() { _ = e.setTrailing(usual.TrailingLogs) }() // that was valid before
+		defer func() { _ = e.setTrailing(usual.TrailingLogs) }() // cannot fail: it restores a valid configuration
 	}
 	err := e.await(ctx, func() raft.Future { return e.raft.Snapshot() })
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
@@ -164,13 +169,14 @@ func (e *Engine) setTrailing(entries uint64) error {
 	return e.raft.ReloadConfig(c)
 }
 
-// isLocal reports whether the snapshot that r begins with is a local one.
+// isLocal reports whether r begins with a local snapshot. It consumes no input.
 func isLocal(r *bufio.Reader) bool {
 	header, err := r.Peek(appliedBytes + stream.HeaderBytes)
 	return err == nil && stream.IsLocal(header[appliedBytes:])
 }
 
-// NamesTables reports whether the newest snapshot of a store is a local one, or cannot be read.
+// NamesTables reports whether the newest snapshot in store may refer to index tables: it is a local snapshot, or
+// cannot be read.
 func NamesTables(store raft.SnapshotStore) bool {
 	newest, err := store.List()
 	if err != nil || len(newest) == 0 {
@@ -214,7 +220,8 @@ func (t *checkedTransport) InstallSnapshot(
 	})
 }
 
-// portable calls use with the portable form and its size. It encodes the state twice, instead of holding it in memory.
+// portable calls use with the portable form and its size. It encodes the state twice, once for the size and once for
+// the content, to avoid buffering it in memory.
 func (f stateSnapshot) portable(use func(content io.Reader, size int64) error) error {
 	size, err := f.WriteTo(io.Discard)
 	if err != nil {

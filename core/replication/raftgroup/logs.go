@@ -23,22 +23,20 @@ type aheadSender interface {
 	SendAhead(entries []*raft.Log, commit uint64)
 }
 
-// aheadLog lets followers write an entry while the leader does. Raft stores first
-// and sends then, and an append would wait for two disks in turn. Raft counts this
-// node when its store returns, and a follower when it has answered, so an entry is
-// committed by the same disks as ever.
+// aheadLog sends an entry to the followers while the leader writes it. Raft by itself stores first and sends
+// afterwards, so an append would wait for two disk writes in sequence. The commit rule is unchanged: Raft still
+// counts the leader only after its write returns, and a follower only after its response.
 //
-// Should this node fail to store what it has sent, it does not lead any more: Raft
-// steps down, and the entry is like any other of a leader that ended. Its
-// proposer hears that the outcome is unknown.
+// If the leader fails to store an entry that it has sent, Raft steps down. The entry is then like any uncommitted
+// entry of a former leader, and its proposer gets an unknown outcome.
 type aheadLog struct {
 	monotonicLog
 	engine *Engine
 	to     aheadSender
 }
 
-// StoreLogs implements raft.LogStore. A follower stores entries of a term in which
-// it does not lead. Only commands go ahead: changes of the members are few.
+// StoreLogs implements raft.LogStore. It sends ahead only commands of the term in which this node leads. That
+// excludes entries that it stores as a follower, and membership changes, which are rare.
 func (l aheadLog) StoreLogs(entries []*raft.Log) error {
 	if term := l.engine.leadership.term(); term != 0 && allCommands(entries, term) {
 		l.to.SendAhead(entries, l.engine.raft.CommitIndex())
@@ -46,18 +44,17 @@ func (l aheadLog) StoreLogs(entries []*raft.Log) error {
 	return l.monotonicLog.StoreLogs(entries)
 }
 
-// allCommands reports whether all entries are commands of a term.
+// allCommands reports whether all entries are commands of the given term.
 func allCommands(entries []*raft.Log, term uint64) bool {
 	return !slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand || e.Term != term })
 }
 
-// memoryLogBytes is how large a log in memory may always grow.
+// memoryLogBytes is the size below which an in-memory log is never compacted.
 const memoryLogBytes = 1 << 20
 
-// memoryLog is Raft's log and stable store in memory. It asks for a snapshot
-// when it holds more than the last one and than memoryLogBytes: so it takes no
-// more memory than the state itself, and making snapshots costs no more than
-// appending did.
+// memoryLog is an in-memory log store and stable store. It requests a snapshot when it is larger than both the last
+// snapshot and memoryLogBytes. So the log uses no more memory than the state, and the cost of snapshots is
+// proportional to the bytes appended.
 type memoryLog struct {
 	*raft.InmemStore
 	snapshots *raft.InmemSnapshotStore
@@ -87,8 +84,8 @@ func (l *memoryLog) StoreLogs(entries []*raft.Log) error {
 	return l.InmemStore.StoreLogs(entries)
 }
 
-// DeleteRange implements raft.LogStore. What Raft deletes it has a snapshot of,
-// or else it deletes a conflicting end.
+// DeleteRange implements raft.LogStore. Raft calls it after a snapshot, or to remove a conflicting suffix, so it
+// also updates the size limit from the newest snapshot.
 func (l *memoryLog) DeleteRange(from, to uint64) error {
 	for i := from; i <= to; i++ {
 		var e raft.Log
@@ -102,12 +99,13 @@ func (l *memoryLog) DeleteRange(from, to uint64) error {
 	return l.InmemStore.DeleteRange(from, to)
 }
 
-// newcomerLog hears from the group's leader where an empty replica has to get before it votes like any other. The node may
-// have had another disk, which acknowledged entries, and members from before may still count on it.
+// newcomerLog learns from the leader how far an empty replica must catch up before it may vote normally. The node
+// may have acknowledged entries with a previous disk, and members with an old configuration may still rely on that.
 //
-// A leader begins with the end of its own log: Raft.startStopReplication sets nextIndex behind the last entry, and
-// Raft.appendEntries looks for the entry before that. It is not here. Only then the leader sends older entries or a snapshot.
-// If it sends a snapshot without asking, its log no longer has that entry, so the snapshot covers it.
+// A leader's first request to a new follower refers to the leader's last entry: Raft.startStopReplication sets
+// nextIndex after it, and the follower's Raft.appendEntries looks it up. newcomerLog intercepts that failed lookup,
+// which precedes all entries and snapshots. If the leader starts with a snapshot instead, its log no longer has that
+// entry, so the snapshot covers it.
 type newcomerLog struct {
 	*tailLog
 	engine *Engine
@@ -122,8 +120,9 @@ func (l newcomerLog) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// recordLeaderLogEnd notes, durably, that the log of the current term's leader has an entry at index, if this replica has none at all. It
-// counts as the end of an earlier replica that was released: the leader has removed the node since, and added it again.
+// recordLeaderLogEnd durably records that the current leader's log has an entry at index, if this replica is empty.
+// The position is stored as a release position (see Release), as if the leader had removed the node and added it
+// again.
 func (e *Engine) recordLeaderLogEnd(index uint64) {
 	last, err := e.options.Logs.LastIndex()
 	if last > 0 {
@@ -138,7 +137,7 @@ func (e *Engine) recordLeaderLogEnd(index uint64) {
 	if err = errors.Join(err, failed, unstored, unknown); err == nil {
 		at := e.releasedEnd().max(End{term, index})
 		err = setReleased(e.options.Stable, at)
-		e.released.Store(&at) // only now: other members remember what LogEnd says
+		e.released.Store(&at) // only after the write: other members remember what LogEnd reports
 	}
 	if err != nil {
 		e.options.OnFatal(fmt.Errorf("group %d: an empty replica cannot note where its leader's log ends: %w", e.options.Group, err))
@@ -160,8 +159,9 @@ func (e *Engine) logs(base raft.Log) monotonicLog {
 	return logs
 }
 
-// progressLog records the last entry with commands before it can be committed. Raft's commit index
-// cannot serve as the read index, because it also counts entries that the state machine never gets.
+// progressLog records the position of the last command entry before it can be committed. Position needs it for the
+// read index. Raft's commit index is not usable for that, because it also counts entries that never reach the state
+// machine.
 type progressLog struct {
 	monotonicLog
 	progress *progress
@@ -178,8 +178,8 @@ func (l progressLog) StoreLogs(entries []*raft.Log) error {
 	return l.monotonicLog.StoreLogs(entries)
 }
 
-// tracedLog records when traced entries are stored. Raft stores all entries that it has at
-// that moment with one call.
+// tracedLog records the start and end time of the write of a traced entry. Raft may store other entries in the same
+// call.
 type tracedLog struct {
 	monotonicLog
 	batcher *group.Batcher

@@ -19,19 +19,20 @@ import (
 	"ursula/core/stream"
 )
 
-// machine is Raft's view of the replica: it only delegates. Raft calls it from
-// one goroutine.
+// machine is the raft.FSM of a group. It delegates to the replica. Raft calls it from one goroutine.
 type machine struct {
 	engine *Engine
-	// arrived is the snapshot that was received and is to be restored next, nil for none.
+	// arrived is a snapshot that is already decoded and that the next Restore uses, or nil.
 	arrived atomic.Pointer[decoder]
-	// broken is why the state no longer follows the log. It ends everything:
-	// later entries would be applied to the wrong state, and a snapshot of it
-	// would replace the log that could still make it right.
+	// broken is the error that stopped the state machine. After it, no entry is applied and no snapshot is taken:
+	// entries would be applied to the wrong state, and a snapshot would replace the log from which the right state
+	// can still be rebuilt.
 	broken error
-	// ahead is the index of a state that a repair has taken from a peer, and seen that of the last entry from Raft.
+	// ahead is the applied index of the last state that a repair copied from a peer. seen is the index of the last
+	// command that Raft delivered.
 	ahead, seen uint64
-	// dropped is the last entry that was not applied because a repair had failed, or 0. The next attempt is not before retry.
+	// dropped is the index of the last entry that was not applied because a repair failed, or 0. retry limits the
+	// rate of further repair attempts.
 	dropped uint64
 	retry   backoff.Gate
 }
@@ -41,7 +42,7 @@ var (
 	_ raft.ConfigurationStore = (*machine)(nil)
 )
 
-// Apply implements raft.FSM. It answers with []stream.Result, or an error.
+// Apply implements raft.FSM. It returns a []stream.Result or an error.
 func (m *machine) Apply(log *raft.Log) any {
 	if log.Type != raft.LogCommand {
 		return nil
@@ -105,14 +106,13 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.dropped != 0 {
 		return nil, errDropped
 	}
-	if m.seen < m.ahead { // who restores the snapshot would apply entries twice
+	if m.seen < m.ahead { // a replica restored from this snapshot would apply entries twice
 		return nil, errors.New("the state is ahead of the log after a repair")
 	}
 	return m.engine.freeze(), nil
 }
 
-// StoreConfiguration implements raft.ConfigurationStore: a change of members is
-// committed.
+// StoreConfiguration implements raft.ConfigurationStore. Raft calls it when a membership change is committed.
 func (m *machine) StoreConfiguration(_ uint64, c raft.Configuration) {
 	m.engine.alone.Store(onlyServer(c, m.engine.options.NodeID))
 }
@@ -121,15 +121,15 @@ func onlyServer(c raft.Configuration, id string) bool {
 	return len(c.Servers) == 1 && c.Servers[0].ID == raft.ServerID(id)
 }
 
-// Restore implements raft.FSM. Raft hides the cause of a failure at the start;
-// broken keeps it for Open.
+// Restore implements raft.FSM. Raft hides the cause of a failed restore at startup, so Restore saves it in m.broken
+// for Open to report.
 func (m *machine) Restore(content io.ReadCloser) error {
 	applied, restored, err := m.received(content)
 	if err != nil {
 		m.broken = fmt.Errorf("restore snapshot: %w", err)
 		return m.broken
 	}
-	if m.seen, m.broken = applied, nil; applied >= m.ahead { // the state must not go back
+	if m.seen, m.broken = applied, nil; applied >= m.ahead { // never replace a repaired state with an older one
 		m.replace(applied, restored)
 	} else {
 		restored.Release()
@@ -137,7 +137,7 @@ func (m *machine) Restore(content io.ReadCloser) error {
 	return content.Close()
 }
 
-// replace replaces the state by one that has the commands up to an index.
+// replace installs a new state, which contains the commands up to the index applied.
 func (m *machine) replace(applied uint64, state *stream.Machine) {
 	e := m.engine
 	e.progress.restored.Store(applied)
@@ -154,8 +154,8 @@ func (m *machine) replace(applied uint64, state *stream.Machine) {
 	e.reportSplit()
 }
 
-// stateSnapshot is a snapshot on its way to the store: the index of the last command in
-// it, 8 bytes little-endian, and the state.
+// stateSnapshot is a frozen state with the index of its last command. It is encoded as that index, in 8 bytes
+// little-endian, followed by the state.
 type stateSnapshot struct {
 	applied uint64
 	state   *stream.Snapshot
@@ -187,7 +187,7 @@ func (f stateSnapshot) WriteTo(w io.Writer) (int64, error) {
 	return appliedBytes + n, err
 }
 
-// received returns what content holds, which was read already if it has just arrived.
+// received returns the state in the snapshot content. It skips decoding if m.arrived already has the result.
 func (m *machine) received(content io.Reader) (applied uint64, state *stream.Machine, err error) {
 	if r := m.arrived.Swap(nil); r != nil {
 		return r.applied, r.state, nil
@@ -217,13 +217,11 @@ func decodeSnapshot(index *stream.Index, content io.Reader) (applied uint64, sta
 // Release implements raft.FSMSnapshot.
 func (f stateSnapshot) Release() { f.state.Release() }
 
-// decoder reads a snapshot while it arrives. What this build cannot
-// read, or what arrived as something else than was sent, is refused before the store shows
-// it: as the newest snapshot it would be taken for what this node has, and the next start
-// would stop at it.
+// decoder decodes a snapshot while it is being received, so that a corrupted or unsupported one is rejected before
+// it is stored. Once stored, it would be this node's newest snapshot, and the next start would fail on it.
 type decoder struct {
 	to      *io.PipeWriter
-	done    chan struct{} // closed when the rest is set
+	done    chan struct{} // closed when the fields below are set
 	applied uint64
 	state   *stream.Machine
 	err     error
@@ -261,32 +259,31 @@ func expectEOF(r io.Reader) error {
 	}
 }
 
-// Write implements io.Writer. It fails as soon as the content makes no sense.
+// Write implements io.Writer. It fails as soon as the content cannot be decoded.
 func (r *decoder) Write(b []byte) (int, error) { return r.to.Write(b) }
 
-// finish returns what was wrong with the whole content, cause if it is not whole.
+// finish ends the input with cause, which is io.EOF for a complete snapshot. It waits for the decoder and returns
+// its error.
 func (r *decoder) finish(cause error) error {
 	_ = r.to.CloseWithError(cause)
 	<-r.done
 	return r.err
 }
 
-// Digest sums up the replicated state of a group. Replicas with equal Applied have
-// equal sums, or do not follow the same log any more.
+// Digest is a hash of a group's replicated state. Replicas with equal Applied have equal sums, unless they have
+// diverged.
 //
-// SHA-256, because there is nothing to choose: it is in the standard library, current
-// processors compute it at the speed of a disk, and an operator who compares it by
-// hand knows it.
+// The hash is SHA-256: it is in the standard library, current processors compute it at disk speed, and operators
+// know it.
 type Digest struct {
 	Applied uint64 // index of the newest command in the state
-	Bytes   int64  // length of what was summed up: the group's snapshot
+	Bytes   int64  // length of the hashed data, which is the group's snapshot
 	Sum     [sha256.Size]byte
 }
 
-// Digest sums up the state as of the first command whose index is at least from. It
-// waits for that until the context waiting ends, and then takes the state as it is. Replicas that
-// are asked for the same future index so sum up the same state while writes go on.
-// Proposals do not wait for it. The error is the cause of ctx.
+// Digest hashes the state as of the first command whose index is at least from. If the context waiting ends before
+// that command is applied, it hashes the current state. So replicas that are asked for the same future index hash
+// the same state, while writes continue. It does not block proposals. If ctx ends, it returns ctx's cause.
 func (e *Engine) Digest(ctx, waiting context.Context, from uint64) (Digest, error) {
 	f := e.stateLock.await(waiting, from, e.freeze)
 	defer f.Release()
@@ -300,13 +297,12 @@ func (e *Engine) Digest(ctx, waiting context.Context, from uint64) (Digest, erro
 	return d, nil
 }
 
-// freeze is called with instant held.
+// freeze returns the current state and its applied index. The caller holds stateLock.
 func (e *Engine) freeze() stateSnapshot {
 	return stateSnapshot{applied: e.progress.get(), state: e.replica.Freeze()}
 }
 
-// interruptible is a hash that takes no more once ctx has ended: nobody is left to
-// be told the sum.
+// interruptible is a hash whose Write fails once ctx has ended, which aborts the encoding of a large state.
 type interruptible struct {
 	ctx context.Context
 	hash.Hash
@@ -319,20 +315,21 @@ func (i interruptible) Write(b []byte) (int, error) {
 	return i.Hash.Write(b)
 }
 
-// stateLock keeps the state and the index of its newest command together: it is locked
-// while both change, and while a snapshot of both is taken.
+// stateLock keeps the state consistent with its applied index. It is held while both change, and while both are
+// frozen for a snapshot.
 type stateLock struct {
 	mu      sync.Mutex
 	waiters map[*indexWaiter]struct{}
 }
 
-// indexWaiter is somebody who waits for an index.
+// indexWaiter is a caller that waits for the state at an index of at least from.
 type indexWaiter struct {
 	from uint64
-	got  chan stateSnapshot // takes one
+	got  chan stateSnapshot // buffered for one snapshot
 }
 
-// change moves the state on to an index, and hands it to those that wait for that index. change reports whether it succeeded.
+// change calls the function change under the lock, to advance the state to index. If that returns true, each waiter
+// whose index is reached gets a frozen state.
 func (i *stateLock) change(index uint64, change func() bool, freeze func() stateSnapshot) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -347,7 +344,8 @@ func (i *stateLock) change(index uint64, change func() bool, freeze func() state
 	}
 }
 
-// await returns the state as of the first index from on, or as it is when ctx ends. The caller releases it.
+// await returns the first state whose index is at least from, or the current state if ctx ends first. The caller
+// releases it.
 func (i *stateLock) await(ctx context.Context, from uint64, freeze func() stateSnapshot) stateSnapshot {
 	i.mu.Lock()
 	now := freeze()
@@ -370,7 +368,7 @@ func (i *stateLock) await(ctx context.Context, from uint64, freeze func() stateS
 	}
 }
 
-// cancelWait takes the state as it is, unless what was waited for came at that moment.
+// cancelWait removes a waiter and returns the current state, or the awaited state if that has just been delivered.
 func (i *stateLock) cancelWait(a *indexWaiter, freeze func() stateSnapshot) stateSnapshot {
 	i.mu.Lock()
 	defer i.mu.Unlock()

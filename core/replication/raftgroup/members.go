@@ -13,13 +13,13 @@ import (
 	"ursula/core/replication/group"
 )
 
-// View is what this node knows of its group at one moment.
+// View is this node's view of its group's leader, members and progress at one moment.
 type View struct {
 	Leader   string // id of the node that leads; "" when none is known
 	Term     uint64
 	Leads    bool     // this node leads and serves
-	Voters   []string // of the newest configuration, committed or not
-	Learners []string // get the log and do not vote
+	Voters   []string // voters in the newest configuration, committed or not
+	Learners []string // members that receive the log but do not vote
 	Settled  bool     // this node leads, and voters and learners are committed
 	Last     uint64   // index of the newest log entry here
 	Applied  uint64   // index of the newest command applied here
@@ -30,8 +30,7 @@ func (e *Engine) View() View {
 	v := View{Term: e.raft.CurrentTerm(), Leads: e.Leads(), Last: e.raft.LastIndex(), Applied: e.progress.get()}
 	v.Leader, _ = e.Leader()
 	v.Voters, v.Learners = e.servers()
-	// A leader that serves has committed what it found, and all later changes are
-	// its own.
+	// A serving leader has committed all inherited entries, so only its own membership changes can be uncommitted.
 	v.Settled = v.Leads && e.changing.Load() == 0 && e.Term() == v.Term
 	return v
 }
@@ -57,10 +56,10 @@ func (e *Engine) servers() (voters, learners []string) {
 	return voters, learners
 }
 
-// AddLearner lets a node get the log without a vote. Only the leader can change
-// the members, one change at a time; it returns once that is committed.
+// AddLearner adds a non-voting member, and returns once the change is committed. Only the leader can change the
+// membership, one change at a time.
 func (e *Engine) AddLearner(ctx context.Context, id string) error {
-	e.alone.Store(false) // before Raft may count others
+	e.alone.Store(false) // must be cleared before Raft has another member
 	return e.change(ctx, func() raft.IndexFuture {
 		return e.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, 0)
 	})
@@ -73,13 +72,12 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 	})
 }
 
-// Transfer makes another voter the leader. Proposals are refused meanwhile, so it
-// does not begin while that one is away.
+// Transfer makes another voter the leader. No proposal is accepted during a transfer, so it fails at once if that
+// voter is unreachable.
 //
-// A transfer that fails may leave a request behind in Raft's replication to the node
-// (Raft.leadershipTransfer). The next one in the same term would wait for its turn there, for
-// ever if the leadership ends first, and a leader with a transfer under way serves nobody. So
-// a second attempt begins a new term instead, and the third one transfers.
+// A failed transfer may leave a request queued in Raft's replication to the node (Raft.leadershipTransfer). A second
+// transfer in the same term would block behind it, forever if the leadership ends first, and the node could not
+// serve meanwhile. So a second attempt starts a new term and returns an error, and the third attempt transfers.
 func (e *Engine) Transfer(ctx context.Context, id string) error {
 	if to, ok := e.options.Transport.(waitingTransport); ok && !to.Reaches(id) {
 		return fmt.Errorf("%w: %s", errUnreachable, id)
@@ -88,18 +86,18 @@ func (e *Engine) Transfer(ctx context.Context, id string) error {
 	if term == 0 {
 		return group.ErrNoLeader
 	}
-	select { // between two entries: one under way would lose its leader, and its proposers would never learn the outcome
+	select { // wait for the entry in flight: a transfer would leave its outcome unknown
 	case e.proposalSlot <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	return e.await(ctx, func() raft.Future {
-		defer func() { <-e.proposalSlot }() // also after ctx has ended, entries wait for the outcome
+		defer func() { <-e.proposalSlot }() // held until the transfer ends, even if ctx ends earlier
 		return doneFuture{e.transfer(id, term)}
 	})
 }
 
-// transfer makes one attempt in a term, and returns its outcome. The caller holds e.turn.
+// transfer makes one transfer attempt in term. The caller holds e.proposalSlot.
 func (e *Engine) transfer(id string, term uint64) error {
 	if !e.leadsIn(term) {
 		return group.ErrNoLeader
@@ -115,7 +113,8 @@ func (e *Engine) transfer(id string, term uint64) error {
 	return err
 }
 
-// beginTerm makes the leader a candidate, and waits for that: Raft could take an entry before it looks at the message.
+// beginTerm makes the leader a candidate. It waits until Raft has done so, because Raft could otherwise accept
+// another entry first.
 func (e *Engine) beginTerm() {
 	if candidate := e.injector.campaign(e.options.NodeID); candidate != nil {
 		select {
@@ -125,7 +124,7 @@ func (e *Engine) beginTerm() {
 	}
 }
 
-// doneFuture is a raft.Future that has its outcome.
+// doneFuture is a raft.Future that is already complete.
 type doneFuture struct{ err error }
 
 // Error implements raft.Future.
@@ -136,14 +135,14 @@ var (
 	errRetryNextTerm = errors.New("node did not take over in this term: try again in the next one")
 )
 
-// change waits for Raft's answer or the end of ctx, after which the change may
-// still happen.
+// change starts a membership change, and waits for its result or the end of ctx. The change may still take effect
+// after ctx has ended.
 func (e *Engine) change(ctx context.Context, begin func() raft.IndexFuture) error {
 	e.changing.Add(1)
 	return e.await(ctx, func() raft.Future { return changeFuture{begin(), &e.changing} })
 }
 
-// changeFuture is a change that counts as under way until it has its outcome.
+// changeFuture is the future of a membership change. It decrements Engine.changing when the change completes.
 type changeFuture struct {
 	raft.Future
 	changing *atomic.Int32
@@ -169,16 +168,15 @@ func (e *Engine) await(ctx context.Context, begin func() raft.Future) error {
 	}
 }
 
-// quorum returns the other voters, and how many of them make a majority: with
-// this node, or without it if it has no vote, being about to be removed. The
-// slice must not be changed.
+// quorum returns the other voters, and how many of them are needed for a majority. This node counts towards the
+// majority unless it is not a voter, as during its own removal. The caller must not modify the slice.
 func (e *Engine) quorum() (others []string, need int) {
 	v := e.newestVoters()
 	return v.others, v.need
 }
 
-// Votes reports whether this node is a voter, by the newest configuration that it has, and may vote. Raft gives a node that
-// is removed no further entries.
+// Votes reports whether this node is a voter in its newest configuration, and is ready to vote. A removed node
+// receives no further entries from Raft.
 func (e *Engine) Votes() bool { return e.newestVoters().self && e.Ready() == nil }
 
 func (e *Engine) newestVoters() *voters {
@@ -191,16 +189,16 @@ func (e *Engine) newestVoters() *voters {
 	return v
 }
 
-// voters is a configuration as reads need it, many times for each change.
+// voters caches the quorum of a configuration, which every linearizable read needs.
 type voters struct {
-	servers []raft.Server // of the configuration
+	servers []raft.Server // the configuration that it was computed from
 	others  []string
 	need    int
-	self    bool // this node is one of them
+	self    bool // this node is a voter
 }
 
-// votersOf lists the others beginning behind self, as in a ring: when each node asks the
-// first ones, all are asked as often.
+// votersOf computes the quorum of c. It rotates the other voters to begin after self, so that requests are spread
+// evenly when each node asks the first voters in its list.
 func votersOf(c raft.Configuration, self string) *voters {
 	v := &voters{servers: c.Servers}
 	var before []string
@@ -223,7 +221,8 @@ func votersOf(c raft.Configuration, self string) *voters {
 	return v
 }
 
-// of reports whether v was made of c: Raft makes a new list for each change.
+// of reports whether v was computed from c. Comparing the slices by identity is enough, because Raft allocates a new
+// one for each change.
 func (v *voters) of(c raft.Configuration) bool {
 	if len(c.Servers) == 0 || len(v.servers) == 0 {
 		return len(c.Servers) == len(v.servers)
@@ -231,7 +230,7 @@ func (v *voters) of(c raft.Configuration) bool {
 	return len(c.Servers) == len(v.servers) && &c.Servers[0] == &v.servers[0]
 }
 
-// without returns a list without id, and whether it was there.
+// without returns list without id, and whether it contained id. It does not modify list.
 func without(list []string, id string) ([]string, bool) {
 	i := slices.Index(list, id)
 	if i < 0 {
@@ -240,12 +239,12 @@ func without(list []string, id string) ([]string, bool) {
 	return slices.Delete(slices.Clone(list), i, i+1), true
 }
 
-// Promote makes a learner a voter once agree, which asks that node, returns nil. A node that drops its replica does not
-// agree, and drops it only if the group's configuration lacks the node.
+// Promote makes a learner a voter if agree, which asks that node for consent, returns nil. A node that is dropping
+// its replica does not agree, and a node drops its replica only if it is not in the group's configuration.
 //
-// Promote first adds the learner again, which changes nothing but the index of the configuration. The promotion is valid for
-// this configuration only. So if Raft looks at the request late, perhaps in another term, the node has been a member all the
-// time, and has kept its replica.
+// Promote first adds the learner again, which only gives the configuration a new index, and makes the promotion
+// conditional on that index. So even if Raft handles the promotion late, perhaps in another term, it succeeds only
+// if the node has been a member since it agreed, and therefore still has its replica.
 func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Context) error) error {
 	if _, learners := e.servers(); !slices.Contains(learners, id) {
 		return fmt.Errorf("node %s is no learner of the group", id)
@@ -267,8 +266,9 @@ func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Cont
 	})
 }
 
-// MayRelease returns nil if another node may drop its replica of the group: this node leads, which a majority has confirmed
-// after the call, and the committed configuration lacks the other node. It also returns the last committed entry.
+// MayRelease returns nil if the node id may drop its replica of the group. That requires that a majority confirms
+// this node's leadership after the call, and that the committed configuration does not include id. It also returns
+// the position of the last committed entry.
 func (e *Engine) MayRelease(ctx context.Context, id string) (at End, err error) {
 	if err := e.Confirm(ctx); err != nil {
 		return at, err

@@ -17,74 +17,70 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Transport carries a group's messages to the other voters. A request to append tells
-// of no commit beyond its own last entry: Raft takes whatever a follower has up to a
-// leader's commit for the leader's own, but only what was compared is.
+// Transport carries a group's messages to the other voters. It must limit the commit index of an AppendEntries
+// request to the request's last entry. Otherwise a follower would commit its own entries up to the leader's commit
+// index, including entries that were never compared with the leader's log.
 type Transport = raft.Transport
 
-// Options are what an engine is made of. Observer, Logger and OnFatal are
-// required.
+// Options configures an Engine. Observer, Logger and OnFatal are required.
 type Options struct {
 	Group  uint32
 	NodeID string // this node; also its address: the transport resolves ids
-	// Logs, Stable and Snapshots are given together, or left out together: then
-	// they are in memory, and end with the engine.
+	// Logs, Stable and Snapshots must be all set or all nil. If nil, the engine uses in-memory stores, which are
+	// lost when it closes.
 	Logs      raft.LogStore
 	Stable    raft.StableStore
 	Snapshots raft.SnapshotStore
-	// Transport reaches the other voters. It may be left out where there will
-	// be none.
+	// Transport connects to the other members. It may be nil if the group will never have any.
 	Transport raft.Transport
-	// Bootstrap begins the group with these voters if it has no state yet. All of
-	// them must be given the same ones.
+	// Bootstrap lists the initial voters, for a group that has no state yet. All of them must get the same list.
 	Bootstrap []string
-	// Share is the slots of a group that has no state yet. Left out, it has all.
+	// Share is the set of slots that a group without state starts with. The default is all slots.
 	Share slot.Share
-	// Half is the state that a group begins with if it has no snapshot yet: what another one
-	// gave away. Its log continues there.
+	// Half is the initial state of a child of a split. It is used if the group has no snapshot yet, and the log
+	// continues after it.
 	Half *stream.Half
-	// Split is told of each state that this group gives away, and again after a restart while
-	// the group keeps it. It is called by the goroutine that applies entries and must not
-	// block. Nil where groups are never split.
+	// Split is called with the child's state after each split of this group, and again after a restart if the group
+	// still keeps that state. It runs on the goroutine that applies entries and must not block. It may be nil if
+	// groups are never split.
 	Split func(*stream.Half)
-	// Cache is where the entries of idle streams go. It needs Snapshots whose ids ascend. Nil keeps all in memory.
+	// Cache moves the entries of idle streams to the stream index. It requires a snapshot store with ascending ids.
+	// If nil, all entries stay in memory.
 	Cache  *group.Cache
 	Repair Repair
-	// Timers are those of a lone voter when left out.
+	// Timers defaults to values for a group with a single voter.
 	Timers Timers
-	// Verify is required where there may be other voters.
+	// Verify is required if the group may have other voters.
 	Verify Verify
-	// BatchBytes bounds an entry of more than one command; 0 leaves it to the
-	// batcher.
+	// BatchBytes limits the size of an entry with several commands. 0 selects the batcher's default.
 	BatchBytes int
-	// TrailingLogs is how many entries stay after a snapshot, for followers that
-	// are a little behind.
+	// TrailingLogs is the number of entries kept after a snapshot, for followers that lag slightly.
 	TrailingLogs uint64
-	// Clock stamps the commands that had to wait for an election, in Unix
-	// milliseconds. Optional.
+	// Clock returns the time in Unix milliseconds. It renews the timestamp of commands that had to wait for an
+	// election. Optional.
 	Clock func() int64
-	// Pace is group.Batcher's: it waits while the log is busy with other groups'
-	// entries. Optional.
+	// Pace is passed to group.Batcher.Pace. It blocks while the log is busy with other groups' entries. Optional.
 	Pace func()
-	// Reserve admits an entry of about n bytes to the journal. It returns an
-	// error that wraps group.ErrNoSpace when there is no room. Optional.
+	// Reserve reserves journal space for an entry of about n bytes. It returns an error that wraps group.ErrNoSpace
+	// if the disk is full. Optional.
 	Reserve func(n int) error
 	// FirstCommand returns a command that each leadership commits after its barrier and before it
 	// serves. It gets the state at that point, which it must not change or keep. Optional.
 	FirstCommand func(*stream.Machine, Start) *stream.Command
-	// LeaderChanged is told when another node leads than the last one that did, this one or
-	// not. It is called from Raft's goroutines and must not block. May be nil.
+	// LeaderChanged is called when the leader changes to a different node, which may be this one. It runs on Raft's
+	// goroutines and must not block. Optional.
 	LeaderChanged func()
-	// Committed is told of each entry before it is applied, which may take a while. It must not block. Optional.
+	// Committed is called for each committed entry before it is applied, since applying may be slow. It must not
+	// block. Optional.
 	Committed func()
-	// Silent is told of a leader that this node has not heard for as long as Timers
-	// allow. It must not block. Optional.
+	// Silent is called when this node has not heard from its leader for Timers.Heartbeat. It must not block.
+	// Optional.
 	Silent   func(leader string)
 	Observer group.Observer
-	Tracer   trace.Tracer // optional: nil follows nothing
+	Tracer   trace.Tracer // nil disables tracing
 	Logger   *slog.Logger
-	// OnFatal is told when the group cannot go on: a committed entry that this
-	// build cannot read, or a damaged index that nothing can repair.
+	// OnFatal is called when the group cannot continue, for example after a committed entry that this build cannot
+	// decode, or a damaged index that cannot be repaired.
 	OnFatal func(error)
 }
 
@@ -127,7 +123,7 @@ func (o *Options) config(notify chan<- bool) *raft.Config {
 	c.CommitTimeout = o.Timers.Commit
 	c.MaxAppendEntries = maxAppendEntries
 	c.TrailingLogs = o.TrailingLogs
-	// core/storage/journal/shard asks for snapshots, for it watches the journal's size.
+	// Disable Raft's own snapshot trigger. core/storage/journal/shard requests snapshots by the journal's size.
 	c.SnapshotInterval = never
 	c.SnapshotThreshold = 1 << 62
 	c.NotifyCh = notify
@@ -136,15 +132,15 @@ func (o *Options) config(notify chan<- bool) *raft.Config {
 	return c
 }
 
-// newLogger hands Raft's errors to slog, line by line.
+// newLogger returns a logger that forwards Raft's errors to slog, line by line.
 func newLogger(to *slog.Logger) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{
 		Name: "raft", Level: hclog.Error, Output: lineWriter{to}, DisableTime: true,
 	})
 }
 
-// unreachablePeerMessages begins what Raft says, for each group and attempt, while another
-// node cannot be reached. The transport says it once.
+// unreachablePeerMessages lists the messages that Raft logs for every group and attempt while a node is unreachable.
+// They are demoted to debug level, because the transport logs the outage once.
 func unreachablePeerMessages() []string {
 	return []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC",
 		"failed to make requestPreVote RPC", "failed to pipeline appendEntries", "failed to start pipeline replication",
@@ -170,16 +166,16 @@ func (w lineWriter) Write(line []byte) (int, error) {
 	return n, nil
 }
 
-// Timers of a group. They are long because a starved host misses short ones and
-// then elects for nothing.
+// Timers holds the Raft timeouts of a group. They are long, because an overloaded host would miss short ones and
+// start needless elections.
 type Timers struct {
-	Heartbeat time.Duration // of silence until a follower campaigns
+	Heartbeat time.Duration // time without a leader's message until a follower campaigns
 	Election  time.Duration
-	Lease     time.Duration // without a majority until a leader steps down
-	Commit    time.Duration // until an idle leader repeats what is committed
+	Lease     time.Duration // time without contact to a majority until a leader steps down
+	Commit    time.Duration // time until an idle leader resends its commit index
 }
 
-// One voter needs none of the timers in practice.
+// singleVoterTimers returns the default timers. A single voter does not depend on their values in practice.
 func singleVoterTimers() Timers {
 	return Timers{
 		Heartbeat: 2 * time.Second, Election: 2 * time.Second,
@@ -187,19 +183,18 @@ func singleVoterTimers() Timers {
 	}
 }
 
-// heartbeatPerGroup lets the heartbeats of a cluster grow with its groups only up
-// to some 1400 a second for two followers, which is a few percent of a core.
+// heartbeatPerGroup scales the heartbeat timeout with the number of groups. That caps a cluster's heartbeats at
+// about 1400 a second with two followers per group, which costs a few percent of a core.
 const heartbeatPerGroup = 10 * time.Millisecond
 
-// TimersFor returns the timers of a cluster that began with so many groups. A leader sends
-// a heartbeat every tenth to fifth of Heartbeat for each group and follower, so
-// that the cost of idle groups would grow with their number. Leaders that end are
-// replaced without waiting for the timers (core/replication/election), and followers hear of
-// commits at once by other ways; so both are for those who missed it.
+// TimersFor returns the timers of a cluster that was created with the given number of groups. A leader sends a
+// heartbeat for each group and follower every tenth to fifth of Heartbeat, so with fixed timers the cost of idle
+// groups would grow with their number. Long timers are acceptable because they are only a fallback:
+// core/replication/election replaces failed leaders sooner, and Advance tells followers of commits at once.
 //
-// Groups that come of splits do not count: they are spread over more nodes, or so large
-// that a node has few. All nodes must have the same timers, whenever they started: a
-// follower with short ones would miss the heartbeats of a leader with long ones.
+// Groups created by splits do not count: they are spread over more nodes, or so large that a node has few. All nodes
+// must use the same timers, whenever they started, because a follower with short timers would time out between the
+// heartbeats of a leader with long ones.
 func TimersFor(groups int) Timers {
 	heartbeat := max(1200*time.Millisecond, time.Duration(groups)*heartbeatPerGroup)
 	return Timers{
@@ -208,7 +203,6 @@ func TimersFor(groups int) Timers {
 	}
 }
 
-// Contact is how long a follower may have to wait for its leader's next heartbeat:
-// that is sent every tenth to fifth of the silence, and may wait for those of
-// other groups.
+// Contact returns the longest normal interval between two heartbeats at a follower: a fifth of Heartbeat, plus a
+// margin for queueing behind the heartbeats of other groups.
 func (t Timers) Contact() time.Duration { return t.Heartbeat/5 + 250*time.Millisecond }

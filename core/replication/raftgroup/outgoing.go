@@ -10,8 +10,8 @@ import (
 	"ursula/core/stream"
 )
 
-// logPlaceholder is the type of an entry of which only index and term are known (lastOf). It is never stored or sent. Raft
-// panics if asked to apply a type that it does not know, so a placeholder cannot pass for a no-op there either.
+// logPlaceholder is the type of an entry of which only the index and term are known (see snapshotEntry). It is never
+// stored or sent. Raft panics on applying an unknown type, so a placeholder cannot be mistaken for a no-op.
 const logPlaceholder raft.LogType = 255
 
 var (
@@ -19,11 +19,11 @@ var (
 	errDeposed   = errors.New("the term ended while the request was read from the log")
 )
 
-// checkedTransport is the transport that Raft uses. Raft reads the entries of a request one by one and without a lock, so the
-// log can change in between. checkedTransport fails the requests that this may have corrupted. Raft then builds the request
-// again, sends a snapshot, or finds that it no longer leads.
+// checkedTransport is the transport that Raft uses. Raft reads the entries of a request one by one and without a
+// lock, so the log can change in between. checkedTransport fails the requests that this may have corrupted. Raft
+// then builds the request again, sends a snapshot, or finds that it no longer leads.
 //
-// It also keeps a term that is not stored from leaving the node, in a response or in a request for a vote.
+// It also blocks responses and vote requests while the current term is not stored.
 type checkedTransport struct {
 	raft.Transport
 	votes  *voteStore
@@ -38,11 +38,12 @@ var (
 
 // responder is a transport that receives requests from other nodes.
 type responder interface {
-	// CheckResponses has the transport call check before it sends a response, and send the error instead if there is one.
+	// CheckResponses makes the transport call check before each response. If check fails, the transport sends its
+	// error instead.
 	CheckResponses(check func() error)
 }
 
-// newCheckedTransport wraps a transport, and turns pre-votes off in config if it has none.
+// newCheckedTransport wraps t. It disables pre-votes in config if t does not support them.
 func newCheckedTransport(t Transport, config *raft.Config, votes *voteStore) *checkedTransport {
 	if r, ok := t.(responder); ok {
 		r.CheckResponses(votes.requireTerm)
@@ -52,7 +53,8 @@ func newCheckedTransport(t Transport, config *raft.Config, votes *voteStore) *ch
 	return &checkedTransport{Transport: t, votes: votes}
 }
 
-// check returns nil if the entries of a request are a range of the log of its term's leader.
+// check returns an error if the log was compacted, or may have been overwritten, while Raft read the request's
+// entries.
 func (t *checkedTransport) check(request *raft.AppendEntriesRequest) error {
 	if len(request.Entries) == 0 {
 		return nil

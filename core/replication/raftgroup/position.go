@@ -12,14 +12,14 @@ import (
 	"ursula/core/replication/group"
 )
 
-// ReadIndex returns a position that holds everything committed before voter
-// said that it knows of no later term than this one. A replica that has applied
-// as much may serve a linearizable read (Raft thesis 6.4). Only the leader
-// answers; group.ErrNoLeader otherwise.
+// ReadIndex serves the read-index request of a follower, voter, whose current term is term. It returns a position
+// that covers everything committed before the follower sent the request. A replica that has applied up to that
+// position may serve a linearizable read (Raft thesis 6.4). It returns group.ErrNoLeader unless this node is the
+// leader.
 //
-// The voter's word counts as a vote would: had a later leader been elected before
-// it was given, then by a majority without the voter and without this node. Among
-// three that is nobody, and no one else need be asked (TryReadIndex).
+// The request itself counts as the follower's confirmation of this leader: a later leader would have needed a
+// majority that includes neither the follower nor this node. With three voters there is no such majority, so no
+// other node is asked (see TryReadIndex).
 func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (group.Position, error) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
@@ -36,7 +36,7 @@ func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (grou
 	return p, e.confirm(ctx, p.Term, others, need)
 }
 
-// TryReadIndex is ReadIndex where no word but the voter's is needed. It never waits.
+// TryReadIndex is the non-blocking form of ReadIndex. It succeeds only if this node and voter form a majority.
 func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok bool) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
@@ -46,12 +46,12 @@ func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok b
 	return p, need <= 0 || need == 1 && slices.Contains(others, voter)
 }
 
-// Position is how far this node is as a leader. A leader that serves has committed
-// an entry of its term, so its commit index points at one. That is why the term is
-// compared after the index is read: a later leader's commit index is no position in this term.
+// Position returns this node's term, commit index and read index, and whether it is the leader. A serving leader has
+// committed an entry of its own term, so its commit index refers to an entry of that term. The term is checked again
+// after the index is read, because the index could otherwise be a later leader's.
 //
-// The read index includes a committed entry that is not applied here yet, because readers may
-// have seen it already. There is at most one such entry (see Engine.turn).
+// The read index includes a committed entry that is not applied here yet, because readers on a follower may have
+// seen it already. There is at most one such entry (see Engine.proposalSlot).
 func (e *Engine) Position() (p group.Position, leads bool) {
 	p.Term = e.leadership.term()
 	applied, stored := e.progress.appliedAndStored()
@@ -62,28 +62,27 @@ func (e *Engine) Position() (p group.Position, leads bool) {
 	return p, e.leadsIn(p.Term)
 }
 
-// LogEnd is the newest term that this node knows of, and the index of its last entry, or of the
-// last one that it had when it released an earlier replica. The index is read first: when a later
-// leader cuts the log, that leader's term is known.
+// LogEnd returns this node's current term and the index of its last entry, or its release position if that is later.
+// The index is read first, so that if a later leader has truncated the log, the result has that leader's term.
 func (e *Engine) LogEnd() End {
 	index := e.raft.LastIndex()
 	return End{e.raft.CurrentTerm(), index}.max(e.releasedEnd())
 }
 
-// CurrentTerm is the newest term that this node knows of, with or without a leader.
+// CurrentTerm returns the newest term that this node knows of, even if that term has no leader.
 func (e *Engine) CurrentTerm() uint64 { return e.raft.CurrentTerm() }
 
-// Idle reports whether everything in the leader's log is committed: nothing is
-// on its way that would tell the followers so.
+// Idle reports whether the leader's whole log is committed at p. Then no entry is in flight that would carry the
+// commit index to the followers.
 func (e *Engine) Idle(p group.Position) bool { return e.raft.LastIndex() == p.Commit }
 
 // Applied is the index of the last command applied here.
 func (e *Engine) Applied() uint64 { return e.progress.get() }
 
-// Published tells which log entries the observer has been told of: all in (restored, applied], and none
-// after begun. restored is the index of the last Raft snapshot that replaced the state.
+// Published reports which log entries the observer has received: all in (restored, applied], and none after begun.
+// restored is the index of the last Raft snapshot that replaced the state.
 func (e *Engine) Published() (restored, begun, applied uint64) {
-	applied = e.progress.get() // first: a snapshot that it includes must show in restored
+	applied = e.progress.get() // read first, so that restored reflects any snapshot included in applied
 	return e.progress.restored.Load(), e.progress.begun.Load(), applied
 }
 
@@ -100,9 +99,8 @@ func (e *Engine) WaitApplied(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// progress is how far the log has been applied here: the index of the last entry
-// that held commands. Entries without commands do not count, for Raft does not
-// show them to its state machine; so the figure means the same on every replica.
+// progress tracks the applied index: the index of the last applied entry with commands. Other entries do not count,
+// because Raft does not pass them to the state machine. So the index is comparable between replicas.
 type progress struct {
 	begun, restored atomic.Uint64 // see Engine.Published
 
@@ -112,7 +110,7 @@ type progress struct {
 	moved  chan struct{} // closed when index grows; nil while nobody waits
 }
 
-// set notes that index was applied.
+// set records that index was applied, and wakes the waiters.
 func (p *progress) set(index uint64) {
 	p.mu.Lock()
 	p.index = index
@@ -158,7 +156,7 @@ func (p *progress) wait(ctx context.Context, index uint64, closed <-chan struct{
 	}
 }
 
-// waitChan returns nil if index is applied, and otherwise what to wait for.
+// waitChan returns nil if index is applied, and otherwise a channel that is closed when the applied index changes.
 func (p *progress) waitChan(index uint64) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -171,19 +169,16 @@ func (p *progress) waitChan(index uint64) <-chan struct{} {
 	return p.moved
 }
 
-// Verify asks other voters whether they know of a term after this one, and
-// returns nil once need of them do not. What they say must have been said after
-// the call: an answer that was under way before proves nothing.
+// Verify asks the other voters whether they know of a term later than term, and returns nil once need of them have
+// answered no. It must count only requests sent after the call, because an earlier response may be stale.
 type Verify func(ctx context.Context, term uint64, others []string, need int) error
 
 // Confirm implements group.Engine.
 //
-// An only voter that has passed its barrier cannot have been replaced, and it
-// applies before it acknowledges, so its state is current as it stands. Among
-// several, a majority must still be in this node's term: to be elected, a later
-// leader needs a majority that has moved on to its term, and each majority has a
-// member in common with the one that says, after the call, that it has not.
-// The leader also waits for its own read index, because a follower may apply an entry first.
+// A single voter that has applied its barrier cannot have been replaced, and it applies entries before it
+// acknowledges them, so its state is current. With several voters, a majority must confirm after the call that it is
+// still in this node's term. That excludes a later leader, whose electing majority would overlap with this one. The
+// leader also waits until it has applied its own read index, because a follower may apply an entry first.
 func (e *Engine) Confirm(ctx context.Context) error {
 	if err := e.leadership.wait(ctx, e.otherLeader); err != nil || e.alone.Load() {
 		return err
@@ -201,7 +196,7 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	return e.WaitApplied(ctx, p.ReadIndex)
 }
 
-// confirm shows that so many others agree that this node leads in term.
+// confirm returns nil if need of the other voters confirm term, and this node still leads in it.
 func (e *Engine) confirm(ctx context.Context, term uint64, others []string, need int) error {
 	if need > 0 {
 		if err := e.options.Verify(ctx, term, others, need); err != nil {
@@ -214,31 +209,28 @@ func (e *Engine) confirm(ctx context.Context, term uint64, others []string, need
 	return nil
 }
 
-// leadsIn reports whether this node leads in term and knows of no later one. It
-// must ask Raft: the news that a leadership ended comes here after the fact, and
-// by then this node may have voted for another.
+// leadsIn reports whether this node leads in term and knows of no later term. It also checks Raft's term, because
+// e.leadership is updated asynchronously, and this node may already have voted for another.
 func (e *Engine) leadsIn(term uint64) bool {
 	return term != 0 && e.leadership.term() == term && e.raft.CurrentTerm() == term
 }
 
-// pendingCommit is the leader's newest position that this node's log had not reached
-// when it was told. An entry that a majority has may still be on its way here, or
-// be being written.
+// pendingCommit is the newest commit position from the leader that could not be passed to Raft yet, because the
+// local log had not reached it. A committed entry may still be in transit to this node, or being written.
 type pendingCommit struct {
 	mu     sync.Mutex
 	leader string
 	at     group.Position
-	delay  time.Duration // until it is looked at again; 0 while nothing is planned
+	delay  time.Duration // until the next retry; 0 while none is scheduled
 }
 
-// initialRetryDelay is the first pause; it grows until Raft itself would repeat what is
-// committed.
+// initialRetryDelay is the first delay between retries. For commits and log corrections it doubles up to
+// Timers.Commit, the interval at which Raft itself resends the commit index.
 const initialRetryDelay = 2 * time.Millisecond
 
-// Advance tells this node's Raft what the leader said of its position, in the
-// form that the leader itself would use: a message without entries. Raft checks
-// it like any other. So a follower learns at once what is committed, and need
-// not wait for the next entry. It never waits.
+// Advance passes the leader's commit position to this node's Raft as an empty AppendEntries request, which Raft
+// validates as usual. So a follower learns of a commit without waiting for the next entry. If the local log has not
+// reached the position, Advance retries in the background. It never blocks.
 func (e *Engine) Advance(leader string, p group.Position) {
 	if e.injectCommit(leader, p) {
 		return
@@ -269,7 +261,7 @@ func (e *Engine) retryCommit() {
 	time.AfterFunc(f.delay, e.retryCommit)
 }
 
-// injectCommit reports whether Raft knows of p, or will as soon as it looks.
+// injectCommit passes p to Raft if the local log has reached it. It returns false if the caller should retry.
 func (e *Engine) injectCommit(leader string, p group.Position) bool {
 	if e.injector.transport == nil || e.raft.CommitIndex() >= p.Commit {
 		return true

@@ -8,10 +8,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// End is the last entry of a log.
+// End identifies the last entry of a log.
 type End struct{ Term, Index uint64 }
 
-// before reports whether a log that ends here may lack what one that ends at o has.
+// before reports whether a log that ends at e is less up to date than one that ends at o.
 func (e End) before(o End) bool {
 	return e.Term < o.Term || e.Term == o.Term && e.Index < o.Index
 }
@@ -24,12 +24,14 @@ func (e End) max(o End) End {
 	return e
 }
 
-// releasedKey is the stable key of Release, beside those of Raft.
+// releasedKey is the stable key of the release position. It is stored next to Raft's own keys.
 const releasedKey = "Released"
 
-// Release notes, durably, that the node drops this replica. at comes from MayRelease; if the replica has later entries of
-// the same leader, the last of them counts. Delete the log and the snapshots afterwards, but not the other stable values:
-// Raft's term and vote stay. A replica that is opened on these stores later votes for nobody who may lack that entry.
+// Release durably records that the node is dropping this replica. The recorded release position is at, which comes
+// from MayRelease, or the replica's last entry if that is later. A replica that is later opened on the same stores
+// does not vote for a candidate whose log ends before that position.
+//
+// The caller then deletes the log and the snapshots. It must keep the stable store, including Raft's term and vote.
 func (e *Engine) Release(at End) error {
 	last, _, err := lastEntry(e.options.Logs, e.options.Snapshots)
 	if err != nil {
@@ -46,7 +48,7 @@ func setReleased(stable raft.StableStore, at End) error {
 	return nil
 }
 
-// releasedAt returns what Release noted last, the zero End if it was never called.
+// releasedAt returns the stored release position, or the zero End if there is none.
 func releasedAt(stable raft.StableStore) (at End, err error) {
 	value, err := stable.Get([]byte(releasedKey))
 	if len(value) != 16 {
@@ -58,10 +60,12 @@ func releasedAt(stable raft.StableStore) (at End, err error) {
 	return End{binary.BigEndian.Uint64(value), binary.BigEndian.Uint64(value[8:])}, nil
 }
 
-// Clear deletes a log that is not open. Do it before the snapshots: a log does not go on without the snapshot before it.
+// Clear deletes all entries of a log that is not open. Call it before deleting the snapshots, because a log without
+// its preceding snapshot cannot be opened.
 func Clear(logs raft.LogStore) error { return clearLog(logs) }
 
-// Forget makes the stores of a group that is not open, and cannot be, those of a released replica.
+// Forget is Release and Clear for a group that cannot be opened: it records the end of the log as the release
+// position, and deletes the log.
 func Forget(o *Options) error {
 	at, err := releasedAt(o.Stable)
 	if err != nil {
@@ -77,15 +81,15 @@ func Forget(o *Options) error {
 	return clearLog(o.Logs)
 }
 
-// Why a replica does not vote yet. The candidate may lack entries that this node has acknowledged and forgotten, perhaps on
-// another disk.
+// Reasons why a replica may not vote yet. The candidate could lack entries that this node acknowledged and no longer
+// has, because it dropped its replica or lost its disk.
 var (
 	errEmpty    = errors.New("this replica is empty")
 	errReleased = errors.New("an earlier replica was released here, and this one does not have all that the group had committed by then")
 )
 
-// mayVote returns nil if this replica may vote in a term: it is ready, or the candidate has what is missing here. Raft's main
-// loop calls it, after judge if another node is the candidate.
+// mayVote returns nil if this replica may vote in term: it is ready, or the candidate's log reaches this node's
+// release position. It runs on Raft's main loop, after observeCandidate if the candidate is another node.
 func (e *Engine) mayVote(term uint64) error {
 	err := e.Ready()
 	c := &e.candidate
@@ -98,8 +102,9 @@ func (e *Engine) mayVote(term uint64) error {
 	return nil
 }
 
-// Ready returns nil if this replica may vote: it is not empty, and has everything that the group had committed when this
-// node released an earlier replica. Founders begin with an entry, and other nodes get a vote when they have the log.
+// Ready returns nil if this replica may vote: it is not empty, and its log has reached the release position of any
+// earlier replica on this node. Initial members start with a bootstrap entry, so they are never empty. Other nodes
+// become voters after they have received the log.
 func (e *Engine) Ready() error {
 	if e.ready.Load() {
 		return nil
@@ -117,8 +122,8 @@ func (e *Engine) Ready() error {
 	return nil
 }
 
-// releasedEnd is what releasedAt returned at the start, or where the first leader's log ended if this replica was empty then
-// (newcomerLog).
+// releasedEnd returns the release position: the one stored at startup, or the one that newcomerLog recorded for an
+// empty replica.
 func (e *Engine) releasedEnd() (at End) {
 	if p := e.released.Load(); p != nil {
 		at = *p
@@ -126,7 +131,8 @@ func (e *Engine) releasedEnd() (at End) {
 	return at
 }
 
-// openVoteStore has a new replica respect what a released one has promised. It returns the stable store for Raft.
+// openVoteStore loads the release position of an earlier replica, raises the stored term to that position's term,
+// and returns the stable store for Raft.
 func (e *Engine) openVoteStore() (*voteStore, error) {
 	stable := e.options.Stable
 	at, err := releasedAt(stable)
@@ -138,7 +144,7 @@ func (e *Engine) openVoteStore() (*voteStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	if term < at.Term { // a leader of an earlier term may still count this node
+	if term < at.Term { // reject leaders of earlier terms, which may still count this node as a voter
 		if err := SetTerm(stable, at.Term); err != nil {
 			return nil, fmt.Errorf("set term: %w", err)
 		}
@@ -146,14 +152,15 @@ func (e *Engine) openVoteStore() (*voteStore, error) {
 	return &voteStore{StableStore: stable, engine: e}, nil
 }
 
-// Released reports whether the node has given up a replica of the group, whose stable store this is.
+// Released reports whether a group's stable store has a release position, that is, whether the node has dropped a
+// replica of the group.
 func Released(stable raft.StableStore) (bool, error) {
 	at, err := releasedAt(stable)
 	return at != (End{}), err
 }
 
-// lastEntry is the last entry that a node has, its index and term at least, in its log or in
-// its newest snapshot. The snapshot has replaced a log that does not go through it.
+// lastEntry returns the last entry in the log or in the newest snapshot. Only its index and term are always set.
+// replaced reports that the log diverges from the snapshot, which therefore supersedes it.
 func lastEntry(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, replaced bool, err error) {
 	last, err := logs.LastIndex()
 	if err != nil {
@@ -175,9 +182,8 @@ func lastEntry(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, 
 	return end, false, err
 }
 
-// LogEnd is the newest term that the stores of a group know of, and the index of the last
-// entry that they have, or had when the replica was released. It is for a group that is not open,
-// and may have no snapshots.
+// LogEnd is Engine.LogEnd for a group that is not open. It returns the stored term and the index of the last stored
+// entry, or the release position if that is later. o.Snapshots may be nil.
 func LogEnd(o *Options) (known End, err error) {
 	if known.Term, err = stableUint64(o.Stable, termKey); err != nil {
 		return known, err
@@ -200,7 +206,7 @@ func LogEnd(o *Options) (known End, err error) {
 	return known.max(at), err
 }
 
-// stableUint64 returns a stable value, 0 if there is none.
+// stableUint64 returns a value from the stable store, or 0 if the key is missing.
 func stableUint64(stable raft.StableStore, key string) (uint64, error) {
 	value, err := stable.GetUint64([]byte(key))
 	if err != nil && err.Error() != "not found" {
@@ -209,22 +215,22 @@ func stableUint64(stable raft.StableStore, key string) (uint64, error) {
 	return value, nil
 }
 
-// diverges reports whether a log does not go through an entry that is committed: it ends
-// before, or has another one there. One that is empty or begins later does not.
+// diverges reports whether a log misses a committed entry: the log ends before that index, or has an entry of
+// another term there. It is false for a log that is empty or begins after the index.
 func diverges(logs raft.LogStore, committed raft.Log) (bool, error) {
 	var entry raft.Log
 	err := logs.GetLog(committed.Index, &entry)
 	if !errors.Is(err, raft.ErrLogNotFound) {
 		return err == nil && entry.Term != committed.Term, err
 	}
-	// Only now: the entry may have been there until it was dropped a moment ago.
+	// Read the first index after the lookup, because compaction may have just removed the entry.
 	first, err := logs.FirstIndex()
 	return first != 0 && first <= committed.Index, err
 }
 
-// snapshotEntry is the last entry that a snapshot covers, as far as the snapshot knows it: all of
-// it if it changed the members. Otherwise it is a placeholder with index and term, for
-// comparisons only. checkedTransport keeps it from being sent.
+// snapshotEntry returns the last entry that a snapshot covers. A configuration entry can be rebuilt completely. Any
+// other entry is a placeholder with only index and term, for comparisons. checkedTransport keeps placeholders from
+// being sent.
 func snapshotEntry(s *raft.SnapshotMeta) raft.Log {
 	last := raft.Log{Index: s.Index, Term: s.Term, Type: logPlaceholder}
 	if s.ConfigurationIndex == s.Index {
@@ -245,14 +251,15 @@ func clearLog(logs raft.LogStore) error {
 	return logs.DeleteRange(first, last)
 }
 
-// ErrGap says that between the newest snapshot and the log entries are missing:
-// the snapshot that held them is gone.
+// ErrGap reports that entries are missing between the newest snapshot and the log, because the snapshot that covered
+// them is gone.
 var ErrGap = errors.New("the log does not continue the newest snapshot")
 
-// checkContinuity finds a gap before Raft does, which would panic. It empties a log that
-// a snapshot has replaced: a crash came between the two halves of an installation. What
-// such a log has beyond the snapshot conflicts with what is committed. It returns the
+// checkContinuity detects a gap between the newest snapshot and the log, on which Raft would panic. It returns the
 // last entry that the snapshot covers.
+//
+// It also clears a log that the snapshot supersedes, which is left by a crash during a snapshot installation. Any
+// entries of such a log after the snapshot conflict with committed ones.
 func checkContinuity(o *Options) (base raft.Log, err error) {
 	if _, replaced, err := lastEntry(o.Logs, o.Snapshots); err != nil {
 		return base, err

@@ -19,27 +19,30 @@ import (
 	"ursula/core/stream"
 )
 
-// A damaged index loses state, but no log entry and no vote. So the replica stays a member, and the next entry
-// waits for one attempt to repair the state. If that fails, entries are dropped until a peer's state replaces this one. A peer's state may be ahead of this replica. It has committed entries
-// only, so the replica takes it and skips the entries that it contains. DESIGN.md of core/replication/group has the reasons.
+// A damaged index loses state, but no log entry and no vote. So the replica stays a member, and the next entry waits
+// for one attempt to repair the state. If that fails, entries are dropped until the state can be copied from a peer.
+//
+// A peer's state may be ahead of this replica. It contains only committed entries, so the replica adopts it, and
+// skips those entries when Raft delivers them. See core/replication/group/DESIGN.md for the reasons.
 
-// Repair says where a replica gets what a damaged index has lost.
+// Repair provides the sources from which a replica repairs a damaged stream index.
 type Repair struct {
-	// Peer returns what another member's Engine.WriteState writes. Optional.
+	// Peer returns the output of Engine.WriteState on another member. Optional.
 	Peer func(ctx context.Context, node string, from uint64) (io.ReadCloser, error)
 	// Checkpoint passes the entries of the group's checkpoint in the object store to add. Optional.
 	Checkpoint func(ctx context.Context, add func(entry []byte) error) error
-	// Done is told of a repair. It must not block. Optional.
+	// Done is called after a successful repair. It must not block. Optional.
 	Done func()
 }
 
 var errRepairing = errors.New("the replica is repairing its index")
 
-// repairPause keeps callers from waiting for a state machine that is being repaired. They also work for other groups.
+// repairPause cancels a snapshot request while the state machine is blocked in a repair. The requesting goroutines
+// also serve other groups, so they must not wait for it.
 type repairPause struct {
 	mu     sync.Mutex
 	on     bool
-	cancel context.CancelCauseFunc // of the one caller that waits
+	cancel context.CancelCauseFunc // cancels the current snapshot request; there is at most one
 }
 
 func (p *repairPause) begin() (end func()) {
@@ -55,7 +58,7 @@ func (p *repairPause) begin() (end func()) {
 	}
 }
 
-// limit returns a context that ends when a repair is in progress.
+// limit returns a context that is canceled if a repair is running or starts later.
 func (p *repairPause) limit(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,8 +71,8 @@ func (p *repairPause) limit(ctx context.Context) (context.Context, context.Cance
 // stateWait is how long WriteState waits for the replica to reach the requested index.
 const stateWait = 5 * time.Second
 
-// WriteState writes the state, with at least the commands up to an index, for another member: a portable snapshot, then its
-// CRC32C.
+// WriteState writes this replica's state for the repair of another member, once it has applied at least the index
+// from. The format is a portable snapshot followed by its CRC32C.
 func (e *Engine) WriteState(ctx context.Context, from uint64, w io.Writer) error {
 	waiting, cancel := context.WithTimeout(ctx, stateWait)
 	defer cancel()
@@ -103,8 +106,9 @@ func readState(index *stream.Index, r io.Reader) (applied uint64, state *stream.
 
 var errDropped = fmt.Errorf("%w: the replica waits for the state of another node", stream.ErrIndex)
 
-// repair tries to make the state whole before the entry at an index, and reports whether it did. Otherwise the entry is
-// dropped, or the machine is broken if there is no other member to wait for.
+// repair tries to repair the state before the entry at index is applied, and reports whether it succeeded. On
+// failure it drops the entry, or marks the machine as broken if there is no other member to copy the state from
+// later.
 func (m *machine) repair(cause error, index uint64) bool {
 	e, o := m.engine, &m.engine.options
 	<-e.started
@@ -144,28 +148,29 @@ func (m *machine) repair(cause error, index uint64) bool {
 	return false
 }
 
-// drop leaves an entry to the peer whose state will repair the replica.
+// drop skips the entry at index and stops serving as leader. A later repair must copy a state that includes the
+// entry.
 func (m *machine) drop(index uint64) {
 	m.dropped = index
 	m.engine.dropping.Store(true)
 	m.engine.leadership.set(0)
 }
 
-// Heal reports whether the replica waits for a repair. That is tried when the next entry arrives, so the caller proposes one. A
-// leader that could not repair itself hands over first.
+// Heal reports whether the replica needs a repair. Repairs run when an entry is applied, so the caller should then
+// propose one. If this node is the leader and has failed to repair itself, Heal also starts a leadership transfer.
 func (e *Engine) Heal() (damaged bool) {
 	dropping := e.dropping.Load()
 	if dropping && e.raft.State() == raft.Leader {
-		e.raft.LeadershipTransfer() // the next call tries again
+		e.raft.LeadershipTransfer() // if it fails, the next call retries
 	}
 	return dropping || e.replica.Err() != nil
 }
 
-// StopRepairs ends a repair in progress, for which a proposal may be waiting. Call it before waiting for proposers, when the
-// engine is about to be closed.
+// StopRepairs cancels a running repair, which may be blocking a proposal. Call it during shutdown, before waiting
+// for proposers.
 func (e *Engine) StopRepairs() { e.cancel() }
 
-// repairFrom tries each peer, and then the object store. It returns the source that helped.
+// repairFrom tries each peer, and then the object store. It returns a description of the source that succeeded.
 func (m *machine) repairFrom(peers []string) (source string, err error) {
 	sources := &m.engine.options.Repair
 	var errs []error
@@ -195,7 +200,8 @@ func (m *machine) repairFrom(peers []string) (source string, err error) {
 	return "the object store", nil
 }
 
-// rebuildAttempts is more than one, because a spill may change the tables during an attempt, or a reader find more damage.
+// rebuildAttempts allows retries, because during an attempt a spill may change the tables, or a reader may find more
+// damage.
 const rebuildAttempts = 3
 
 // rebuildIndex replaces the damaged tables by the entries of the checkpoint.

@@ -11,7 +11,8 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// ErrNoState says that a node has nothing of a group: no snapshot, and no log that begins at the start.
+// ErrNoState reports that a node has no usable state of a group: no snapshot, and no log that starts at the first
+// entry.
 var ErrNoState = errors.New("the replica is empty")
 
 // Replayed is the state of a replica that is not running, with every entry of its log applied.
@@ -21,34 +22,34 @@ type Replayed struct {
 	End     End             // the last entry
 	Applied uint64          // index of the last command
 
-	// Last has the streams that the last command in the log wrote to, each with its tail before
-	// that. A leader proposes a command only after the one before it is committed, so only this
-	// one may be uncommitted. Other entries after it prove nothing.
+	// Last maps each stream that the last command entry wrote to its tail before that entry. A leader proposes a
+	// command entry only after the previous one is committed, so only the last one may be uncommitted. Later entries
+	// without commands do not prove that it was committed.
 	Last map[stream.Name]uint64
 	// Committed is the index of the last command that is known to be committed.
 	Committed uint64
-	// Children are the first states of the groups that were split from this one.
+	// Children holds the initial states of the groups that were split from this one.
 	Children []*stream.Half
-	// Salvaged says what damaged tables of the index have cost.
+	// Salvaged describes the losses from damaged index tables.
 	Salvaged *stream.Salvaged
 
 	salvage *stream.Salvage
 }
 
-// Logs is the logs of the groups of a node that is not running.
+// Logs gives access to the group logs of a node that is not running.
 type Logs interface {
 	Log(group uint32) raft.LogStore
 	Close() error
 }
 
-// IsDamage reports whether an error of Replay is about the stored bytes, rather than about the attempt to read them.
+// IsDamage reports whether an error from Replay means that the stored data is damaged, as opposed to a failed read.
 func IsDamage(err error) bool {
 	return errors.Is(err, raftsnap.ErrCorrupt) || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, stream.ErrCodec)
 }
 
-// Replay reads a replica without changing its stores. A group without a snapshot begins with first
-// if that is not nil, and otherwise empty, with the given share. If only the log is damaged, the
-// state before the damage is returned with the error. index has the tables that the snapshot names.
+// Replay rebuilds a replica's state without changing its stores. A group without a snapshot starts from first, or if
+// that is nil, from an empty state with the given share. If only the log is damaged, Replay returns the state before
+// the damage along with the error. index holds the tables that the snapshot refers to.
 func Replay(
 	group uint32, share slot.Share, first *stream.Half, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
 ) (*Replayed, error) {
@@ -81,7 +82,8 @@ func ReplayWith(
 	return r, damage
 }
 
-// replayLog applies the entries after the base, up to the first that cannot be read. It returns r, unless there is no usable state.
+// replayLog applies the log entries after the base state, and stops at the first unreadable one. It returns r, or
+// nil if there is no usable state.
 func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, error) {
 	last, err := logs.LastIndex()
 	if err != nil {
@@ -105,7 +107,7 @@ func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, e
 	return r, nil
 }
 
-// replayBase returns the state that the log continues. It also returns first, if that is the state.
+// replayBase returns the state from which the replay starts. The second result is first if that was used, else nil.
 func replayBase(
 	group uint32, first *stream.Half, snapshots raft.SnapshotStore, index *stream.Index,
 ) (r *Replayed, _ *stream.Half, err error) {

@@ -16,8 +16,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Snapshots keeps Raft's snapshots in a raftsnap.Store. Raft's own description
-// of each travels as the store's opaque one, as JSON.
+// Snapshots adapts a raftsnap.Store to raft.SnapshotStore. It stores Raft's snapshot metadata as JSON in the store's
+// opaque metadata.
 type Snapshots struct{ store *raftsnap.Store }
 
 var _ raft.SnapshotStore = (*Snapshots)(nil)
@@ -43,8 +43,8 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	return sink{w}, nil
 }
 
-// List implements raft.SnapshotStore. It shows the newest snapshot only: when
-// that one is damaged Raft would go back to the one before it, whose log is gone.
+// List implements raft.SnapshotStore. It lists only the newest snapshot. Otherwise, if that one were damaged, Raft
+// would fall back to an older one, for which the log is already compacted.
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	for {
 		ids, err := s.store.List()
@@ -53,7 +53,7 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 		}
 		meta, content, err := s.Open(ids[0])
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // a newer one has taken its place
+			continue // a newer snapshot has just replaced it
 		}
 		if err != nil {
 			return nil, err
@@ -85,27 +85,27 @@ func (s sink) Close() error { return s.Commit() }
 // Cancel implements raft.SnapshotSink.
 func (s sink) Cancel() error { return s.Abort() }
 
-// snapshotStore is a snapshot store that remembers why a snapshot could not be opened:
-// Raft logs it and goes on to say that there is none. It also sees which are sent.
+// snapshotStore is the snapshot store that Raft uses. It keeps the error of the last Open, which Raft only logs. It
+// also counts how often a snapshot is sent (see renew), and validates received snapshots.
 type snapshotStore struct {
 	raft.SnapshotStore
 	tail           *tailLog
 	votes          *voteStore
-	arrived        *atomic.Pointer[decoder] // the machine's
+	arrived        *atomic.Pointer[decoder] // points to machine.arrived
 	snapshotTables *snapshotTables
 	index          *stream.Index
 
 	mu        sync.Mutex
 	failed    error
-	sender    *raft.Raft // nil until it has begun
-	sent      string     // the snapshot that was sent last
+	sender    *raft.Raft // nil until Raft has started
+	sent      string     // id of the snapshot that was sent last
 	sendCount int
 }
 
 // Open implements raft.SnapshotStore.
 func (w *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, content, err := w.SnapshotStore.Open(id)
-	w.renew(id) // only now: a newer one takes the place of the old
+	w.renew(id) // after Open, because a new snapshot deletes the old one
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.failed = err
@@ -118,17 +118,17 @@ func (w *snapshotStore) cause() error {
 	return w.failed
 }
 
-// setSender says who sends snapshots from now on.
+// setSender sets the Raft instance that sends the snapshots, once it has started.
 func (w *snapshotStore) setSender(r *raft.Raft) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sender = r
 }
 
-// renew has a leader take a snapshot anew when it has sent the newest one to everybody and
-// is to send it again. Who asks for it may have a later one, from a former leader, and not
-// the entry that this one ends with: it can neither install it nor go on behind it. What is
-// taken now ends no earlier than anybody's. The first that is sent again is still the old one.
+// renew takes a new snapshot when the leader has sent the snapshot id more often than it has followers. A follower
+// may be stuck because it has a later snapshot from a former leader, and lacks the last entry of this one: it can
+// neither install this snapshot nor append after it. A new snapshot eventually reaches the follower's. The send in
+// progress still uses the old one.
 func (w *snapshotStore) renew(id string) {
 	w.mu.Lock()
 	r := w.sender
@@ -136,11 +136,11 @@ func (w *snapshotStore) renew(id string) {
 	if r == nil || r.State() != raft.Leader || !w.countSend(id, r) {
 		return
 	}
-	_ = r.Snapshot().Error() // or else with the next attempt
+	_ = r.Snapshot().Error() // if it fails, a later send tries again
 }
 
-// countSend counts how often a snapshot is sent, and says whether it was sent more often than
-// there are others.
+// countSend counts one send of a snapshot, and reports whether it has now been sent more often than there are other
+// members.
 func (w *snapshotStore) countSend(id string, r *raft.Raft) bool {
 	f := r.GetConfiguration()
 	if f.Error() != nil {
@@ -153,16 +153,16 @@ func (w *snapshotStore) countSend(id string, r *raft.Raft) bool {
 	}
 	w.sendCount++
 	if members := len(f.Configuration().Servers); members == 1 || w.sendCount < members {
-		return false // alone, Raft opens a snapshot only to restore it
+		return false // a single member opens a snapshot only to restore it
 	}
 	w.sendCount = 0
 	return true
 }
 
-// heldError refuses a snapshot from the leader that this log holds already: it was
-// overtaken by entries on its way, or its answer was lost. Raft would go back to it
-// and, as the log is monotonic, forget the entries behind it, which were acknowledged.
-// Transports tell the leader that it is installed: the log matches up to there.
+// heldError rejects a leader's snapshot whose entries this replica already has, because entries overtook the
+// snapshot or an earlier response was lost. Installing it would make Raft delete the whole log, including
+// acknowledged entries after the snapshot. Transports report success to the leader, since the logs match up to the
+// snapshot's index.
 type heldError struct{ index uint64 }
 
 func (e heldError) Error() string {
@@ -192,8 +192,8 @@ func (w *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	}, nil
 }
 
-// holds says whether everything up to an entry is here, in the log or in the newest
-// snapshot. Raft asks from its main loop, so nothing is appended meanwhile.
+// holds reports whether the log or the newest snapshot contains all entries up to the given one. It runs on Raft's
+// main loop, so no entry is appended concurrently.
 func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) bool {
 	var entry raft.Log
 	if w.tail.GetLog(index, &entry) == nil {
@@ -202,16 +202,16 @@ func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) b
 	return len(newest) > 0 && newest[0].Index >= index
 }
 
-// incomingSnapshot is a snapshot on its way to the store. One that this node takes itself is
-// marked as its own before it is written. A leader's is decoded as it arrives, and stored
-// in this node's form at its end.
+// incomingSnapshot is the sink for a snapshot that is being stored. For this node's own snapshot, Persist sets own
+// and the bytes are written directly. A leader's snapshot is decoded as it arrives, and stored in local form by
+// Close.
 type incomingSnapshot struct {
 	raft.SnapshotSink
-	last     raft.Log // that it covers
+	last     raft.Log // the last entry that the snapshot covers
 	store    *snapshotStore
-	held     func() bool // nil when it was asked, or need not be
+	held     func() bool // reports whether the replica already has the snapshot's entries
 	own      bool
-	tables   []stream.Table // that its own names
+	tables   []stream.Table // the tables that this node's own snapshot refers to
 	received *decoder       // nil until the first byte from the leader
 }
 
@@ -276,8 +276,8 @@ func (e *Engine) DiscardLog(ctx context.Context, index uint64) error {
 	if len(newest) == 0 || newest[0].ID == firstID || newest[0].Index < index {
 		return errors.New("the newest snapshot does not reach the entries to discard")
 	}
-	// This bypasses tailLog, which would take the call for a part of a snapshot's installation. Committed entries that a durable
-	// snapshot covers may be deleted at any time.
+	// Bypass tailLog, which could mistake the call for part of a snapshot installation. Committed entries that a
+	// durable snapshot covers may be deleted at any time.
 	if err := e.options.Logs.DeleteRange(0, max(index, 1)-1); err != nil {
 		return fmt.Errorf("discard the log before %d: %w", index, err)
 	}

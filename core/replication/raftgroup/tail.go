@@ -11,30 +11,31 @@ import (
 	"ursula/core/replication/group"
 )
 
-// tailLog is the log as Raft has it. Raft keeps in memory where its log ends, and is
-// wrong about it in two cases: when it cleared a conflicting end and what takes its place
-// could not be stored, and when it installed a snapshot in place of a log that conflicts
-// with it and is no shorter. Until Raft has been told (Engine.correct) the log ends where it
-// was cut: nothing behind that is shown, not even a part that was stored, and nothing is
-// stored but what takes the place. DESIGN.md of core/replication/group says why that is safe.
+// tailLog is a log store that protects Raft from its own stale cache of the last index. The cache is wrong in two
+// cases: Raft deleted a conflicting suffix and then failed to store the replacement, or it installed a snapshot over
+// a conflicting log that was at least as long.
+//
+// Until Engine.correct has fixed the cache, the log ends at the truncation point. Entries after it are hidden, even
+// if some were stored, and only a write that starts at the truncation point is accepted. See
+// core/replication/group/DESIGN.md for why this is safe.
 type tailLog struct {
 	raft.LogStore
 	snapshots raft.SnapshotStore
-	correct   func() // has Raft told; it does not wait
+	correct   func() // starts the correction of Raft's cache; does not block
 
 	mu          sync.Mutex
-	base        raft.Log // last entry of the snapshot that the log was begun behind
-	truncatedAt uint64   // index at which the log goes on, while Raft takes it to end later; or 0
-	replacing   bool     // a snapshot takes the place of the log, which is to be deleted
-	obsolete    bool     // and could not be
-	correcting  bool     // a goroutine sees to it that Raft is told
-	closed      bool     // none will any more
+	base        raft.Log // last entry of the snapshot after which the log starts
+	truncatedAt uint64   // index of the next entry while Raft's cached last index is wrong, else 0
+	replacing   bool     // a snapshot was installed, and Raft is about to delete the log
+	obsolete    bool     // a snapshot supersedes the stored log, but deleting the log failed
+	correcting  bool     // the correction goroutine is running, or may not start yet
+	closed      bool     // no correction goroutine may start any more
 }
 
 var _ raft.MonotonicLogStore = (*tailLog)(nil)
 
-// IsMonotonic implements raft.MonotonicLogStore: a log has no gaps, so nothing of it
-// stays when a snapshot takes its place.
+// IsMonotonic implements raft.MonotonicLogStore. The log cannot have gaps, so Raft must delete all of it when it
+// installs a snapshot.
 func (l *tailLog) IsMonotonic() bool { return true }
 
 // FirstIndex implements raft.LogStore.
@@ -59,10 +60,9 @@ func (l *tailLog) LastIndex() (uint64, error) {
 	return last, err
 }
 
-// GetLog implements raft.LogStore. Raft does not look into snapshots for the entry before
-// those that it is sent, unless its log is empty: a leader that does not know what was
-// stored behind the snapshot could never go on from there. So the snapshot's last entry
-// is shown, usually as a placeholder (lastOf).
+// GetLog implements raft.LogStore. It also returns the last entry of the base snapshot, usually as a placeholder
+// (see snapshotEntry). Unless its log is empty, a follower's Raft looks for a request's previous entry only in the
+// log. Without the placeholder, it would forever reject a leader that resumes right after the snapshot.
 func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	err := raft.ErrLogNotFound
 	if l.visible(index) {
@@ -80,22 +80,22 @@ func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// visible reports whether what the store has of an index is part of the log.
+// visible reports whether a stored entry at index counts as part of the log.
 func (l *tailLog) visible(index uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.obsolete && (l.truncatedAt == 0 || index < l.truncatedAt)
 }
 
-// truncationIndex is where the log goes on while Raft takes it to end later, else 0.
+// truncationIndex returns the index of the next entry while Raft's cached last index is wrong, else 0.
 func (l *tailLog) truncationIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.truncatedAt
 }
 
-// DeleteRange implements raft.LogStore. A log that a snapshot has replaced is gone,
-// whether or not the disk has room to say so.
+// DeleteRange implements raft.LogStore. If it deletes the end of the log, it records the truncation point. A log
+// that a snapshot supersedes is hidden even if the deletion fails on a full disk.
 func (l *tailLog) DeleteRange(from, to uint64) error {
 	last, err := l.LastIndex()
 	if err != nil {
@@ -122,8 +122,9 @@ func (l *tailLog) DeleteRange(from, to uint64) error {
 	return failed
 }
 
-// deleteLimit is how far a deletion of the end goes: beyond what Raft knows of there may be what
-// it was told could not be stored. To drop the beginning is none, though nothing be left.
+// deleteLimit returns the last index that DeleteRange must delete. Deleting a suffix, or a log that a snapshot
+// replaces, extends to the last stored entry, because a failed write may have left entries that Raft does not know
+// of. Deleting a prefix (compaction) is never extended, even if it covers all entries that Raft knows.
 func (l *tailLog) deleteLimit(from, to uint64) (uint64, error) {
 	first, err := l.LogStore.FirstIndex()
 	if err != nil {
@@ -163,8 +164,8 @@ func (l *tailLog) StoreLogs(entries []*raft.Log) error {
 // StoreLog implements raft.LogStore.
 func (l *tailLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// prepareAppend makes sure that an entry continues the log. One that a snapshot replaced is
-// deleted now if it could not be before.
+// prepareAppend returns an error unless an entry at index would continue the log without a gap. It also retries the
+// deletion of a log that a snapshot supersedes.
 func (l *tailLog) prepareAppend(index uint64) error {
 	last, err := l.LastIndex()
 	if err != nil {
@@ -191,8 +192,8 @@ func (l *tailLog) prepareAppend(index uint64) error {
 	return nil
 }
 
-// replace notes that a snapshot takes the place of the log. Raft drops the whole log next,
-// and if that was no shorter it goes on to believe in its end.
+// replace records that a snapshot ending at last replaces the log. Raft deletes the whole log next. If the log
+// reached the snapshot's index, Raft's cached last index becomes wrong, so replace starts a correction.
 func (l *tailLog) replace(last raft.Log) error {
 	end, err := l.LastIndex()
 	if err != nil {
@@ -216,8 +217,8 @@ var (
 	errStaleCorrection = errors.New("the log does not end there any more")
 )
 
-// correct tells this node's Raft where its log ends until Raft has heard it, or knows by
-// itself, because it has stored something. It needs no space on the disk.
+// correct starts a goroutine that injects the real end of the log into Raft. The goroutine retries until Raft
+// accepts the correction, or a successful append makes it unnecessary. This needs no disk space.
 func (e *Engine) correct() {
 	if e.injector.transport != nil {
 		e.tail.startCorrection(func() { e.done.Go(e.keepCorrecting) })
@@ -238,7 +239,8 @@ func (e *Engine) keepCorrecting() {
 	}
 }
 
-// correctOnce waits for Raft's answer. One that has another term by then does not listen.
+// correctOnce injects one correction and waits for Raft's response. Raft ignores the correction if its term has
+// changed meanwhile, so the caller must check whether it took effect.
 func (e *Engine) correctOnce() error {
 	end, err := e.tail.end()
 	if err != nil {
@@ -256,7 +258,7 @@ func (e *Engine) correctOnce() error {
 	}
 }
 
-// startCorrection has somebody correct Raft, if nobody does yet.
+// startCorrection calls start, unless the correction goroutine is already running or the log is closed.
 func (l *tailLog) startCorrection(start func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -266,7 +268,7 @@ func (l *tailLog) startCorrection(start func()) {
 	}
 }
 
-// open lets correcting begin: Raft can be asked now.
+// open allows corrections once Raft has started, and starts one if needed.
 func (l *tailLog) open() {
 	l.mu.Lock()
 	l.correcting = false
@@ -277,14 +279,15 @@ func (l *tailLog) open() {
 	}
 }
 
-// close returns when nothing begins any more.
+// close prevents further correction goroutines from starting.
 func (l *tailLog) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
 }
 
-// correctionDone ends the correcting when there is nothing to correct.
+// correctionDone reports whether nothing is left to correct. If so, it records that the correction goroutine is
+// exiting.
 func (l *tailLog) correctionDone() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -292,15 +295,15 @@ func (l *tailLog) correctionDone() bool {
 	return !l.correcting
 }
 
-// end is the last entry of the log as it is shown, or of the snapshot that it was begun
-// behind.
+// end returns the last visible entry of the log, or the last entry of the newest snapshot if no entry follows it.
 func (l *tailLog) end() (raft.Log, error) {
 	end, _, err := lastEntry(l, l.snapshots)
 	return end, err
 }
 
-// applyCorrection is asked by Raft's main loop, so nothing is stored meanwhile. A part that was
-// stored behind the cut shows again; Raft takes it for nothing, and overwrites it.
+// applyCorrection accepts an injected correction if end is still the end of the log, and clears the truncation
+// point. It runs on Raft's main loop, so no write is concurrent. Entries that a failed write left after the
+// truncation point become visible again, but they are beyond Raft's last index, so Raft ignores and overwrites them.
 func (l *tailLog) applyCorrection(end *raft.Log) error {
 	now, err := l.end()
 	if err != nil {

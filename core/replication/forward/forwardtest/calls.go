@@ -1,7 +1,6 @@
-// Package forwardtest carries the calls between the nodes of one test in memory.
+// Package forwardtest delivers the calls between the nodes of a test in memory.
 //
-// It owns who serves which node. How long a call takes, and whether it arrives,
-// is decided by the links that it is given.
+// It maps node ids to servers. The Links that the caller provides decide the delay and loss of each message.
 package forwardtest
 
 import (
@@ -15,7 +14,7 @@ import (
 	"ursula/core/replication/forward"
 )
 
-// Links carry one message one way.
+// Links simulates the delivery of one message in one direction.
 type Links interface {
 	Carry(ctx context.Context, from, to string) error
 }
@@ -29,20 +28,20 @@ type Calls struct {
 	told    sync.WaitGroup
 }
 
-// New returns calls over links, without nodes.
+// New returns a Calls that uses links, and has no nodes yet.
 func New(links Links) *Calls { return &Calls{links: links, servers: make(map[string]*forward.Server)} }
 
-// Serve has s answer the calls to a node; nil has nobody answer.
+// Serve makes s handle the calls to node. A nil s makes the node unreachable.
 func (c *Calls) Serve(node string, s *forward.Server) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.servers[node] = s
 }
 
-// From returns the calls of a node.
+// From returns the rpc.Caller of a node.
 func (c *Calls) From(node string) rpc.Caller { return caller{c, node} }
 
-// Wait returns when nothing that was told is on its way.
+// Wait returns when all messages sent with Tell have been handled or lost.
 func (c *Calls) Wait() { c.told.Wait() }
 
 type caller struct {
@@ -67,7 +66,8 @@ func (c caller) Call(ctx context.Context, peer string, m rpc.Method, payload ...
 	return answer, c.calls.links.Carry(ctx, peer, c.node)
 }
 
-// CallUntil implements rpc.Caller. What is on its way may have arrived.
+// CallUntil implements rpc.Caller. It treats every call as already sent, so it abandons only calls that can be
+// repeated.
 func (c caller) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	if u.Again {
 		var leave context.CancelFunc
@@ -84,8 +84,8 @@ func (c caller) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.M
 	return c.Call(ctx, peer, m, payload...)
 }
 
-// answered calls a server as the transport does: a command without a goroutine where
-// the server can.
+// answered calls a server as the real transport does: it tries Server.Begin for a command, and otherwise uses
+// Server.Answer.
 func answered(ctx context.Context, s *forward.Server, m rpc.Method, from string, payload []byte) ([]byte, error) {
 	r := reply{answer: make(chan []byte, 1), sent: make(chan struct{})}
 	if m != rpc.Propose || !s.Begin(payload, r) {
@@ -99,7 +99,7 @@ func answered(ctx context.Context, s *forward.Server, m rpc.Method, from string,
 	}
 }
 
-// reply is a forward.Reply for one who waits.
+// reply is a forward.Reply that passes the response to a waiting goroutine.
 type reply struct {
 	answer chan []byte
 	sent   chan struct{}
@@ -124,7 +124,7 @@ func (c *Calls) server(node string) *forward.Server {
 	return c.servers[node]
 }
 
-// bare is a context as it reaches another node: its end, and nothing in it.
+// bare is a context as another node sees it: it keeps the cancellation, and drops all values.
 type bare struct{ context.Context }
 
 // Value implements context.Context.

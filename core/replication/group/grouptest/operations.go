@@ -30,8 +30,7 @@ func data(name stream.Name, s string) stream.Command {
 	}
 }
 
-// Content reads all of a stream's bytes out of an engine's replica; the ring
-// must still hold them.
+// Content returns all bytes of a stream from an engine's replica. They must still be in memory.
 func Content(t testing.TB, e group.Engine, name stream.Name) string {
 	t.Helper()
 	var content []byte

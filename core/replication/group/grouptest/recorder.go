@@ -6,7 +6,7 @@ import (
 	"ursula/core/stream"
 )
 
-// Recorder is an observer that keeps everything.
+// Recorder is a group.Observer that records all events and memory changes.
 type Recorder struct {
 	mu     sync.Mutex
 	events []stream.Event

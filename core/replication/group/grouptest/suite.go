@@ -1,5 +1,5 @@
-// Package grouptest is the acceptance suite of group engines: what a caller may
-// rely on whichever engine is behind the seam.
+// Package grouptest is the acceptance suite for implementations of group.Engine. It tests the behaviour that callers
+// may rely on with any engine.
 package grouptest
 
 import (
@@ -165,8 +165,7 @@ func cancelled(t *testing.T, e group.Engine, _ *Recorder) {
 	cancel()
 	c := data("v1/a", "x")
 	c.Now = 1
-	// A command whose proposer stops waiting is done or not done, never both, and
-	// never half.
+	// A command whose proposer stops waiting is applied either completely and once, or not at all.
 	if _, err := e.Propose(ctx, &c); err != nil && !errors.Is(err, context.Canceled) {
 		t.Errorf("Propose: %v", err)
 	}

@@ -29,8 +29,8 @@ func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// AppendEntries implements raft.Transport. As every transport must, it tells a follower of
-// no commit beyond the request.
+// AppendEntries implements raft.Transport. It limits the commit index to the request's last entry, as
+// raftgroup.Transport requires.
 func (t *Transport) AppendEntries(
 	_ raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
 ) error {
@@ -68,7 +68,7 @@ func (t *Transport) TimeoutNow(
 	return call(t, to, request, nil, response)
 }
 
-// call asks and copies what is answered.
+// call sends a request, and copies the result into response.
 func call[T any](t *Transport, to raft.ServerAddress, request any, content io.Reader, response *T) error {
 	answer, err := t.ask(to, request, content)
 	if err != nil {

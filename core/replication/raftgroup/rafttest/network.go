@@ -1,10 +1,8 @@
-// Package rafttest is a network in memory for tests of replicated groups.
+// Package rafttest is an in-memory network for tests of replicated groups.
 //
-// It owns the links between nodes: how long a message takes, which links lose
-// everything, in one direction or in both, and which nodes are gone. Raft
-// messages and the calls between nodes share the links, so that a partition cuts
-// both. All waiting is by the clock, hence in virtual time under
-// testing/synctest. It knows no engines and no nodes.
+// It simulates the links between nodes: message delays, partitions in one or both directions, and stopped nodes.
+// Raft messages and other calls share the links, so a partition affects both. All delays use timers, so they take
+// virtual time under testing/synctest. The package does not depend on engines or nodes.
 package rafttest
 
 import (
@@ -18,19 +16,18 @@ import (
 	"ursula/core/base/backoff"
 )
 
-// Why a message was not carried.
+// Errors for a message that was not delivered.
 var (
-	// ErrLost says that nobody knows what became of a message.
+	// ErrLost reports that a message or its response was lost, so the outcome is unknown.
 	ErrLost = errors.New("message is lost")
-	// ErrRefused says that there is no process at the other end.
+	// ErrRefused reports that no process is running at the destination.
 	ErrRefused = errors.New("connection is refused")
 )
 
-// timeout is how long a sender waits for a link that loses everything.
+// timeout is how long a sender waits before a lost message fails.
 const timeout = 500 * time.Millisecond
 
-// Network is the links among the nodes of one test. All methods may be called
-// concurrently.
+// Network simulates the links between the nodes of one test. All methods may be called concurrently.
 type Network struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
@@ -40,14 +37,13 @@ type Network struct {
 	ends    map[end]*Transport
 }
 
-// end is a group on a node.
+// end identifies an endpoint: one group on one node.
 type end struct {
 	node  string
 	group uint32
 }
 
-// New returns a network without delays and faults. The seed is that of its
-// delays.
+// New returns a network without delays or faults. seed makes the random delays of Delay reproducible.
 func New(seed uint64) *Network {
 	return &Network{rng: rand.New(rand.NewPCG(seed, 0)), ends: make(map[end]*Transport)}
 }
@@ -59,16 +55,16 @@ func (n *Network) Delay(slowest time.Duration) {
 	n.slowest = slowest
 }
 
-// Cut has the links lose everything for which lost says so, and only those. It
-// is asked under a lock, for each direction on its own.
+// Cut drops all messages on the links for which lost returns true, and restores all other links. lost is called
+// under a lock, separately for each direction.
 func (n *Network) Cut(lost func(from, to string) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lost = lost
 }
 
-// Bulk has snapshots pass through change on their way; nil leaves them as they are. The
-// receiver reads the result while it installs.
+// Bulk sets a function that wraps the content of each snapshot in transit, or removes it if change is nil. The
+// receiver reads from the returned reader while it installs the snapshot.
 func (n *Network) Bulk(change func(from, to string, content io.Reader) io.Reader) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -97,9 +93,8 @@ func (n *Network) Isolate(nodes ...string) {
 // Heal makes all links work.
 func (n *Network) Heal() { n.Cut(nil) }
 
-// Carry takes as long as a message from one node to another does. It returns
-// ErrLost, after a while, when the link loses it, and ctx's cause when that ends
-// first.
+// Carry simulates the delivery of one message, and blocks for its delay. If the link is cut, it returns ErrLost
+// after timeout. If ctx ends first, it returns ctx's cause.
 func (n *Network) Carry(ctx context.Context, from, to string) error {
 	takes, lost := n.draw(from, to)
 	if lost {

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Transport is one group's end on one node.
+// Transport is the raft.Transport of one group on one node.
 type Transport struct {
 	network *Network
 	end     end
@@ -29,7 +29,7 @@ var (
 
 const inboxSize = 16
 
-// Transport makes a group's end on a node, in place of the one before.
+// Transport creates the transport of a group on a node. It replaces any previous one.
 func (n *Network) Transport(node string, group uint32) *Transport {
 	t := &Transport{
 		network: n, end: end{node, group},
@@ -41,8 +41,8 @@ func (n *Network) Transport(node string, group uint32) *Transport {
 	return t
 }
 
-// Inject hands a message to this end's own Raft as if it had been carried here.
-// It never waits; false says that the message was dropped.
+// Inject queues an RPC for the local Raft as if it had arrived over the network. It never blocks, and returns false
+// if the inbox is full.
 func (t *Transport) Inject(rpc raft.RPC) bool {
 	select {
 	case t.inbox <- rpc:
@@ -52,10 +52,11 @@ func (t *Transport) Inject(rpc raft.RPC) bool {
 	}
 }
 
-// CheckResponses has the error of check, if there is one, take the place of each response.
+// CheckResponses makes the transport call check before each response. If check fails, the transport returns its
+// error instead.
 func (t *Transport) CheckResponses(check func() error) { t.check.Store(&check) }
 
-// Close implements raft.WithClose: nobody reaches this end any more.
+// Close implements raft.WithClose. It makes this endpoint unreachable.
 func (t *Transport) Close() error {
 	t.closing.Do(func() {
 		close(t.closed)
@@ -68,9 +69,9 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-// ask carries a request there and its response back.
+// ask delivers a request to another node, and returns the response.
 func (t *Transport) ask(to raft.ServerAddress, command any, content io.Reader) (any, error) {
-	ctx := context.Background() // Raft's calls end by themselves
+	ctx := context.Background() // every step below has its own timeout
 	if err := t.network.Carry(ctx, t.end.node, string(to)); err != nil {
 		return nil, err
 	}
@@ -92,7 +93,7 @@ func (n *Network) find(node string, group uint32) (*Transport, bool) {
 	return t, ok
 }
 
-// deliver hands a request to this end's Raft and waits for what it says.
+// deliver passes a request to the local Raft, and waits for its response.
 func (t *Transport) deliver(rpc raft.RPC) (any, error) {
 	answers := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answers
