@@ -3,6 +3,8 @@ package stream
 import (
 	"fmt"
 	"strings"
+
+	"ursula/core/base/invariants"
 )
 
 // append adds data, closes, or does both (PROTOCOL.md 5.2, 5.3). Precedence:
@@ -60,6 +62,7 @@ func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool)
 	if c.Producer.ID != "" {
 		switch verdict, err := p.checkAppend(c); {
 		case verdict == duplicate:
+			invariants.Mark("stream: a producer repeats an accepted append")
 			s.producers.accept(p, p.tuple(), p.next, c.Now, p.answers)
 			return s.repeated(p, c.Producer.Seq), true
 		case verdict == stale:

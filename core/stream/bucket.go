@@ -3,6 +3,8 @@ package stream
 import (
 	"encoding/binary"
 	"errors"
+
+	"ursula/core/base/invariants"
 )
 
 // A bucket exists if the cluster's metadata has it. Each group has a gate for a bucket, which says
@@ -68,6 +70,7 @@ func (m *Machine) changeBucket(c *Command) Result {
 	case c.BucketEpoch < epoch, c.BucketEpoch == epoch && open != (c.Gate == GateOpen):
 		return Result{Err: ErrStaleBucket, Next: Offset{Position: epoch}}
 	case c.Gate == GateShut && m.inhabited(c.Bucket, c.Now):
+		invariants.Mark("stream: a stream prevents the deletion of its bucket")
 		return Result{Err: ErrBucketNotEmpty}
 	}
 	m.setGate(c.Bucket, c.BucketEpoch, c.Gate)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+
+	"ursula/core/base/invariants"
 )
 
 // DefaultContentType is what a stream gets when its creator names none.
@@ -92,6 +94,7 @@ func (s *state) replaceable(now int64) bool {
 func confirm(s *state, c *Command) Result {
 	switch {
 	case s.pending:
+		invariants.Mark("stream: a create finds a pending fork under its name")
 		return Result{Err: ErrPending, Pending: s.fork}
 	case s.deleted, s.lapsed != 0, s.expired(c.Now):
 		return Result{Err: ErrExists}

@@ -1,6 +1,10 @@
 package stream
 
-import "slices"
+import (
+	"slices"
+
+	"ursula/core/base/invariants"
+)
 
 // flush records that ranges now lie in the cold store. A range counts only if
 // its stream still lives, and the range continues what was flushed before or
@@ -36,6 +40,7 @@ func (m *Machine) flush(c *Command) Result {
 func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 	s, ok := m.incarnation(r.Name, r.ID)
 	if !ok || r.To <= r.From || r.To > s.tail {
+		invariants.Mark("stream: a stream is removed while its bytes are being flushed")
 		return false
 	}
 	if r.From != s.flushed() {

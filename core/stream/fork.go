@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"ursula/core/base/invariants"
 )
 
 // A fork and its source may live in different groups, so making one takes three
@@ -25,6 +27,7 @@ import (
 func (m *Machine) retain(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if ok && slices.Contains(s.refs(), c.Ref) {
+		invariants.Mark("stream: a fork asks again for a reference that it has")
 		return Result{Info: s.described()}
 	}
 	s, err := m.writable(c.Name, c.Now)
@@ -56,6 +59,7 @@ func (m *Machine) release(c *Command) Result {
 	few := s.change()
 	few.refs = slices.DeleteFunc(few.refs, func(ref string) bool { return ref == c.Ref })
 	if s.deleted {
+		invariants.Mark("stream: a fork releases a deleted source")
 		m.retire(s)
 	} else {
 		m.discard(s)

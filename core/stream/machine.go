@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"ursula/core/base/invariants"
 	"ursula/core/stream/slot"
 )
 
@@ -92,6 +93,19 @@ func (m *Machine) SkipIncarnations(time int64) {
 //
 // A result whose error wraps ErrIndex is no result: the machine must be replaced.
 func (m *Machine) Apply(c *Command, events []Event) (Result, []Event) {
+	if !invariants.Enabled {
+		return m.applyUnchecked(c, events)
+	}
+	before := m.observe(c)
+	r, events := m.applyUnchecked(c, events)
+	if m.streams.broken == nil {
+		m.checkCommand(c, before)
+	}
+	return r, events
+}
+
+// applyUnchecked is Apply without the assertions of builds with the tag "invariants".
+func (m *Machine) applyUnchecked(c *Command, events []Event) (Result, []Event) {
 	if m.clock++; c.Index != 0 {
 		m.clock = c.Index
 	}
@@ -125,6 +139,7 @@ func (m *Machine) decide(c *Command, events []Event) (Result, []Event) {
 		return Result{Err: err}, events
 	}
 	if err := m.moved(c); err != nil {
+		invariants.Mark("stream: a command is applied after a split has moved its slot")
 		return Result{Err: err}, events
 	}
 	m.now, m.streams.inCommand = c.Now, true
@@ -147,6 +162,7 @@ func (m *Machine) reconsider(c *Command, r Result, events []Event) (Result, []Ev
 		return r, events
 	}
 	if s, events = m.judge(s, c.Now, events); s.lapsed != 0 {
+		invariants.Mark("stream: a refused command is the first to find its stream expired")
 		return r, events
 	}
 	return m.apply(c, events)

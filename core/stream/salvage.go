@@ -103,7 +103,7 @@ func (v *Salvage) Apply(c *Command, events []Event) []Event {
 		return events
 	}
 	before, half := m.lastStream, m.half
-	r, events := m.Apply(c, events)
+	r, events := m.applyUnchecked(c, events) // the objects do not match the remaining streams until Settle
 	v.applied(c, r, doubtful, before)
 	if m.half != half && m.half != nil {
 		m.half.salvage = v.clone(nil)

@@ -1,0 +1,145 @@
+package stream
+
+import "ursula/core/base/invariants"
+
+// In builds with the tag "invariants", Apply compares the machine before and after each command. The checks do not
+// allocate and never read the index, so they do not change what a test observes.
+
+// maxRecounted bounds the cache entries, objects and buckets of a machine whose counters are recounted after each command.
+const maxRecounted = 256
+
+// observation holds the values that checkCommand compares.
+type observation struct {
+	rising [6]uint64 // counters that never decrease
+	stream progress  // of the command's stream
+	child  *Half
+
+	entries int  // in the cache
+	indexed bool // some streams may be in the index only
+
+	counted bool // the machine is small enough, so rest is set
+	rest    remainder
+}
+
+// progress holds the values of a stream that never decrease. It is zero if the cache lacks the stream.
+type progress struct {
+	id, tail, records, first, flushed uint64
+	closed, deleted                   bool
+}
+
+// remainder is each counter minus its recount over the cache. It describes the streams that are only in the index, and
+// a command cannot change these without loading them into the cache.
+type remainder struct {
+	streams, expired, internal int
+	visible, bytes             int64 // of all buckets
+	ranges                     int   // of all objects
+	rangeBytes                 int64
+}
+
+func (m *Machine) observe(c *Command) (o observation) {
+	o.rising = [...]uint64{m.lastStream, m.lastOutbox, m.lastObject, m.lastVersion, m.level, uint64(m.removed)}
+	o.child = m.half
+	if s, ok := m.streams.cached(c.Name); ok {
+		o.stream = progress{s.id, s.tail, s.records, s.few().first.Position, s.flushed(), s.closed, s.deleted}
+	}
+	o.entries, o.indexed = m.streams.cache.Len(), m.HasTables()
+	if o.counted = max(o.entries, m.objects.Len(), m.accounts.Len()) <= maxRecounted; o.counted {
+		o.rest.add(m)
+	}
+	return o
+}
+
+// add adds the remainder of a machine.
+func (r *remainder) add(m *Machine) {
+	r.streams, r.expired, r.internal = r.streams+m.streams.count, r.expired+m.local.expired, r.internal+m.local.internal
+	m.accounts.Scan(func(_ string, a *account) bool {
+		r.visible, r.bytes = r.visible+a.streams, r.bytes+a.bytes
+		return true
+	})
+	m.objects.Scan(func(_ uint64, o object) bool {
+		r.ranges, r.rangeBytes = r.ranges+o.ranges, r.rangeBytes+o.bytes
+		return true
+	})
+	m.streams.eachCached(func(s *state) {
+		r.streams--
+		if s.lapsed != 0 {
+			r.expired--
+		}
+		if s.name.isInternal() {
+			r.internal--
+		} else if s.isVisible() {
+			r.visible--
+		}
+		r.bytes -= s.stored()
+		r.ranges -= len(s.cold)
+		r.rangeBytes -= int64(s.flushed() - s.begin().Position)
+	})
+}
+
+// checkCommand checks the machine after it has applied c. before is the observation from before the command.
+func (m *Machine) checkCommand(c *Command, before observation) {
+	after := m.observe(c)
+	for i := range after.rising {
+		invariants.Check(after.rising[i] >= before.rising[i], "the counters of a group never decrease")
+	}
+	if s, ok := m.streams.cached(c.Name); ok {
+		m.checkStream(s)
+		before.stream.checkNext(after.stream)
+	}
+	if !before.counted || !after.counted {
+		return
+	}
+	m.checkCache()
+	if m.half != nil && m.half != before.child { // a split: the two groups together have the former totals
+		child := m.half.live.Load()
+		child.checkCache()
+		after.rest.add(child)
+		after.entries += child.streams.cache.Len()
+	}
+	if !before.indexed || after.entries == before.entries { // otherwise the command has loaded streams from the index
+		invariants.Check(after.rest == before.rest, "the totals of a group, its buckets and its objects are the sums over the streams")
+	}
+}
+
+// checkNext compares a name's stream before a command, p, with its stream afterwards.
+func (p progress) checkNext(next progress) {
+	if p.id != next.id {
+		invariants.Check(next.id > p.id, "a new stream has a greater incarnation than the one that it replaces")
+		return
+	}
+	invariants.Check(next.tail >= p.tail && next.records >= p.records, "the tail and the number of records never decrease")
+	invariants.Check(next.first >= p.first, "trimmed bytes never become readable again")
+	invariants.Check(next.flushed >= p.flushed, "flushed bytes stay flushed")
+	invariants.Check(!p.closed || next.closed && next.tail == p.tail, "a closed stream stays closed and does not grow")
+	invariants.Check(!p.deleted || next.deleted && next.tail == p.tail, "a deleted stream stays deleted and does not grow")
+}
+
+// checkStream checks a stream in the cache.
+func (m *Machine) checkStream(s *state) {
+	invariants.Check(s.sound(), "the flushed ranges are in order between the first retained byte and the tail")
+	invariants.Check(s.hot.Start() <= s.flushed() && s.hot.End() == s.tail, "the ring has all bytes after the flushed ranges")
+	invariants.Check(!s.counted || s.ascends(s.begin().Records), "the record counts of the flushed ranges never decrease")
+	invariants.Check((s.ticket != 0) == (s.unflushed() > 0), "a stream is queued for a flush exactly while it has unflushed bytes")
+	invariants.Check(len(s.cold) == 0 || m.Refers(s.cold[len(s.cold)-1].object), "an object with a stream's bytes is not garbage")
+	_, listed := m.pending.Get(s.name)
+	invariants.Check(listed == s.pending, "the list of pending forks has exactly the pending forks")
+}
+
+// checkCache checks all streams in the cache, and the totals that depend on no others.
+func (m *Machine) checkCache() {
+	var memory, unflushed int64
+	m.streams.eachCached(func(s *state) {
+		m.checkStream(s)
+		memory, unflushed = memory+int64(s.hot.Size()), unflushed+s.unflushed()
+	})
+	for _, h := range m.local.held {
+		if h.removed != nil {
+			memory += int64(h.removed.hot.Size())
+		}
+		for _, u := range h.trimmed {
+			memory += u.memory
+		}
+	}
+	invariants.Check(memory == m.local.memory, "the memory of a group is that of its rings, pinned ones included")
+	invariants.Check(unflushed == m.local.unflushed, "the unflushed bytes of a group are the sum over its streams")
+}
