@@ -57,7 +57,7 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.BackupID) (uint64, manifest.BackupDamage) {
 	missing, ok := w.checkedCheckpoint(ctx, r)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {
-		r.renew, r.published.metadata = true, unknownVersion // tables and metadata entries can be written again
+		r.rewriteTables, r.published.metadata = true, unknownVersion // tables and metadata entries can be written again
 		missing, ok = w.checkedCheckpoint(ctx, r)
 	}
 	if !ok {

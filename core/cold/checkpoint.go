@@ -42,21 +42,21 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	p.due = time.Now().Add(cp.manifest.Interval)
 	applied := r.Applied()
 	if age := time.Since(time.UnixMilli(p.root.Full)); len(p.root.Tables) > 1 && age.Abs() > cp.manifest.Rewrite {
-		r.renew = true
+		r.rewriteTables = true
 	}
 	base, kept := p.base, keptTables(p.root.Tables)
-	if r.renew || kept == 0 && len(p.root.Tables) > 0 || !base.Committed && !cp.hasTables(ctx, &p.root) {
+	if r.rewriteTables || kept == 0 && len(p.root.Tables) > 0 || !base.Committed && !cp.hasTables(ctx, &p.root) {
 		base = stream.Base{}
 	}
 	cut := r.Cut(base)
 	defer cut.Release()
 	buggify.Delay("cold: between freezing the state and writing its checkpoint")
 	if !cp.mayPublish(ctx, r, cut) {
-		p.due = time.Now().Add(heirPause)
+		p.due = time.Now().Add(childRootPoll)
 		return false
 	}
 	unchanged := p.root.Applied != 0 && p.root.Applied == cut.Next().Index || cut.Empty() && cut.MetadataVersion() == p.metadata
-	if unchanged && !r.renew && !r.isFinal() {
+	if unchanged && !r.rewriteTables && !r.isFinal() {
 		p.base, p.current = cut.Next(), true
 		p.releaseGarbage(cut, time.Now().Add(cp.manifest.Grace)) // of streams that are in other groups now
 		r.Published(p.term, p.root.Applied)
@@ -71,7 +71,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	table, err := cp.storeCut(ctx, r, cut, merged)
 	if err != nil {
 		invariants.Mark("cold: a checkpoint is abandoned before its root is written")
-		r.renew = r.renew || lost(err) || errors.Is(err, manifest.ErrDamaged) // an earlier table cannot be read
+		r.rewriteTables = r.rewriteTables || isLost(err) || errors.Is(err, manifest.ErrDamaged) // an earlier table cannot be read
 		return false
 	}
 	next := manifest.Root{
@@ -99,9 +99,9 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 		cp.roots.publishFailed(ctx, r, p.term, err)
 		return false
 	}
-	p.succeed(next, cut, time.Now().Add(cp.manifest.Grace))
+	p.advance(next, cut, time.Now().Add(cp.manifest.Grace))
 	r.Published(p.term, next.Applied)
-	r.renew = false
+	r.rewriteTables = false
 	cp.count.checkpoints.Add(1)
 	return true
 }
@@ -198,8 +198,8 @@ func ReadMetadata(ctx context.Context, b objstore.Store, root *manifest.Root) ([
 	return data, nil
 }
 
-// heirPause is the time between two looks for the roots of groups that came of a split.
-const heirPause = time.Second
+// childRootPoll is the time between two looks for the roots of groups that came of a split.
+const childRootPoll = time.Second
 
 // mayPublish reports whether the object store can do without the slots that a group has given away since its last root: its streams
 // there are the only ones in the object store until the new group has a root, and until readers hear of that.

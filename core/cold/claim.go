@@ -25,9 +25,9 @@ type rootClaimer struct {
 	outdated func(error) // see Manifest.Outdated
 }
 
-// lead claims the root of a group, and reports whether this node may write it. Before that
+// tryClaim claims the root of a group, and reports whether this node may write it. Before that
 // it must neither write nor delete: another node may still lead.
-func (rc *rootClaimer) lead(ctx context.Context, r *replica, term uint64) bool {
+func (rc *rootClaimer) tryClaim(ctx context.Context, r *replica, term uint64) bool {
 	return rc.claimRoot(ctx, r, term) == nil
 }
 
@@ -63,7 +63,7 @@ func (rc *rootClaimer) publishFailed(ctx context.Context, r *replica, term uint6
 		rc.outdated(err)
 	}
 	if errors.Is(err, objstore.ErrUnavailable) {
-		rc.puts.fails(ctx, "write the manifest", err)
+		rc.puts.failed(ctx, "write the manifest", err)
 		return
 	}
 	r.commitFailed(err)

@@ -16,9 +16,9 @@ import (
 	"ursula/core/stream"
 )
 
-// settledEvery is the time between two looks at a group that does not change. Time alone gives little
+// idlePlanInterval is the time between two looks at a group that does not change. Time alone gives little
 // to do there.
-const settledEvery = time.Hour
+const idlePlanInterval = time.Hour
 
 // Compaction says how a Flusher without a manifest rewrites objects.
 type Compaction struct {
@@ -74,19 +74,19 @@ func (c *compactor) nextDue(now time.Time) (at time.Time) {
 
 // nextToCompact returns the group whose turn is next, if there is one.
 func (c *compactor) nextToCompact(now time.Time) (next *replica) {
-	if c.settings.Interval == 0 || c.uploads.mayNotPut(now) {
+	if c.settings.Interval == 0 || c.uploads.putsBlocked(now) {
 		return nil
 	}
 	for _, r := range c.replicas.all {
-		if (r.published != nil || !c.hasManifest && r.Leads()) && !r.rest.Closed(now) && (next == nil || r.compaction.due.Before(next.compaction.due)) {
+		if (r.published != nil || !c.hasManifest && r.Leads()) && !r.backoff.Closed(now) && (next == nil || r.compaction.due.Before(next.compaction.due)) {
 			next = r
 		}
 	}
 	return next
 }
 
-// look is a group at one moment. The pin keeps its objects until they are read.
-type look struct {
+// frozenGroup is a group at one moment. The pin keeps its objects until they are read.
+type frozenGroup struct {
 	at      time.Time
 	applied uint64 // the state has at least these commands
 	pin     *Pin
@@ -105,11 +105,11 @@ func (c *compactor) beginCompaction(ctx context.Context) {
 			r.commitFailed(err)
 			return
 		}
-	} else if r.Applied() == r.compaction.planned && now.Before(r.compaction.plannedAt.Add(settledEvery)) {
+	} else if r.Applied() == r.compaction.planned && now.Before(r.compaction.plannedAt.Add(idlePlanInterval)) {
 		r.compaction.due = now.Add(c.settings.Interval)
 		return
 	}
-	l := look{now, r.Applied(), c.reader.Pin(r.ID()), r.Freeze()}
+	l := frozenGroup{now, r.Applied(), c.reader.Pin(r.ID()), r.Freeze()}
 	r.compaction.examined.begin(now, l.state, r.tables())
 	if len(r.compaction.examined.left) > 0 {
 		c.examine(ctx, r, l)
@@ -119,7 +119,7 @@ func (c *compactor) beginCompaction(ctx context.Context) {
 }
 
 // copyRanges plans the next object of a group, and reads its ranges.
-func (c *compactor) copyRanges(ctx context.Context, r *replica, l look) {
+func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	term, marks := r.Term(), r.compaction.examined.marks
 	if !c.hasManifest { // with one, a large table may be the live part of an object
 		marks.Size = r.compaction.plainSizes.lookup(ctx, source{c.store, r.ID()}, l.state.ObjectSize)
@@ -137,7 +137,7 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l look) {
 		sources = slices.Collect(maps.Keys(from.sizes))
 		l.state.Release()
 		l.state, marks.Size = nil, nil // reading takes long
-		if plan, err = c.affordable(r.ID(), plan, marks.Stale); err != nil {
+		if plan, err = c.limitToDiskSpace(r.ID(), plan, marks.Stale); err != nil {
 			return err
 		}
 		buggify.Delay("cold: between planning a compaction and reading its ranges")
@@ -149,7 +149,7 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l look) {
 		if err == nil && len(ranges) == 0 {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
 		}
-		if err != nil || len(ranges) == 0 || r.Term() != term || c.uploads.mayNotPut(time.Now()) {
+		if err != nil || len(ranges) == 0 || r.Term() != term || c.uploads.putsBlocked(time.Now()) {
 			c.pauseCompaction(ctx, r, err)
 			return
 		}
@@ -157,11 +157,11 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l look) {
 	})
 }
 
-var errNoRoom = errors.New("the disk lacks space for the entries of the streams that would move")
+var errNoDiskSpace = errors.New("the disk lacks space for the entries of the streams that would move")
 
-// affordable returns the part of a plan that the disk has space for. Only stale objects are emptied in parts: parts of other plans
+// limitToDiskSpace returns the part of a plan that the disk has space for. Only stale objects are emptied in parts: parts of other plans
 // would make small objects, which the next plan would choose again.
-func (c *compactor) affordable(group uint32, plan []compaction.Copy, stale map[uint64]bool) ([]compaction.Copy, error) {
+func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale map[uint64]bool) ([]compaction.Copy, error) {
 	if c.movable == nil || len(plan) == 0 {
 		return plan, nil
 	}
@@ -171,7 +171,7 @@ func (c *compactor) affordable(group uint32, plan []compaction.Copy, stale map[u
 	case n > 0 && stale[plan[0].Places[0].Object]:
 		return plan[:n], nil
 	}
-	return nil, errNoRoom
+	return nil, errNoDiskSpace
 }
 
 // sizesIn returns the sizes of the objects that a plan needs.
@@ -193,15 +193,15 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 		c.pauseCompaction(ctx, r, err)
 		return
 	}
-	r.numbered = true
+	r.compactionPending = true
 	key := object.ID.Key()
 	c.tasks.start(func() error { return c.store.Put(ctx, key, object.Parts...) }, func(err error) {
-		r.numbered = false
+		r.compactionPending = false
 		if err != nil {
 			c.uploads.putFailed(ctx, key, err)
 			return
 		}
-		c.uploads.puts.works()
+		c.uploads.puts.succeeded()
 		c.keepMoved(r, sources)
 		c.commitRanges(ctx, r, command)
 	})
@@ -225,7 +225,7 @@ func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream
 		r.commitFailed(err)
 		return
 	}
-	r.rest.Succeed()
+	r.backoff.Succeed()
 	c.count.compactions.Add(1)
 	c.count.compacted.Add(payload(command))
 	if !r.Refers(command.Object) { // all its streams are gone; there is no hurry
@@ -239,9 +239,9 @@ func (c *compactor) pauseCompaction(ctx context.Context, r *replica, err error) 
 	bad := (*unreadable)(nil)
 	switch {
 	case err == nil, ctx.Err() != nil:
-	case errors.As(err, &bad) && lost(err):
+	case errors.As(err, &bad) && isLost(err):
 		c.log.Error("a cold object is damaged or missing, and is not compacted", "group", r.ID(), "err", err)
-		r.compaction.examined.marks.Spared[bad.object] = true
+		r.compaction.examined.marks.Unreadable[bad.object] = true
 		c.kick()
 		return
 	default:

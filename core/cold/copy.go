@@ -61,8 +61,8 @@ type unreadable struct {
 func (e *unreadable) Error() string { return e.err.Error() }
 func (e *unreadable) Unwrap() error { return e.err }
 
-// lost says that an object will not be read later either.
-func lost(err error) bool {
+// isLost says that an object will not be read later either.
+func isLost(err error) bool {
 	damage := (*coldobject.CorruptionError)(nil)
 	return errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrNoRange)
 }
@@ -123,7 +123,7 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 		r.Copied[p.nth] = e.After(p.from)
 	}
 	for n := 0; len(pieces) > 0; pieces = pieces[n:] {
-		n = together(pieces)
+		n = piecesInRequest(pieces)
 		if err := c.readAround(ctx, object, pieces[:n]); err != nil {
 			return err
 		}
@@ -131,8 +131,8 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 	return nil
 }
 
-// together returns how many pieces, from the first on, are worth one request.
-func together(pieces []piece) int {
+// piecesInRequest returns how many pieces, from the first on, are worth one request.
+func piecesInRequest(pieces []piece) int {
 	n := 1
 	for n < len(pieces) && pieces[n].offset <= pieces[n-1].end()+maxGap && pieces[n].end() <= pieces[0].offset+coldobject.MaxRead {
 		n++
@@ -143,7 +143,7 @@ func together(pieces []piece) int {
 // readAround is readPieces that avoids damaged blocks between the pieces. It fails only if a piece itself is damaged.
 func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) error {
 	err := c.readPieces(ctx, object, pieces)
-	if len(pieces) == 1 || !lost(err) {
+	if len(pieces) == 1 || !isLost(err) {
 		return err
 	}
 	half := len(pieces) / 2

@@ -60,7 +60,7 @@ func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64)
 		return !e.all && !late && object%examineDays != uint64(day%examineDays)
 	})
 	e.day, e.all, e.clean = day, false, false
-	e.marks.Spared = make(map[uint64]bool) // they may have been repaired
+	e.marks.Unreadable = make(map[uint64]bool) // they may have been repaired
 	stale := make(map[uint64]bool)
 	maps.Copy(stale, e.marks.Stale)
 	maps.DeleteFunc(stale, func(object uint64, _ bool) bool { return state.ObjectSize(object) == 0 })
@@ -69,7 +69,7 @@ func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64)
 
 // examine looks for objects with deleted or trimmed bytes, or with a table that the manifest does
 // not need any more.
-func (c *compactor) examine(ctx context.Context, r *replica, l look) {
+func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	tables, from := r.tables(), source{c.store, r.ID()}
 	objects := r.compaction.examined.left[:min(len(r.compaction.examined.left), maxExamined)]
 	var stale, unreadable []uint64
@@ -79,7 +79,7 @@ func (c *compactor) examine(ctx context.Context, r *replica, l look) {
 		ctx := objstore.ReadOnce(ctx)
 		for _, object := range objects {
 			index, err := from.index(ctx, object, l.state.ObjectSize(object))
-			if err != nil && !lost(err) {
+			if err != nil && !isLost(err) {
 				return err
 			}
 			if err != nil {
@@ -96,12 +96,12 @@ func (c *compactor) examine(ctx context.Context, r *replica, l look) {
 		}
 		r.compaction.examined.left = r.compaction.examined.left[len(objects):]
 		for _, object := range unreadable {
-			r.compaction.examined.marks.Spared[object] = true
-			r.renew = r.renew || slices.Contains(tables, object)
+			r.compaction.examined.marks.Unreadable[object] = true
+			r.rewriteTables = r.rewriteTables || slices.Contains(tables, object)
 		}
 		for _, object := range stale {
 			r.compaction.examined.marks.Stale[object] = true
-			r.renew = r.renew || slices.Contains(tables, object)
+			r.rewriteTables = r.rewriteTables || slices.Contains(tables, object)
 		}
 		c.kick()
 	})

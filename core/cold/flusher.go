@@ -123,7 +123,7 @@ func NewFlusher(o Options) *Flusher {
 		roots := checkpoints.roots
 		f.reclaimer.roots = roots
 		f.publisher = &publisher{
-			replicas: f.replicas, uploads: f.uploads, roots: roots, checkpoints: checkpoints, relieve: f.reclaimer.relieve,
+			replicas: f.replicas, uploads: f.uploads, roots: roots, checkpoints: checkpoints, reclaim: f.reclaimer.reclaim,
 			backups: &backupWriter{store: o.Store, claim: &f.claim, roots: roots, checkpoints: checkpoints, log: o.Logger, kick: f.Kick},
 		}
 	}
@@ -134,11 +134,11 @@ func NewFlusher(o Options) *Flusher {
 	}
 	f.sweeper = &sweeper{
 		store: o.Store, manifest: o.Manifest, reader: o.Reader, replicas: f.replicas, scanEvery: o.ScanEvery, count: &f.count,
-		relieve: f.reclaimer.relieve, kick: f.Kick, puts: &f.uploads.puts, deletes: storeGate{log: o.Logger},
+		reclaim: f.reclaimer.reclaim, kick: f.Kick, puts: &f.uploads.puts, deletes: storeGate{log: o.Logger},
 	}
 	f.scrubber = &scrubber{
 		store: o.Store, requests: &f.scrubs, replicas: f.replicas, uploads: f.uploads, checkpoints: checkpoints, backups: f.backups,
-		tasks: f.tasks, digests: o.ScrubDigests, relieve: f.reclaimer.relieve,
+		tasks: f.tasks, digests: o.ScrubDigests, reclaim: f.reclaimer.reclaim,
 	}
 	return f
 }
@@ -183,7 +183,7 @@ func (f *Flusher) Run(ctx context.Context) {
 	evicting.Go(func() { f.evictor.run(ctx) })
 	for ctx.Err() == nil {
 		f.replicas.refresh()
-		f.reclaimer.relieve(ctx)
+		f.reclaimer.reclaim(ctx)
 		if f.publisher != nil {
 			f.publisher.publish(ctx)
 		}
@@ -252,9 +252,9 @@ func (f *Flusher) endPauses() {
 }
 
 func (f *Flusher) pauses() []*backoff.Gate {
-	all := []*backoff.Gate{&f.uploads.puts.Gate, &f.sweeper.deletes.Gate, &f.reclaimer.helpless}
+	all := []*backoff.Gate{&f.uploads.puts.Gate, &f.sweeper.deletes.Gate, &f.reclaimer.stalled}
 	for _, r := range f.replicas.all {
-		all = append(all, &r.rest)
+		all = append(all, &r.backoff)
 	}
 	return all
 }

@@ -61,7 +61,7 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 		return missing, err
 	}
 	needed, err := NeededBy(ctx, v.objects, root)
-	if lost(err) {
+	if isLost(err) {
 		return own, nil
 	}
 	if err != nil {

@@ -12,7 +12,7 @@ type publisher struct {
 	roots       *rootClaimer
 	checkpoints *checkpointer
 	backups     *backupWriter
-	relieve     func(context.Context)
+	reclaim     func(context.Context)
 	first       int // where the next round of checkpoints begins
 }
 
@@ -27,22 +27,22 @@ func (p *publisher) publish(ctx context.Context) {
 			r.published = nil
 			continue
 		}
-		if ctx.Err() != nil || p.uploads.mayNotPut(now) || r.rest.Closed(now) || r.numbered {
+		if ctx.Err() != nil || p.uploads.putsBlocked(now) || r.backoff.Closed(now) || r.compactionPending {
 			continue
 		}
-		if !p.roots.lead(ctx, r, term) || !p.backups.backUp(ctx, r) || now.Before(r.published.due) && !r.Urgent() {
+		if !p.roots.tryClaim(ctx, r, term) || !p.backups.backUp(ctx, r) || now.Before(r.published.due) && !r.Urgent() {
 			continue
 		}
 		if !p.checkpoints.checkpoint(ctx, r) && p.uploads.puts.Closed(time.Now()) {
 			p.first = (first + max(i, 1)) % len(p.replicas.all)
 		}
-		p.relieve(ctx) // what piled up meanwhile
+		p.reclaim(ctx) // what piled up meanwhile
 	}
 }
 
 // nextDue returns when the next checkpoint is due, or the zero time if none waits only for its time.
 func (p *publisher) nextDue(now time.Time) (next time.Time) {
-	if p.uploads.mayNotPut(now) {
+	if p.uploads.putsBlocked(now) {
 		return next
 	}
 	for _, r := range p.replicas.all {

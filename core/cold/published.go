@@ -37,11 +37,11 @@ func (m *Manifest) orDefault() *Manifest {
 	if m == nil {
 		return nil
 	}
-	settled := *m
-	settled.Interval = cmp.Or(m.Interval, DefaultInterval)
-	settled.Grace = cmp.Or(m.Grace, DefaultGrace)
-	settled.Rewrite = cmp.Or(m.Rewrite, DefaultRewrite)
-	return &settled
+	filled := *m
+	filled.Interval = cmp.Or(m.Interval, DefaultInterval)
+	filled.Grace = cmp.Or(m.Grace, DefaultGrace)
+	filled.Rewrite = cmp.Or(m.Rewrite, DefaultRewrite)
+	return &filled
 }
 
 // published is what the object store says of a group while this node leads it.
@@ -60,9 +60,9 @@ type published struct {
 	backups map[manifest.BackupID]*backupPin // what named backups need
 }
 
-// succeed notes that the object store has a new root, made from a cut, and which objects neither it
+// advance notes that the object store has a new root, made from a cut, and which objects neither it
 // nor the state at the cut needs.
-func (p *published) succeed(root manifest.Root, cut *stream.Cut, from time.Time) {
+func (p *published) advance(root manifest.Root, cut *stream.Cut, from time.Time) {
 	old := p.root.Keys()
 	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
 	named := root.Keys()

@@ -90,17 +90,17 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 // Ahead says that length bytes from a place on will be read soon. It does not wait.
 func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	r, id := p.reader, p.id(at.Object)
-	tell := func() bool {
+	prefetch := func() bool {
 		from, size, known := r.blocks.Place(id, at.Offset, length)
 		if known {
 			objstore.Ahead(ctx, r.store, id.Key(), from, size)
 		}
 		return known
 	}
-	if !tell() {
+	if !prefetch() {
 		objstore.Peek(ctx, r.store, id.Key(), coldobject.HeadSize, func(head []byte) {
 			r.blocks.Learn(id, head)
-			tell()
+			prefetch()
 		})
 	}
 }

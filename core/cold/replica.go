@@ -21,10 +21,10 @@ type replica struct {
 	log   *slog.Logger
 	count *flushCounters
 
-	rest      backoff.Gate // after proposals that failed
-	published *published   // nil while this node may not write the manifest
-	numbered  bool         // a compaction's object has a number, and is not committed yet
-	renew     bool         // the manifest needs new tables: the present ones lie beside bytes that must go
+	backoff           backoff.Gate // after proposals that failed
+	published         *published   // nil while this node may not write the manifest
+	compactionPending bool         // a compaction's object has a number, and is not committed yet
+	rewriteTables     bool         // the manifest needs new tables: the present ones lie beside bytes that must go
 
 	sweep      sweepState
 	compaction compactionState
@@ -55,14 +55,14 @@ func (r *replica) commitObject(ctx context.Context, command stream.Flush) error 
 // commitFailed counts a failure and starts or extends the group's backoff.
 func (r *replica) commitFailed(err error) {
 	r.count.commitFailures.Add(1)
-	if r.rest.Fail(time.Now()) {
+	if r.backoff.Fail(time.Now()) {
 		r.log.Warn("group does not take part in flushing for now", "group", r.ID(), "err", err)
 	}
 }
 
 // canPublish reports whether this node has claimed the group's root, and neither a backoff nor a compaction's upload blocks the group.
 func (r *replica) canPublish(now time.Time) bool {
-	return r.published != nil && !r.rest.Closed(now) && !r.numbered
+	return r.published != nil && !r.backoff.Closed(now) && !r.compactionPending
 }
 
 // replicaSet holds the groups of a Flusher. add, remove and known are safe for concurrent use.

@@ -24,7 +24,7 @@ type scrubber struct {
 	backups     *backupLoader
 	tasks       *taskRunner
 	digests     func(ctx context.Context, group uint32, left func(stream.Name)) error // see Options.ScrubDigests
-	relieve     func(context.Context)
+	reclaim     func(context.Context)
 }
 
 // scrub is a forced removal of deleted bytes from the objects of a group that this node leads. It does at once what
@@ -37,7 +37,7 @@ type scrub struct {
 	retryAt   time.Time
 	unneeded  []string // keys of the objects that the scrub waits to see deleted
 
-	digestsScrubbed, tablesRead bool // the tasks of scrubDigests and blameTables are done
+	digestsScrubbed, tablesRead bool // the tasks of scrubDigests and findBackupsByTables are done
 }
 
 // scrubStep returns the step that follows, or false if this one has to be repeated.
@@ -72,7 +72,7 @@ func (sc *scrubber) advanceScrub(ctx context.Context, r *replica) {
 			break
 		}
 		s.step, s.report.Waiting = next, ""
-		sc.relieve(ctx) // what piled up meanwhile
+		sc.reclaim(ctx) // what piled up meanwhile
 	}
 	if s.step == nil {
 		r.scrub, r.scrubbed, s.report.Done = nil, s.report.ticket, true
@@ -103,11 +103,11 @@ func (s *scrub) fail(err error) (scrubStep, bool) {
 // busy returns why a group cannot write an object now, or "".
 func (sc *scrubber) busy(r *replica) string {
 	switch now := time.Now(); {
-	case sc.uploads.mayNotPut(now):
+	case sc.uploads.putsBlocked(now):
 		return "the store is failing"
-	case r.rest.Closed(now):
+	case r.backoff.Closed(now):
 		return "the group is not accepting proposals"
-	case r.numbered:
+	case r.compactionPending:
 		return "a compaction is under way"
 	}
 	return ""
@@ -119,7 +119,7 @@ func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool
 		return r.scrub.wait(why)
 	}
 	if sc.checkpoints != nil {
-		if r.renew = true; !sc.checkpoints.checkpoint(ctx, r) {
+		if r.rewriteTables = true; !sc.checkpoints.checkpoint(ctx, r) {
 			return r.scrub.fail(errNotPublished)
 		}
 	}
@@ -144,7 +144,7 @@ func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, b
 		return r.scrub.wait(why)
 	}
 	state := r.Freeze() // before the cut: what is lent no more is garbage in it
-	r.scrub.report.describe(state, r.compaction.examined.marks.Spared)
+	r.scrub.report.describe(state, r.compaction.examined.marks.Unreadable)
 	state.Release()
 	if sc.checkpoints != nil && !sc.checkpoints.checkpoint(ctx, r) {
 		return r.scrub.fail(errNotPublished)
@@ -206,15 +206,15 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 	if slices.ContainsFunc(s.unneeded, func(key string) bool { return !pins.keeps(key) }) {
 		return s.wait(deleting)
 	}
-	return sc.blameBackups, true
+	return sc.findBackupsByObjects, true
 }
 
-// blameBackups finds the backups that keep objects with deleted bytes. Other objects that only backups need hold old tables, or
+// findBackupsByObjects finds the backups that keep objects with deleted bytes. Other objects that only backups need hold old tables, or
 // copies of live bytes.
-func (sc *scrubber) blameBackups(ctx context.Context, r *replica) (scrubStep, bool) {
+func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrubStep, bool) {
 	s := r.scrub
 	if len(s.unneeded) == 0 {
-		return sc.blameTables, true
+		return sc.findBackupsByTables, true
 	}
 	if sc.tasks.busy() {
 		return s.wait("reading the objects of backups")
@@ -232,7 +232,7 @@ func (sc *scrubber) blameBackups(ctx context.Context, r *replica) (scrubStep, bo
 		}
 		s.unneeded = s.unneeded[len(keys):]
 		if r.published != nil {
-			s.report.blame(r.pinned(), stale)
+			s.report.addBackups(r.pinned(), stale)
 		}
 	})
 	return s.wait("reading the objects of backups")
@@ -248,7 +248,7 @@ func withDeletedBytes(ctx context.Context, from source, keys []string, state *st
 		index, err := from.index(objstore.ReadOnce(ctx), id.In(from.group), 0)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
-		case err != nil && !lost(err):
+		case err != nil && !isLost(err):
 			return nil, err
 		case err != nil || isStale(index, state, true):
 			found = append(found, key)

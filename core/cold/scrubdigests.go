@@ -29,8 +29,8 @@ func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bo
 	return s.wait("removing trimmed bytes from digests")
 }
 
-// blameTables finds the backups whose tables have deleted bytes in digests. They need not keep an object with these bytes.
-func (sc *scrubber) blameTables(ctx context.Context, r *replica) (scrubStep, bool) {
+// findBackupsByTables finds the backups whose tables have deleted bytes in digests. They need not keep an object with these bytes.
+func (sc *scrubber) findBackupsByTables(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	notes := slices.DeleteFunc(r.Backups(), func(n BackupNote) bool {
 		return n.To == 0 || n.Gone || slices.Contains(s.report.Backups, n.Name)
@@ -40,12 +40,12 @@ func (sc *scrubber) blameTables(ctx context.Context, r *replica) (scrubStep, boo
 	}
 	if !sc.tasks.busy() {
 		state := r.Freeze()
-		var blamed []string
+		var retaining []string
 		sc.tasks.start(func() error {
 			defer state.Release()
 			for _, n := range notes {
 				if !sc.backups.hasOnlyLiveDigests(ctx, n, group, state) {
-					blamed = append(blamed, n.Name)
+					retaining = append(retaining, n.Name)
 				}
 			}
 			return errors.Join(ctx.Err(), state.Err())
@@ -54,7 +54,7 @@ func (sc *scrubber) blameTables(ctx context.Context, r *replica) (scrubStep, boo
 				s.fail(err)
 				return
 			}
-			s.report.Backups, s.tablesRead = append(slices.Clip(s.report.Backups), blamed...), true
+			s.report.Backups, s.tablesRead = append(slices.Clip(s.report.Backups), retaining...), true
 		})
 	}
 	return s.wait("reading the tables of backups")

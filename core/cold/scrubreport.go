@@ -55,8 +55,8 @@ func (r *ScrubReport) describe(state *stream.Snapshot, unreadable map[uint64]boo
 	}
 }
 
-// blame adds the backups that keep any of some objects.
-func (r *ScrubReport) blame(pins backupPins, keys []string) {
+// addBackups adds the backups that keep any of some objects.
+func (r *ScrubReport) addBackups(pins backupPins, keys []string) {
 	for _, n := range pins.notes {
 		if !slices.Contains(r.Backups, n.Name) && slices.ContainsFunc(keys, func(key string) bool { return pins.keptBy(n, key) }) {
 			r.Backups = append(slices.Clip(r.Backups), n.Name)

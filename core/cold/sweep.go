@@ -26,7 +26,7 @@ type sweeper struct {
 	replicas  *replicaSet
 	scanEvery time.Duration
 	count     *flushCounters
-	relieve   func(context.Context)
+	reclaim   func(context.Context)
 	kick      func()
 
 	// Puts and deletions back off separately, because deletions help when the disk is full.
@@ -46,15 +46,15 @@ type sweepState struct {
 
 // retired is garbage of a group that is deleted when nobody reads it any more.
 type retired struct {
-	keys   []string // of objects
-	unread <-chan struct{}
+	keys    []string // of objects
+	drained <-chan struct{}
 }
 
 // sweep lets objects go in all groups that this node leads.
 func (s *sweeper) sweep(ctx context.Context) {
 	if now := time.Now(); !now.Before(s.scanAt) {
 		s.scanAt = now.Add(s.scanEvery)
-		s.forgetScans()
+		s.resetScans()
 	}
 	for _, r := range s.replicas.all {
 		switch now := time.Now(); {
@@ -62,9 +62,9 @@ func (s *sweeper) sweep(ctx context.Context) {
 			return
 		case !r.Leads():
 			r.sweep.scanned, r.sweep.retired = false, nil
-		case r.rest.Closed(now), s.manifest != nil && r.published == nil:
+		case r.backoff.Closed(now), s.manifest != nil && r.published == nil:
 		case s.sweepOne(ctx, r):
-			s.relieve(ctx) // what piled up during these calls to the object store
+			s.reclaim(ctx) // what piled up during these calls to the object store
 		}
 	}
 }
@@ -98,9 +98,9 @@ func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// forgetScans has the flusher look for orphans again. A store with a manifest costs money for each
+// resetScans has the flusher look for orphans again. A store with a manifest costs money for each
 // look: two for each leadership find what a former leader put too late.
-func (s *sweeper) forgetScans() {
+func (s *sweeper) resetScans() {
 	for _, r := range s.replicas.all {
 		r.sweep.scanned = r.sweep.scanned && s.manifest != nil && r.sweep.scans > 1
 	}
@@ -115,7 +115,7 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 		return false
 	}
 	select {
-	case <-r.sweep.retired.unread:
+	case <-r.sweep.retired.drained:
 	default:
 		return false
 	}
@@ -131,7 +131,7 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 			return true
 		}
 		s.count.deleted.Add(1)
-		s.relieve(ctx)
+		s.reclaim(ctx)
 	}
 	s.forget(ctx, r)
 	return true
@@ -171,7 +171,7 @@ func (s *sweeper) forget(ctx context.Context, r *replica) {
 		r.commitFailed(err)
 		return
 	}
-	r.rest.Succeed()
+	r.backoff.Succeed()
 	s.kick() // there may be more
 }
 
@@ -181,7 +181,7 @@ func (s *sweeper) retire(r *replica) bool {
 	if len(keys) == 0 {
 		return false
 	}
-	r.sweep.retired = &retired{keys: keys, unread: s.reader.pins.retire(r.ID(), s.kick)}
+	r.sweep.retired = &retired{keys: keys, drained: s.reader.pins.retire(r.ID(), s.kick)}
 	return true
 }
 
@@ -209,7 +209,7 @@ func (s *sweeper) deletable(r *replica) (keys []string) {
 func (s *sweeper) scan(ctx context.Context, r *replica) {
 	orphans, err := s.orphans(ctx, r)
 	if err != nil {
-		s.deletes.fails(ctx, "list", err)
+		s.deletes.failed(ctx, "list", err)
 		return
 	}
 	buggify.Delay("cold: between listing orphans and releasing them")
@@ -224,7 +224,7 @@ func (s *sweeper) scan(ctx context.Context, r *replica) {
 			return
 		default:
 			s.count.orphans.Add(1)
-			s.relieve(ctx)
+			s.reclaim(ctx)
 		}
 	}
 	r.sweep.scanned = true
@@ -255,10 +255,10 @@ func (s *sweeper) orphans(ctx context.Context, r *replica) (keys []string, err e
 // did it.
 func (s *sweeper) remove(ctx context.Context, key string) bool {
 	if err := s.store.Delete(ctx, key); err != nil {
-		s.deletes.fails(ctx, "delete", err)
+		s.deletes.failed(ctx, "delete", err)
 		return false
 	}
-	s.deletes.works()
+	s.deletes.succeeded()
 	s.puts.Open() // there is more room now
 	if id, ok := coldobject.ParseKey(key); ok {
 		s.reader.forget(id)

@@ -65,7 +65,7 @@ func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cu
 		}
 	}
 	var entry []byte
-	unread := cut.Each(func(s stream.Changed) bool {
+	readErr := cut.Each(func(s stream.Changed) bool {
 		var places []stream.Place
 		switch copyOld(s.Name, false); {
 		case err != nil:
@@ -79,8 +79,8 @@ func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cu
 		}
 		return err == nil
 	})
-	if copyOld("", unread == nil); err != nil || unread != nil {
-		return manifest.Table{}, errors.Join(err, unread)
+	if copyOld("", readErr == nil); err != nil || readErr != nil {
+		return manifest.Table{}, errors.Join(err, readErr)
 	}
 	t.place(&t.layout)
 	return t.table, t.layout.store(ctx)

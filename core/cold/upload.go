@@ -33,15 +33,15 @@ func newUploader(o *Options, c *atomic.Pointer[claim], count *flushCounters) *up
 	return u
 }
 
-// mayNotPut says that the object store fails, or is not known to be the cluster's own.
-func (u *uploader) mayNotPut(now time.Time) bool {
+// putsBlocked says that the object store fails, or is not known to be the cluster's own.
+func (u *uploader) putsBlocked(now time.Time) bool {
 	return u.claim != nil && u.claim.Load() == nil || u.puts.Closed(now)
 }
 
 // storeObject puts ranges into a cold object and commits their places. After an error, of which it
 // takes care, the places may still be committed later.
 func (u *uploader) storeObject(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
-	invariants.Check(!r.numbered, "a group stores no object between the numbering and the commit of a compaction's object")
+	invariants.Check(!r.compactionPending, "a group stores no object between the numbering and the commit of a compaction's object")
 	s, command, err := u.pack(coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
 	if err != nil {
 		r.commitFailed(err)
@@ -63,7 +63,7 @@ func (u *uploader) put(ctx context.Context, key string, o *coldobject.Object) er
 		u.putFailed(ctx, key, err)
 		return err
 	}
-	u.puts.works()
+	u.puts.succeeded()
 	return nil
 }
 
@@ -75,7 +75,7 @@ func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush)
 		r.commitFailed(err)
 		return err
 	}
-	r.rest.Succeed()
+	r.backoff.Succeed()
 	u.count.objects.Add(1)
 	u.count.objectBytes.Add(command.Size)
 	u.count.streamBytes.Add(payload(command))
@@ -89,7 +89,7 @@ func (u *uploader) putFailed(ctx context.Context, key string, err error) {
 	if deleted := u.store.Delete(ctx, key); deleted != nil {
 		err = errors.Join(err, deleted)
 	}
-	u.puts.fails(ctx, "put", err)
+	u.puts.failed(ctx, "put", err)
 }
 
 // rangesOf returns chunks as ranges of a cold object.
@@ -133,14 +133,14 @@ type storeGate struct {
 	log *slog.Logger
 }
 
-// fails starts a pause, unless the failure is only that Run ends.
-func (g *storeGate) fails(ctx context.Context, op string, err error) {
+// failed starts a pause, unless the failure is only that Run ends.
+func (g *storeGate) failed(ctx context.Context, op string, err error) {
 	if ctx.Err() == nil && g.Fail(time.Now()) {
 		g.log.Error("cold store fails; nothing is lost, trying again with pauses", "op", op, "err", err)
 	}
 }
 
-func (g *storeGate) works() {
+func (g *storeGate) succeeded() {
 	if g.Succeed() {
 		g.log.Info("cold store works again")
 	}

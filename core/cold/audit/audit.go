@@ -58,11 +58,11 @@ type Options struct {
 
 // Auditor holds suspects and findings. The zero value is ready, and methods may be called concurrently.
 type Auditor struct {
-	mu       sync.Mutex
-	suspects map[string]suspect
-	objects  map[string]cold.Damage // findings
-	doubted  map[uint32]bool        // groups whose root is to be checked
-	roots    map[uint32]bool        // findings
+	mu           sync.Mutex
+	suspects     map[string]suspect
+	objects      map[string]cold.Damage // findings
+	suspectRoots map[uint32]bool        // groups whose root is to be checked
+	roots        map[uint32]bool        // findings
 }
 
 type suspect struct {
@@ -78,7 +78,7 @@ func (a *Auditor) Conflict(key string) {
 	if group, ok := manifest.ParseRootKey(key); ok {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		set(&a.doubted, group, true)
+		set(&a.suspectRoots, group, true)
 	}
 }
 
@@ -260,9 +260,9 @@ func (c *checker) checkRoots(ctx context.Context) {
 	c.mu.Lock()
 	maps.DeleteFunc(c.roots, func(group uint32, _ bool) bool { return !slices.Contains(led, group) })
 	due := slices.DeleteFunc(slices.Clone(led), func(group uint32) bool {
-		return !c.doubted[group] && !c.roots[group] && c.Groups.Checkpointed(group)
+		return !c.suspectRoots[group] && !c.roots[group] && c.Groups.Checkpointed(group)
 	})
-	clear(c.doubted)
+	clear(c.suspectRoots)
 	c.mu.Unlock()
 	if len(led) == 0 {
 		return

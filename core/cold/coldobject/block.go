@@ -26,13 +26,13 @@ func sealBlock(header []byte, id ID, block uint64, version uint16, length int, s
 	binary.LittleEndian.PutUint32(header, blockSum(sum, id, block, header))
 }
 
-// placeSize is how many bytes a block's checksum covers after the payload.
-const placeSize = 20
+// positionSize is how many bytes a block's checksum covers after the payload.
+const positionSize = 20
 
 // blockSum finishes the checksum of a block: to that of its payload it adds
 // where the payload belongs, and the rest of the header.
 func blockSum(payload uint32, id ID, block uint64, header []byte) uint32 {
-	var place [placeSize]byte
+	var place [positionSize]byte
 	binary.LittleEndian.PutUint32(place[0:], id.Group)
 	binary.LittleEndian.PutUint64(place[4:], id.Object)
 	binary.LittleEndian.PutUint32(place[12:], uint32(block))

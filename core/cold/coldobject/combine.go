@@ -7,19 +7,19 @@ func Combine(id ID, content, other []byte) {
 	if len(other) != len(content) || size < footerSize {
 		return
 	}
-	mend := func(from, to int64, intact func(part []byte) bool) {
+	repair := func(from, to int64, intact func(part []byte) bool) {
 		if from < to && to <= size && !intact(content[from:to]) && intact(other[from:to]) {
 			copy(content[from:to], other[from:to])
 		}
 	}
 	end := size - footerSize
-	mend(end, size, func(b []byte) bool { _, err := decodeFooter(b, id, size); return err == nil })
+	repair(end, size, func(b []byte) bool { _, err := decodeFooter(b, id, size); return err == nil })
 	f, err := decodeFooter(content[end:], id, size)
 	if err != nil {
 		return
 	}
 	end -= int64(f.index)
-	mend(end, size-footerSize, func(b []byte) bool { return checksum(b) == f.indexSum })
+	repair(end, size-footerSize, func(b []byte) bool { return checksum(b) == f.indexSum })
 	isBlock := func(block uint64) func([]byte) bool {
 		return func(b []byte) bool {
 			if len(b) < headerSize {
@@ -31,13 +31,13 @@ func Combine(id ID, content, other []byte) {
 	}
 	var l layout
 	if f.version == versionZstd {
-		mend(0, headerSize+tableFixed+2*int64(blocksOf(f.data)), isBlock(tableBlock))
+		repair(0, headerSize+tableFixed+2*int64(blocksOf(f.data)), isBlock(tableBlock))
 		if l, err = decodeLayout(content, id); err != nil || !l.compressed() {
 			return
 		}
 	}
 	for block := range blocksOf(f.data) {
 		from, length := l.place(block*BlockSize, 1)
-		mend(from, min(from+length, end), isBlock(block))
+		repair(from, min(from+length, end), isBlock(block))
 	}
 }

@@ -61,6 +61,6 @@ func blockFlip(id ID, block uint64, b []byte) (_ bitflip.Bit, found bool) {
 		return flip, found
 	}
 	computed := blockSum(checksum(b[headerSize:][:length]), id, block, b)
-	flip, found := bitflip.Locate(binary.LittleEndian.Uint32(b), computed, length+placeSize)
+	flip, found := bitflip.Locate(binary.LittleEndian.Uint32(b), computed, length+positionSize)
 	return flip.From(headerSize), found && flip.Offset() < int64(length)
 }

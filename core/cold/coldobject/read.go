@@ -191,11 +191,11 @@ func (q *request) readPlain(ctx context.Context) ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return cut(stored, q.id, q.offset, q.length)
+	return extractPlain(stored, q.id, q.offset, q.length)
 }
 
-// cut verifies consecutive blocks of version 2 and returns the payload that was asked for.
-func cut(buf []byte, id ID, offset, length uint64) ([][]byte, error) {
+// extractPlain verifies consecutive blocks of version 2 and returns the payload that was asked for.
+func extractPlain(buf []byte, id ID, offset, length uint64) ([][]byte, error) {
 	parts := make([][]byte, 0, length/BlockSize+2)
 	skip := offset % BlockSize
 	for block := offset / BlockSize; length > 0; block++ {

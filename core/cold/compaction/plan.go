@@ -48,8 +48,8 @@ func (c *Copy) To() uint64 { return c.Places[len(c.Places)-1].To }
 
 // Marks are objects that are not like others.
 type Marks struct {
-	Stale  map[uint64]bool // they have to go, whatever their size
-	Spared map[uint64]bool // they cannot be read
+	Stale      map[uint64]bool // they have to go, whatever their size
+	Unreadable map[uint64]bool // they cannot be read
 
 	// Size returns the size of an object without compression. If it is set, objects that are mostly dead are emptied without waiting to be found stale.
 	Size func(object uint64) int64
@@ -59,17 +59,17 @@ type Marks struct {
 // First go stale objects, then sparse and small ones, and then ranges of streams come together. now is in Unix
 // milliseconds.
 func Plan(v View, now int64, marks Marks) []Copy {
-	objects := weigh(v, marks.Spared)
-	if chosen := fitting(objects, marks.Stale); len(chosen) > 0 {
-		return emptying(v, chosen)
+	objects := measure(v, marks.Unreadable)
+	if chosen := chooseFitting(objects, marks.Stale); len(chosen) > 0 {
+		return planEmptying(v, chosen)
 	}
-	if chosen := fitting(objects, sparse(objects, marks.Size)); len(chosen) > 0 {
-		return emptying(v, chosen)
+	if chosen := chooseFitting(objects, sparse(objects, marks.Size)); len(chosen) > 0 {
+		return planEmptying(v, chosen)
 	}
 	if chosen := small(objects); len(chosen) > 0 {
-		return emptying(v, chosen)
+		return planEmptying(v, chosen)
 	}
-	return joining(v, now, marks.Spared)
+	return planJoins(v, now, marks.Unreadable)
 }
 
 // plan collects copies until an object is full.
@@ -108,28 +108,28 @@ func start(s *stream.Flushed, place int) uint64 {
 // So the copies of a byte grow with the logarithm of the number of pieces.
 const growth = 12
 
-// weight is what streams have in an object.
-type weight struct {
+// usage is what streams have in an object.
+type usage struct {
 	object        uint64
 	bytes, places int
 }
 
 // full says that an object is as large as it should be.
-func (w weight) full() bool { return w.bytes >= maxBytes/8 || w.places >= maxPlaces/2 }
+func (w usage) full() bool { return w.bytes >= maxBytes/8 || w.places >= maxPlaces/2 }
 
-// weigh weighs the objects that streams need.
-func weigh(v View, spared map[uint64]bool) map[uint64]weight {
-	all := make(map[uint64]weight)
+// measure weighs the objects that streams need.
+func measure(v View, unreadable map[uint64]bool) map[uint64]usage {
+	all := make(map[uint64]usage)
 	v.EachObject(func(object uint64, live stream.Live) {
-		if !spared[object] {
-			all[object] = weight{object, int(live.Bytes), int(live.Names) + live.Ranges*placeOverhead}
+		if !unreadable[object] {
+			all[object] = usage{object, int(live.Bytes), int(live.Names) + live.Ranges*placeOverhead}
 		}
 	})
 	return all
 }
 
-// fitting returns as many stale objects as fit into one.
-func fitting(objects map[uint64]weight, stale map[uint64]bool) map[uint64]bool {
+// chooseFitting returns as many stale objects as fit into one.
+func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]bool {
 	chosen, bytes := map[uint64]bool{}, 0
 	for object := range stale {
 		w, ok := objects[object]
@@ -143,7 +143,7 @@ func fitting(objects map[uint64]weight, stale map[uint64]bool) map[uint64]bool {
 
 // sparse returns the objects of a MiB or more of which streams need less than a quarter. Emptying one frees at least three times
 // what it copies. The places stand for the index, so that a copy is never sparse itself.
-func sparse(objects map[uint64]weight, size func(object uint64) int64) map[uint64]bool {
+func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
 	found := map[uint64]bool{}
 	if size == nil {
 		return found
@@ -158,11 +158,11 @@ func sparse(objects map[uint64]weight, size func(object uint64) int64) map[uint6
 
 // small chooses small objects that together make a full one, or one that is much larger than each
 // of them.
-func small(objects map[uint64]weight) map[uint64]bool {
-	all := slices.SortedFunc(maps.Values(objects), func(a, b weight) int {
+func small(objects map[uint64]usage) map[uint64]bool {
+	all := slices.SortedFunc(maps.Values(objects), func(a, b usage) int {
 		return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object))
 	})
-	all = slices.DeleteFunc(all, weight.full)
+	all = slices.DeleteFunc(all, usage.full)
 	enough, bytes := 0, 0
 	for i, w := range all {
 		if bytes+w.bytes > maxBytes {
@@ -180,8 +180,8 @@ func small(objects map[uint64]weight) map[uint64]bool {
 	return chosen
 }
 
-// emptying copies all that streams have in some objects.
-func emptying(v View, objects map[uint64]bool) []Copy {
+// planEmptying copies all that streams have in some objects.
+func planEmptying(v View, objects map[uint64]bool) []Copy {
 	var p plan
 	v.EachFlushedTo(objects, func(s *stream.Flushed) bool {
 		for first := 0; first < len(s.Places); first++ {
@@ -204,11 +204,11 @@ const (
 	fewReads = stream.FewRanges // a stream that nobody writes to any more needs no more requests, beside those for its size
 )
 
-// joining copies ranges of streams that have many.
-func joining(v View, now int64, spared map[uint64]bool) []Copy {
+// planJoins copies ranges of streams that have many.
+func planJoins(v View, now int64, unreadable map[uint64]bool) []Copy {
 	var p plan
 	v.EachFragmented(func(s *stream.Flushed) bool {
-		for _, r := range runs(s, settled(s, now), spared) {
+		for _, r := range runs(s, idle(s, now), unreadable) {
 			if !p.add(s, r.first, r.last) {
 				return false
 			}
@@ -219,8 +219,8 @@ func joining(v View, now int64, spared map[uint64]bool) []Copy {
 	return p.copies
 }
 
-// settled says that a stream was left alone for long, compared with the time in which it was used.
-func settled(s *stream.Flushed, now int64) bool {
+// idle says that a stream was left alone for long, compared with the time in which it was used.
+func idle(s *stream.Flushed, now int64) bool {
 	const hour = 3600_000
 	return now-s.Touched > max(hour, (s.Touched-s.Created)/4)
 }
@@ -232,20 +232,20 @@ type run struct {
 }
 
 // runs returns which places of a stream to put together.
-func runs(s *stream.Flushed, settled bool, spared map[uint64]bool) []run {
+func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 	all := make([]run, len(s.Places))
 	total := uint64(0)
 	for i, p := range s.Places {
 		all[i] = run{i, i + 1, p.To - start(s, i)}
 		total += all[i].bytes
-		if spared[p.Object] {
+		if unreadable[p.Object] {
 			all[i].bytes = maxBytes // nothing is joined with it
 		}
 	}
 	for limit := uint64(1); limit < oneRead; limit *= 2 {
 		all = join(all, limit)
 	}
-	if most := fewReads + int(total/oneRead); settled {
+	if most := fewReads + int(total/oneRead); idle {
 		for len(all) > most {
 			if !joinSmallest(&all) {
 				break

@@ -36,7 +36,7 @@ func (h history) checkAll(ctx context.Context) error {
 		if err == nil && found.Store == h.store.Store && found.Epoch == h.store.Epoch {
 			beat = *found
 		}
-		return unanswered(err)
+		return ignoreUnreadable(err)
 	})
 	for i := range roots {
 		reads.Go(func() (err error) {
@@ -71,14 +71,14 @@ func (h history) check(ctx context.Context, group uint32) error {
 func (h history) root(ctx context.Context, group uint32) (*manifest.Root, error) {
 	r, err := manifest.ReadRoot(ctx, h.roots, group)
 	if err != nil || r.Store != h.store.Store || r.Epoch != h.store.Epoch {
-		return nil, unanswered(err)
+		return nil, ignoreUnreadable(err)
 	}
 	r.State, r.Tables = nil, nil
 	return r, nil
 }
 
-// unanswered drops the errors of documents that are missing or damaged.
-func unanswered(err error) error {
+// ignoreUnreadable drops the errors of documents that are missing or damaged.
+func ignoreUnreadable(err error) error {
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged) {
 		return nil
 	}

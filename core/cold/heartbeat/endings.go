@@ -18,15 +18,15 @@ type Endings struct {
 	mu   sync.Mutex
 	root struct{ term, applied, newest uint64 } // in the object store; term 0: unknown
 
-	list  []ended // oldest first
-	bytes int     // that list takes in a heartbeat, at most
-	lost  bool    // list does not have all that ended since the root
+	list       []ended // oldest first
+	bytes      int     // that list takes in a heartbeat, at most
+	incomplete bool    // list does not have all that ended since the root
 
 	// The rest is about the last cut, which the object store may not have yet.
-	before int    // how many of list ended before it
-	newest uint64 // incarnation; later ones are in no checkpoint. 0: nothing is collected
-	known  uint64 // the same, but 0 if clients may see streams since that they could not see then
-	after  bool   // list does not have all that ended since
+	beforeCut          int    // how many of list ended before it
+	newest             uint64 // incarnation; later ones are in no checkpoint. 0: nothing is collected
+	known              uint64 // the same, but 0 if clients may see streams since that they could not see then
+	incompleteSinceCut bool   // list does not have all that ended since
 }
 
 // ended is an incarnation that clients cannot see any more, or not as the checkpoint has it.
@@ -52,7 +52,7 @@ func (e *Endings) Applied(events []stream.Event, groups int) {
 func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if s := (ended{name, id, true}); !slices.Contains(e.list[e.before:], s) {
+	if s := (ended{name, id, true}); !slices.Contains(e.list[e.beforeCut:], s) {
 		e.add(s, groups)
 	}
 }
@@ -63,7 +63,7 @@ func (e *Endings) add(s ended, groups int) {
 		return
 	}
 	if e.bytes += endedBytes(s.name); e.bytes > manifest.MaxHeartbeat/2/groups {
-		e.list, e.before, e.bytes, e.lost, e.after = nil, 0, 0, true, true
+		e.list, e.beforeCut, e.bytes, e.incomplete, e.incompleteSinceCut = nil, 0, 0, true, true
 		return
 	}
 	e.list = append(e.list, s)
@@ -77,7 +77,7 @@ func endedBytes(name stream.Name) int { return 6*len(name) + 64 }
 func (e *Endings) BeginCut() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.before, e.newest, e.after = len(e.list), math.MaxUint64, false
+	e.beforeCut, e.newest, e.incompleteSinceCut = len(e.list), math.MaxUint64, false
 }
 
 // EndCut is called after the cut.
@@ -95,8 +95,8 @@ func (e *Endings) Published(term, applied uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.root.term, e.root.applied, e.root.newest = term, applied, e.known
-	e.list = slices.Clone(e.list[e.before:])
-	e.before, e.lost, e.bytes = 0, e.after, 0
+	e.list = slices.Clone(e.list[e.beforeCut:])
+	e.beforeCut, e.incomplete, e.bytes = 0, e.incompleteSinceCut, 0
 	for _, s := range e.list {
 		e.bytes += endedBytes(s.name)
 	}
@@ -106,22 +106,22 @@ func (e *Endings) Published(term, applied uint64) {
 func (e *Endings) Reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.root.term, e.newest, e.list, e.before, e.bytes = 0, 0, nil, 0, 0
-	e.after = true // a checkpoint in progress does not make the list complete
+	e.root.term, e.newest, e.list, e.beforeCut, e.bytes = 0, 0, nil, 0, 0
+	e.incompleteSinceCut = true // a checkpoint in progress does not make the list complete
 }
 
 // overflowed reports whether the list is incomplete until the next checkpoint.
 func (e *Endings) overflowed() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.root.term != 0 && e.lost
+	return e.root.term != 0 && e.incomplete
 }
 
 // status describes the group at the moment, as m has it. It is zero unless the checkpoint is of this term.
 func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.GroupStatus) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.root.term != term || e.lost {
+	if e.root.term != term || e.incomplete {
 		return s
 	}
 	s.Term, s.Applied, s.New, s.Share = term, e.root.applied, m.Newest() > e.root.newest, m.Claim()

@@ -111,23 +111,23 @@ func NewHeartbeatWriter(b objstore.Conditional, store Identity) *HeartbeatWriter
 func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []GroupStatus, asked time.Time) error {
 	if w.term != term || w.version == "" {
 		w.term = term
-		if err := w.look(ctx); err != nil {
+		if err := w.reload(ctx); err != nil {
 			return err
 		}
 	}
 	var h Heartbeat
 	var now time.Time
 	next := replacement{
-		nonce: rand.Text(),
-		put:   func(data []byte) error { return w.put(ctx, h, now, data) },
-		look:  func() (string, error) { err := w.look(ctx); return w.present.Nonce, err },
+		nonce:  rand.Text(),
+		put:    func(data []byte) error { return w.put(ctx, h, now, data) },
+		reload: func() (string, error) { err := w.reload(ctx); return w.present.Nonce, err },
 	}
 	next.encode = func() ([]byte, error) {
 		now = time.Now()
 		h = Heartbeat{Store: w.store.Store, Epoch: w.store.Epoch, Term: term, Nonce: next.nonce, Level: w.Level, Groups: w.complete(groups, asked, now)}
 		return h.encode()
 	}
-	return next.carryOut()
+	return next.run()
 }
 
 // complete returns the status of each group with its age.
@@ -157,9 +157,9 @@ func (w *HeartbeatWriter) put(ctx context.Context, h Heartbeat, now time.Time, d
 	return err
 }
 
-// look reads the present heartbeat, and returns an error if it may not be replaced. A damaged
+// reload reads the present heartbeat, and returns an error if it may not be replaced. A damaged
 // one may be.
-func (w *HeartbeatWriter) look(ctx context.Context) error {
+func (w *HeartbeatWriter) reload(ctx context.Context) error {
 	w.present, w.version = Heartbeat{}, ""
 	asked := time.Now()
 	data, version, age, err := w.objects.ReadAged(ctx, heartbeatKey, MaxHeartbeat)

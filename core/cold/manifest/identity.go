@@ -42,10 +42,10 @@ func Claim(ctx context.Context, b objstore.Conditional, want Identity) error {
 	if err != nil {
 		return err
 	}
-	_, unclear := b.Create(ctx, IdentityKey, data)
+	_, createErr := b.Create(ctx, IdentityKey, data)
 	present, err := ReadIdentity(ctx, b)
 	if err != nil {
-		return fmt.Errorf("claim the object store: %w", errors.Join(err, unclear))
+		return fmt.Errorf("claim the object store: %w", errors.Join(err, createErr))
 	}
 	return present.admits(want)
 }
@@ -125,10 +125,10 @@ func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) er
 
 // ShareOf returns the slots of a group by what its root or its status says. Both say nothing if a build wrote
 // them that knows no splits, or if the group has no checkpoint yet.
-func (id *Identity) ShareOf(group uint32, said *slot.Share) slot.Share {
+func (id *Identity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
 	switch {
-	case said != nil:
-		return *said
+	case recorded != nil:
+		return *recorded
 	case int(group) < id.Groups:
 		return slot.First(uint32(id.Groups), group)
 	}
@@ -152,24 +152,24 @@ func (h *Heartbeat) Lists(group uint32) bool {
 
 // replaces reports whether the status of a group may take the place of the one before. If the group has fewer
 // slots now, the groups behind it must have the others: their streams would be nowhere.
-func (id *Identity) replaces(group uint32, next, before *GroupStatus, behind []GroupStatus) bool {
+func (id *Identity) replaces(group uint32, next, before *GroupStatus, later []GroupStatus) bool {
 	now, had := id.ShareOf(group, next.Share), id.ShareOf(group, before.Share)
 	if before.Term == 0 || now == had {
 		return true
 	}
 	complete := true
 	had.EachSlot(func(slot uint32) {
-		complete = complete && (now.Has(slot) || slices.ContainsFunc(behind, func(g GroupStatus) bool {
+		complete = complete && (now.Has(slot) || slices.ContainsFunc(later, func(g GroupStatus) bool {
 			return g.Term != 0 && g.Share != nil && g.Share.Has(slot)
 		}))
 	})
 	return complete
 }
 
-func (r *Root) divided() bool { return r.Share != nil }
+func (r *Root) hasShare() bool { return r.Share != nil }
 
-func (p *BackupPart) divided() bool { return p.Root.divided() }
+func (p *BackupPart) hasShare() bool { return p.Root.hasShare() }
 
-func (h *Heartbeat) divided() bool {
+func (h *Heartbeat) hasShare() bool {
 	return slices.ContainsFunc(h.Groups, func(g GroupStatus) bool { return g.Share != nil })
 }

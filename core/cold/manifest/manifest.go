@@ -116,7 +116,7 @@ func seal(content any) ([]byte, error) {
 		return nil, err
 	}
 	version := Version
-	if d, ok := content.(interface{ divided() bool }); ok && d.divided() {
+	if d, ok := content.(interface{ hasShare() bool }); ok && d.hasShare() {
 		version = VersionOfSplits
 	}
 	return json.Marshal(document{Version: version, Checksum: crc32.Checksum(encoded, castagnoli), Content: encoded})
@@ -153,32 +153,32 @@ type replacement struct {
 	nonce  string                 // random, in the document: tells the writer its own after a lost answer
 	encode func() ([]byte, error) // makes the document anew for each attempt
 	put    func(data []byte) error
-	look   func() (nonce string, err error) // reads the present one; the error says that it must stay
+	reload func() (nonce string, err error) // reads the present one; the error says that it must stay
 }
 
-// carryOut tries until the document is in the object store or may not be there.
-func (r *replacement) carryOut() error {
-	var refused error
+// run tries until the document is in the object store or may not be there.
+func (r *replacement) run() error {
+	var putErr error
 	for range maxConflicts {
 		data, err := r.encode()
 		if err != nil {
 			return err
 		}
-		if refused = r.put(data); refused == nil {
+		if putErr = r.put(data); putErr == nil {
 			return nil
 		}
-		present, err := r.look()
+		present, err := r.reload()
 		if err != nil {
-			return fmt.Errorf("%w (after: %v)", err, refused)
+			return fmt.Errorf("%w (after: %v)", err, putErr)
 		}
 		if present == r.nonce {
 			return nil // only the answer was lost
 		}
-		if !errors.Is(refused, objstore.ErrConflict) {
-			return refused
+		if !errors.Is(putErr, objstore.ErrConflict) {
+			return putErr
 		}
 	}
-	return refused
+	return putErr
 }
 
 // putNext replaces a version of an object, or creates the object if the version is "".

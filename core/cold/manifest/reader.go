@@ -25,8 +25,8 @@ type Reader struct {
 
 // known is the newest root of a group that a Reader has seen, nil at first.
 type known struct {
-	root atomic.Pointer[Root]
-	turn chan struct{} // holds one: who reads the root
+	root    atomic.Pointer[Root]
+	loading chan struct{} // holds one: who reads the root
 }
 
 // NewReader returns a reader of a store's roots and, perhaps through a cache, of its cold objects.
@@ -42,8 +42,8 @@ func (r *Reader) Root(ctx context.Context, group uint32, stale *Root) (*Root, er
 		return root, nil
 	}
 	select {
-	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
+	case k.loading <- struct{}{}:
+		defer func() { <-k.loading }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -62,7 +62,7 @@ func (r *Reader) of(group uint32) *known {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.known[group] == nil {
-		r.known[group] = &known{turn: make(chan struct{}, 1)}
+		r.known[group] = &known{loading: make(chan struct{}, 1)}
 	}
 	return r.known[group]
 }

@@ -157,7 +157,7 @@ func (w *Writer) Replaced() string { return w.replaced }
 // ErrBehind, which are final, or is the object store's; then Claim can be repeated.
 func (w *Writer) Claim(ctx context.Context, term uint64) (Root, error) {
 	w.term = term
-	if w.stopped = w.look(ctx); w.stopped != nil {
+	if w.stopped = w.reload(ctx); w.stopped != nil {
 		return Root{}, w.stopped
 	}
 	w.replaced = w.present.Lineage.Head().ID
@@ -188,9 +188,9 @@ func (w *Writer) Write(ctx context.Context, r Root) error {
 func (w *Writer) replace(ctx context.Context, content func() Root) error {
 	var r Root
 	next := replacement{
-		nonce: rand.Text(),
-		put:   func(data []byte) error { return w.put(ctx, &r, data) },
-		look:  func() (string, error) { err := w.look(ctx); return w.present.Nonce, err },
+		nonce:  rand.Text(),
+		put:    func(data []byte) error { return w.put(ctx, &r, data) },
+		reload: func() (string, error) { err := w.reload(ctx); return w.present.Nonce, err },
 	}
 	next.encode = func() ([]byte, error) {
 		r = content()
@@ -200,7 +200,7 @@ func (w *Writer) replace(ctx context.Context, content func() Root) error {
 		}
 		return w.encode(&r)
 	}
-	return next.carryOut()
+	return next.run()
 }
 
 func (w *Writer) encode(r *Root) ([]byte, error) {
@@ -220,8 +220,8 @@ func (w *Writer) put(ctx context.Context, r *Root, data []byte) error {
 	return err
 }
 
-// look reads the present root, and returns an error if it may not be replaced.
-func (w *Writer) look(ctx context.Context) error {
+// reload reads the present root, and returns an error if it may not be replaced.
+func (w *Writer) reload(ctx context.Context) error {
 	r, version, err := readRoot(ctx, w.objects, w.group)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):

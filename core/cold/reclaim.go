@@ -11,8 +11,8 @@ import (
 	"ursula/core/cold/manifest"
 )
 
-// errNothing says that a group with unflushed bytes offered none of them.
-var errNothing = errors.New("no candidates")
+// errNoCandidates says that a group with unflushed bytes offered none of them.
+var errNoCandidates = errors.New("no candidates")
 
 // reclaimer keeps the node's memory below the watermarks: it decides when to flush, and which group.
 type reclaimer struct {
@@ -22,27 +22,27 @@ type reclaimer struct {
 	uploads  *uploader
 	roots    *rootClaimer // nil without a manifest
 	trace    traceFunc
-	helpless backoff.Gate // pressed, and nothing to be done about it
+	stalled  backoff.Gate // pressed, and nothing to be done about it
 }
 
-// relieve evicts and flushes until the budget is content or nothing helps, and
+// reclaim evicts and flushes until the budget is content or nothing helps, and
 // sets the alarm for the next time.
-func (c *reclaimer) relieve(ctx context.Context) {
+func (c *reclaimer) reclaim(ctx context.Context) {
 	for ctx.Err() == nil {
 		grown := c.budget.grown.Load() // before looking, so that no growth is missed
 		c.evictor.free(Group.Evict)
-		unflushed, fullest := c.survey()
-		if !c.pressed(unflushed) && !c.fills(fullest) {
-			c.budget.alarmAt(grown + c.room(unflushed))
-			c.helpless.Succeed()
+		unflushed, fullest := c.pickGroup()
+		if !c.overWatermark(unflushed) && !c.fillsObject(fullest) {
+			c.budget.alarmAt(grown + c.headroom(unflushed))
+			c.stalled.Succeed()
 			return
 		}
-		if fullest == nil || c.uploads.mayNotPut(time.Now()) {
+		if fullest == nil || c.uploads.putsBlocked(time.Now()) {
 			if c.shrink() {
 				continue
 			}
 			c.budget.alarmAt(grown + c.budget.watermarks.Flush/64 + 1)
-			c.standBy()
+			c.backOff()
 			return
 		}
 		c.flush(ctx, fullest)
@@ -51,47 +51,47 @@ func (c *reclaimer) relieve(ctx context.Context) {
 
 // shrink is the last resort when nothing can be evicted or flushed here, and reports whether it
 // brought memory down to the evict watermark. Partly filled chunks differ between replicas, so the
-// leaders may see no pressure and never flush. The pause of standBy spaces out the failed attempts.
+// leaders may see no pressure and never flush. The pause of backOff spaces out the failed attempts.
 func (c *reclaimer) shrink() bool {
-	return !c.helpless.Closed(time.Now()) && c.evictor.free(Group.Shrink) && c.budget.Hot() <= c.budget.watermarks.Evict
+	return !c.stalled.Closed(time.Now()) && c.evictor.free(Group.Shrink) && c.budget.Hot() <= c.budget.watermarks.Evict
 }
 
-// standBy starts a pause while the flusher can do nothing: the object store fails, or other
+// backOff starts a pause while the flusher can do nothing: the object store fails, or other
 // nodes lead the groups. Kick ends the pause early. The pause guards against a missing
 // Kick: beyond the reject watermark no growth would wake the flusher again.
-func (c *reclaimer) standBy() {
-	if now := time.Now(); !c.helpless.Closed(now) {
-		c.helpless.Fail(now)
+func (c *reclaimer) backOff() {
+	if now := time.Now(); !c.stalled.Closed(now) {
+		c.stalled.Fail(now)
 	}
 }
 
-// pressed says that bytes have to be flushed: too many are unflushed, or
+// overWatermark says that bytes have to be flushed: too many are unflushed, or
 // evicting did not free enough memory.
-func (c *reclaimer) pressed(unflushed int64) bool {
+func (c *reclaimer) overWatermark(unflushed int64) bool {
 	return unflushed > c.budget.watermarks.Flush || c.budget.Hot() > c.budget.watermarks.Evict
 }
 
-// fills says that a group has enough unflushed bytes for a whole object. With a manifest these
+// fillsObject says that a group has enough unflushed bytes for a whole object. With a manifest these
 // are flushed without pressure.
-func (c *reclaimer) fills(r *replica) bool {
+func (c *reclaimer) fillsObject(r *replica) bool {
 	return c.roots != nil && r != nil && r.Unflushed() >= c.uploads.objectBytes
 }
 
-// room is how many bytes may be added before something has to be done.
-func (c *reclaimer) room(unflushed int64) int64 {
+// headroom is how many bytes may be added before something has to be done.
+func (c *reclaimer) headroom(unflushed int64) int64 {
 	watermarks := c.budget.watermarks
-	room := min(watermarks.Flush-unflushed, watermarks.Evict-c.budget.Hot()) + 1
+	headroom := min(watermarks.Flush-unflushed, watermarks.Evict-c.budget.Hot()) + 1
 	if c.roots != nil {
-		room = min(room, c.uploads.objectBytes) // a group may fill an object
+		headroom = min(headroom, c.uploads.objectBytes) // a group may fill an object
 	}
-	return room
+	return headroom
 }
 
-// survey sums up what is unflushed on the node, and finds the group with most
+// pickGroup sums up what is unflushed on the node, and finds the group with most
 // of it among those that this node can flush. A group with much less than its
 // share is not worth an object: then the pressure comes from groups that other
 // nodes lead.
-func (c *reclaimer) survey() (int64, *replica) {
+func (c *reclaimer) pickGroup() (int64, *replica) {
 	now, total := time.Now(), int64(0)
 	most, fullest := c.budget.watermarks.Flush/int64(4*max(len(c.replicas.all), 1)), (*replica)(nil)
 	if c.roots != nil {
@@ -100,7 +100,7 @@ func (c *reclaimer) survey() (int64, *replica) {
 	for _, r := range c.replicas.all {
 		n := r.Unflushed()
 		total += n
-		if n > most && r.Leads() && !r.rest.Closed(now) && !r.numbered {
+		if n > most && r.Leads() && !r.backoff.Closed(now) && !r.compactionPending {
 			most, fullest = n, r
 		}
 	}
@@ -114,7 +114,7 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 	}
 	chunks := r.Candidates(c.uploads.objectBytes)
 	if len(chunks) == 0 {
-		r.commitFailed(errNothing)
+		r.commitFailed(errNoCandidates)
 		return
 	}
 	ctx, end := c.trace(ctx, r.ID())
@@ -131,9 +131,9 @@ func (c *reclaimer) mayFlush(ctx context.Context, r *replica) bool {
 		return true
 	}
 	// Copies of a directory claim the first group first, so that one of them gets all groups.
-	if first := c.replicas.all[0]; first != r && !first.rest.Closed(time.Now()) {
+	if first := c.replicas.all[0]; first != r && !first.backoff.Closed(time.Now()) {
 		if term := first.Term(); term != 0 {
-			c.roots.lead(ctx, first, term)
+			c.roots.tryClaim(ctx, first, term)
 		}
 	}
 	term := r.Term()
