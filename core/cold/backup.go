@@ -22,15 +22,15 @@ type backupWriter struct {
 	kick        func()
 }
 
-// backUp makes the group's parts of new backups, and deletes those that nobody wants any more.
-// It reports whether that is done, for now.
+// backUp writes the group's parts of new backups and deletes its parts of deleted ones. It returns false if a step
+// failed or the term has changed.
 func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 	for _, n := range r.Backups() {
 		if n.To != 0 && !n.Gone || n.Name == "" {
 			continue
 		}
 		if r.Term() != r.published.term {
-			return false // objects numbered from now on are of a leader that has not begun
+			return false // new object numbers would belong to a term whose root is not claimed yet
 		}
 		if n.Gone {
 			if err := manifest.DeleteBackup(ctx, w.claim.Load().roots, n.BackupID, r.ID()); err != nil {
@@ -38,7 +38,7 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 				return false
 			}
 		} else if n.Term != r.published.term {
-			n.Term = r.published.term // an earlier leader cannot note its part any more
+			n.Term = r.published.term // record the term first, so that an earlier leader can no longer update the note
 		} else if n.To, n.BackupDamage = w.backUpTo(ctx, r, n.BackupID); n.To == 0 {
 			return false
 		}
@@ -47,13 +47,13 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 			r.commitFailed(err)
 			return false
 		}
-		w.kick() // for the next step, or garbage that waited for this one
+		w.kick() // for the next step, or for garbage that the backup was blocking
 	}
 	return true
 }
 
-// backUpTo makes the group's part of a backup. It returns the greatest number that an object
-// it needs may have, or 0 after a failure, and which of these objects the store lacks.
+// backUpTo writes the group's part of a backup. It returns an upper bound on the numbers of the objects that the part
+// needs, or 0 after a failure, and which of those objects are missing from the store.
 func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.BackupID) (uint64, manifest.BackupDamage) {
 	missing, ok := w.checkedCheckpoint(ctx, r)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {
@@ -81,7 +81,7 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 	return part.To, part.BackupDamage
 }
 
-// unknownVersion is no version of a group's metadata entries, so the next checkpoint writes them.
+// unknownVersion matches no real version of a group's metadata entries, which forces the next checkpoint to write them.
 const unknownVersion = ^uint64(0)
 
 // checkedCheckpoint writes a checkpoint, and returns the keys of the objects that it needs and the store lacks.

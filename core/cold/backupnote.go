@@ -9,18 +9,17 @@ import (
 	"ursula/core/stream"
 )
 
-// BackupNotes begins the keys of the metadata entries that say which named backups a group
-// takes part in.
+// BackupNotes is the key prefix of the metadata entries that record a group's named backups.
 const BackupNotes = "backup/"
 
-// BackupNote is what a group's state says of a named backup. Its leader makes the group's part,
-// or deletes it, and deletes no object that the part may need.
+// BackupNote is the record of a named backup in a group's state. It tells the leader to write or delete the group's
+// part of the backup, and to keep all objects that the part may need.
 type BackupNote struct {
 	manifest.BackupID
-	Version uint64 `json:"-"`              // of the entry; 0 for a new one
-	Term    uint64 `json:"term"`           // of the leader that makes the part
-	To      uint64 `json:"to"`             // greatest number that an object it needs may have; 0: it is not made yet
-	Gone    bool   `json:"gone,omitempty"` // it is to be deleted
+	Version uint64 `json:"-"`              // version of the metadata entry; 0 for a new one
+	Term    uint64 `json:"term"`           // term of the leader that writes the part
+	To      uint64 `json:"to"`             // upper bound on the numbers of needed objects; 0 until the part is written
+	Gone    bool   `json:"gone,omitempty"` // the backup is being deleted
 	manifest.BackupDamage
 }
 
@@ -40,7 +39,7 @@ func (n BackupNote) Command(entry stream.MetadataSet) *stream.Command {
 	}}
 }
 
-// ReadBackupNote reads the value of an entry.
+// ReadBackupNote decodes the value of a metadata entry.
 func ReadBackupNote(value []byte, version uint64) (n BackupNote, err error) {
 	err = json.Unmarshal(value, &n)
 	n.Version = version
@@ -51,12 +50,12 @@ func ReadBackupNote(value []byte, version uint64) (n BackupNote, err error) {
 // the flusher asks several times in each round. It is safe for concurrent use.
 type BackupReader struct {
 	mu     sync.Mutex
-	values [][]byte     // of the last call
+	values [][]byte     // encoded notes, as of the last call
 	notes  []BackupNote // decoded from values
 }
 
-// Notes returns the notes that a state has. One that cannot be read counts as of a backup that is
-// not made, and may need any object.
+// Notes returns a state's backup notes. A note that cannot be decoded is returned as an unwritten backup, which keeps
+// all objects.
 func (r *BackupReader) Notes(m *stream.Machine) (notes []BackupNote) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

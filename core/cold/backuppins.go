@@ -16,7 +16,7 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// backupPin is what a group's leader knows about the objects that one backup needs.
+// backupPin holds the keys of the objects that one backup needs, as far as the group's leader has read them.
 type backupPin struct {
 	keys   map[string]bool // nil until the backup has been read
 	readAt time.Time       // earliest time of the next attempt to read it
@@ -29,7 +29,7 @@ type backupPins struct {
 	read  map[manifest.BackupID]*backupPin
 }
 
-// pinned returns the pins of the backups that the group has now.
+// pinned returns the pins of the group's current backups.
 func (r *replica) pinned() backupPins { return backupPins{r.Backups(), r.published.backups} }
 
 // keeps reports whether any backup may need the object under a key.
@@ -37,8 +37,8 @@ func (p backupPins) keeps(key string) bool {
 	return slices.ContainsFunc(p.notes, func(n BackupNote) bool { return p.keptBy(n, key) })
 }
 
-// keptBy reports whether one backup may need an object. Until the backup has been read, it keeps every object up to the number
-// in its note, and until it is made, all objects.
+// keptBy reports whether one backup may need an object. A backup that is not written yet keeps all objects. One that is
+// written but not read yet keeps every object up to the bound in its note.
 func (p backupPins) keptBy(n BackupNote, key string) bool {
 	if n.To == 0 {
 		return true
@@ -61,7 +61,7 @@ type backupLoader struct {
 	parts    backupParts
 }
 
-// nextDue returns when the next backup is to be read, or the zero time if none waits only for its time.
+// nextDue returns when the next backup should be read, or the zero time if there is none or a task is running.
 func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	for _, r := range l.replicas.all {
 		if !r.canPublish(now) {
@@ -74,11 +74,11 @@ func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	return next
 }
 
-// nextUnread returns the backup of a group that is to be read first, or a nil pin. A backup is read only if
-// it holds back an object.
+// nextUnread returns the group's backup to read next, or a nil pin. A backup is read only if it blocks the deletion of
+// an object.
 //
-// The first attempt waits for the grace period. A former leader of release 0.2 may still overwrite the group's part with
-// an earlier root, and the part that stays decides what the backup needs.
+// The first attempt waits for the grace period, because a former leader of release 0.2 may still overwrite the group's
+// part with an earlier root, which needs other objects.
 func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
 	pins := r.pinned()
 	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
@@ -132,8 +132,9 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 	return false
 }
 
-// hasOnlyLiveDigests reports whether a group's part of a backup is known to have no bytes in digests that a state does not keep. It
-// reads each table by itself, because rows that newer tables replace count too.
+// hasOnlyLiveDigests reports whether all digests in a group's part of a backup contain only bytes that state still
+// keeps. It returns false after an error. It reads each table separately, because rows that newer tables replace count
+// too.
 func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, group uint32, state *stream.Snapshot) bool {
 	if l.parts.load(ctx, l.claim.Load(), n, group) != nil {
 		return false
@@ -160,8 +161,8 @@ func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, gro
 
 var errIncomplete = errors.New("the store does not have all parts of the backup")
 
-// backupParts caches the parts of the backup that was read last, because the groups of a node ask for the same one in a row.
-// Only the task under way uses it.
+// backupParts caches the parts of the backup that was read last, because a node's groups ask for the same backup in
+// succession. Only the running task uses it.
 type backupParts struct {
 	id    manifest.BackupID
 	parts []*manifest.BackupPart
@@ -171,9 +172,9 @@ type backupParts struct {
 // partsCacheTime is how long cached parts are used.
 const partsCacheTime = time.Minute
 
-// neededOf returns the keys that a group must keep for a backup: all that its own part needs, including borrowed objects, and
-// its own objects that the parts of groups split from it need. Those groups keep their references as long as they need them, but a
-// restore forgets the references that no live stream uses.
+// neededOf returns the keys that a group must keep for a backup: all objects that its own part needs, including those
+// shared by its parent, and its own objects that the parts of its descendants need. A descendant holds shared object
+// references for those, but a restore drops the references that no live stream uses.
 func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, n BackupNote, group uint32) (map[string]bool, error) {
 	if err := c.load(ctx, of, n, group); err != nil {
 		return nil, err
@@ -199,8 +200,8 @@ func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.
 	return keys, nil
 }
 
-// load reads the parts of a backup. They must cover all slots: while objects move to another store, parts arrive one by one, and
-// a missing one must not count as one that needs nothing.
+// load reads the parts of a backup, and fails unless they cover all slots. During a migration to another store, parts
+// arrive one by one, and a missing part must not be treated as needing no objects.
 func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group uint32) error {
 	if own := c.part(group); c.id == n.BackupID && time.Now().Before(c.until) && own != nil && own.To == n.To {
 		return nil

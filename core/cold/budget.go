@@ -8,11 +8,11 @@ import (
 	"ursula/core/base/dirty"
 )
 
-// ErrOverBudget says that the node holds as many stream bytes in memory as it
-// may. The append can be tried again once some are flushed.
+// ErrOverBudget means that the node's hot bytes have reached the reject watermark. The append can be retried after a
+// flush.
 var ErrOverBudget = errors.New("hot byte budget is exhausted")
 
-// Watermarks are the levels of hot bytes at which something happens.
+// Watermarks are the thresholds of hot bytes for flushing, evicting and rejecting appends.
 type Watermarks struct {
 	Flush  int64 // unflushed bytes beyond it are moved to the object store
 	Evict  int64 // flushed bytes beyond it leave memory
@@ -34,9 +34,9 @@ type Budget struct {
 	watermarks Watermarks
 	hot        atomic.Int64
 	grown      atomic.Int64 // sum of all increases; never decreases
-	alarm      atomic.Int64 // value of grown at which the flusher wants to know
+	alarm      atomic.Int64 // value of grown at which to wake the flusher
 	wake       chan struct{}
-	full       chan struct{} // hot bytes are above the evict watermark
+	full       chan struct{} // signaled when hot bytes are above the evict watermark
 }
 
 // NewBudget returns an empty budget, or the error of Watermarks.Validate.
@@ -52,10 +52,10 @@ func NewBudget(watermarks Watermarks) (*Budget, error) {
 // Watermarks returns the watermarks.
 func (b *Budget) Watermarks() Watermarks { return b.watermarks }
 
-// Hot returns the bytes held now.
+// Hot returns the current number of hot bytes.
 func (b *Budget) Hot() int64 { return b.hot.Load() }
 
-// Add counts a change of the bytes held. It never waits.
+// Add adjusts the number of hot bytes. It never blocks.
 func (b *Budget) Add(delta int64) {
 	b.hot.Add(delta)
 	if delta <= 0 {
@@ -73,8 +73,8 @@ func (b *Budget) checkFull() {
 	}
 }
 
-// Admit returns ErrOverBudget if n more bytes would pass the reject watermark. It
-// reserves nothing: the caller bounds what is under way between Admit and Add.
+// Admit returns ErrOverBudget if n more bytes would exceed the reject watermark. It reserves nothing: the caller must
+// limit the bytes in flight between Admit and Add.
 func (b *Budget) Admit(n int64) error {
 	if b.hot.Load()+n > b.watermarks.Reject {
 		return ErrOverBudget
@@ -82,12 +82,11 @@ func (b *Budget) Admit(n int64) error {
 	return nil
 }
 
-// Wake delivers a value when the flusher should look at the budget.
+// Wake returns a channel that is signaled when the flusher should check the budget.
 func (b *Budget) Wake() <-chan struct{} { return b.wake }
 
-// alarmAt asks for a wake-up once grown reaches at. Growth is counted, not the
-// level: it bounds how much both the hot and the unflushed bytes can have
-// risen, whatever was evicted or deleted meanwhile.
+// alarmAt requests a wake-up once grown reaches at. It uses cumulative growth rather than the current level, because
+// growth bounds the rise of both hot and unflushed bytes, regardless of evictions and deletions.
 func (b *Budget) alarmAt(at int64) {
 	b.alarm.Store(at)
 	if b.grown.Load() >= at {

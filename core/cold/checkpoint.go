@@ -34,9 +34,8 @@ func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, co
 	}
 }
 
-// checkpoint writes the state of a group at this moment to the manifest, as far as it
-// changed: the bytes of its streams and their entries into cold objects, and then the root
-// that names them. It reports whether the manifest has it now.
+// checkpoint writes a group's changes since the last checkpoint: first the unflushed bytes and the changed entries, as
+// cold objects, then the root that references them. It reports whether the manifest is now up to date.
 func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	p := r.published
 	p.due = time.Now().Add(cp.manifest.Interval)
@@ -58,7 +57,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	unchanged := p.root.Applied != 0 && p.root.Applied == cut.Next().Index || cut.Empty() && cut.MetadataVersion() == p.metadata
 	if unchanged && !r.rewriteTables && !r.isFinal() {
 		p.base, p.current = cut.Next(), true
-		p.releaseGarbage(cut, time.Now().Add(cp.manifest.Grace)) // of streams that are in other groups now
+		p.releaseGarbage(cut, time.Now().Add(cp.manifest.Grace)) // garbage of streams that moved to other groups
 		r.Published(p.term, p.root.Applied)
 		return true
 	}
@@ -106,16 +105,16 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// layout puts ranges into cold objects, one after the other.
+// layout packs ranges into a sequence of cold objects.
 type layout struct {
 	uploads *uploader
 	replica *replica
-	object  uint64 // number of the open one
+	object  uint64 // number of the object being filled
 	chunks  []Chunk
-	size    uint64 // bytes in it
+	size    uint64 // payload bytes in that object
 }
 
-// add lays out what only memory has of a stream, and returns where it will be.
+// add appends a stream's unflushed bytes, storing each object that fills up, and returns their locations.
 func (l *layout) add(ctx context.Context, s *stream.Changed) (places []stream.Place, err error) {
 	most := l.uploads.objectBytes
 	for from := uint64(0); ; {
@@ -143,7 +142,7 @@ func (l *layout) append(c Chunk) (object, offset uint64) {
 	return l.object, offset
 }
 
-// store stores the open object, if there is one.
+// store uploads and commits the object being filled, if there is one.
 func (l *layout) store(ctx context.Context) error {
 	if len(l.chunks) == 0 {
 		return nil
@@ -169,7 +168,7 @@ func (cp *checkpointer) storeMetadata(ctx context.Context, r *replica, cut *stre
 	return id.Object, cp.uploads.put(ctx, id.PrivateKey(), o)
 }
 
-// ReadMetadata returns the metadata entries that a root names, as stream.NewRebuild takes them.
+// ReadMetadata returns a root's metadata entries, in the encoding that stream.NewRebuild takes.
 func ReadMetadata(ctx context.Context, b objstore.Store, root *manifest.Root) ([]byte, error) {
 	if root.Metadata == 0 {
 		return nil, nil
@@ -198,11 +197,12 @@ func ReadMetadata(ctx context.Context, b objstore.Store, root *manifest.Root) ([
 	return data, nil
 }
 
-// childRootPoll is the time between two looks for the roots of groups that came of a split.
+// childRootPoll is how often a group that was split checks whether its children have roots.
 const childRootPoll = time.Second
 
-// mayPublish reports whether the object store can do without the slots that a group has given away since its last root: its streams
-// there are the only ones in the object store until the new group has a root, and until readers hear of that.
+// mayPublish reports whether a group may write a root without the slots that it has moved to a child since its last
+// root. The old root is the only checkpoint of those streams until the child has a root and the heartbeat announces it
+// to readers.
 func (cp *checkpointer) mayPublish(ctx context.Context, r *replica, cut *stream.Cut) bool {
 	c, root := cp.claim.Load(), &r.published.root
 	if len(cut.Given()) == 0 || c.store.ShareOf(r.ID(), cut.Claim()) == c.store.ShareOf(r.ID(), root.Share) {

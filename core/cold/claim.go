@@ -12,7 +12,7 @@ import (
 	"ursula/core/objstore"
 )
 
-// claim is the right to write the manifest of a store.
+// claim is the permission to write a store's manifest, with the store's identity.
 type claim struct {
 	roots objstore.Conditional
 	store manifest.Identity
@@ -25,13 +25,13 @@ type rootClaimer struct {
 	outdated func(error) // see Manifest.Outdated
 }
 
-// tryClaim claims the root of a group, and reports whether this node may write it. Before that
-// it must neither write nor delete: another node may still lead.
+// tryClaim claims the root of a group, and reports whether this node may write it. Until then the node must neither
+// write nor delete, because another node may still lead.
 func (rc *rootClaimer) tryClaim(ctx context.Context, r *replica, term uint64) bool {
 	return rc.claimRoot(ctx, r, term) == nil
 }
 
-// claimRoot is lead with the reason for a failure, which it has handled.
+// claimRoot is like tryClaim but returns the error, which it has already passed to publishFailed.
 func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) error {
 	if r.published != nil && r.published.term == term {
 		return nil
@@ -48,14 +48,14 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 		return err
 	}
 	buggify.Delay("cold: after the claim of a root")
-	p.base.Index = p.root.Applied // 0 without a checkpoint of this history
+	p.base.Index = p.root.Applied // 0 if this history has no checkpoint yet
 	r.published, r.sweep.scanned, r.sweep.scans = p, false, 0
 	r.Claimed(ctx, term, p.writer.Replaced())
 	return nil
 }
 
-// publishFailed starts a pause. A leader that was fenced in its own term, and leads still, has
-// an old state.
+// publishFailed drops the claim of the root and starts a backoff. If the store has fenced this node although it still
+// leads in the same term, the node's state is outdated, and publishFailed reports that.
 func (rc *rootClaimer) publishFailed(ctx context.Context, r *replica, term uint64, err error) {
 	r.published = nil
 	final := errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, manifest.ErrBehind)

@@ -16,18 +16,18 @@ import (
 	"ursula/core/stream"
 )
 
-// idlePlanInterval is the time between two looks at a group that does not change. Time alone gives little
-// to do there.
+// idlePlanInterval is the interval between compaction plans for a group that does not change. The passage of time alone
+// rarely creates work.
 const idlePlanInterval = time.Hour
 
-// Compaction says how a Flusher without a manifest rewrites objects.
+// Compaction configures compaction for a Flusher without a manifest.
 type Compaction struct {
-	Interval time.Duration // between two looks at a group that changes; 0: DefaultInterval
+	Interval time.Duration // between plans for a group that changes; 0: DefaultInterval
 	Shared   bool          // other nodes read the objects, too, and hold no pins here
 }
 
-// movedGrace is how long an object stays after its ranges were copied, where there is no manifest. Followers and edges may
-// still have plans that name it.
+// movedGrace is how long an object is kept after its ranges were copied, if there is no manifest. Followers and edges
+// may still have read plans that name it.
 const movedGrace = time.Minute
 
 func compactionOf(o *Options) Compaction {
@@ -57,14 +57,14 @@ type compactor struct {
 
 // compactionState is the compactor's state for one group.
 type compactionState struct {
-	due        time.Time // when to look at its objects again
-	planned    uint64    // position in the log at which there was nothing to compact
+	due        time.Time // when to plan the next compaction
+	planned    uint64    // log index at which the last plan was empty
 	plannedAt  time.Time
 	examined   examined
 	plainSizes plainSizes
 }
 
-// nextDue is when a group is due; zero for never, and while one is compacted.
+// nextDue returns when the next compaction is due, or the zero time if there is none or a task is running.
 func (c *compactor) nextDue(now time.Time) (at time.Time) {
 	if r := c.nextToCompact(now); r != nil && !c.tasks.busy() {
 		at = r.compaction.due
@@ -85,7 +85,7 @@ func (c *compactor) nextToCompact(now time.Time) (next *replica) {
 	return next
 }
 
-// frozenGroup is a group at one moment. The pin keeps its objects until they are read.
+// frozenGroup is a group's frozen state, with a pin that keeps its objects until they have been read.
 type frozenGroup struct {
 	at      time.Time
 	applied uint64 // the state has at least these commands
@@ -93,7 +93,7 @@ type frozenGroup struct {
 	state   *stream.Snapshot
 }
 
-// beginCompaction looks at the group that has waited longest.
+// beginCompaction starts to examine or compact the group that has been due longest, if any.
 func (c *compactor) beginCompaction(ctx context.Context) {
 	now := time.Now()
 	r := c.nextToCompact(now)
@@ -121,7 +121,7 @@ func (c *compactor) beginCompaction(ctx context.Context) {
 // copyRanges plans the next object of a group, and reads its ranges.
 func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	term, marks := r.Term(), r.compaction.examined.marks
-	if !c.hasManifest { // with one, a large table may be the live part of an object
+	if !c.hasManifest { // with a manifest, an object that looks sparse may hold a large live table
 		marks.Size = r.compaction.plainSizes.lookup(ctx, source{c.store, r.ID()}, l.state.ObjectSize)
 	}
 	var ranges []coldobject.Range
@@ -136,7 +136,7 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		from := copier{source: source{c.store, r.ID()}, sizes: sizesIn(l.state, plan)}
 		sources = slices.Collect(maps.Keys(from.sizes))
 		l.state.Release()
-		l.state, marks.Size = nil, nil // reading takes long
+		l.state, marks.Size = nil, nil // free the state before the slow reads
 		if plan, err = c.limitToDiskSpace(r.ID(), plan, marks.Stale); err != nil {
 			return err
 		}
@@ -144,7 +144,7 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
-		// A plan takes stale objects first, so one without any shows that none is left.
+		// Plans choose stale objects first, so a plan without any shows that none is left.
 		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		if err == nil && len(ranges) == 0 {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
@@ -159,8 +159,8 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 
 var errNoDiskSpace = errors.New("the disk lacks space for the entries of the streams that would move")
 
-// limitToDiskSpace returns the part of a plan that the disk has space for. Only stale objects are emptied in parts: parts of other plans
-// would make small objects, which the next plan would choose again.
+// limitToDiskSpace returns the part of a plan whose entry updates fit on the disk. Only plans for stale objects are
+// shortened: shortening other plans would create small objects, which the next plan would copy again.
 func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale map[uint64]bool) ([]compaction.Copy, error) {
 	if c.movable == nil || len(plan) == 0 {
 		return plan, nil
@@ -185,8 +185,8 @@ func sizesIn(state *stream.Snapshot, plan []compaction.Copy) map[uint64]int64 {
 	return sizes
 }
 
-// putRanges puts the new object. From its number to its commit, no other object of the group may
-// be numbered: the state takes objects in the order of their numbers only.
+// putRanges uploads a compaction's object in the background, then commits it. In between, no other object of the group
+// may be numbered, because the state accepts objects only in increasing order of their numbers.
 func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobject.Range, sources []uint64) {
 	object, command, err := c.uploads.pack(coldobject.ID{Group: r.ID(), Object: r.NextObject()}, ranges)
 	if err != nil {
@@ -219,7 +219,7 @@ func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	}
 }
 
-// commitRanges has the state take the new places. There may be more to do then.
+// commitRanges commits the new locations, and wakes the flusher for the next compaction.
 func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream.Flush) {
 	if err := r.commitObject(ctx, command); err != nil {
 		r.commitFailed(err)
@@ -228,13 +228,14 @@ func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream
 	r.backoff.Succeed()
 	c.count.compactions.Add(1)
 	c.count.compacted.Add(payload(command))
-	if !r.Refers(command.Object) { // all its streams are gone; there is no hurry
+	if !r.Refers(command.Object) { // all its streams were deleted, so the next compaction can wait
 		r.compaction.due = time.Now().Add(c.settings.Interval)
 	}
 	c.kick()
 }
 
-// pauseCompaction leaves a group alone for a while. Without an object that is lost it goes on at once.
+// pauseCompaction postpones a group's compaction by one interval. If err is a damaged or missing object, it instead
+// excludes that object and retries at once.
 func (c *compactor) pauseCompaction(ctx context.Context, r *replica, err error) {
 	bad := (*unreadable)(nil)
 	switch {

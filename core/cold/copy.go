@@ -12,14 +12,13 @@ import (
 	"ursula/core/objstore"
 )
 
-// maxGap is how many bytes between two pieces of an object are read and thrown away, rather than to
-// ask the object store twice.
+// maxGap is the largest gap between two pieces of an object that is read and discarded to save a request.
 const maxGap = 256 << 10
 
-// piece is a range of a stream that lies in one object.
+// piece is a range of a stream that is stored in one object.
 type piece struct {
-	copied   int // the range that it becomes a part of
-	nth      int // part of it
+	copied   int // index of the output range that the piece belongs to
+	nth      int // position among that range's pieces
 	from, to uint64
 	object   uint64
 	offset   uint64
@@ -28,7 +27,7 @@ type piece struct {
 
 func (p *piece) end() uint64 { return p.offset + p.to - p.from }
 
-// source is where the objects of a group are read to be compacted.
+// source reads the objects of one group, bypassing the Reader.
 type source struct {
 	store objstore.Store
 	group uint32
@@ -52,7 +51,7 @@ func (s source) index(ctx context.Context, object uint64, size int64) (*coldobje
 	return coldobject.ReadIndex(ctx, s.of(object), s.id(object), size)
 }
 
-// unreadable says which object a compaction could not read.
+// unreadable is the error for an object that a compaction could not read.
 type unreadable struct {
 	object uint64
 	err    error
@@ -61,18 +60,17 @@ type unreadable struct {
 func (e *unreadable) Error() string { return e.err.Error() }
 func (e *unreadable) Unwrap() error { return e.err }
 
-// isLost says that an object will not be read later either.
+// isLost reports whether err means that data is damaged or missing, so that a retry would fail too.
 func isLost(err error) bool {
 	damage := (*coldobject.CorruptionError)(nil)
 	return errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrNoRange)
 }
 
-// copier reads ranges of a group that get another place. It takes as much memory as they have
-// bytes, and that of one request.
+// copier reads the ranges that a compaction moves. It needs memory for their bytes and for one request.
 type copier struct {
 	source
-	sizes  map[uint64]int64 // of objects
-	buf    []byte           // of a request
+	sizes  map[uint64]int64 // stored size of each source object
+	buf    []byte           // buffer for one request
 	blocks *coldobject.Reader
 }
 
@@ -93,7 +91,7 @@ func (c *copier) read(ctx context.Context, plan []compaction.Copy) ([]coldobject
 	return ranges, nil
 }
 
-// layOut returns the ranges of a plan, without their bytes yet, and where these come from.
+// layOut returns the output ranges of a plan, with empty buffers, and the pieces that will fill them.
 func layOut(plan []compaction.Copy) (ranges []coldobject.Range, pieces []piece) {
 	for i, c := range plan {
 		data, at := make([]byte, c.To()-c.From), c.From
@@ -108,7 +106,7 @@ func layOut(plan []compaction.Copy) (ranges []coldobject.Range, pieces []piece) 
 	return ranges, pieces
 }
 
-// readObject reads pieces of one object, in their order there.
+// readObject reads the pieces of one object, which must be sorted by offset.
 func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobject.Range, pieces []piece) error {
 	index, err := c.index(ctx, object, c.sizes[object])
 	if err != nil {
@@ -117,7 +115,7 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 	for _, p := range pieces {
 		r := &ranges[p.copied]
 		e, ok := index.Find(r.Name, p.offset)
-		if !ok || e.From > p.from || e.To != p.to || e.Offset+p.from-e.From != p.offset { // it may have lost its beginning
+		if !ok || e.From > p.from || e.To != p.to || e.Offset+p.from-e.From != p.offset { // the stream may have been trimmed since, so e may start earlier
 			return fmt.Errorf("%w: [%d, %d) of %s in %s", ErrNoRange, p.from, p.to, r.Name, c.id(object).Key())
 		}
 		r.Copied[p.nth] = e.After(p.from)
@@ -131,7 +129,7 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 	return nil
 }
 
-// piecesInRequest returns how many pieces, from the first on, are worth one request.
+// piecesInRequest returns how many of the leading pieces to read with one request.
 func piecesInRequest(pieces []piece) int {
 	n := 1
 	for n < len(pieces) && pieces[n].offset <= pieces[n-1].end()+maxGap && pieces[n].end() <= pieces[0].offset+coldobject.MaxRead {
@@ -140,7 +138,8 @@ func piecesInRequest(pieces []piece) int {
 	return n
 }
 
-// readAround is readPieces that avoids damaged blocks between the pieces. It fails only if a piece itself is damaged.
+// readAround is like readPieces, but avoids damaged blocks between the pieces by splitting the request. Damage fails it
+// only if a piece itself is hit.
 func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) error {
 	err := c.readPieces(ctx, object, pieces)
 	if len(pieces) == 1 || !isLost(err) {
@@ -171,8 +170,8 @@ func (c *copier) readPieces(ctx context.Context, object uint64, pieces []piece) 
 	return nil
 }
 
-// scatter copies bytes of an object that begin at an offset to the pieces that have them, and
-// returns the pieces that lack some.
+// scatter copies part, which starts at object offset at, into the pieces that it overlaps. It returns the pieces that
+// are still incomplete.
 func scatter(part []byte, at uint64, pieces []piece) []piece {
 	end := at + uint64(len(part))
 	for len(pieces) > 0 {

@@ -8,7 +8,7 @@ import (
 	"ursula/core/base/backoff"
 )
 
-// evictPause follows a round that found nothing to evict. Without it, each append would start one.
+// evictPause is the delay after a round that found nothing to evict. Without it, each append would start a round.
 const evictPause = 10 * time.Millisecond
 
 // evictor frees the memory of hot bytes without a request to the object store. It is safe for concurrent use.
@@ -16,7 +16,7 @@ type evictor struct {
 	budget *Budget
 	groups func() []Group // sorted by ID
 	count  *flushCounters
-	next   atomic.Uint64 // where the next round of evicting begins
+	next   atomic.Uint64 // index of the group at which the next round starts
 }
 
 // run keeps hot bytes below the evict watermark while Flusher.Run waits for the object store. Eviction
@@ -29,18 +29,17 @@ func (e *evictor) run(ctx context.Context) {
 		case <-e.budget.full:
 		}
 		if !e.free(Group.Evict) && e.budget.Hot() > e.budget.watermarks.Evict {
-			_ = backoff.Sleep(ctx, evictPause) // the select notices the end
+			_ = backoff.Sleep(ctx, evictPause) // the select handles cancellation
 		}
 	}
 }
 
-// smallestEviction is the least that a group is asked to evict, so that a small
-// excess is not taken from every group in crumbs.
+// smallestEviction is the minimum that a group is asked to evict, so that a small excess is not split into tiny
+// requests to all groups.
 const smallestEviction = 64 << 10
 
-// free frees memory with Group.Evict or Group.Shrink when the evict watermark is passed: down to
-// half way between it and the flush watermark, so that it is not back at once. It reports whether
-// it freed any.
+// free calls Group.Evict or Group.Shrink if hot bytes exceed the evict watermark. It aims halfway between the flush and
+// evict watermarks, so that the limit is not hit again at once. It reports whether it freed any memory.
 func (e *evictor) free(method func(Group, int64) int64) (some bool) {
 	watermarks := e.budget.watermarks
 	if e.budget.Hot() <= watermarks.Evict {
@@ -59,8 +58,8 @@ func (e *evictor) free(method func(Group, int64) int64) (some bool) {
 	return some
 }
 
-// freeRound asks each group once for its share of the excess, beginning with
-// the group after the one that it stopped at last, and returns what was freed.
+// freeRound asks each group once for its share of the excess, resuming where the previous round stopped. It returns the
+// number of bytes freed.
 func (e *evictor) freeRound(groups []Group, method func(Group, int64) int64, excess int64) int64 {
 	share := max(excess/int64(max(len(groups), 1)), smallestEviction)
 	freed := int64(0)

@@ -13,31 +13,30 @@ import (
 )
 
 const (
-	// examineDays is in how many days each object is examined once. The bytes of streams that
-	// were deleted until then go.
+	// examineDays is the period, in days, in which each object is examined once for deleted bytes.
 	examineDays = 3
 	// maxExamined bounds the objects that are examined with the same frozen state.
 	maxExamined = 64
 )
 
-// examined is what is known about the objects of a group.
+// examined is the progress and the result of the daily examination of a group's objects.
 type examined struct {
-	day   int64    // the present one, in days since 1970; 0 before the first look
-	left  []uint64 // objects to look at today
+	day   int64    // day of the last examination, in days since 1970; 0 before the first
+	left  []uint64 // objects still to examine today
 	marks compaction.Marks
-	all   bool // the next look is at all objects, whatever their day
-	clean bool // the objects were examined, and no stream needs a stale one that can be read
+	all   bool // the next examination covers all objects, not only those of the day
+	clean bool // the examination is done, and no readable stale object has live bytes
 }
 
 func dayOf(now time.Time) int64 { return now.Unix() / (24 * 60 * 60) }
 
-// due reports whether another day has begun since the last look, or all objects are to be examined.
+// due reports whether a new day has begun since the last examination, or all objects are to be examined.
 func (e *examined) due(now time.Time) bool { return e.all || e.day != 0 && e.day != dayOf(now) }
 
-// examineAll has all objects of a group examined as soon as this node leads it.
+// examineAll schedules an examination of all the group's objects, as soon as this node leads it.
 func (r *replica) examineAll() { r.compaction.examined.all, r.compaction.due = true, time.Time{} }
 
-// tables lists the objects that have the tables of the group's root, if there is one.
+// tables returns the objects that hold the tables of the group's root, or nil without a claimed root.
 func (r *replica) tables() []uint64 {
 	if r.published == nil {
 		return nil
@@ -45,8 +44,8 @@ func (r *replica) tables() []uint64 {
 	return tablesOf(&r.published.root)
 }
 
-// begin lists the objects of a day. All leaders come to the same ones, so that none has to know what
-// another one did.
+// begin selects the objects to examine today. The choice depends only on the day and the object's number, so leaders
+// need not share their progress.
 func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64) {
 	day := dayOf(now)
 	if day == e.day && !e.all {
@@ -54,7 +53,7 @@ func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64)
 	}
 	objects := append(state.Objects(), tables...)
 	slices.Sort(objects)
-	unfinished := e.left // sorted; those that were not reached on their day keep their turn
+	unfinished := e.left // sorted; objects left over from an earlier day stay selected
 	e.left = slices.DeleteFunc(slices.Compact(objects), func(object uint64) bool {
 		_, late := slices.BinarySearch(unfinished, object)
 		return !e.all && !late && object%examineDays != uint64(day%examineDays)
@@ -107,7 +106,8 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	})
 }
 
-// isStale says that an object has bytes that must go.
+// isStale reports whether an object holds deleted or trimmed bytes, or an obsolete table. hasTable is true if its table
+// is in use.
 func isStale(index *coldobject.Index, state *stream.Snapshot, hasTable bool) bool {
 	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
 		if e.Name == tableName {

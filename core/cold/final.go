@@ -26,11 +26,11 @@ const (
 
 var errUnverified = errors.New("the object store has not answered since this node started")
 
-// Finish writes the final checkpoints of a node that stops. Call it after Run has returned. terms
-// has, by group, the term of the last leadership, if that was this node's.
+// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned. terms maps each group
+// that this node was the last to lead to the term of that leadership.
 //
-// It needs no quorum and proposes nothing: the root may name objects that the group's state never
-// hears of. The next leader treats them as orphans once it has written a checkpoint of its own.
+// It needs no quorum and proposes nothing, so the root may reference objects that the group's state does not know. The
+// next leader treats them as orphans once it has written its own checkpoint.
 func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 	if f.options.Manifest == nil || len(terms) == 0 {
 		return nil
@@ -62,8 +62,9 @@ func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 	return nil
 }
 
-// finish writes the final checkpoint of one group, and reports whether nothing is left to do for
-// this node. It uses a checkpointer of its own, because a checkpointer belongs to one goroutine.
+// finish writes the final checkpoint of one group. It returns true if that succeeded or a later leader has taken over.
+// It creates its own checkpointer, because groups finish concurrently and a checkpointer is not safe for concurrent
+// use.
 func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	o, count := f.options, new(flushCounters)
 	o.Trace = noTrace
@@ -88,11 +89,11 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	return false
 }
 
-// stoppedGroup is a group whose last leader is stopping, and proposes nothing any more.
+// stoppedGroup wraps a group whose last leader is stopping. It records commits instead of proposing them.
 type stoppedGroup struct {
 	Group
 	term    uint64
-	objects []uint64 // with bytes of streams, in the present checkpoint
+	objects []uint64 // objects with stream bytes that the current attempt has uploaded
 }
 
 var errStopped = errors.New("the node is stopping")
@@ -118,10 +119,11 @@ func (r *replica) isFinal() bool {
 	return stopped
 }
 
-// markFinal completes a root if it is that of a final checkpoint.
+// markFinal marks the root of a final checkpoint as stopped. It leaves other roots unchanged.
 //
-// A leader of release 0.2 keeps a root that has its own log index, and deletes all orphans but
-// those with the root's tables. A root that needs others understates its index, and is replaced.
+// A leader of release 0.2 keeps a root whose log index equals its own, and deletes all orphans except those with the
+// root's tables. If the root needs other uncommitted objects, markFinal lowers its index, so that such a leader
+// replaces it first.
 func (r *replica) markFinal(next *manifest.Root) {
 	g, stopped := r.Group.(*stoppedGroup)
 	if !stopped {

@@ -1,20 +1,14 @@
 // Package cold moves a node's older bytes to an object store and reads them
 // back.
 //
-// Three parts share the work. The Budget counts the bytes of streams that the
-// node holds in memory against three watermarks and wakes the Flusher when one is
-// near. The Flusher packs bytes that lie only in memory and in the log into
-// cold objects, puts them into an object store, has the group's state record where they
-// are, evicts what memory no longer needs, copies what lies in many small pieces
-// to large objects, and deletes what no state reaches.
-// The Reader fetches ranges of cold objects by the places that a read plan names,
-// while a Pin keeps their objects from being deleted.
+// It has three parts. The Budget counts the stream bytes in memory against three watermarks, and wakes the Flusher when
+// one is near. The Flusher packs unflushed bytes into cold objects, uploads them, commits their locations to the
+// group's state, evicts flushed bytes from memory, compacts small objects into large ones, and deletes unreferenced
+// objects. The Reader fetches the ranges that a read plan names, while a Pin keeps their objects from being deleted.
 //
-// Invariants: bytes leave memory only after the group's state says where they
-// lie; an object that a state refers to, or that a proposal on its way may make
-// it refer to, is never deleted; no object is deleted while a Pin that may need
-// it is held; a failing object store stops flushing, never appends below the reject
-// mark.
+// Invariants: bytes leave memory only after the group's state has recorded their location; an object is never deleted
+// while a state refers to it, a pending proposal may add a reference to it, or a Pin may need it; a failing object
+// store stops flushes, but does not stop appends below the reject watermark.
 //
 // The package does not know Raft, HTTP, or how a group is implemented: it sees
 // groups through Group and the store through objstore.Store. DESIGN.md beside
@@ -45,25 +39,25 @@ const (
 // Options configure a Flusher. Store, Reader and Budget are required.
 type Options struct {
 	Store  objstore.Store
-	Reader *Reader // of the same object store: its pins hold deletions back
+	Reader *Reader // for the same object store; its pins delay deletions
 	Budget *Budget
 	Logger *slog.Logger // nil discards
 
 	Manifest    *Manifest     // nil: the object store gets cold objects only
-	Compact     *Compaction   // without a manifest; nil: objects are never rewritten then
-	ObjectBytes int64         // payload to aim at in an object; 0 means DefaultObjectBytes
-	ScanEvery   time.Duration // between looks for orphans; 0 means DefaultScanEvery
+	Compact     *Compaction   // used only without a manifest; nil disables compaction then
+	ObjectBytes int64         // target payload size of an object; 0 means DefaultObjectBytes
+	ScanEvery   time.Duration // interval between scans for orphans; 0 means DefaultScanEvery
 
-	// Compress reports whether all readers of a group's objects understand compressed ones. Nil
-	// compresses none. It must not block, and may be called concurrently.
+	// Compress reports whether all readers of a group's objects support compression. Nil disables compression. It must
+	// not block, and may be called concurrently.
 	Compress func(group uint32) bool
 	// Movable returns how many ranges of a group a compaction may move now. Each move changes a stream's entry, which takes space
 	// on the node's disk. Nil sets no limit. It may be called concurrently.
 	Movable func(group uint32) int
-	// ScrubDigests removes trimmed bytes from the digests of a group's streams, and calls left with those that keep some. It runs
-	// beside the flusher. Optional.
+	// ScrubDigests removes trimmed bytes from the digests of a group's streams, and calls left for each stream whose
+	// digest still has some. It runs on a background goroutine. Optional.
 	ScrubDigests func(ctx context.Context, group uint32, left func(stream.Name)) error
-	// Trace begins the trace of a flush of a group, and returns what ends it. Nil traces none.
+	// Trace starts the trace of a group's flush, and returns a function that ends it. Nil disables tracing.
 	Trace func(ctx context.Context, group uint32) (context.Context, func())
 }
 
@@ -89,7 +83,7 @@ func (o Options) withDefaults() Options {
 // need no locks, and evicts on a second. The other methods may be called concurrently with Run.
 type Flusher struct {
 	options  Options               // with defaults
-	claim    atomic.Pointer[claim] // nil until the object store is the cluster's own
+	claim    atomic.Pointer[claim] // nil until the object store is verified to belong to this cluster
 	kick     chan struct{}
 	retry    chan struct{}
 	count    flushCounters
@@ -97,7 +91,7 @@ type Flusher struct {
 	replicas *replicaSet
 	evictor  *evictor
 
-	// The rest belongs to Run's goroutine.
+	// Only Run's goroutine uses the remaining fields.
 	uploads   *uploader
 	tasks     *taskRunner
 	reclaimer *reclaimer
@@ -143,38 +137,36 @@ func NewFlusher(o Options) *Flusher {
 	return f
 }
 
-// Add makes a group known, in place of one with the same ID.
+// Add registers a group, replacing any group with the same ID.
 func (f *Flusher) Add(g Group) {
 	f.replicas.add(g)
 	f.Kick()
 }
 
-// Remove forgets a group. A call to it that is under way may still end later.
+// Remove unregisters a group. A call to the group that is in progress may finish after Remove returns.
 func (f *Flusher) Remove(group uint32) {
 	f.replicas.remove(group)
 	f.Kick()
 }
 
-// Claimed tells the flusher that the object store is the cluster's own. Until then, if there is a
-// manifest, the flusher puts nothing there.
+// Claimed notifies the flusher that the object store belongs to this cluster. With a manifest, the flusher uploads
+// nothing before this call.
 func (f *Flusher) Claimed(roots objstore.Conditional, store manifest.Identity) {
 	f.claim.Store(&claim{roots, store})
 	f.Kick()
 }
 
-// Kick has the flusher look at its groups. Call it when a group begins or
-// ceases to lead, when a replica applied a flush, and when its state has new
-// garbage. It never waits.
+// Kick wakes the flusher. Call it when this node gains or loses the leadership of a group, when a replica has applied a
+// flush, and when a state has new garbage. It never blocks.
 func (f *Flusher) Kick() {
 	dirty.Wake(f.kick)
 	f.options.Budget.checkFull()
 }
 
-// Retry ends the pauses that failures started. Call it when there is reason to
-// believe that the object store, or a quorum, works again. It never waits.
+// Retry ends all backoffs. Call it when the object store or a quorum has probably recovered. It never blocks.
 func (f *Flusher) Retry() { dirty.Wake(f.retry) }
 
-// Run works until ctx is done, and returns after the step under way ended.
+// Run runs the jobs until ctx is done. It returns after the current step has finished.
 func (f *Flusher) Run(ctx context.Context) {
 	f.sweeper.scanAt = time.Now().Add(f.options.ScanEvery)
 	defer f.tasks.abandon()
@@ -219,8 +211,7 @@ func (f *Flusher) wait(ctx context.Context) {
 	}
 }
 
-// nextTimer is when the first pause under way, or the time until the next look
-// for orphans, ends.
+// nextTimer returns the earliest time at which a backoff ends or a job is due.
 func (f *Flusher) nextTimer() time.Time {
 	now := time.Now()
 	next := f.sweeper.nextDue(now)
@@ -259,7 +250,7 @@ func (f *Flusher) pauses() []*backoff.Gate {
 	return all
 }
 
-// FlushStats counts what a Flusher did since it was made.
+// FlushStats holds a Flusher's cumulative counters.
 type FlushStats struct {
 	Objects        int64 // objects put and committed
 	ObjectBytes    int64 // their sizes
@@ -267,10 +258,10 @@ type FlushStats struct {
 	EvictedBytes   int64 // memory freed
 	CommitFailures int64 // flushes and sweeps with an unknown or bad outcome
 	Checkpoints    int64 // written to the manifest
-	Compactions    int64 // objects that took the place of others
+	Compactions    int64 // objects written by compaction
 	CompactedBytes int64 // stream bytes in them
 	Deleted        int64 // objects deleted as garbage
-	Orphans        int64 // objects deleted that no state knew
+	Orphans        int64 // objects deleted as orphans
 }
 
 // Stats returns the counts so far.

@@ -7,13 +7,13 @@ import (
 	"ursula/core/stream"
 )
 
-// Group is what the Flusher needs of a group's replica on this node. Its
-// methods are called from the Flusher's goroutine, one at a time, except that Evict
-// may be called at any time. Those without a context must not wait for disk, network or a proposal.
+// Group is the Flusher's view of a group's replica on this node. Its methods are called from the Flusher's goroutine,
+// one at a time, except that Evict may be called at any time. Methods without a context must not wait for disk, network
+// or a proposal.
 type Group interface {
 	ID() uint32
-	// Leads says whether this replica may propose. It is a hint: what depends
-	// on leadership is decided by Commit and Sweep.
+	// Leads reports whether this replica may propose. It is only a hint: Commit and Sweep check the leadership
+	// themselves.
 	Leads() bool
 	// Evict drops up to about max flushed bytes from memory, reports the change
 	// to the Budget, and returns how many bytes of memory that freed.
@@ -27,8 +27,7 @@ type Group interface {
 	Publishable
 }
 
-// Publishable is the side of a Group that the manifest describes. It is needed only with a
-// manifest.
+// Publishable is the part of Group that checkpoints use. It is needed only with a manifest.
 type Publishable interface {
 	// Term is the term in which this replica leads, 0 when it does not.
 	Term() uint64
@@ -36,79 +35,72 @@ type Publishable interface {
 	Applied() uint64
 	// Lineage identifies the history of the state.
 	Lineage() manifest.Lineage
-	// Claimed is told that this replica has claimed the group's root for a term, and the ID of the
-	// newest span that the root had before.
+	// Claimed is called after this replica has claimed the group's root for a term. replaced is the ID of the newest
+	// lineage span in the previous root.
 	Claimed(ctx context.Context, term uint64, replaced string)
-	// Confirm returns nil if this replica leads still.
+	// Confirm returns nil if this replica is still the leader.
 	Confirm(ctx context.Context) error
-	// Cut returns the state and what changed since a checkpoint.
+	// Cut returns the frozen state, with the changes since the checkpoint that base identifies.
 	Cut(base stream.Base) *stream.Cut
-	// Published is told that the object store has the state of the last cut, and the term and the log index
-	// that the group's root has there.
+	// Published is called once the object store has the state of the last Cut, with the term and log index of the
+	// group's root.
 	Published(term, applied uint64)
 	// Urgent reports that the next checkpoint should not wait until it is due.
 	Urgent() bool
 	// Freeze returns the state at this moment. The caller releases it.
 	Freeze() *stream.Snapshot
-	// Refers says that the state needs an object.
+	// Refers reports whether the state references an object.
 	Refers(object uint64) bool
-	// Backups returns the notes of named backups that the state has.
+	// Backups returns the state's notes of named backups.
 	Backups() []BackupNote
-	// NoteBackup replaces a note, if the state has that version of it still, or removes it
-	// when the backup is gone.
+	// NoteBackup replaces a note, or removes it if n.Gone is set. It fails if the state no longer has n.Version of the
+	// note.
 	NoteBackup(ctx context.Context, n BackupNote) error
 }
 
-// Flushable is the side of a Group that moves bytes out.
+// Flushable is the part of Group that flushes use.
 type Flushable interface {
-	// Unflushed is how many stream bytes lie in no object yet. It may be more, for the memory that their streams take.
+	// Unflushed returns how many stream bytes are in no object yet. It may report more, to account for the memory of
+	// their streams' entries.
 	Unflushed() int64
 
-	// Candidates returns ranges to flush next, together about max bytes and
-	// never more than coldobject.MaxData: at most one for a stream, beginning where
-	// its flushed bytes end. Which streams go first is the group's choice; it
-	// must let every stream have its turn. The bytes must not change until
-	// Commit returns.
+	// Candidates returns the ranges to flush next: about max bytes in total, and never more than coldobject.MaxData.
+	// There is at most one range per stream, starting where the stream's flushed bytes end. The group chooses the
+	// streams, and must not starve any. The bytes must not change until Commit returns.
 	Candidates(max int64) []Chunk
 
-	// NextObject returns a number that has never been returned before, by any
-	// replica of the group, also not before a restart. Two objects of a group
-	// must never share a key: a late Put of a deposed leader would replace
-	// bytes that the state refers to. (A Raft term and a counter will do, if it
-	// is the term in which this replica leads, and not merely the latest.)
+	// NextObject returns a number that no replica of the group has ever returned, even before a restart. Two objects of
+	// a group must never share a key: a late Put of a deposed leader would overwrite bytes that the state references.
+	// (A Raft term and a counter suffice, if it is the term in which this replica leads, not merely the latest term.)
 	NextObject() uint64
 
-	// Commit proposes that the ranges of f now lie in its object, and returns
-	// nil once that is applied. An error means "perhaps": it may yet be. Commit
-	// gives up by itself when the group has no quorum.
+	// Commit proposes that the ranges of f are now stored in its object, and returns nil once that is applied. After an
+	// error the outcome is unknown: the proposal may still be applied. Commit times out by itself when the group has no
+	// quorum.
 	Commit(ctx context.Context, f stream.Flush) error
 }
 
-// Sweepable is the side of a Group that lets objects go.
+// Sweepable is the part of Group that the deletion of objects uses.
 type Sweepable interface {
-	// Garbage returns objects that the state refers to no more and whose
-	// deletion it has not recorded. No later read plan names them. Some may be
-	// of the group that this one was split from.
+	// Garbage returns the objects that the state no longer references and whose deletion it has not recorded. No later
+	// read plan names them. Some may belong to the group that this one was split from.
 	Garbage() []uint64
 
-	// Sweep proposes that garbage was deleted. Objects of another group are not
-	// deleted: that group is told that they are no longer needed here. An error
-	// means "perhaps".
+	// Sweep proposes to record that garbage was deleted. Objects of another group are not deleted here: Sweep notifies
+	// that group that this one no longer needs them. After an error the outcome is unknown.
 	Sweep(ctx context.Context, objects []uint64) error
 
-	// Abandoned says that the state does not know an object, not even as
-	// garbage, and never will: no proposal that names it can still commit.
-	// When in doubt it returns false. (A leader that has applied an entry of its
-	// own term may say so of objects numbered in earlier terms. It must read the
-	// term first, then that it leads, then the state: in any other order the
-	// answer can mix an old state with a new term.)
+	// Abandoned reports whether the state does not know an object, not even as garbage, and never will, because no
+	// proposal that names it can still commit. When in doubt it returns false. (A leader that has applied an entry of
+	// its own term may return true for objects numbered in earlier terms. It must read the term first, then check that
+	// it leads, then read the state: any other order can combine an old state with a new term.)
 	Abandoned(object uint64) bool
 }
 
-// Chunk is a range of a stream that lies in memory.
+// Chunk is a range of a stream that is in memory.
 type Chunk = stream.FlushCandidate
 
-// recordEnds returns where records end: messages of a JSON stream, and appends of others.
+// recordEnds returns the end offsets of a chunk's records: messages for a JSON stream, appends for other streams.
 func recordEnds(c *Chunk) (ends []uint64) {
 	if !c.JSON {
 		return c.Ends

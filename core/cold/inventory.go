@@ -70,8 +70,9 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 	return v.absent(ctx, slices.Sorted(maps.Keys(needed)))
 }
 
-// absent uses listings, because a request for each object would hold up the flusher. A listing can miss an
-// object that moves between stores meanwhile, so absences are confirmed until one proves to be real.
+// absent returns the keys that the store lacks. It uses listings, because a request per object would stall the flusher.
+// A listing can miss an object that is being migrated between stores, so absent confirms each miss with Stat until one
+// proves real.
 func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		id, _ := coldobject.ParseAnyKey(key)

@@ -11,8 +11,8 @@ import (
 // compares that with their live bytes; the state only knows the stored size. One task at a time uses it.
 type plainSizes struct{ known map[uint64]int64 }
 
-// lookup returns a function for one plan, which reads the footer of each object that the last plan
-// did not ask for. Where that fails it returns the stored size, by which an object looks less sparse.
+// lookup returns a size function for one plan. The function reads the footer of each object that the previous plan did
+// not ask about. If that read fails, it returns the stored size, which makes the object look less sparse.
 func (p *plainSizes) lookup(ctx context.Context, from source, stored func(object uint64) int64) func(object uint64) int64 {
 	ctx, before, failing := objstore.ReadOnce(ctx), p.known, false
 	known := make(map[uint64]int64, len(before))

@@ -13,11 +13,12 @@ type publisher struct {
 	checkpoints *checkpointer
 	backups     *backupWriter
 	reclaim     func(context.Context)
-	first       int // where the next round of checkpoints begins
+	first       int // index of the group at which the next round starts
 }
 
-// publish writes checkpoints of the groups that are due. A failed put pauses all of them, so the next round begins with that group, or
-// after it if it was the first. Otherwise a store that fails often would starve the later groups.
+// publish writes the checkpoints that are due. A failed upload blocks all groups, so the next round starts with the
+// group that failed, or with the one after it if it was already first. Otherwise a store that fails often would starve
+// the later groups.
 func (p *publisher) publish(ctx context.Context) {
 	first := p.first
 	for i := range p.replicas.all {
@@ -36,11 +37,11 @@ func (p *publisher) publish(ctx context.Context) {
 		if !p.checkpoints.checkpoint(ctx, r) && p.uploads.puts.Closed(time.Now()) {
 			p.first = (first + max(i, 1)) % len(p.replicas.all)
 		}
-		p.reclaim(ctx) // what piled up meanwhile
+		p.reclaim(ctx) // appends continued meanwhile
 	}
 }
 
-// nextDue returns when the next checkpoint is due, or the zero time if none waits only for its time.
+// nextDue returns when the next checkpoint is due, or the zero time if there is none. Blocked groups are ignored.
 func (p *publisher) nextDue(now time.Time) (next time.Time) {
 	if p.uploads.putsBlocked(now) {
 		return next

@@ -18,21 +18,21 @@ const (
 	DefaultRewrite  = 24 * time.Hour
 )
 
-// Manifest says how a Flusher describes its groups in the object store, so that they can be read
-// and rebuilt without their nodes.
+// Manifest configures the checkpoints that a Flusher writes to the object store. They allow groups to be read and
+// rebuilt without their nodes.
 type Manifest struct {
 	Interval time.Duration // between checkpoints of a group that changes; 0: DefaultInterval
-	Grace    time.Duration // for readers that know the manifest before the present one; 0: DefaultGrace
-	// Rewrite is the age at which a full table that has changes after it is replaced; 0: DefaultRewrite. The entry of a deleted
-	// stream stays until then, and its digest has up to 63 of the stream's bytes.
+	Grace    time.Duration // delay before unreferenced objects are deleted, for readers of older roots; 0: DefaultGrace
+	// Rewrite is the age at which a full table is rewritten if there are later changes; 0: DefaultRewrite. Until then
+	// the table keeps the entries of deleted streams, whose digests hold up to 63 bytes of stream data.
 	Rewrite time.Duration
 
-	// Outdated is told that the object store has a history that this node lacks although it leads:
-	// its disk was rolled back, or the store was restored. The node must stop.
+	// Outdated is called when this node leads but lacks history that the object store has: the node's disk was rolled
+	// back, or the store was restored. The node must stop.
 	Outdated func(error)
 }
 
-// orDefault returns the settings with defaults for what they leave out, or nil for nil.
+// orDefault returns a copy with defaults for the unset fields, or nil if m is nil.
 func (m *Manifest) orDefault() *Manifest {
 	if m == nil {
 		return nil
@@ -44,24 +44,24 @@ func (m *Manifest) orDefault() *Manifest {
 	return &filled
 }
 
-// published is what the object store says of a group while this node leads it.
+// published is the leader's view of a group's manifest during one term.
 type published struct {
 	writer   *manifest.Writer
 	term     uint64
 	root     manifest.Root
 	metadata uint64      // version of the metadata entries that the root has
-	base     stream.Base // of the next cut
-	current  bool        // the root is of this leadership's state, so it needs no orphans
+	base     stream.Base // base of the next checkpoint
+	current  bool        // this leader has checkpointed its state, so the root references no orphans
 	due      time.Time
 
-	unproposed []string             // objects for this root or the next that the state never heard of
-	unneeded   map[string]time.Time // objects that neither the root nor the state needs, and when they may go
+	unproposed []string             // keys of uploaded objects that were never proposed: tables and metadata
+	unneeded   map[string]time.Time // unreferenced objects, and when each may be deleted
 
-	backups map[manifest.BackupID]*backupPin // what named backups need
+	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
 }
 
-// advance notes that the object store has a new root, made from a cut, and which objects neither it
-// nor the state at the cut needs.
+// advance records that a new root was written from cut. Objects that neither the root nor the cut's state references
+// may be deleted after the time from.
 func (p *published) advance(root manifest.Root, cut *stream.Cut, from time.Time) {
 	old := p.root.Keys()
 	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
@@ -83,7 +83,7 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, from time.Time)
 	}
 }
 
-// releaseGarbage notes objects that nothing needs, of a cut that has the same streams as the root.
+// releaseGarbage schedules the deletion of a cut's garbage. The cut must have the same streams as the current root.
 func (p *published) releaseGarbage(cut *stream.Cut, from time.Time) {
 	named := p.root.Keys()
 	for _, object := range cut.Garbage() {
@@ -93,7 +93,7 @@ func (p *published) releaseGarbage(cut *stream.Cut, from time.Time) {
 	}
 }
 
-// orphan releases an object that no state knows, unless the root names it.
+// orphan schedules the deletion of an object that no state knows, unless the root references it.
 func (p *published) orphan(key string, from time.Time) {
 	if !slices.Contains(p.root.Keys(), key) {
 		p.release(key, from)
@@ -106,7 +106,7 @@ func (p *published) release(key string, from time.Time) {
 	}
 }
 
-// tablesOf lists the objects that have a root's tables.
+// tablesOf returns the objects that hold a root's tables.
 func tablesOf(r *manifest.Root) (objects []uint64) {
 	for _, key := range r.Keys() {
 		if id, ok := coldobject.ParseKey(key); ok {
@@ -116,7 +116,7 @@ func tablesOf(r *manifest.Root) (objects []uint64) {
 	return objects
 }
 
-// deletable returns the keys of up to most objects that may go now. Those that backups need stay.
+// deletable returns at most most keys of objects whose grace period has ended and that no backup needs.
 func (p *published) deletable(now time.Time, pinned backupPins, most int) (keys []string) {
 	for key, from := range p.unneeded {
 		if !now.Before(from) && len(keys) < most && !pinned.keeps(key) {

@@ -21,7 +21,7 @@ import (
 // in bytes.
 const DefaultIndexMemory = 16 << 20
 
-// ErrNoRange says that a cold object does not hold the range that was asked for.
+// ErrNoRange means that a cold object does not hold the requested range.
 var ErrNoRange = errors.New("range is not in the object")
 
 // Reader reads objects from an object store. All methods may be called concurrently.
@@ -53,8 +53,7 @@ func (r *Reader) Pin(group uint32) *Pin {
 	return &Pin{reader: r, group: group, era: r.pins.enter(group)}
 }
 
-// Pin is a read under way; see Reader.Pin. Its methods may be called
-// concurrently, but none after Release.
+// Pin represents a read in progress; see Reader.Pin. Its methods may be called concurrently, but not after Release.
 type Pin struct {
 	reader *Reader
 	group  uint32
@@ -65,10 +64,9 @@ type Pin struct {
 // released themselves.
 func (p *Pin) Release() { p.reader.pins.leave(p.group, p.era) }
 
-// ReadSpan reads length bytes, at most coldobject.MaxRead, from a place that a
-// read plan named, and verifies them. Errors are
-// *coldobject.CorruptionError, coldobject.ErrLimit, and those of the object store: with
-// objstore.ErrNotFound the plan is outdated and should be made again.
+// ReadSpan reads and verifies length bytes, at most coldobject.MaxRead, at a location from a read plan. It returns a
+// *coldobject.CorruptionError, coldobject.ErrLimit, or an error of the object store. After objstore.ErrNotFound the
+// plan is outdated, and the caller should make a new one.
 func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes, error) {
 	r, size := p.reader, uint64(max(length, 0))
 	if size > coldobject.MaxRead {
@@ -87,7 +85,7 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 	return &Bytes{Parts: parts, buf: buf, pool: &r.buffers}, nil
 }
 
-// Ahead says that length bytes from a place on will be read soon. It does not wait.
+// Ahead prefetches length bytes at a location that will be read soon. It does not block.
 func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	r, id := p.reader, p.id(at.Object)
 	prefetch := func() bool {
@@ -105,9 +103,8 @@ func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	}
 }
 
-// RecordEnds returns the offsets within (from, to] at which records of a stream
-// end, for a range [from, to) that begins at a place in an object and lies in it. It returns ErrNoRange
-// when the object does not hold all of it, and otherwise fails like ReadSpan.
+// RecordEnds returns the offsets within (from, to] at which a stream's records end. at is the location of from. It
+// returns ErrNoRange if the object does not hold all of [from, to), and otherwise fails like ReadSpan.
 func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, from, to uint64) (iter.Seq[uint64], error) {
 	id := p.id(at.Object)
 	index, err := p.reader.index(ctx, id)
@@ -123,8 +120,8 @@ func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, 
 
 func (p *Pin) id(object uint64) coldobject.ID { return coldobject.Of(p.group, object) }
 
-// index returns a cold object's index. Readers that miss it at the same time each
-// load it: rare, and cheaper than making one wait under another's context.
+// index returns a cold object's index. Concurrent cache misses each load it. That is rare, and avoids making one reader
+// depend on another's context.
 func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index, error) {
 	if index, ok := r.indexes.Get(id); ok {
 		return index, nil
@@ -143,7 +140,7 @@ func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index
 	return index, nil
 }
 
-// forget drops what the Reader knows of an object that was deleted.
+// forget removes a deleted object from the Reader's caches.
 func (r *Reader) forget(id coldobject.ID) {
 	r.indexes.Remove(id)
 	r.blocks.Forget(id)
@@ -170,16 +167,14 @@ func (b *Bytes) Release() {
 	}
 }
 
-// pins lets the sweeper learn, per group, when all reads that began before a
-// moment have ended. Reads are counted by eras: retiring closes the era that
-// is open, and its readers, with those of every era before it, are the ones to
-// wait for.
+// pins lets the sweeper wait, per group, until all reads that began before a given moment have ended. Reads are counted
+// by era. retire closes the current era, and waits for its readers and those of all earlier eras.
 type pins struct {
 	mu     sync.Mutex
 	groups map[uint32][]*era // oldest first; the last one is open
 }
 
-// era is a stretch of time in which reads began.
+// era counts the reads that began between two calls of retire.
 type era struct {
 	readers int
 	drained chan struct{} // closed when no reader of it or an earlier era is left
@@ -206,8 +201,8 @@ func (p *pins) leave(group uint32, e *era) {
 	p.settle(group)
 }
 
-// retire returns a channel that is closed once all reads that began before now
-// have ended; notify is called then too. It must not wait, nor use p.
+// retire returns a channel that is closed once all reads that have already begun have ended. notify is called then too;
+// it must not block or use p.
 func (p *pins) retire(group uint32, notify func()) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -227,7 +222,7 @@ func (p *pins) open(group uint32) *era {
 	return eras[len(eras)-1]
 }
 
-// settle lets go of closed eras from the oldest on, as far as they are empty.
+// settle removes the oldest closed eras that have no readers left, and signals their waiters.
 func (p *pins) settle(group uint32) {
 	eras := p.groups[group]
 	for len(eras) > 1 && eras[0].readers == 0 {
@@ -240,12 +235,12 @@ func (p *pins) settle(group uint32) {
 
 func newEra() *era { return &era{drained: make(chan struct{})} }
 
-// ReadStats counts what a Reader did since it was created.
+// ReadStats holds a Reader's cumulative counters.
 type ReadStats struct {
 	Reads    int64 // ranges
 	Bytes    int64 // stream bytes in them
 	Indexes  int64 // loaded from the object store
-	Failures int64 // of both
+	Failures int64 // failed reads of ranges or indexes
 }
 
 // Stats returns the counts so far.
@@ -273,15 +268,15 @@ func (c *readCounters) index(err error) {
 	c.indexes.Add(1)
 }
 
-// Damage names a cold object that a read failed on, and the read if the object was there.
+// Damage identifies a cold object that could not be read and, unless the object is missing, the read that failed.
 type Damage struct {
 	Key    string `json:"key"`
 	Index  bool   `json:"index,omitempty"`  // the read was of the object's index
-	Offset uint64 `json:"offset,omitempty"` // otherwise of this span
+	Offset uint64 `json:"offset,omitempty"` // otherwise, the range that was read
 	Length uint64 `json:"length,omitempty"`
 }
 
-// maxDamage bounds the damage that a Reader remembers until it is taken.
+// maxDamage limits the reports that a Reader keeps between calls of TakeDamage.
 const maxDamage = 64
 
 // damageLog counts reads of damaged objects, and remembers the latest.
@@ -291,7 +286,7 @@ type damageLog struct {
 	places []Damage
 }
 
-// note records a read of an object if its error says that the object is damaged.
+// note records a read if its error shows that the object is damaged.
 func (l *damageLog) note(id coldobject.ID, read Damage, err error) {
 	if err == nil {
 		return

@@ -11,7 +11,7 @@ import (
 	"ursula/core/cold/manifest"
 )
 
-// errNoCandidates says that a group with unflushed bytes offered none of them.
+// errNoCandidates means that a group has unflushed bytes but returned no ranges to flush.
 var errNoCandidates = errors.New("no candidates")
 
 // reclaimer keeps the node's memory below the watermarks: it decides when to flush, and which group.
@@ -22,14 +22,14 @@ type reclaimer struct {
 	uploads  *uploader
 	roots    *rootClaimer // nil without a manifest
 	trace    traceFunc
-	stalled  backoff.Gate // pressed, and nothing to be done about it
+	stalled  backoff.Gate // closed while memory is over a watermark and nothing can be flushed
 }
 
-// reclaim evicts and flushes until the budget is content or nothing helps, and
-// sets the alarm for the next time.
+// reclaim evicts and flushes until memory is below the watermarks or no progress is possible. It then sets the budget's
+// alarm for the next wake-up.
 func (c *reclaimer) reclaim(ctx context.Context) {
 	for ctx.Err() == nil {
-		grown := c.budget.grown.Load() // before looking, so that no growth is missed
+		grown := c.budget.grown.Load() // read first, so that no growth is missed
 		c.evictor.free(Group.Evict)
 		unflushed, fullest := c.pickGroup()
 		if !c.overWatermark(unflushed) && !c.fillsObject(fullest) {
@@ -49,35 +49,35 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 	}
 }
 
-// shrink is the last resort when nothing can be evicted or flushed here, and reports whether it
-// brought memory down to the evict watermark. Partly filled chunks differ between replicas, so the
-// leaders may see no pressure and never flush. The pause of backOff spaces out the failed attempts.
+// shrink is the last resort when this node can neither evict nor flush. It reports whether it brought memory down to
+// the evict watermark. Partly filled chunks differ between replicas, so the leaders may see no pressure and never
+// flush. Failed attempts are spaced out by backOff.
 func (c *reclaimer) shrink() bool {
 	return !c.stalled.Closed(time.Now()) && c.evictor.free(Group.Shrink) && c.budget.Hot() <= c.budget.watermarks.Evict
 }
 
-// backOff starts a pause while the flusher can do nothing: the object store fails, or other
-// nodes lead the groups. Kick ends the pause early. The pause guards against a missing
-// Kick: beyond the reject watermark no growth would wake the flusher again.
+// backOff starts a backoff while the flusher can do nothing, because the object store fails or other nodes lead the
+// groups. Kick wakes the flusher earlier. The timer guards against a missed Kick: above the reject watermark, no growth
+// would wake the flusher again.
 func (c *reclaimer) backOff() {
 	if now := time.Now(); !c.stalled.Closed(now) {
 		c.stalled.Fail(now)
 	}
 }
 
-// overWatermark says that bytes have to be flushed: too many are unflushed, or
-// evicting did not free enough memory.
+// overWatermark reports whether a flush is needed: too many bytes are unflushed, or eviction did not free enough
+// memory.
 func (c *reclaimer) overWatermark(unflushed int64) bool {
 	return unflushed > c.budget.watermarks.Flush || c.budget.Hot() > c.budget.watermarks.Evict
 }
 
-// fillsObject says that a group has enough unflushed bytes for a whole object. With a manifest these
-// are flushed without pressure.
+// fillsObject reports whether a group has enough unflushed bytes for a whole object. With a manifest, such a group is
+// flushed even without memory pressure.
 func (c *reclaimer) fillsObject(r *replica) bool {
 	return c.roots != nil && r != nil && r.Unflushed() >= c.uploads.objectBytes
 }
 
-// headroom is how many bytes may be added before something has to be done.
+// headroom returns how many bytes may be appended before the flusher must run again.
 func (c *reclaimer) headroom(unflushed int64) int64 {
 	watermarks := c.budget.watermarks
 	headroom := min(watermarks.Flush-unflushed, watermarks.Evict-c.budget.Hot()) + 1
@@ -87,10 +87,9 @@ func (c *reclaimer) headroom(unflushed int64) int64 {
 	return headroom
 }
 
-// pickGroup sums up what is unflushed on the node, and finds the group with most
-// of it among those that this node can flush. A group with much less than its
-// share is not worth an object: then the pressure comes from groups that other
-// nodes lead.
+// pickGroup returns the node's total of unflushed bytes, and the group with the most of them among those that this node
+// can flush, or nil. It skips groups far below an even share: they would yield tiny objects, and the pressure then
+// comes from groups that other nodes lead.
 func (c *reclaimer) pickGroup() (int64, *replica) {
 	now, total := time.Now(), int64(0)
 	most, fullest := c.budget.watermarks.Flush/int64(4*max(len(c.replicas.all), 1)), (*replica)(nil)
@@ -107,7 +106,7 @@ func (c *reclaimer) pickGroup() (int64, *replica) {
 	return total, fullest
 }
 
-// flush moves one object's worth of a group's bytes out of the log's care.
+// flush uploads and commits one object with a group's unflushed bytes.
 func (c *reclaimer) flush(ctx context.Context, r *replica) {
 	if !c.mayFlush(ctx, r) {
 		return
@@ -119,18 +118,19 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 	}
 	ctx, end := c.trace(ctx, r.ID())
 	defer end()
-	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // as compaction reads them
-	_ = c.uploads.storeObject(ctx, r, r.NextObject(), chunks)                                                // the next look tells
+	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // the order in which compaction reads them
+	_ = c.uploads.storeObject(ctx, r, r.NextObject(), chunks)                                                // storeObject handles errors; reclaim retries
 }
 
-// mayFlush reports whether a leader may put objects. It claims the root first, because another
-// history has other objects under the same keys. A damaged root, which waits for the operator,
-// does not hold up flushes.
+// mayFlush reports whether a leader may upload objects. It claims the root first, because a diverged history (after a
+// disk rollback) has different objects under the same keys. A damaged root needs the operator, but does not block
+// flushes.
 func (c *reclaimer) mayFlush(ctx context.Context, r *replica) bool {
 	if c.roots == nil {
 		return true
 	}
-	// Copies of a directory claim the first group first, so that one of them gets all groups.
+	// Always claim the first group first. If two copies of a data directory are running, one of them then wins all
+	// groups.
 	if first := c.replicas.all[0]; first != r && !first.backoff.Closed(time.Now()) {
 		if term := first.Term(); term != 0 {
 			c.roots.tryClaim(ctx, first, term)

@@ -15,21 +15,21 @@ import (
 	"ursula/core/stream"
 )
 
-// replica is the state that the flusher's jobs keep for one group. It belongs to the goroutine of Flusher.Run.
+// replica is the state that the flusher's jobs keep for one group. Only the goroutine of Flusher.Run uses it.
 type replica struct {
 	Group
 	log   *slog.Logger
 	count *flushCounters
 
-	backoff           backoff.Gate // after proposals that failed
+	backoff           backoff.Gate // closed after a failed proposal
 	published         *published   // nil while this node may not write the manifest
-	compactionPending bool         // a compaction's object has a number, and is not committed yet
-	rewriteTables     bool         // the manifest needs new tables: the present ones lie beside bytes that must go
+	compactionPending bool         // a compaction's object is numbered but not committed yet
+	rewriteTables     bool         // the next checkpoint must write a full table, as when the old ones hold deleted bytes
 
 	sweep      sweepState
 	compaction compactionState
-	scrub      *scrub // nil if none is under way
-	scrubbed   uint64 // ticket of the last complete one
+	scrub      *scrub // nil if no scrub is running
+	scrubbed   uint64 // ticket of the last completed scrub
 }
 
 func newReplica(g Group, log *slog.Logger, count *flushCounters) *replica {
@@ -100,7 +100,7 @@ func (s *replicaSet) known() (groups []Group) {
 	return groups
 }
 
-// refresh brings replicas in line with the groups that are known now.
+// refresh updates s.all after groups were added or removed. Unchanged groups keep their state.
 func (s *replicaSet) refresh() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -27,15 +27,15 @@ type scrubber struct {
 	reclaim     func(context.Context)
 }
 
-// scrub is a forced removal of deleted bytes from the objects of a group that this node leads. It does at once what
-// checkpoints, examinations, compactions and sweeps do within days.
+// scrub is a forced removal of deleted bytes from the objects of a group that this node leads. It runs the checkpoints,
+// examinations, compactions and sweeps at once that would otherwise take days.
 type scrub struct {
 	report    ScrubReport
 	term      uint64
 	published *published // nil without a manifest
-	step      scrubStep  // the next one; nil after the last
+	step      scrubStep  // the next step; nil after the last
 	retryAt   time.Time
-	unneeded  []string // keys of the objects that the scrub waits to see deleted
+	unneeded  []string // keys of the objects whose deletion the scrub waits for
 
 	digestsScrubbed, tablesRead bool // the tasks of scrubDigests and findBackupsByTables are done
 }
@@ -45,7 +45,7 @@ type scrubStep func(ctx context.Context, r *replica) (next scrubStep, ok bool)
 
 var errNotPublished = errors.New("the checkpoint was not written; see the node's log")
 
-// scrub takes the scrubs of all groups as far as they go without waiting.
+// scrub advances the scrubs of all groups as far as possible without waiting.
 func (sc *scrubber) scrub(ctx context.Context) {
 	ticket, examineAll := sc.requests.wanted(time.Now())
 	for _, r := range sc.replicas.all {
@@ -53,7 +53,7 @@ func (sc *scrubber) scrub(ctx context.Context) {
 			r.examineAll()
 		}
 		if s := r.scrub; s != nil && (s.term != r.Term() || s.published != r.published) {
-			r.scrub = nil // it begins again, here or on the next leader
+			r.scrub = nil // the scrub restarts, here or on the next leader
 		}
 		if r.scrub == nil && r.scrubbed < ticket && r.Leads() && (sc.checkpoints == nil || r.published != nil) {
 			r.scrub = &scrub{report: ScrubReport{Group: r.ID(), ticket: ticket}, term: r.Term(), published: r.published, step: sc.scrubDigests}
@@ -72,7 +72,7 @@ func (sc *scrubber) advanceScrub(ctx context.Context, r *replica) {
 			break
 		}
 		s.step, s.report.Waiting = next, ""
-		sc.reclaim(ctx) // what piled up meanwhile
+		sc.reclaim(ctx) // appends continued meanwhile
 	}
 	if s.step == nil {
 		r.scrub, r.scrubbed, s.report.Done = nil, s.report.ticket, true
@@ -80,7 +80,7 @@ func (sc *scrubber) advanceScrub(ctx context.Context, r *replica) {
 	sc.requests.note(s.report)
 }
 
-// nextDue is when scrubs under way are looked at again; zero if there are none.
+// nextDue returns when to poll the running scrubs again, or the zero time if there are none.
 func (sc *scrubber) nextDue(now time.Time) time.Time {
 	if slices.ContainsFunc(sc.replicas.all, func(r *replica) bool { return r.scrub != nil }) {
 		return now.Add(scrubPause)
@@ -88,13 +88,13 @@ func (sc *scrubber) nextDue(now time.Time) time.Time {
 	return time.Time{}
 }
 
-// wait notes what a scrub waits for, and has the step repeated.
+// wait records the reason for waiting in the report, and returns the result that repeats the step.
 func (s *scrub) wait(what string) (scrubStep, bool) {
 	s.report.Waiting = what
 	return nil, false
 }
 
-// fail is wait after a failed request, which must not be repeated at once.
+// fail is like wait for a failed request: it also delays the next attempt.
 func (s *scrub) fail(err error) (scrubStep, bool) {
 	s.retryAt = time.Now().Add(scrubPause)
 	return s.wait(err.Error())
@@ -113,7 +113,7 @@ func (sc *scrubber) busy(r *replica) string {
 	return ""
 }
 
-// beginScrub writes new tables, which lack the entries of deleted streams, and has all objects examined.
+// beginScrub writes new tables without the entries of deleted streams, and schedules an examination of all objects.
 func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
@@ -138,12 +138,12 @@ func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool)
 	return sc.releaseCopied, true
 }
 
-// releaseCopied writes the checkpoint that no longer needs the stale objects, and has orphans looked for.
+// releaseCopied writes a checkpoint that no longer references the stale objects, and schedules a scan for orphans.
 func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
 	}
-	state := r.Freeze() // before the cut: what is lent no more is garbage in it
+	state := r.Freeze() // before the checkpoint, so that objects reported as no longer shared are garbage in it
 	r.scrub.report.describe(state, r.compaction.examined.marks.Unreadable)
 	state.Release()
 	if sc.checkpoints != nil && !sc.checkpoints.checkpoint(ctx, r) {
@@ -153,7 +153,7 @@ func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, b
 	return sc.shortenGrace, true
 }
 
-// shortenGrace makes all objects that nothing needs due for deletion.
+// shortenGrace makes all unreferenced objects due for deletion after scrubPause.
 func (sc *scrubber) shortenGrace(_ context.Context, r *replica) (scrubStep, bool) {
 	s, soon := r.scrub, time.Now().Add(scrubPause)
 	if !r.sweep.scanned {
@@ -179,7 +179,7 @@ func (sc *scrubber) shortenGrace(_ context.Context, r *replica) (scrubStep, bool
 	return sc.awaitDeletions, true
 }
 
-// awaitDeletions waits until these objects are deleted, or known to be needed by a backup.
+// awaitDeletions waits until each object in scrub.unneeded is deleted or known to be needed by a backup.
 func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bool) {
 	const deleting = "deleting objects"
 	s, garbage := r.scrub, make(map[string]bool)
@@ -209,8 +209,8 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 	return sc.findBackupsByObjects, true
 }
 
-// findBackupsByObjects finds the backups that keep objects with deleted bytes. Other objects that only backups need hold old tables, or
-// copies of live bytes.
+// findBackupsByObjects reports the backups that keep objects with deleted bytes. It ignores kept objects that hold only
+// old tables or copies of live bytes.
 func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrubStep, bool) {
 	s := r.scrub
 	if len(s.unneeded) == 0 {
@@ -238,7 +238,8 @@ func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrub
 	return s.wait("reading the objects of backups")
 }
 
-// withDeletedBytes returns the keys of the objects that have bytes which a state does not need. A damaged object may have any.
+// withDeletedBytes returns the keys of the objects that hold bytes which state no longer needs. Damaged objects are
+// included, because their content is unknown.
 func withDeletedBytes(ctx context.Context, from source, keys []string, state *stream.Snapshot) (found []string, err error) {
 	for _, key := range keys {
 		id, ok := coldobject.ParseKey(key)

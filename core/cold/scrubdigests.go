@@ -8,9 +8,10 @@ import (
 	"ursula/core/stream"
 )
 
-// A stream's digest has up to 63 of its last bytes in clear text. These steps of a scrub look for deleted ones in entries.
+// A stream's digest holds up to 63 of the stream's last bytes in clear text. The scrub steps in this file handle
+// deleted bytes in digests.
 
-// scrubDigests has the group remove trimmed bytes from its digests, and notes the streams that keep some.
+// scrubDigests removes trimmed bytes from the group's digests, and reports the streams whose digests still have some.
 func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	if s.digestsScrubbed || sc.digests == nil {
@@ -29,7 +30,8 @@ func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bo
 	return s.wait("removing trimmed bytes from digests")
 }
 
-// findBackupsByTables finds the backups whose tables have deleted bytes in digests. They need not keep an object with these bytes.
+// findBackupsByTables reports the backups whose tables have deleted bytes in digests. Such a backup may keep no object
+// with those bytes, so findBackupsByObjects can miss it.
 func (sc *scrubber) findBackupsByTables(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	notes := slices.DeleteFunc(r.Backups(), func(n BackupNote) bool {

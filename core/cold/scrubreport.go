@@ -8,18 +8,18 @@ import (
 	"ursula/core/stream"
 )
 
-// ScrubReport says how far the scrub of a group is, and what still holds deleted bytes after it.
+// ScrubReport is the progress of a group's scrub, and lists where deleted bytes remain afterwards.
 type ScrubReport struct {
 	Group   uint32
 	Done    bool
-	Waiting string // what it waits for, until it is done
+	Waiting string // the reason for waiting, while not Done
 
 	Forked  Sample   // deleted or trimmed streams whose bytes forks keep
 	Expired Sample   // streams in their grace period
 	Digests Sample   // streams whose digest keeps trimmed bytes, because not all members can remove them
-	Damaged Sample   // keys of objects that cannot be read, and so not be rewritten
+	Damaged Sample   // keys of objects that cannot be read, and therefore not rewritten
 	Backups []string // names of the backups that keep objects with deleted bytes
-	Lent    int      // references of other groups to its objects; if those return some, another scrub deletes more
+	Lent    int      // references that other groups hold to this group's objects; once they drop some, another scrub deletes more
 
 	ticket uint64
 }
@@ -55,7 +55,7 @@ func (r *ScrubReport) describe(state *stream.Snapshot, unreadable map[uint64]boo
 	}
 }
 
-// addBackups adds the backups that keep any of some objects.
+// addBackups adds to the report each backup that keeps one of the keys.
 func (r *ScrubReport) addBackups(pins backupPins, keys []string) {
 	for _, n := range pins.notes {
 		if !slices.Contains(r.Backups, n.Name) && slices.ContainsFunc(keys, func(key string) bool { return pins.keptBy(n, key) }) {

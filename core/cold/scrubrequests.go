@@ -10,7 +10,7 @@ import (
 // scrubLease is how long after the last call of Scrub or Scrubbed a node that becomes a group's leader still starts a scrub.
 const scrubLease = time.Minute
 
-// scrubs passes requests for scrubs to the flusher's goroutine, and reports back.
+// scrubs passes scrub requests to the flusher's goroutine, and reports back to the callers.
 type scrubs struct {
 	mu         sync.Mutex
 	ticket     uint64 // of the newest request
@@ -31,8 +31,8 @@ func (f *Flusher) Scrub() (ticket uint64) {
 	return s.ticket
 }
 
-// Scrubbed returns the reports of the scrubs that began after a ticket was issued, in the order of groups. As long as it is
-// called, groups that this node comes to lead are scrubbed, too.
+// Scrubbed returns the reports of the scrubs that began after a ticket was issued, sorted by group. While the caller
+// keeps polling, groups whose leadership moves to this node are scrubbed too.
 func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
 	defer f.Kick()
 	s := &f.scrubs
@@ -47,8 +47,8 @@ func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
 	return reports
 }
 
-// ExamineAll has all objects of each group examined once this node leads it, and not only those of the day. Call it when the
-// node may have missed days. It never waits.
+// ExamineAll schedules an examination of all objects of each group, not only today's, for when this node leads the
+// group. Call it when the node may have missed days. It never blocks.
 func (f *Flusher) ExamineAll() {
 	defer f.Kick()
 	f.scrubs.mu.Lock()
@@ -56,8 +56,7 @@ func (f *Flusher) ExamineAll() {
 	f.scrubs.examineAll = true
 }
 
-// wanted returns the ticket that groups must have been scrubbed for, 0 for none, and whether ExamineAll was called since the
-// last time.
+// wanted returns the ticket of the active scrub request, or 0, and whether ExamineAll was called since the last call.
 func (s *scrubs) wanted(now time.Time) (ticket uint64, examineAll bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

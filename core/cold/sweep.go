@@ -12,7 +12,7 @@ import (
 	"ursula/core/stream"
 )
 
-// The bounds of one step of sweeping, so that checkpoints are not kept waiting. Flushes run between the deletions.
+// Limits of one sweep, so that it does not delay checkpoints. Flushes run between the deletions.
 const (
 	maxGarbage = 256 // objects of a group deleted together
 	maxOrphans = 256 // orphans of a group deleted in one scan
@@ -32,25 +32,25 @@ type sweeper struct {
 	// Puts and deletions back off separately, because deletions help when the disk is full.
 	puts    *storeGate
 	deletes storeGate
-	scanAt  time.Time // when to look for orphans again
+	scanAt  time.Time // time of the next scan for orphans
 }
 
 // sweepState is the sweeper's state for one group.
 type sweepState struct {
 	retired *retired
-	scanned bool                 // orphans were looked for since it leads
-	scans   int                  // how often
-	fenced  uint64               // number of the last fence
-	moved   map[uint64]time.Time // without a manifest: until when objects stay whose ranges were copied elsewhere
+	scanned bool                 // this leader has scanned for orphans
+	scans   int                  // number of scans by this leader
+	fenced  uint64               // object number of the last fence
+	moved   map[uint64]time.Time // without a manifest: earliest deletion time of objects that compaction has emptied
 }
 
-// retired is garbage of a group that is deleted when nobody reads it any more.
+// retired is a batch of garbage that is deleted once all reads that may use it have ended.
 type retired struct {
-	keys    []string // of objects
+	keys    []string // object keys
 	drained <-chan struct{}
 }
 
-// sweep lets objects go in all groups that this node leads.
+// sweep deletes garbage and orphans in all groups that this node leads.
 func (s *sweeper) sweep(ctx context.Context) {
 	if now := time.Now(); !now.Before(s.scanAt) {
 		s.scanAt = now.Add(s.scanEvery)
@@ -64,7 +64,7 @@ func (s *sweeper) sweep(ctx context.Context) {
 			r.sweep.scanned, r.sweep.retired = false, nil
 		case r.backoff.Closed(now), s.manifest != nil && r.published == nil:
 		case s.sweepOne(ctx, r):
-			s.reclaim(ctx) // what piled up during these calls to the object store
+			s.reclaim(ctx) // appends continued during the requests
 		}
 	}
 }
@@ -86,8 +86,7 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 	return next
 }
 
-// sweepOne lets objects of one group go and reports whether it called the
-// object store.
+// sweepOne deletes garbage and orphans of one group, and reports whether it called the object store.
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
 	// A flush between the deletions may have dropped the claim of the root.
@@ -98,18 +97,17 @@ func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// resetScans has the flusher look for orphans again. A store with a manifest costs money for each
-// look: two for each leadership find what a former leader put too late.
+// resetScans schedules another scan for orphans. Listing a store with a manifest costs money, so each leadership scans
+// it only twice. The second scan finds late uploads of the former leader.
 func (s *sweeper) resetScans() {
 	for _, r := range s.replicas.all {
 		r.sweep.scanned = r.sweep.scanned && s.manifest != nil && r.sweep.scans > 1
 	}
 }
 
-// collect takes a group's garbage one step further: noticed, then waiting for
-// its readers, then deleted, then out of the state. The deletion comes before
-// the proposal, so that the state remembers what is left to delete. It reports
-// whether it called the object store.
+// collect advances a batch of garbage through its steps: select it, wait for its readers, delete it, and remove it from
+// the state. The deletion precedes the proposal, so that after a crash the state still lists the objects left to
+// delete. It reports whether it called the object store.
 func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	if r.sweep.retired == nil && !s.retire(r) {
 		return false
@@ -121,7 +119,7 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	}
 	for _, key := range r.sweep.retired.keys {
 		if id, ok := coldobject.ParseKey(key); ok && id.Group != r.ID() {
-			continue // Sweep gives it back
+			continue // another group owns it; Sweep drops the shared reference
 		}
 		if invariants.Enabled && r.published != nil {
 			r.checkUnneeded(key)
@@ -148,7 +146,7 @@ func (r *replica) checkUnneeded(key string) {
 	}
 }
 
-// forget has the group's state forget garbage that is deleted.
+// forget removes the deleted batch from the group's state.
 func (s *sweeper) forget(ctx context.Context, r *replica) {
 	garbage, deleted := r.Garbage(), []uint64(nil)
 	for _, key := range r.sweep.retired.keys {
@@ -175,7 +173,7 @@ func (s *sweeper) forget(ctx context.Context, r *replica) {
 	s.kick() // there may be more
 }
 
-// retire notes what is to be deleted next, and reports whether there is any.
+// retire selects the next batch of garbage, and reports whether there is one.
 func (s *sweeper) retire(r *replica) bool {
 	keys := s.deletable(r)
 	if len(keys) == 0 {
@@ -185,8 +183,7 @@ func (s *sweeper) retire(r *replica) bool {
 	return true
 }
 
-// deletable returns the keys of objects that nothing needs: neither the state nor, if there is
-// one, the manifest.
+// deletable returns the keys of objects that neither the state nor the manifest, if there is one, references.
 func (s *sweeper) deletable(r *replica) (keys []string) {
 	if s.manifest != nil {
 		return slices.DeleteFunc(r.published.deletable(time.Now(), r.pinned(), maxGarbage), func(key string) bool {
@@ -203,9 +200,8 @@ func (s *sweeper) deletable(r *replica) (keys []string) {
 	return keys
 }
 
-// scan looks for objects that an earlier leader left behind. Once is enough for
-// each time that this node begins to lead, but for a Put that arrives late;
-// hence ScanEvery.
+// scan finds objects that an earlier leader left behind. It deletes them, or with a manifest schedules their deletion.
+// One scan per leadership would suffice, except for uploads that arrive late; Options.ScanEvery covers those.
 func (s *sweeper) scan(ctx context.Context, r *replica) {
 	orphans, err := s.orphans(ctx, r)
 	if err != nil {
@@ -251,24 +247,24 @@ func (s *sweeper) orphans(ctx context.Context, r *replica) (keys []string, err e
 	return keys, nil
 }
 
-// remove deletes an object that nothing reaches and reports whether the object store
-// did it.
+// remove deletes an unreferenced object and reports whether that succeeded.
 func (s *sweeper) remove(ctx context.Context, key string) bool {
 	if err := s.store.Delete(ctx, key); err != nil {
 		s.deletes.failed(ctx, "delete", err)
 		return false
 	}
 	s.deletes.succeeded()
-	s.puts.Open() // there is more room now
+	s.puts.Open() // the deletion freed space, so retry uploads
 	if id, ok := coldobject.ParseKey(key); ok {
 		s.reader.forget(id)
 	}
 	return true
 }
 
-// fence commits a flush without an object, and has orphans looked for. The state takes objects in the order of their numbers, so
-// from now on no proposal can give a range to an object with a lower number that the state does not know. Without a fence, an
-// orphan of this term would stay until the next one, and an orphan on a follower's disk until the group flushes again.
+// fence commits a flush without an object, and schedules a scan for orphans. The state accepts objects only in
+// increasing order of their numbers, so afterwards every unknown object with a lower number is an orphan. Without a
+// fence, an orphan of this term would stay until the next term, and an orphan on a follower's disk until the group
+// flushes again.
 func (r *replica) fence(ctx context.Context) error {
 	object := r.NextObject()
 	if err := r.Commit(ctx, stream.Flush{Object: object}); err != nil {
@@ -281,6 +277,6 @@ func (r *replica) fence(ctx context.Context) error {
 
 // isOrphan reports whether the state does not know an object, and never will.
 func (r *replica) isOrphan(object uint64) bool {
-	// An object goes from referred to garbage and never back, so this order misses neither.
+	// An object goes from referenced to garbage and never back, so checking in this order cannot miss it.
 	return r.Abandoned(object) || object < r.sweep.fenced && !r.Refers(object) && !slices.Contains(r.Garbage(), object)
 }

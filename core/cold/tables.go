@@ -11,16 +11,15 @@ import (
 	"ursula/core/stream"
 )
 
-// maxDeltas is how many tables of changes a root has beside the full one. A reader looks into
-// each of them.
+// maxDeltas is the maximum number of delta tables in a root, besides the full table. A lookup reads each of them.
 const maxDeltas = 8
 
-// tableName is the name of a manifest's table among the ranges of a cold object. Streams have
-// a slash in theirs.
+// tableName is the range name of a manifest table in a cold object. It cannot collide with a stream name, which
+// contains a slash.
 const tableName = "table"
 
-// keptTables returns how many of a root's tables, from the oldest on, the next root keeps. The next table replaces the
-// others. A table goes when the newer ones together are as large, so a checkpoint rewrites all entries only after as many
+// keptTables returns how many of a root's oldest tables the next root keeps. The others are merged into the new table.
+// A table is merged once the newer ones together are as large as it is, so all entries are rewritten only after as many
 // have changed.
 func keptTables(tables []manifest.Table) int {
 	if len(tables) <= maxDeltas {
@@ -34,7 +33,8 @@ func keptTables(tables []manifest.Table) int {
 	return kept
 }
 
-// hasTables reports whether the objects with a root's tables exist. If the store does not answer, so does the checkpoint.
+// hasTables reports whether the objects with a root's tables exist. It ignores other errors: if the store is down, the
+// checkpoint fails anyway.
 func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool {
 	for _, object := range tablesOf(root) {
 		key := coldobject.ID{Group: root.Group, Object: object}.Key()
@@ -46,14 +46,15 @@ func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool
 	return true
 }
 
-// storeCut writes the bytes of a cut that are only in memory, and a table with its entries. The table also has the
-// rows of some earlier ones, as far as the cut does not replace them.
+// storeCut uploads a cut's unflushed bytes and a table with its entries. The table also includes the rows of the merged
+// tables that the cut does not replace.
 func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cut, merged []manifest.Table) (manifest.Table, error) {
 	t := tableBuilder{layout: layout{uploads: cp.uploads, replica: r}}
 	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), merged))
 	defer stop()
 	old, err, more := next()
-	// copyOld adds the earlier rows before a name, or all of them, and skips that of the name.
+	// copyOld adds the merged tables' rows that sort before name, or all remaining rows. It skips the row of name
+	// itself.
 	copyOld := func(name stream.Name, all bool) {
 		for more && err == nil && (all || old.Name <= string(name)) {
 			if old.Name != string(name) {
@@ -86,7 +87,8 @@ func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cu
 	return t.table, t.layout.store(ctx)
 }
 
-// tableBuilder writes a table. A large one goes to objects of its own as it grows, and the rest behind the bytes of the streams.
+// tableBuilder writes a table. Whenever the pending blocks fill an object, they are uploaded separately. The remainder
+// shares an object with the streams' bytes.
 type tableBuilder struct {
 	layout layout
 	writer manifest.TableWriter
@@ -103,7 +105,7 @@ func (t *tableBuilder) add(ctx context.Context, name string, entry []byte) error
 	return own.store(ctx)
 }
 
-// place lays out the blocks so far.
+// place appends the pending blocks to l and records their locations.
 func (t *tableBuilder) place(l *layout) {
 	if blocks, size, part := t.writer.Finish(); size > 0 {
 		part.Place(l.append(Chunk{Name: tableName, To: size, Parts: blocks}))

@@ -4,8 +4,8 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// task is a step of a compaction: requests to the object store, which run beside the flusher, and what
-// the flusher does then.
+// task is background work: requests to the object store on another goroutine, and a callback that then runs on the
+// flusher's.
 type task struct {
 	ended chan error
 	then  func(error)

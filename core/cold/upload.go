@@ -33,13 +33,14 @@ func newUploader(o *Options, c *atomic.Pointer[claim], count *flushCounters) *up
 	return u
 }
 
-// putsBlocked says that the object store fails, or is not known to be the cluster's own.
+// putsBlocked reports whether uploads must wait: the object store is failing, or is not yet verified to belong to this
+// cluster.
 func (u *uploader) putsBlocked(now time.Time) bool {
 	return u.claim != nil && u.claim.Load() == nil || u.puts.Closed(now)
 }
 
-// storeObject puts ranges into a cold object and commits their places. After an error, of which it
-// takes care, the places may still be committed later.
+// storeObject uploads ranges as one cold object and commits their locations. It logs errors and starts the backoff
+// itself. After an error, the commit may still be applied later.
 func (u *uploader) storeObject(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
 	invariants.Check(!r.compactionPending, "a group stores no object between the numbering and the commit of a compaction's object")
 	s, command, err := u.pack(coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
@@ -47,7 +48,7 @@ func (u *uploader) storeObject(ctx context.Context, r *replica, object uint64, c
 		r.commitFailed(err)
 		return err
 	}
-	if len(command.Ranges) == 0 { // only a table
+	if len(command.Ranges) == 0 { // the object holds only a manifest table
 		r.published.unproposed = append(r.published.unproposed, s.ID.Key())
 		return u.put(ctx, s.ID.Key(), s)
 	}
@@ -67,8 +68,8 @@ func (u *uploader) put(ctx context.Context, key string, o *coldobject.Object) er
 	return nil
 }
 
-// commit makes the group's state refer to an object. If that fails the object
-// stays: the proposal may yet be applied. The next leader knows.
+// commit makes the group's state reference an object. If that fails, the object is kept, because the proposal may still
+// be applied. The next leader can tell whether it was.
 func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush) error {
 	if err := r.commitObject(ctx, command); err != nil {
 		invariants.Mark("cold: the commit of an uploaded object fails")
@@ -82,8 +83,8 @@ func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush)
 	return nil
 }
 
-// putFailed deletes what may be left of an object that was never proposed, and
-// that therefore nothing can ever refer to.
+// putFailed deletes any remains of a failed upload and starts the backoff. The deletion is safe because the object was
+// never proposed.
 func (u *uploader) putFailed(ctx context.Context, key string, err error) {
 	invariants.Mark("cold: an upload fails, and its remains are deleted")
 	if deleted := u.store.Delete(ctx, key); deleted != nil {
@@ -101,7 +102,7 @@ func rangesOf(chunks []Chunk) []coldobject.Range {
 	return ranges
 }
 
-// pack makes a cold object of ranges, and the command that records it.
+// pack builds a cold object from ranges, and the command that records it.
 func (u *uploader) pack(id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, stream.Flush, error) {
 	s, err := coldobject.Build(id, ranges)
 	if err != nil {
@@ -133,7 +134,7 @@ type storeGate struct {
 	log *slog.Logger
 }
 
-// failed starts a pause, unless the failure is only that Run ends.
+// failed starts or extends the backoff, unless the request failed because ctx was canceled.
 func (g *storeGate) failed(ctx context.Context, op string, err error) {
 	if ctx.Err() == nil && g.Fail(time.Now()) {
 		g.log.Error("cold store fails; nothing is lost, trying again with pauses", "op", op, "err", err)

@@ -1,10 +1,10 @@
 // Package audit keeps a list of the cold objects and manifest roots that a node needs and that are
 // missing or damaged in the object store.
 //
-// Reads, compaction and backups report suspects. A suspect becomes a finding once it has failed two
-// checks in a row while a group needs it: a replica can lag behind a deletion. A finding stays
-// until the object is readable again or nothing needs it. The auditor also samples the groups that
-// the node leads, three requests at a time. It never writes to the store.
+// Reads, compaction and backups report suspects. A suspect becomes a finding once it has failed two checks in a row
+// while a group needs it. One check is not enough, because a lagging replica may still reference a deleted object. A
+// finding stays until the object is readable again or no longer needed. The auditor also samples the groups that the
+// node leads, with three requests per sample. It never writes to the store.
 package audit
 
 import (
@@ -28,12 +28,12 @@ import (
 
 const (
 	checkEvery  = time.Second
-	maxSuspects = 1024  // further ones are ignored until there is room
-	maxFindings = 10000 // the same
+	maxSuspects = 1024  // further suspects are ignored while the limit is reached
+	maxFindings = 10000 // likewise for findings
 	batch       = 16    // objects or roots that are checked in one step
 )
 
-// Groups are the node's replicas. No method waits.
+// Groups gives access to the node's replicas. No method blocks.
 type Groups interface {
 	// Led returns the groups that the node leads, in order.
 	Led() []uint32
@@ -47,10 +47,10 @@ type Groups interface {
 	TakeDamage() []cold.Damage
 }
 
-// Options say what is audited. All but Roots are required.
+// Options configure an audit. All fields except Roots are required.
 type Options struct {
 	Groups  Groups
-	Objects objstore.Store       // as reads see them
+	Objects objstore.Store       // the store that reads use
 	Roots   objstore.Conditional // nil without a manifest; there are no samples then
 	Every   time.Duration        // between samples, and between checks of the findings
 	Log     *slog.Logger
@@ -67,13 +67,13 @@ type Auditor struct {
 
 type suspect struct {
 	cold.Damage
-	failed bool // the first check
+	failed bool // the first check has failed
 }
 
 // NotFound reports that a read did not find a key. Keys of anything but cold objects are ignored.
 func (a *Auditor) NotFound(key string) { a.suspect(cold.Damage{Key: key}) }
 
-// Conflict reports that a conditional write lost. Keys of anything but roots are ignored.
+// Conflict reports that a conditional write failed with a conflict. Keys of anything but roots are ignored.
 func (a *Auditor) Conflict(key string) {
 	if group, ok := manifest.ParseRootKey(key); ok {
 		a.mu.Lock()
@@ -101,7 +101,7 @@ func (a *Auditor) Objects() []cold.Damage {
 	return slices.SortedFunc(maps.Values(a.objects), func(x, y cold.Damage) int { return strings.Compare(x.Key, y.Key) })
 }
 
-// Resume takes over what Objects returned in an earlier process.
+// Resume restores the findings that Objects returned in an earlier process.
 func (a *Auditor) Resume(objects []cold.Damage) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -146,7 +146,7 @@ func set[K comparable, V any](m *map[K]V, key K, value V) {
 // checkTimeout bounds the check of one object or root.
 const checkTimeout = 10 * time.Second
 
-// checker is the goroutine of Run.
+// checker holds the state of Run's goroutine.
 type checker struct {
 	*Auditor
 	Options
@@ -177,8 +177,8 @@ func (c *checker) checkSuspects(ctx context.Context) {
 	}
 }
 
-// recheckObjects drops findings that are resolved. Only a batch of those that streams still need
-// costs requests.
+// recheckObjects drops the findings that are resolved. Checking an object that is still needed costs requests, so it
+// checks at most batch of those.
 func (c *checker) recheckObjects(ctx context.Context) {
 	findings, requests := c.Auditor.Objects(), 0
 	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })
@@ -201,7 +201,7 @@ func (c *checker) recheckObjects(ctx context.Context) {
 	}
 }
 
-// lost reports whether an object is needed and cannot be read. An error means that the store cannot tell.
+// lost reports whether an object is needed and is damaged or missing. An error means that the check was inconclusive.
 func (c *checker) lost(ctx context.Context, d cold.Damage) (bool, error) {
 	ctx, cancel := context.WithTimeout(objstore.ReadOnce(ctx), checkTimeout)
 	defer cancel()
@@ -216,7 +216,7 @@ func (c *checker) lost(ctx context.Context, d cold.Damage) (bool, error) {
 	return false, err
 }
 
-// needed reports whether a stream needs an object, or the root of a group that this node leads.
+// needed reports whether an object is referenced by a stream, or by the root of a group that this node leads.
 func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (bool, error) {
 	if key == id.Key() && c.Groups.Refers(id) {
 		return true, nil
@@ -250,8 +250,8 @@ func (c *checker) read(ctx context.Context, id coldobject.ID, d cold.Damage) err
 	return err
 }
 
-// checkRoots reads the next root in turn, and those that are in doubt: after a conflict, before
-// the first checkpoint of this process, or because they were found damaged.
+// checkRoots checks one root in round-robin order, and the suspect roots: those with a write conflict, those that this
+// process has not checkpointed yet, and those already found damaged.
 func (c *checker) checkRoots(ctx context.Context) {
 	if c.Options.Roots == nil {
 		return
@@ -281,11 +281,12 @@ func (c *checker) checkRoots(ctx context.Context) {
 	}
 }
 
-// checkRoot returns the root if it is readable. An error means that the store cannot tell.
+// checkRoot returns a group's root if it is readable, and updates the findings. An error means that the check was
+// inconclusive.
 func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	written := c.Groups.Checkpointed(group) // before the read: the first root may be on its way
+	written := c.Groups.Checkpointed(group) // before the read, because the first root may be written meanwhile
 	root, err := c.readRoot(ctx, group)
 	if err != nil && !unreadable(err) {
 		return nil, err
@@ -303,8 +304,7 @@ func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, 
 	return root, nil
 }
 
-// readRoot is manifest.ReadRoot for which all content that cannot be decoded is damaged, also an
-// unknown version.
+// readRoot is like manifest.ReadRoot, but reports all undecodable content as damage, including an unknown version.
 func (c *checker) readRoot(ctx context.Context, group uint32) (*manifest.Root, error) {
 	store := &answering{Conditional: c.Options.Roots}
 	root, err := manifest.ReadRoot(ctx, store, group)
@@ -331,7 +331,8 @@ func unreadable(err error) bool {
 	return errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrTooLarge)
 }
 
-// sample looks for one object of a root and one of its group's streams.
+// sample checks that two random objects exist: one that the root references, and one that the group's streams
+// reference.
 func (c *checker) sample(ctx context.Context, root *manifest.Root) {
 	var keys []string
 	if all := root.Keys(); len(all) > 0 {

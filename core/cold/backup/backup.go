@@ -28,7 +28,7 @@ import (
 type Status struct {
 	Name    string `json:"name"`
 	Request string `json:"request"`  // begins with the time
-	Groups  int    `json:"groups"`   // groups that have their part
+	Groups  int    `json:"groups"`   // groups that have written their part
 	Of      int    `json:"of"`       // all groups
 	Deleted bool   `json:"deleting"` // the parts are being deleted
 
@@ -64,7 +64,8 @@ type Manager struct {
 
 const (
 	kickCall = rpc.JSON[rpc.None, rpc.None](rpc.Backups)
-	// kickTimeout bounds the wait for members that may be dead. They act at their next checkpoint.
+	// kickTimeout bounds the wait for members that may be down. A member that misses the call acts at its next
+	// checkpoint.
 	kickTimeout = time.Second
 )
 
@@ -111,7 +112,7 @@ func (m *Manager) Backups(ctx context.Context) (all []Status, err error) {
 // summarize combines the notes of one backup.
 func summarize(notes []cold.BackupNote, groups int) Status {
 	s := Status{Name: notes[0].Name, Request: notes[0].Request, Of: groups}
-	missing := make(map[string]int) // a split copies the note, so the key tells parts apart
+	missing := make(map[string]int) // keyed by first missing object, because a split duplicates the note
 	for _, note := range notes {
 		s.Deleted = s.Deleted || note.Gone
 		switch {
@@ -170,8 +171,8 @@ func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
 	return err
 }
 
-// Keeps reports whether a group has a backup that is not deleted. The read is linearizable. A note
-// is written before its part, so a part that exists without one belongs to a deleted backup.
+// Keeps reports whether a group has a backup that is not deleted. The read is linearizable. A note is written before
+// its part, so a part without a note belongs to a deleted backup.
 func (m *Manager) Keeps(ctx context.Context, group uint32, id manifest.BackupID) (bool, error) {
 	notes, err := m.notes(ctx, group, cold.BackupNotes+id.Name)
 	return slices.ContainsFunc(notes, func(n cold.BackupNote) bool { return n.BackupID == id && !n.Gone }), err

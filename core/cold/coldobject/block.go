@@ -26,11 +26,11 @@ func sealBlock(header []byte, id ID, block uint64, version uint16, length int, s
 	binary.LittleEndian.PutUint32(header, blockSum(sum, id, block, header))
 }
 
-// positionSize is how many bytes a block's checksum covers after the payload.
+// positionSize is the size of the suffix that blockSum adds to the checksum after the payload.
 const positionSize = 20
 
-// blockSum finishes the checksum of a block: to that of its payload it adds
-// where the payload belongs, and the rest of the header.
+// blockSum extends the checksum of a block's payload with the object's ID, the block's number and the rest of the
+// header.
 func blockSum(payload uint32, id ID, block uint64, header []byte) uint32 {
 	var place [positionSize]byte
 	binary.LittleEndian.PutUint32(place[0:], id.Group)
@@ -43,13 +43,13 @@ func blockSum(payload uint32, id ID, block uint64, header []byte) uint32 {
 // versionOf returns the version in a block's header.
 func versionOf(header []byte) uint16 { return binary.LittleEndian.Uint16(header[4:]) }
 
-// blocksOf is how many blocks so many logical bytes take.
+// blocksOf returns the number of blocks for data logical bytes.
 func blocksOf(data uint64) uint64 { return (data + BlockSize - 1) / BlockSize }
 
-// blockStart is where a block lies in an object of version 2.
+// blockStart returns the position of a block in an object of version 2.
 func blockStart(block uint64) int64 { return int64(block) * stride }
 
-// physicalSize is how many bytes the blocks of so much payload take in version 2.
+// physicalSize returns the size of data logical bytes with their block headers, in version 2.
 func physicalSize(data uint64) int64 { return int64(data + blocksOf(data)*headerSize) }
 
 // openBlock verifies the block at the beginning of buf, which may hold more,
@@ -72,14 +72,14 @@ func openBlock(buf []byte, id ID, block uint64, version uint16) ([]byte, error) 
 	return payload, nil
 }
 
-// packer cuts a sequence of bytes into blocks without copying it.
+// packer divides a sequence of bytes into blocks without copying it.
 type packer struct {
 	id     ID
 	parts  [][]byte
-	starts []int  // of the blocks, in parts
-	header []byte // of the block that is open, nil when none is
-	filled int    // bytes in it
-	sum    uint32 // of those bytes
+	starts []int  // index in parts of each block's header
+	header []byte // header of the open block; nil if there is none
+	filled int    // payload bytes in the open block
+	sum    uint32 // checksum of those bytes
 }
 
 func (p *packer) add(data []byte) {
@@ -121,8 +121,7 @@ func (p *packer) blocks() [][][]byte {
 	return blocks
 }
 
-// encodeEnds writes offsets as differences: the first from the beginning of
-// its range, each other from the one before.
+// encodeEnds encodes record ends as varint deltas. The first is relative to from.
 func encodeEnds(from, to uint64, ends []uint64) ([]byte, error) {
 	b := make([]byte, 0, 2*len(ends))
 	last := from
@@ -143,7 +142,7 @@ func (r *Range) encodeEnds() ([]byte, error) {
 	return joinEnds(r.From, r.To, r.Copied)
 }
 
-// joinEnds writes the ends that adjacent entries have.
+// joinEnds encodes the record ends of adjacent entries as those of one range.
 func joinEnds(from, to uint64, entries []Entry) ([]byte, error) {
 	var b []byte
 	at, last := from, from
@@ -164,7 +163,7 @@ func joinEnds(from, to uint64, entries []Entry) ([]byte, error) {
 	return b, nil
 }
 
-// validEnds reports whether b is what encodeEnds writes for some offsets.
+// validEnds reports whether b is a valid encoding of record ends within (from, to].
 func validEnds(from, to uint64, b []byte) bool {
 	for len(b) > 0 {
 		delta, n := binary.Uvarint(b)
@@ -197,10 +196,10 @@ const markEvery = 4 << 10
 // markMemory is the size of an endMark.
 const markMemory = 16
 
-// endMark is a place in a table of ends at which decoding can begin. Without marks, a reader that goes through a range
-// piece by piece would decode the table from its beginning for each piece. Marks are not stored.
+// endMark is a position in the encoded record ends at which decoding can resume. Without marks, a reader that pages
+// through a range would decode the ends from the beginning for each page. Marks exist only in memory.
 type endMark struct {
-	end uint64 // the last record end before the place
+	end uint64 // the last record end before the mark
 	at  int    // index in the table
 }
 
@@ -215,7 +214,7 @@ func markEnds(from uint64, table []byte) (marks []endMark) {
 	return marks
 }
 
-// markBefore returns the last mark before which no record ends after a position.
+// markBefore returns the last mark at or before a stream position, or the start of the range if there is none.
 func (e Entry) markBefore(position uint64) endMark {
 	if i := sort.Search(len(e.marks), func(i int) bool { return e.marks[i].end > position }); i > 0 {
 		return e.marks[i-1]

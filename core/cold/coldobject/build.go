@@ -16,8 +16,8 @@ type Range struct {
 	Parts [][]byte // the bytes of [From, To), in order
 	Ends  []uint64 // where records end, strictly ascending, within (From, To]
 
-	// Copied, in the place of Ends, are the entries of other objects that the bytes come from:
-	// adjacent, from From to To.
+	// Copied replaces Ends for bytes that are copied from other objects. It holds their index entries, which must be
+	// adjacent and cover [From, To).
 	Copied []Entry
 }
 
@@ -28,16 +28,15 @@ type Object struct {
 	Size    int64    // of the object, in bytes
 	Offsets []uint64 // for each range, its logical offset in the object
 
-	// What Compress needs.
+	// Inputs of Compress.
 	blocks [][][]byte
 	index  []byte
 	footer footer
 }
 
-// Build lays ranges out in the order given, as version 2. The bytes are not copied, so
-// the ranges' parts must not change while the object is in use. It returns an
-// error that wraps ErrRange when a range contradicts itself or overlaps
-// another, and one that wraps ErrLimit when there is too much of something.
+// Build creates an object of version 2 with the ranges in the given order. The bytes are not copied, so the ranges'
+// parts must not change while the object is in use. The error wraps ErrRange if a range is inconsistent or overlaps
+// another, and ErrLimit if the data or the index is too large.
 func Build(id ID, ranges []Range) (*Object, error) {
 	pack := packer{id: id}
 	entries := make([]Entry, 0, len(ranges))

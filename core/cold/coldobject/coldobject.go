@@ -1,17 +1,14 @@
 // Package coldobject is the format of a cold object: ranges of many streams of one
 // group, packed one after the other, with an index at the end.
 //
-// The bytes of all ranges form one logical sequence, cut into blocks of BlockSize.
-// A small header with a version and a checksum stands before each block, so a ranged
-// read verifies what it got without the index. In version 2 the place of a logical
-// offset follows from arithmetic. In version 3 blocks are compressed one by one, and a
-// table at the beginning has their places. The index says which range of which stream
-// lies where, and where its records end; a footer of fixed size verifies the index.
-// docs/internals/formats/cold-object.md has the byte tables.
+// The bytes of all ranges form one logical sequence, divided into blocks of BlockSize. Each block has a small header
+// with a version and a checksum, so a ranged read can be verified without the index. In version 2, a block's position
+// is computed from its logical offset. In version 3, blocks are compressed separately, and a table at the start of the
+// object has their positions. The index has the location and the record ends of each stream's range; a fixed-size
+// footer has the index's checksum. docs/internals/formats/cold-object.md has the byte layouts.
 //
-// Invariants: an object never changes once it is written; every checksum covers the
-// object's ID, so that bytes of another object never pass for this one's; a read
-// returns verified bytes or a *CorruptionError.
+// Invariants: an object never changes once it is written; every checksum covers the object's ID, so bytes of another
+// object fail verification; a read returns verified bytes or a *CorruptionError.
 //
 // The package does not know object stores, only how to read at an offset. It does not
 // know what records mean, who refers to an object, or when one is made.
@@ -44,8 +41,8 @@ const (
 
 // The versions of the format, which the footer and each block carry. Both are written and read.
 const (
-	versionPlain = 2 // what Build makes
-	versionZstd  = 3 // what Compress makes of it; releases up to 0.2 cannot read it
+	versionPlain = 2 // written by Build
+	versionZstd  = 3 // written by Compress; releases up to 0.2 cannot read it
 )
 
 // ID identifies an object in a cluster.
@@ -54,7 +51,8 @@ type ID struct {
 	Object uint64
 }
 
-// Of returns the ID of an object that the state of a group, or a plan or table of it, refers to.
+// Of returns the ID for an object number as used in a group's state, read plans or tables. After a split, the object
+// may belong to another group.
 func Of(group uint32, object uint64) ID {
 	owner, number := stream.ObjectOwner(group, object)
 	return ID{Group: owner, Object: number}
@@ -65,15 +63,15 @@ func (id ID) In(group uint32) uint64 { return stream.ObjectIn(group, id.Group, i
 
 const suffix = ".cold"
 
-// Prefix returns what the keys of all objects of a group begin with.
+// Prefix returns the key prefix of a group's objects.
 func Prefix(group uint32) string { return string(appendPrefix(nil, group)) }
 
 func appendPrefix(dst []byte, group uint32) []byte {
 	return append(appendNumber(append(dst, 'g'), uint64(group), 10, 5), '/')
 }
 
-// appendNumber appends n with at least so many digits. Reads of cold bytes need a key for each piece, and fmt takes
-// ten times as long.
+// appendNumber appends n, padded with zeros to the given number of digits. It avoids fmt, which is ten times slower,
+// because every cold read builds a key.
 func appendNumber(dst []byte, n uint64, base, digits int) []byte {
 	var buffer [20]byte
 	number := strconv.AppendUint(buffer[:0], n, base)
@@ -93,10 +91,10 @@ func (id ID) Key() string {
 // which only nodes may read.
 func (id ID) PrivateKey() string { return PrivatePrefix + id.Key() }
 
-// PrivatePrefix is what the keys of objects with metadata entries begin with.
+// PrivatePrefix is the key prefix of objects with metadata entries.
 const PrivatePrefix = "private/"
 
-// ParseAnyKey is ParseKey that also takes the keys of PrivateKey.
+// ParseAnyKey is like ParseKey, but also accepts the keys that PrivateKey returns.
 func ParseAnyKey(key string) (ID, bool) { return ParseKey(strings.TrimPrefix(key, PrivatePrefix)) }
 
 // ParseKey returns the ID that a key stands for, or false when the key is not
@@ -115,7 +113,7 @@ func ParseKey(key string) (ID, bool) {
 	return id, id.Key() == key
 }
 
-// The ways in which an object can be damaged, found inside a CorruptionError.
+// The kinds of damage that a CorruptionError wraps.
 var (
 	ErrChecksum  = errors.New("checksum does not match")
 	ErrTruncated = errors.New("data ends early")
@@ -126,7 +124,7 @@ var (
 // allows.
 var ErrLimit = errors.New("beyond the limits of a cold object")
 
-// ErrRange says that a range to be written contradicts itself.
+// ErrRange says that a range passed to Build is inconsistent.
 var ErrRange = errors.New("malformed range")
 
 // CorruptionError says that an object does not hold what was written into it.

@@ -1,7 +1,7 @@
 package coldobject
 
-// Combine replaces the damaged parts of a whole object with those that are intact in another copy: the footer, the index, the block
-// table and each block. Every part that it takes has passed its own checksum.
+// Combine repairs content, a whole object, from another copy. It replaces each damaged part (the footer, the index, the
+// block table or a block) with the same part of other, if that passes its checksum.
 func Combine(id ID, content, other []byte) {
 	size := int64(len(content))
 	if len(other) != len(content) || size < footerSize {

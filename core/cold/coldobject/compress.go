@@ -20,7 +20,7 @@ func (o *Object) Compress() {
 		}
 		parts, lengths[i] = append(parts, block...), sizeOf(block)-headerSize
 	}
-	if c.encoder == nil { // no block was worth a try
+	if c.encoder == nil { // no block looked compressible
 		return
 	}
 	parts[0] = encodeTable(o.ID, o.footer.data, lengths)
@@ -81,14 +81,15 @@ func newEncoder() *zstd.Encoder {
 	encoder, err := zstd.NewWriter(nil,
 		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(BlockSize), zstd.WithSingleSegment(false),
 		zstd.WithEncoderCRC(false), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true),
-		zstd.WithAllLitEntropyCompression(true)) // or data without repetitions, such as the lengths in an index, stays as it is
+		zstd.WithAllLitEntropyCompression(true)) // otherwise data without repetitions, such as the lengths in an index, is not compressed
 	if err != nil {
 		panic("coldobject: the encoder's options are constants: " + err.Error())
 	}
 	return encoder
 }
 
-// A block is judged by so many runs of so many bytes, spread evenly. Shorter blocks are not compressed.
+// looksCompressible samples sampleRuns evenly spaced runs of sampleRun bytes. Blocks shorter than the sample are not
+// compressed.
 const (
 	sampleRuns = 8
 	sampleRun  = 32

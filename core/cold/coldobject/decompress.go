@@ -6,14 +6,14 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// decoder decompresses blocks and indexes, for one goroutine at a time. It starts none itself, so
-// it needs no Close.
+// decoder decompresses blocks and indexes. It is not safe for concurrent use. It starts no goroutines, so it needs no
+// Close.
 type decoder struct {
 	zstd  *zstd.Decoder
-	block []byte // the last one
+	block []byte // the last decompressed block
 }
 
-// decodeSlack is room behind the output, with which zstd copies whole words.
+// decodeSlack is spare capacity after the output, which lets zstd copy whole words.
 const decodeSlack = 32
 
 func newDecoder() *decoder {
@@ -26,8 +26,8 @@ func newDecoder() *decoder {
 	return &decoder{zstd: d}
 }
 
-// decode returns the content of a frame, which must have exactly size bytes, in buf if that has
-// room. Decoding stops as soon as the content outgrows the buffer.
+// decode decompresses a frame, whose content must be exactly size bytes. It reuses buf if that is large enough.
+// Decoding stops as soon as the content outgrows the buffer.
 func (d *decoder) decode(frame []byte, size int, buf []byte) ([]byte, error) {
 	if cap(buf) < size+decodeSlack {
 		buf = make([]byte, 0, size+decodeSlack)
@@ -42,8 +42,8 @@ func (d *decoder) decode(frame []byte, size int, buf []byte) ([]byte, error) {
 	return content, nil
 }
 
-// open verifies a block of an object of version 3, which fills stored, and returns its size logical
-// bytes. They are valid until the next call.
+// open verifies and decompresses stored, which is exactly one block of an object of version 3. The result has size
+// bytes and is valid until the next call.
 func (d *decoder) open(stored []byte, id ID, block uint64, size int) ([]byte, error) {
 	version := uint16(versionZstd)
 	if versionOf(stored) == versionPlain {

@@ -7,8 +7,8 @@ import (
 	"ursula/core/base/bitflip"
 )
 
-// CorrectFlip undoes one flipped bit in a whole object and returns its offset, if the object then passes Verify. Otherwise it leaves
-// content as it is. Nothing confirms the correction, so it must be reported.
+// CorrectFlip corrects one flipped bit in a whole object and returns its offset, if the object then passes Verify.
+// Otherwise it leaves content unchanged. No second copy confirms the correction, so the caller must report it.
 func CorrectFlip(ctx context.Context, id ID, content []byte) (offset int64, corrected bool) {
 	flip, found := findFlip(id, content)
 	if !found {
@@ -39,7 +39,7 @@ func findFlip(id ID, content []byte) (_ bitflip.Bit, found bool) {
 	}
 	block := uint64(0)
 	if f.version == versionZstd {
-		block = tableBlock // which overflows to 0 in the checksum
+		block = tableBlock // the checksum uses 32 bits of it, so the next block is 0
 	}
 	for at := int64(0); at+headerSize < end; block++ {
 		b := content[at:end]

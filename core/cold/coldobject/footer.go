@@ -52,8 +52,7 @@ func (f footer) encode() []byte {
 	return b
 }
 
-// decodeFooter reads the footer of an object that should be id and whose
-// object has size bytes.
+// decodeFooter decodes a footer, and checks it against the object's expected ID and size.
 func decodeFooter(b []byte, id ID, size int64) (footer, error) {
 	version := binary.LittleEndian.Uint16(b[4:])
 	switch {

@@ -19,7 +19,7 @@ type Entry struct {
 	ID     uint64 // incarnation of the stream
 	From   uint64
 	To     uint64
-	Offset uint64 // where From lies in the object's logical sequence
+	Offset uint64 // logical offset of From in the object
 
 	ends  []byte    // encoded; shares the index's memory
 	marks []endMark // in ends
@@ -34,7 +34,7 @@ type Index struct {
 	footer  footer
 }
 
-// entryMemory is about what an Entry takes beside its name and ends.
+// entryMemory is the approximate size of an Entry without its name and ends.
 const entryMemory = 120
 
 // Entries returns the ranges, ordered by name, incarnation and offset. The
@@ -44,8 +44,8 @@ func (x *Index) Entries() []Entry { return x.entries }
 // Memory is about how many bytes of memory the index holds.
 func (x *Index) Memory() int { return x.memory }
 
-// Find returns the range of a stream that has the byte at an offset in the object. A read plan
-// names that place; the stream's incarnation may have another number since.
+// Find returns the stream's range that contains a logical offset of the object, as given by a read plan. It does not
+// compare incarnations, because the stream's may have been renumbered since the object was written.
 func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	first := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].Name >= name })
 	for _, e := range x.entries[first:] {
@@ -59,7 +59,7 @@ func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	return Entry{}, false
 }
 
-// After returns the part of an entry from an offset of the stream on. It does not keep the index in memory.
+// After returns the part of an entry that starts at stream offset from. The result shares no memory with the index.
 func (e Entry) After(from uint64) Entry {
 	e.Name, e.ends = stream.Name(strings.Clone(string(e.Name))), bytes.Clone(e.ends)
 	if from > e.From {
@@ -82,7 +82,7 @@ func (e Entry) compare(other Entry) int {
 	return compareUint(e.From, other.From)
 }
 
-// before says that e is ordered before other and does not overlap it.
+// before reports whether e sorts before other and does not overlap it.
 func (e Entry) before(other Entry) bool {
 	same := e.Name == other.Name && e.ID == other.ID
 	return e.compare(other) < 0 && (!same || e.To <= other.From)
@@ -113,8 +113,8 @@ func encodeIndex(entries []Entry) []byte {
 	return b
 }
 
-// decodeIndex takes an index apart. Entries share the memory of b. Nothing is
-// allocated beyond what the bytes that are there can hold.
+// decodeIndex decodes an index. Entries share the memory of b. Allocations are bounded by len(b), even if ranges is
+// corrupt.
 func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 	if ranges > len(b)/minEntry {
 		return nil, fmt.Errorf("%w: %d ranges in %d bytes", ErrFormat, ranges, len(b))
@@ -139,11 +139,10 @@ func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 	return x, nil
 }
 
-// minEntry is the fewest bytes that an entry is encoded in: a name of one byte
-// and five varints beside its length.
+// minEntry is the minimum size of an encoded entry: a one-byte name, its length, and five more varints.
 const minEntry = 7
 
-// decodeEntry reads an entry, and reports whether it is valid in an object with so many bytes of data.
+// decodeEntry decodes an entry, and reports whether it is valid in an object with data logical bytes.
 func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 	name := d.Bytes()
 	e.ID, e.From = d.Uvarint(), d.Uvarint()
@@ -161,8 +160,8 @@ func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 // it holds the footer and the whole index.
 const tailSize = 64 << 10
 
-// ReadIndex reads and verifies the index of an object whose object has size
-// bytes. Errors are *CorruptionError and those of the source.
+// ReadIndex reads and verifies the index of an object of size bytes. It returns a *CorruptionError or an error of the
+// source.
 func ReadIndex(ctx context.Context, src Source, id ID, size int64) (*Index, error) {
 	index, err := readIndex(ctx, src, id, size)
 	if damagedCopy(src, err) {
@@ -188,8 +187,8 @@ func readIndex(ctx context.Context, src Source, id ID, size int64) (*Index, erro
 	return x, nil
 }
 
-// openIndex verifies and decodes a stored index. The result shares no memory with it: the rest of
-// the tail is not worth keeping.
+// openIndex verifies and decodes a stored index. The result shares no memory with stored, so that the larger read
+// buffer can be freed.
 func openIndex(stored []byte, f footer) (x *Index, err error) {
 	if checksum(stored) != f.indexSum {
 		return nil, ErrChecksum

@@ -6,32 +6,32 @@ import (
 	"math"
 )
 
-// An object of version 3 begins with its block table, which has the header of a block. Its payload
-// is the length of the logical sequence, and for each block the length of its payload less one.
+// An object of version 3 begins with its block table, which has a block header. Its payload is the length of the
+// logical sequence, followed by each block's payload length minus one.
 const (
 	tableBlock = math.MaxUint32 // the block number in the table's checksum
 	tableFixed = 4              // bytes of the payload before the lengths
 
-	// HeadSize is how many bytes at the beginning of an object tell its layout, whatever its size.
+	// HeadSize is how many leading bytes suffice to decode the layout of any object.
 	HeadSize = headerSize + tableFixed + 2*MaxData/BlockSize
 )
 
-// layout says where the blocks of an object lie. It is immutable. The zero value is that of version 2.
+// layout holds the positions of an object's blocks. It is immutable. The zero value describes version 2.
 type layout struct {
 	data   uint64   // length of the logical sequence
-	starts []uint32 // of each block, and the end of the last
+	starts []uint32 // position of each block, then the end of the last
 }
 
 func (l layout) compressed() bool { return l.starts != nil }
 
-// layoutMemory is about what a cached layout takes beside its table.
+// layoutMemory is the approximate size of a cached layout without its table.
 const layoutMemory = 192
 
 // Memory implements lru.Sized.
 func (l layout) Memory() int { return layoutMemory + 4*len(l.starts) }
 
-// place returns where the blocks around the logical bytes [offset, offset+length) lie. In version
-// 2 the last one may end earlier.
+// place returns the extent of the blocks that hold the logical bytes [offset, offset+length). In version 2, the last
+// block may be shorter than reported.
 func (l layout) place(offset, length uint64) (from, size int64) {
 	if !l.compressed() {
 		return blockStart(offset / BlockSize), int64(Space(offset, length))
@@ -52,8 +52,8 @@ func encodeTable(id ID, data uint64, lengths []int) []byte {
 	return b
 }
 
-// decodeLayout returns the layout of the object that begins with head. Whatever does not claim to
-// be a block table counts as version 2, whose blocks are verified one by one.
+// decodeLayout returns the layout of the object that begins with head. If the first header does not have version 3, it
+// assumes version 2, whose blocks are verified when they are read.
 func decodeLayout(head []byte, id ID) (layout, error) {
 	if len(head) < headerSize || versionOf(head) != versionZstd {
 		return layout{}, nil

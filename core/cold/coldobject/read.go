@@ -11,16 +11,16 @@ import (
 	"ursula/core/base/lru"
 )
 
-// Source is an object that can be read at an offset. ReadAt fills dst or says
-// why not. Only io.EOF itself means that the object ends there: an error that wraps it comes from a connection.
+// Source is an object that can be read at an offset. ReadAt fills dst or returns an error. Only an unwrapped io.EOF
+// means the end of the object; an error that wraps io.EOF is a broken connection.
 //
 // A Source may also be a Copy.
 type Source interface {
 	ReadAt(ctx context.Context, dst []byte, offset int64) (int, error)
 }
 
-// Copy is a Source that may be damaged while the object is not. Forget drops the copy and
-// reports whether there may have been one. Those who find damage then read once more.
+// Copy is a Source, such as a cache, that may be damaged while the stored object is intact. Forget drops the copy and
+// reports whether there may have been one. A read that finds damage calls Forget and retries once.
 type Copy interface {
 	Source
 	Forget() bool
@@ -49,8 +49,8 @@ func Space(offset, length uint64) int {
 // 8 MiB, or 20,000 that are small or not compressed.
 const layoutsMemory = 4 << 20
 
-// Reader reads ranges of objects. It remembers where their blocks lie, so that only the first
-// read of an object may take two requests. All methods may be called concurrently.
+// Reader reads ranges of objects. It caches their block layouts, so only the first read of an object may take two
+// requests. All methods may be called concurrently.
 type Reader struct {
 	layouts *lru.Cache[ID, layout]
 	// A decoder has a channel, which must not outlive its testing/synctest bubble. So the pool is not global.
@@ -67,29 +67,28 @@ func Read(ctx context.Context, src Source, id ID, offset, length uint64, buf []b
 	return NewReader().Read(ctx, src, id, offset, length, buf)
 }
 
-// Forget drops what the Reader knows of an object.
+// Forget drops the cached layout of an object.
 func (r *Reader) Forget(id ID) { r.layouts.Remove(id) }
 
-// Learn notes the layout of an object from its first HeadSize bytes, or all of a shorter one.
-// It ignores damage, which the next Read reports.
+// Learn caches the layout of an object, given its first HeadSize bytes or all of a shorter object. It ignores damage,
+// which the next Read reports.
 func (r *Reader) Learn(id ID, head []byte) {
 	if l, err := decodeLayout(head, id); err == nil {
 		r.layouts.Add(id, l)
 	}
 }
 
-// Place returns the bytes of an object that the next Read of [offset, offset+length) asks for. They
-// may reach beyond its end. ok is false if that depends on a head that the Reader has not seen.
+// Place returns the extent of the object that the next Read of [offset, offset+length) will request. It may reach
+// beyond the object's end. ok is false if the extent depends on a layout that is not cached.
 func (r *Reader) Place(id ID, offset, length uint64) (from, size int64, ok bool) {
 	l, known := r.layouts.Get(id)
 	from, size = l.place(offset, length)
 	return from, size, known || offset < BlockSize
 }
 
-// Read returns the logical bytes [offset, offset+length) of an object, as
-// parts that lie inside buf, which must have Space bytes. It reads and
-// verifies the whole blocks around them. Errors are *CorruptionError, those of
-// the source, and ErrLimit for a length beyond MaxRead or MaxData.
+// Read returns the logical bytes [offset, offset+length) of an object, as slices of buf, which must have Space bytes.
+// It reads and verifies the whole blocks that hold them. It returns a *CorruptionError, an error of the source, or
+// ErrLimit for a range beyond MaxRead or MaxData.
 func (r *Reader) Read(ctx context.Context, src Source, id ID, offset, length uint64, buf []byte) ([][]byte, error) {
 	if length > MaxRead || offset > MaxData || len(buf) < Space(offset, length) {
 		return nil, fmt.Errorf("read %s: %w: [%d, +%d) into %d bytes", id.Key(), ErrLimit, offset, length, len(buf))
@@ -142,7 +141,7 @@ func (r *Reader) readCompressed(ctx context.Context, q *request, l layout) ([][]
 	if int64(len(stored)) < size {
 		return nil, corrupt(q.id, from+int64(len(stored)), ErrTruncated)
 	}
-	d := r.decoders.Get().(*decoder) // only now: readers that wait for the source hold none
+	d := r.decoders.Get().(*decoder) // after the fetch, so that waiting readers hold no decoder
 	defer r.decoders.Put(d)
 	return d.expand(q.buf, l, q.id, q.offset, q.length)
 }
@@ -155,7 +154,7 @@ type request struct {
 	buf            []byte
 
 	head  []byte // the beginning of the object, in buf, if it was read
-	whole bool   // the object ends with head
+	whole bool   // head is the whole object
 }
 
 // readHead reads the beginning of the object. For a range that begins in the first block it reads

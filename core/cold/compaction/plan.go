@@ -1,13 +1,11 @@
-// Package compaction decides which flushed ranges of a group's streams get another place, in a new
-// cold object.
+// Package compaction decides which flushed ranges of a group's streams are copied into a new cold object.
 //
-// Small objects become large ones, and the ranges of a stream come together. Bytes are copied only to
-// an object, or a range, that is much larger than the one they were in, or as large as it should be.
-// So they are copied the more often the more pieces there were, but only by the logarithm of that:
-// written in a hundred pieces, they are uploaded three times at most.
+// It merges small objects and joins adjacent ranges of a stream. Bytes are copied only into an object or range that is
+// much larger than their old one, or that has reached the target size. So the number of copies is logarithmic in the
+// number of pieces: data written in a hundred pieces is uploaded at most three times.
 //
-// The package does not know the object store, and keeps nothing between two plans: any leader continues
-// where the one before it stopped.
+// The package does not access the object store and keeps no state between plans, so any leader can continue where the
+// previous one stopped.
 package compaction
 
 import (
@@ -18,24 +16,24 @@ import (
 	"ursula/core/stream"
 )
 
-// The bounds of one object that is made.
+// Limits of one new object.
 const (
-	maxBytes  = 64 << 20 // of streams in it
-	maxPlaces = 1 << 20  // about the size of the command that records its ranges
+	maxBytes  = 64 << 20 // stream bytes
+	maxPlaces = 1 << 20  // approximate size, in bytes, of the command that records its ranges
 )
 
 // View is a group's state at one moment.
 type View interface {
 	// EachObject visits the objects in which streams have ranges.
 	EachObject(visit func(object uint64, live stream.Live))
-	// EachFlushedTo calls visit with at least the streams that have ranges in some objects, in the order of their names, until it
-	// returns false. A stream is valid until visit returns.
+	// EachFlushedTo calls visit, in name order, for every stream with ranges in the given objects, and possibly for
+	// others, until visit returns false. The stream is valid only during the call.
 	EachFlushedTo(objects map[uint64]bool, visit func(*stream.Flushed) bool)
-	// EachFragmented is the same for the streams with more than stream.FewRanges ranges, in any order.
+	// EachFragmented is like EachFlushedTo for the streams with more than stream.FewRanges ranges, in any order.
 	EachFragmented(visit func(*stream.Flushed) bool)
 }
 
-// Copy is adjacent ranges of a stream that become one.
+// Copy describes adjacent ranges of a stream that are copied into a single range.
 type Copy struct {
 	Name   stream.Name
 	ID     uint64
@@ -46,18 +44,19 @@ type Copy struct {
 // To is where the range ends.
 func (c *Copy) To() uint64 { return c.Places[len(c.Places)-1].To }
 
-// Marks are objects that are not like others.
+// Marks identifies the objects that a plan must treat specially.
 type Marks struct {
-	Stale      map[uint64]bool // they have to go, whatever their size
-	Unreadable map[uint64]bool // they cannot be read
+	Stale      map[uint64]bool // objects that must be emptied, whatever their size
+	Unreadable map[uint64]bool // objects that are damaged or missing, and are skipped
 
-	// Size returns the size of an object without compression. If it is set, objects that are mostly dead are emptied without waiting to be found stale.
+	// Size returns an object's uncompressed size. If it is set, objects that are mostly dead are emptied even if they
+	// are not marked stale.
 	Size func(object uint64) int64
 }
 
-// Plan returns the copies that make the next object, in the order of names, or none if all is well.
-// First go stale objects, then sparse and small ones, and then ranges of streams come together. now is in Unix
-// milliseconds.
+// Plan returns the copies for the next object, sorted by name, or none if nothing needs compaction. In order of
+// priority, it empties stale objects, sparse objects and small objects, and then joins the ranges of fragmented
+// streams. now is in Unix milliseconds.
 func Plan(v View, now int64, marks Marks) []Copy {
 	objects := measure(v, marks.Unreadable)
 	if chosen := chooseFitting(objects, marks.Stale); len(chosen) > 0 {
@@ -91,12 +90,12 @@ func (p *plan) add(s *stream.Flushed, first, last int) bool {
 	return p.bytes < maxBytes && p.places < maxPlaces
 }
 
-// placeSize is about how many bytes a command has for a range of a stream.
+// placeSize estimates the bytes that one range of a stream takes in a flush command.
 func placeSize(s *stream.Flushed) int { return len(s.Name) + placeOverhead }
 
 const placeOverhead = 32
 
-// start is where a place of a stream begins.
+// start returns the stream offset at which s.Places[place] begins.
 func start(s *stream.Flushed, place int) uint64 {
 	if place == 0 {
 		return s.From
@@ -104,20 +103,20 @@ func start(s *stream.Flushed, place int) uint64 {
 	return s.Places[place-1].To
 }
 
-// growth is how many times larger than before the object or range is that bytes are copied to.
-// So the copies of a byte grow with the logarithm of the number of pieces.
+// growth is the minimum factor by which a copy enlarges the object or range that holds a byte. It keeps the number of
+// copies logarithmic in the number of pieces.
 const growth = 12
 
-// usage is what streams have in an object.
+// usage is the live content of an object: its stream bytes, and the estimated size of its ranges in a command.
 type usage struct {
 	object        uint64
 	bytes, places int
 }
 
-// full says that an object is as large as it should be.
+// full reports whether an object is large enough not to be merged.
 func (w usage) full() bool { return w.bytes >= maxBytes/8 || w.places >= maxPlaces/2 }
 
-// measure weighs the objects that streams need.
+// measure returns the usage of each readable object that has live ranges.
 func measure(v View, unreadable map[uint64]bool) map[uint64]usage {
 	all := make(map[uint64]usage)
 	v.EachObject(func(object uint64, live stream.Live) {
@@ -128,7 +127,7 @@ func measure(v View, unreadable map[uint64]bool) map[uint64]usage {
 	return all
 }
 
-// chooseFitting returns as many stale objects as fit into one.
+// chooseFitting returns as many of the stale objects as fit into one new object.
 func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]bool {
 	chosen, bytes := map[uint64]bool{}, 0
 	for object := range stale {
@@ -141,8 +140,9 @@ func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]b
 	return chosen
 }
 
-// sparse returns the objects of a MiB or more of which streams need less than a quarter. Emptying one frees at least three times
-// what it copies. The places stand for the index, so that a copy is never sparse itself.
+// sparse returns the objects of at least 1 MiB that are less than a quarter live. Emptying one frees at least three
+// times the bytes that it copies. usage.places approximates the size of the index, so that a new copy is never sparse
+// itself.
 func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
 	found := map[uint64]bool{}
 	if size == nil {
@@ -180,7 +180,7 @@ func small(objects map[uint64]usage) map[uint64]bool {
 	return chosen
 }
 
-// planEmptying copies all that streams have in some objects.
+// planEmptying plans copies of the live ranges in the given objects, until the new object is full.
 func planEmptying(v View, objects map[uint64]bool) []Copy {
 	var p plan
 	v.EachFlushedTo(objects, func(s *stream.Flushed) bool {
@@ -201,10 +201,10 @@ func planEmptying(v View, objects map[uint64]bool) []Copy {
 
 const (
 	oneRead  = 8 << 20          // bytes that a reader gets with one request
-	fewReads = stream.FewRanges // a stream that nobody writes to any more needs no more requests, beside those for its size
+	fewReads = stream.FewRanges // target number of ranges of an idle stream, plus one per oneRead bytes
 )
 
-// planJoins copies ranges of streams that have many.
+// planJoins plans copies that join the ranges of fragmented streams.
 func planJoins(v View, now int64, unreadable map[uint64]bool) []Copy {
 	var p plan
 	v.EachFragmented(func(s *stream.Flushed) bool {
@@ -219,7 +219,7 @@ func planJoins(v View, now int64, unreadable map[uint64]bool) []Copy {
 	return p.copies
 }
 
-// idle says that a stream was left alone for long, compared with the time in which it was used.
+// idle reports whether a stream has been unused for an hour, and for a quarter of the time that it was active.
 func idle(s *stream.Flushed, now int64) bool {
 	const hour = 3600_000
 	return now-s.Touched > max(hour, (s.Touched-s.Created)/4)
@@ -231,7 +231,7 @@ type run struct {
 	bytes       uint64
 }
 
-// runs returns which places of a stream to put together.
+// runs returns the runs of a stream's ranges that should each be joined into one range.
 func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 	all := make([]run, len(s.Places))
 	total := uint64(0)
@@ -239,7 +239,7 @@ func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 		all[i] = run{i, i + 1, p.To - start(s, i)}
 		total += all[i].bytes
 		if unreadable[p.Object] {
-			all[i].bytes = maxBytes // nothing is joined with it
+			all[i].bytes = maxBytes // too large to be joined with a neighbour
 		}
 	}
 	for limit := uint64(1); limit < oneRead; limit *= 2 {
@@ -261,7 +261,7 @@ func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 	return more
 }
 
-// join joins adjacent runs of at most limit bytes each that are much more together.
+// join merges adjacent runs of at most limit bytes each, if together they have at least growth times limit bytes.
 func join(all []run, limit uint64) (joined []run) {
 	for i := 0; i < len(all); {
 		sum, j := uint64(0), i

@@ -16,8 +16,8 @@ import (
 // admitTimeout is how long a command waits for the gate: as long as it would wait for an election.
 const admitTimeout = 10 * time.Second
 
-// Gate holds commands back until a node has compared itself with its object store, and
-// rejects them for good once the node must stop. A nil gate admits everything.
+// Gate blocks commands until a node has compared its state with the object store, and rejects them permanently once the
+// node must stop. A nil Gate admits everything.
 type Gate struct {
 	decided chan struct{} // closed when the gate opens or shuts
 	decide  sync.Once
@@ -86,8 +86,9 @@ func (g *Gate) Admit(ctx context.Context, c *stream.Command) error {
 	return nil
 }
 
-// isBookkeeping reports whether a command only changes the cluster's own records. The comparison
-// with the store may need these, and the gate waits for the flusher's claim.
+// isBookkeeping reports whether a command changes only the cluster's internal records. Such commands bypass an
+// undecided gate, because the comparison with the store and the flusher's claim, which the gate waits for, may need
+// them.
 func isBookkeeping(c *stream.Command) bool {
 	if c.Op == stream.OpFlush {
 		return true

@@ -1,5 +1,5 @@
-// Package fence keeps a node from serving or writing against an object store that has moved on
-// without it: after a disk rollback, beside a copy of its data directory, or after a restore.
+// Package fence keeps a node from serving or writing when its object store has a history that the node lacks: after a
+// disk rollback, while a copy of its data directory is running, or after a restore.
 //
 // At the start, a Guard claims the store with the cluster's Identity and compares the checkpoints
 // there with the groups' lineages, while its Gate holds writes back. Afterwards it keeps checking
@@ -28,8 +28,8 @@ const (
 	answerTimeout = 5 * time.Second
 	// compareTimeout is how long a start waits for the whole comparison with a store that answers.
 	compareTimeout = 30 * time.Second
-	// identityEvery is the time between two reads of the store's identity. With identityTimeout it
-	// bounds how long a node goes on after a restore.
+	// identityEvery is the interval between reads of the store's identity. Together with identityTimeout, it bounds how
+	// long a node keeps running after a restore.
 	identityEvery   = 10 * time.Second
 	identityTimeout = 5 * time.Second
 	// identityRetry is the pause after a read that failed.
@@ -38,12 +38,12 @@ const (
 	leaderRetry = 250 * time.Millisecond
 )
 
-// Groups is what a Guard needs to know about the groups.
+// Groups gives a Guard access to the cluster's groups.
 type Groups interface {
 	Count() int
 	// Leads reports whether this node leads a group.
 	Leads(group uint32) bool
-	// Led lists the groups that it leads.
+	// Led returns the groups that this node leads.
 	Led() []uint32
 	// Lineage returns a group's lineage with everything that was committed before the call.
 	Lineage(ctx context.Context, group uint32) (manifest.Lineage, error)
@@ -56,8 +56,8 @@ type Options struct {
 	Groups   Groups
 	Log      *slog.Logger
 
-	// Claimed is called with false when the first attempt to verify the store fails, and with true
-	// when the store is known to be the cluster's. An error for true fails the attempt.
+	// Claimed is called with false when the first attempt to verify the store fails, and with true when the store is
+	// known to be the cluster's. An error from the call with true fails that attempt.
 	Claimed func(ctx context.Context, own bool) error
 	// Verified is called once, when checkpoints may be written.
 	Verified func(manifest.Identity)
@@ -73,7 +73,7 @@ type Guard struct {
 	gate    *Gate
 
 	claimedTerm atomic.Uint64 // the last term in which this node claimed the root of group 0
-	claims      chan struct{} // has an element after each such claim
+	claims      chan struct{} // signaled after each such claim
 	claimed     chan struct{} // closed after the first
 	firstClaim  sync.Once
 
@@ -108,7 +108,7 @@ func (g *Guard) Run(ctx context.Context, heartbeat func(context.Context, manifes
 	g.watch(ctx, id)
 }
 
-// open lets the node serve, unless a wait has ended only because the node closes.
+// open opens the gate, unless the node is shutting down.
 func (g *Guard) open(ctx context.Context) {
 	if ctx.Err() == nil {
 		g.gate.open()
@@ -156,14 +156,14 @@ func (g *Guard) verify(ctx context.Context) (id manifest.Identity, ok bool) {
 			o.Log.Error("object store for cold objects cannot be used yet; appends go on, reads of cold objects get 503", "err", err)
 		}
 		pause := failures.Next()
-		if errors.Is(err, group.ErrNoLeader) { // writes wait for the next attempt
+		if errors.Is(err, group.ErrNoLeader) { // retry soon, because writes are blocked until then
 			pause = leaderRetry
 		}
 		_ = backoff.Sleep(ctx, pause)
 	}
 }
 
-// tryVerify checks that the store is this cluster's and has no other history. Only then may
+// tryVerify checks that the store belongs to this cluster and has no history that the groups lack. Only then may
 // anything be read from the store or written to it.
 func (g *Guard) tryVerify(ctx context.Context) (manifest.Identity, error) {
 	o := &g.options
@@ -191,8 +191,8 @@ func (g *Guard) tryVerify(ctx context.Context) (manifest.Identity, error) {
 	return id, err
 }
 
-// watch stops the node when the store has been taken over. Every node does this itself, because a
-// follower or an idle leader makes no other request that would tell it.
+// watch stops the node when the store has been taken over. Every node polls for itself, because a follower or an idle
+// leader makes no other request that would reveal it.
 func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
 	next := time.NewTimer(identityEvery)
 	defer next.Stop()
@@ -216,8 +216,9 @@ func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
 	}
 }
 
-// GuardHeartbeat calls write unless the heartbeat may be another history's. The root of group 0 tells:
-// it is compared when this node has not claimed it yet, and when the heartbeat has a later writer.
+// GuardHeartbeat calls write unless the stored heartbeat may belong to a diverged history. To find out, it compares the
+// root of group 0 with the group's lineage: before the write if this node has not claimed that root in term, and after
+// it if the write was fenced.
 func (g *Guard) GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) (err error) {
 	h := history{g.options.Groups, g.options.Store, id}
 	if g.claimedTerm.Load() != term {
@@ -235,18 +236,19 @@ func (g *Guard) GuardHeartbeat(ctx context.Context, id manifest.Identity, term u
 	return err
 }
 
-// mustStop reports whether an error rules out that the node goes on with its store.
+// mustStop reports whether an error means that the node can never use this store.
 func mustStop(err error) bool {
 	return isSuperseded(err) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, objstore.ErrIncompatible)
 }
 
-// isSuperseded reports whether an error is about the data directory rather than the choice of store.
+// isSuperseded reports whether an error means that the data directory is outdated, rather than that the wrong store is
+// configured.
 func isSuperseded(err error) bool {
 	return errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrBehind)
 }
 
-// Stop stops the node. A superseded directory records why, so that it does not serve again during
-// an outage of the store.
+// Stop stops the node. If the data directory is outdated, Stop records the reason in it, so that the node does not
+// serve again after a restart during an outage of the store.
 func (g *Guard) Stop(reason error) {
 	g.stopping.Do(func() {
 		g.stopped.Store(true)
@@ -272,5 +274,5 @@ func (g *Guard) RootClaimed(group uint32, term uint64) {
 	}
 }
 
-// RootClaims receives when this node has claimed the root of group 0.
+// RootClaims returns a channel that is signaled when this node has claimed the root of group 0.
 func (g *Guard) RootClaims() <-chan struct{} { return g.claims }

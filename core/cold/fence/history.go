@@ -13,8 +13,8 @@ import (
 // rootsAtOnce bounds the roots that a start reads at the same time.
 const rootsAtOnce = 32
 
-// history compares what an object store says about the groups with their lineages. It only
-// reads, so a node that it refuses leaves the store as it was.
+// history compares the roots and the heartbeat in an object store with the groups' lineages. It only reads, so a node
+// that fails the check leaves the store unchanged.
 //
 // It reads the store first and the groups' committed state afterwards. A replica that merely lags
 // is therefore never mistaken for a disk rollback.
@@ -58,7 +58,7 @@ func (h history) checkAll(ctx context.Context) error {
 	return checks.Wait()
 }
 
-// check is checkAll for the root of one group.
+// check is like checkAll for the root of one group.
 func (h history) check(ctx context.Context, group uint32) error {
 	root, err := h.root(ctx, group)
 	if err != nil {
@@ -77,7 +77,7 @@ func (h history) root(ctx context.Context, group uint32) (*manifest.Root, error)
 	return r, nil
 }
 
-// ignoreUnreadable drops the errors of documents that are missing or damaged.
+// ignoreUnreadable returns nil if err reports a missing or damaged document, and otherwise err.
 func ignoreUnreadable(err error) error {
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged) {
 		return nil
@@ -85,8 +85,8 @@ func ignoreUnreadable(err error) error {
 	return err
 }
 
-// compare checks one group. A group without a quorum passes, so that it does not keep the others
-// from the store: its next leader compares again when it claims the root.
+// compare checks one group. A group without a quorum passes, so that it does not block the other groups' use of the
+// store. Its next leader compares again when it claims the root.
 func (h history) compare(ctx context.Context, root *manifest.Root, status manifest.GroupStatus) error {
 	if root == nil {
 		return nil

@@ -25,7 +25,7 @@ type Record interface {
 // Identity is the identity with which a cluster claims object stores. A cluster without a
 // manifest has one too: edges use it to recognize a cluster that was recovered from this one.
 type Identity struct {
-	Record Record // the entry IdentityKey
+	Record Record // the metadata entry under IdentityKey
 	Groups int    // the number of groups that the cluster began with
 
 	known atomic.Pointer[manifest.Identity]

@@ -10,34 +10,34 @@ import (
 	"ursula/core/stream"
 )
 
-// Endings are the streams of a group that are in its latest checkpoint and have ended since. The
-// leader collects them from its first checkpoint on, and records a deletion before the client gets
-// its answer. They include streams that the checkpoint describes wrongly, because a client has
-// trimmed them or published a stream snapshot after their end. The zero value is ready to use.
+// Endings tracks the streams of a group's latest checkpoint that have been deleted or have expired since. The leader
+// collects them from its first checkpoint on, and records a deletion before it answers the client. Endings also tracks
+// streams whose checkpoint entry is outdated, because a client has trimmed them or published a stream snapshot beyond
+// their checkpointed tail. The zero value is ready to use.
 type Endings struct {
 	mu   sync.Mutex
-	root struct{ term, applied, newest uint64 } // in the object store; term 0: unknown
+	root struct{ term, applied, newest uint64 } // the root in the object store; term is 0 if unknown
 
 	list       []ended // oldest first
-	bytes      int     // that list takes in a heartbeat, at most
-	incomplete bool    // list does not have all that ended since the root
+	bytes      int     // upper bound on the size of list in a heartbeat
+	incomplete bool    // list lacks some streams that ended since the root's checkpoint
 
-	// The rest is about the last cut, which the object store may not have yet.
-	beforeCut          int    // how many of list ended before it
-	newest             uint64 // incarnation; later ones are in no checkpoint. 0: nothing is collected
-	known              uint64 // the same, but 0 if clients may see streams since that they could not see then
-	incompleteSinceCut bool   // list does not have all that ended since
+	// The remaining fields describe the last cut (the state frozen for a checkpoint), which may not be stored yet.
+	beforeCut          int    // number of leading elements of list that ended before the cut
+	newest             uint64 // newest incarnation in the cut; later ones are not recorded, so 0 disables recording
+	known              uint64 // like newest, but 0 if the cut has pending streams, which may become visible later
+	incompleteSinceCut bool   // list lacks some streams that ended since the cut
 }
 
-// ended is an incarnation that clients cannot see any more, or not as the checkpoint has it.
+// ended is an incarnation that is no longer visible or, if changed is set, whose checkpoint entry is outdated.
 type ended struct {
 	name    stream.Name
 	id      uint64
 	changed bool
 }
 
-// Applied records the streams that a log entry has ended. The list may take its share of a
-// heartbeat of so many groups.
+// Applied records the streams that a log entry has ended. groups is the number of groups, which share the heartbeat's
+// size limit.
 func (e *Endings) Applied(events []stream.Event, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -48,7 +48,7 @@ func (e *Endings) Applied(events []stream.Event, groups int) {
 	}
 }
 
-// Changed records a stream that the checkpoint now describes wrongly. Call it before answering the client.
+// Changed records a stream whose checkpoint entry is now outdated. Call it before answering the client.
 func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -69,18 +69,18 @@ func (e *Endings) add(s ended, groups int) {
 	e.list = append(e.list, s)
 }
 
-// endedBytes is what a name takes in a heartbeat, at most: JSON may need six bytes for one.
+// endedBytes returns an upper bound on a name's size in a heartbeat. JSON escaping can turn one byte into six.
 func endedBytes(name stream.Name) int { return 6*len(name) + 64 }
 
-// BeginCut is called before the state is cut for a checkpoint. Streams that end from now on may or
-// may not be in the cut.
+// BeginCut is called before the state is frozen for a checkpoint. Streams that end from now on may or may not be in
+// that checkpoint.
 func (e *Endings) BeginCut() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.beforeCut, e.newest, e.incompleteSinceCut = len(e.list), math.MaxUint64, false
 }
 
-// EndCut is called after the cut.
+// EndCut is called after the state was frozen.
 func (e *Endings) EndCut(cut *stream.Cut) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -117,7 +117,8 @@ func (e *Endings) overflowed() bool {
 	return e.root.term != 0 && e.incomplete
 }
 
-// status describes the group at the moment, as m has it. It is zero unless the checkpoint is of this term.
+// status returns the group's status according to m. It is zero if the checkpoint is from another term or the list is
+// incomplete.
 func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.GroupStatus) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -136,13 +137,13 @@ func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.
 	for name, id := range newest {
 		info, err := m.Stat(name, now)
 		if err == nil && info.Present() <= id || errors.Is(err, stream.ErrMoved) {
-			continue // it had not expired after all, or is for another group to tell
+			continue // the stream had not expired after all, or another group now reports it
 		}
 		s.Ended = append(s.Ended, manifest.Ended{
 			Name: string(name), ID: id, Kept: errors.Is(err, stream.ErrGone), Again: err == nil, Replaced: err == nil,
 		})
 	}
-	for name, id := range changed { // behind an earlier incarnation of the name
+	for name, id := range changed { // listed after any ended incarnation of the same name
 		if info, err := m.Stat(name, now); err == nil && info.ID == id {
 			s.Ended = append(s.Ended, manifest.Ended{Name: string(name), ID: info.Present(), Again: true})
 		}

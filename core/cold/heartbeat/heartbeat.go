@@ -46,14 +46,14 @@ type Group interface {
 
 // Fence keeps a node from overwriting the heartbeat of another history.
 type Fence interface {
-	// RootClaims receives when this node has claimed the root of group 0.
+	// RootClaims returns a channel that is signaled when this node has claimed the root of group 0.
 	RootClaims() <-chan struct{}
 	// GuardHeartbeat calls write if that is safe.
 	GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) error
 }
 
-// Reporter reports the state of this node's groups, and writes the heartbeat when that is this
-// node's duty. Statuses needs only Led.
+// Reporter reports the status of this node's groups, and writes the heartbeat while this node leads group 0. The
+// Statuses method needs only the field Led.
 type Reporter struct {
 	Led   func() []Group // the groups that this node leads
 	Term  func() uint64  // the term in which this node leads group 0, or 0
@@ -150,7 +150,7 @@ func (r *Reporter) Statuses(ctx context.Context) Statuses {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	var asked sync.WaitGroup
-	for i, g := range led { // together, so that they share messages
+	for i, g := range led { // concurrently, so that the confirmations share network messages
 		asked.Go(func() { found[i] = confirm(ctx, g) })
 	}
 	asked.Wait()
@@ -163,7 +163,7 @@ func (r *Reporter) Statuses(ctx context.Context) Statuses {
 	return statuses
 }
 
-// confirm returns the status of one group, or zero if this node cannot vouch for it.
+// confirm returns the status of one group, or zero if this node cannot confirm it.
 func confirm(ctx context.Context, g Group) (s manifest.GroupStatus) {
 	term := g.Term()
 	if err := g.Confirm(ctx); err != nil {

@@ -10,11 +10,11 @@ import (
 	"ursula/core/objstore"
 )
 
-// BackupsPrefix begins the keys of named backups.
+// BackupsPrefix is the key prefix of named backups.
 const BackupsPrefix = "backups/"
 
-// BackupID names a backup. No request is used twice, so that what is late of an earlier backup
-// does not touch another one of its name.
+// BackupID identifies a backup. Request is never reused, so a late write or deletion for an earlier backup cannot
+// affect a new one with the same name.
 type BackupID struct {
 	Name    string `json:"name"`
 	Request string `json:"request"` // begins with the time, as 20261222T160512Z
@@ -22,7 +22,7 @@ type BackupID struct {
 
 // BackupPart is the part of one group in a backup.
 type BackupPart struct {
-	To   uint64 `json:"to"` // greatest number that an object it needs may have
+	To   uint64 `json:"to"` // upper bound on the numbers of the objects that the part needs
 	Root Root   `json:"root"`
 	BackupDamage
 }
@@ -33,7 +33,7 @@ type BackupDamage struct {
 	FirstMissing string `json:"first_missing,omitempty"` // key of one of them
 }
 
-// Check refuses what cannot be a part of a key.
+// Check returns an error if the name or the request cannot be used in an object key.
 func (id BackupID) Check() error {
 	for _, s := range []string{id.Name, id.Request} {
 		if objstore.CheckKey(s+".json") != nil || strings.Contains(s, "/") || len(s) > 64 {
@@ -47,7 +47,7 @@ func (id BackupID) key(group uint32) string {
 	return BackupsPrefix + id.Name + "/" + id.Request + "/" + strings.TrimSuffix(coldobject.Prefix(group), "/") + ".json"
 }
 
-// WriteBackup puts the part of a group into the object store, in the place of an earlier one.
+// WriteBackup stores a group's part of a backup, overwriting any existing one.
 func WriteBackup(ctx context.Context, b objstore.Store, id BackupID, part *BackupPart) error {
 	data, err := seal(part)
 	if err != nil {
@@ -56,8 +56,8 @@ func WriteBackup(ctx context.Context, b objstore.Store, id BackupID, part *Backu
 	return b.Put(ctx, id.key(part.Root.Group), data)
 }
 
-// AdvanceBackup is WriteBackup for a group's leader. It never replaces the part of a later leader, which has a greater To: the
-// objects that only the earlier root needs may be deleted already. The error wraps objstore.ErrConflict then.
+// AdvanceBackup is like WriteBackup, for a group's leader. If a later leader has written the part (its To is greater),
+// it fails with objstore.ErrConflict, because objects that only the earlier root needs may already be deleted.
 func AdvanceBackup(ctx context.Context, b objstore.Conditional, id BackupID, part *BackupPart) error {
 	data, err := seal(part)
 	if err != nil {
@@ -82,8 +82,8 @@ func AdvanceBackup(ctx context.Context, b objstore.Conditional, id BackupID, par
 // maxBackupPart bounds an encoded part, in bytes.
 const maxBackupPart = MaxRoot + 1<<10
 
-// ReadBackup returns the part of a group. The error wraps objstore.ErrNotFound when there is
-// none, and ErrDamaged for one that cannot be trusted.
+// ReadBackup returns a group's part of a backup. The error wraps objstore.ErrNotFound if there is none, and ErrDamaged
+// if it fails validation.
 func ReadBackup(ctx context.Context, b objstore.Conditional, id BackupID, group uint32) (*BackupPart, error) {
 	key := id.key(group)
 	data, _, err := b.Read(ctx, key, maxBackupPart)
@@ -100,12 +100,12 @@ func ReadBackup(ctx context.Context, b objstore.Conditional, id BackupID, group 
 	return part, nil
 }
 
-// DeleteBackup removes the part of a group. A missing one is no error.
+// DeleteBackup removes a group's part of a backup. A missing part is not an error.
 func DeleteBackup(ctx context.Context, b objstore.Store, id BackupID, group uint32) error {
 	return b.Delete(ctx, id.key(group))
 }
 
-// ReadBackupParts returns the parts that there are of a backup, in the order of groups.
+// ReadBackupParts returns the existing parts of a backup, sorted by group.
 func ReadBackupParts(ctx context.Context, b objstore.Conditional, id BackupID) (parts []*BackupPart, err error) {
 	prefix := BackupsPrefix + id.Name + "/" + id.Request + "/"
 	for object, err := range b.List(ctx, prefix) {
@@ -126,8 +126,8 @@ func ReadBackupParts(ctx context.Context, b objstore.Conditional, id BackupID) (
 	return parts, nil
 }
 
-// Backups lists the backups that have parts of at least so many groups, by name and time. They are complete if these have all
-// slots.
+// Backups lists the backups that have at least groups parts, sorted by name and time. It does not check that the parts
+// cover all slots, which a complete backup requires.
 func Backups(ctx context.Context, b objstore.Store, groups int) (found []BackupID, err error) {
 	parts := make(map[BackupID]int)
 	for object, err := range b.List(ctx, BackupsPrefix) {

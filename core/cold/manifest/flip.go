@@ -13,8 +13,9 @@ import (
 // maxFrame bounds the bytes of a document before its content.
 const maxFrame = len(`{"version":1,"checksum":4294967295,"content":`)
 
-// CorrectFlip undoes one flipped bit in a damaged document, if the document then matches its checksum and is valid JSON. Otherwise it
-// leaves data as it is. A version that may be a later release's is no damage.
+// CorrectFlip corrects one flipped bit in a damaged document, if the document then matches its checksum and is valid
+// JSON. Otherwise it leaves data unchanged. An unknown version is not treated as damage, because a later release may
+// have written it.
 func CorrectFlip(data []byte) (corrected bool) {
 	check := func() error { return open("", data, new(json.RawMessage)) }
 	if len(data) <= maxFrame || !errors.Is(check(), ErrDamaged) {
@@ -36,7 +37,8 @@ func CorrectFlip(data []byte) (corrected bool) {
 	return false
 }
 
-// contentFlip locates a flipped bit in the content of a document. It does not parse the content, which may be no JSON any more.
+// contentFlip locates a flipped bit in the content of a document. It does not parse the content, which may no longer be
+// valid JSON.
 func contentFlip(data []byte) (_ bitflip.Bit, found bool) {
 	frame := regexp.MustCompile(`^\{"version":\d,"checksum":(\d+),"content":`).FindSubmatch(data[:maxFrame])
 	if frame == nil {

@@ -20,41 +20,41 @@ const HeartbeatEvery = 10 * time.Second
 // MaxHeartbeat bounds an encoded heartbeat, in bytes.
 const MaxHeartbeat = 4 << 20
 
-// Heartbeat says what the leaders of a store's groups have confirmed. One node replaces it
-// every few seconds.
+// Heartbeat holds the latest status that each group's leader has confirmed. One node rewrites it every few seconds.
 type Heartbeat struct {
 	Store  string        `json:"store"`
 	Epoch  uint64        `json:"epoch"`
-	Term   uint64        `json:"term"`   // in which the writer leads group 0
-	Nonce  string        `json:"nonce"`  // random: tells a writer its own heartbeat after a lost answer
-	Groups []GroupStatus `json:"groups"` // by number
+	Term   uint64        `json:"term"`   // term in which the writer leads group 0
+	Nonce  string        `json:"nonce"`  // random: lets a writer recognize its own heartbeat after a lost response
+	Groups []GroupStatus `json:"groups"` // indexed by group number
 
 	Level uint64 `json:"level,omitempty"` // the cluster's feature version; 0 if release 0.3 or earlier wrote the heartbeat
 }
 
-// GroupStatus is what the leader of a group has confirmed.
+// GroupStatus is the status of a group, as confirmed by its leader.
 type GroupStatus struct {
-	Term    uint64  `json:"term"`            // of the present root; 0 if nothing is known of the group
-	Applied uint64  `json:"applied"`         // of the present root
-	Age     int64   `json:"age"`             // milliseconds from before the confirmation to before the heartbeat was written
+	Term    uint64  `json:"term"`            // term of the current root; 0 if the group's status is unknown
+	Applied uint64  `json:"applied"`         // log index of the current root
+	Age     int64   `json:"age"`             // age of the confirmation when the heartbeat was written, in milliseconds; errs on the high side
 	New     bool    `json:"new,omitempty"`   // the group has streams that are newer than the root
-	Ended   []Ended `json:"ended,omitempty"` // streams that the root has and the group has no more, or not like that
+	Ended   []Ended `json:"ended,omitempty"` // streams of the root that have since been deleted or changed
 
 	Share *slot.Share `json:"share,omitempty"` // the slots that the group has; see ShareOf
 
-	// Confirmed is the leader's applied log index. It reveals a disk rollback that no checkpoint does yet.
+	// Confirmed is the leader's applied log index. It reveals a disk rollback that lost only commands after the last
+	// checkpoint.
 	Confirmed uint64 `json:"confirmed,omitempty"`
 }
 
-// Ended names a stream that clients cannot see any more. Incarnations rise, so it is true of every root of the
-// epoch: this incarnation of the name and all earlier ones have ended.
+// Ended names a stream that is no longer visible to clients: this incarnation of the name and all earlier ones have
+// ended. Incarnations only increase, so this holds for every root of the epoch.
 type Ended struct {
 	Name  string `json:"name"`
 	ID    uint64 `json:"id"`              // the newest incarnation that has ended
-	Kept  bool   `json:"kept,omitempty"`  // forks read it, so the name is not free
-	Again bool   `json:"again,omitempty"` // the name has a new stream, or the root is wrong about this one: ask a node
+	Kept  bool   `json:"kept,omitempty"`  // forks still read the stream, so its name cannot be reused
+	Again bool   `json:"again,omitempty"` // the name has a new stream, or the root's entry is outdated; readers must ask a node
 
-	// Replaced tells the two cases of Again apart: the incarnation has ended, and the name has a new stream.
+	// Replaced is set with Again if the incarnation has ended and the name has a new stream.
 	Replaced bool `json:"replaced,omitempty"`
 }
 
@@ -62,9 +62,8 @@ type Ended struct {
 // live stream that was trimmed or got a snapshot.
 func (e Ended) Deleted() bool { return !e.Again || e.Replaced }
 
-// ReadHeartbeat returns the present heartbeat, and how long ago it was written, by the clock of
-// the store. The error wraps objstore.ErrNotFound when there is none, and ErrDamaged for one that
-// cannot be trusted.
+// ReadHeartbeat returns the current heartbeat and its age by the store's clock. The error wraps objstore.ErrNotFound if
+// there is none, and ErrDamaged if it fails validation.
 func ReadHeartbeat(ctx context.Context, b objstore.Conditional) (*Heartbeat, time.Duration, error) {
 	data, _, age, err := b.ReadAged(ctx, heartbeatKey, MaxHeartbeat)
 	if err != nil {
@@ -85,8 +84,7 @@ func (h *Heartbeat) encode() ([]byte, error) {
 	return data, nil
 }
 
-// HeartbeatWriter replaces the heartbeat of a store while its node leads group 0. One goroutine
-// uses it.
+// HeartbeatWriter rewrites a store's heartbeat while its node leads group 0. It is not safe for concurrent use.
 type HeartbeatWriter struct {
 	Level uint64 // the feature version that the next heartbeat names
 
@@ -94,9 +92,9 @@ type HeartbeatWriter struct {
 	store   Identity
 	term    uint64 // of the last write
 
-	present Heartbeat // what was last seen in the object store
+	present Heartbeat // the heartbeat last seen in the object store
 	version objstore.Version
-	written time.Time // of present: not later than it was
+	written time.Time // when present was written, or earlier
 }
 
 // NewHeartbeatWriter returns a writer of the heartbeat in the object store of a cluster.
@@ -104,10 +102,10 @@ func NewHeartbeatWriter(b objstore.Conditional, store Identity) *HeartbeatWriter
 	return &HeartbeatWriter{objects: b, store: store}
 }
 
-// Write replaces the heartbeat for the leader of group 0 in a term. The status of a group was
-// confirmed after asked; for one that is zero or missing the heartbeat before counts, with its age. The
-// error wraps ErrFenced or ErrForeign if another node writes the heartbeat now, or is the
-// object store's; then Write can be called again.
+// Write replaces the heartbeat, as the leader of group 0 in term. The statuses in groups were confirmed after the time
+// asked. A group whose status is zero or missing keeps its previous status, with a greater age. The error wraps
+// ErrFenced or ErrForeign if another node now writes the heartbeat. After an error of the object store, Write can be
+// retried.
 func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []GroupStatus, asked time.Time) error {
 	if w.term != term || w.version == "" {
 		w.term = term
@@ -157,8 +155,8 @@ func (w *HeartbeatWriter) put(ctx context.Context, h Heartbeat, now time.Time, d
 	return err
 }
 
-// reload reads the present heartbeat, and returns an error if it may not be replaced. A damaged
-// one may be.
+// reload reads the stored heartbeat, and returns an error if this writer may not replace it. A damaged heartbeat may be
+// replaced.
 func (w *HeartbeatWriter) reload(ctx context.Context) error {
 	w.present, w.version = Heartbeat{}, ""
 	asked := time.Now()
@@ -179,7 +177,7 @@ func (w *HeartbeatWriter) reload(ctx context.Context) error {
 		return err
 	}
 	if h.Epoch < w.store.Epoch {
-		h.Groups = nil // of other roots
+		h.Groups = nil // they describe the roots of an earlier epoch
 	}
 	w.present, w.version, w.written = h, version, asked.Add(-age)
 	return nil

@@ -16,15 +16,15 @@ const (
 	maxIdentityBytes = 16 << 10
 )
 
-// Identity says whose object store this is. All fields are set once, except that a restore
-// counts the epoch up.
+// Identity identifies the cluster that owns an object store. All fields are set once, except that a restore increments
+// the epoch.
 type Identity struct {
-	Store  string `json:"store"` // random: tells the store from any other
+	Store  string `json:"store"` // random ID of the store
 	Epoch  uint64 `json:"epoch"` // 1 for a new store
 	Groups int    `json:"groups"`
 	Slots  int    `json:"slots"`
 
-	// Incarnation is the floor of the incarnations that this epoch issues; 0 before the first restore.
+	// Incarnation is the lower bound of the stream incarnations that this epoch issues; 0 before the first restore.
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	// Parent is the store that this one was restored or recovered from, if any.
 	Parent string `json:"parent,omitempty"`
@@ -50,8 +50,8 @@ func Claim(ctx context.Context, b objstore.Conditional, want Identity) error {
 	return present.admits(want)
 }
 
-// ReadIdentity returns the identity of an object store. The error wraps objstore.ErrNotFound when no
-// store has claimed it.
+// ReadIdentity returns the identity of an object store. The error wraps objstore.ErrNotFound if no cluster has claimed
+// it.
 func ReadIdentity(ctx context.Context, b objstore.Conditional) (Identity, error) {
 	id, _, err := readIdentity(ctx, b)
 	return id, err
@@ -70,7 +70,7 @@ func (id Identity) admits(want Identity) error {
 	case id.Copy && !want.Copy:
 		return fmt.Errorf("%w: %s marks it as a store of copied backups: restore from it, or choose another bucket or prefix for --cold",
 			ErrForeign, IdentityKey)
-	case id.Store == want.Store && id.Epoch == want.Epoch && id.Groups == want.Groups && id.Slots == want.Slots: // earlier releases drop the rest
+	case id.Store == want.Store && id.Epoch == want.Epoch && id.Groups == want.Groups && id.Slots == want.Slots: // earlier releases drop the other fields
 		return nil
 	case id.Store != want.Store:
 		return fmt.Errorf("%w: %s names store %s, and this is %s: choose another bucket or prefix for --cold",
@@ -120,11 +120,12 @@ func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) er
 	return err
 }
 
-// Groups split: one gives slots to a new group, which has a greater number than all others. So a slot is
-// the group's with the greatest number that claims it, and what lesser ones say of it is old.
+// A split moves slots to a new group, whose number is greater than all others. So a slot belongs to the
+// highest-numbered group that claims it, and the claims of lower groups are outdated.
 
-// ShareOf returns the slots of a group by what its root or its status says. Both say nothing if a build wrote
-// them that knows no splits, or if the group has no checkpoint yet.
+// ShareOf returns a group's slots, given the share recorded in its root or status. recorded is nil if the writer
+// predates splits or the group has no checkpoint yet. An initial group then has its initial slots, and any other group
+// has none.
 func (id *Identity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
 	switch {
 	case recorded != nil:
@@ -135,7 +136,7 @@ func (id *Identity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
 	return slot.Share{}
 }
 
-// Owner returns the group that has a slot. ok is false if no leader has confirmed a group with it.
+// Owner returns the group that owns a slot. ok is false if no confirmed group has the slot.
 func (h *Heartbeat) Owner(id *Identity, slot uint32) (group uint32, ok bool) {
 	for i, g := range slices.Backward(h.Groups) {
 		if g.Term != 0 && id.ShareOf(uint32(i), g.Share).Has(slot) {
@@ -145,13 +146,13 @@ func (h *Heartbeat) Owner(id *Identity, slot uint32) (group uint32, ok bool) {
 	return 0, false
 }
 
-// Lists reports whether the heartbeat tells of a group's root.
+// Lists reports whether the heartbeat has a status for a group's root.
 func (h *Heartbeat) Lists(group uint32) bool {
 	return int(group) < len(h.Groups) && h.Groups[group].Term != 0
 }
 
-// replaces reports whether the status of a group may take the place of the one before. If the group has fewer
-// slots now, the groups behind it must have the others: their streams would be nowhere.
+// replaces reports whether a group's next status may replace its previous one. If the group has lost slots,
+// higher-numbered groups must report them; otherwise readers would find their streams in no group.
 func (id *Identity) replaces(group uint32, next, before *GroupStatus, later []GroupStatus) bool {
 	now, had := id.ShareOf(group, next.Share), id.ShareOf(group, before.Share)
 	if before.Term == 0 || now == had {

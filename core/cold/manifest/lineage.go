@@ -26,8 +26,8 @@ type Lineage []Span
 const (
 	maxRecentSpans = 64
 	maxPinnedSpans = 8
-	// afterPinned spans are kept behind each pinned one. A leader that stops right after its claim
-	// cannot pin its span.
+	// afterPinned is how many spans are kept after each pinned one. The root may name one of them, because a leader
+	// that stops right after its claim cannot pin its span.
 	afterPinned = 3
 )
 
@@ -78,8 +78,9 @@ func (l Lineage) Extend(next Span) Lineage {
 	return append(kept, next)
 }
 
-// Pin returns the lineage after the leader of a term replaced a root whose newest span had the ID
-// replaced. The pin for a store that is no longer in use stays, so the cluster can return to it.
+// Pin returns the lineage after the leader of term has claimed a root: that term's span is pinned, and the span with
+// the ID replaced, the newest in the old root, is unpinned. Pins for stores that are no longer in use stay, so that the
+// cluster can return to them.
 func (l Lineage) Pin(term uint64, replaced string) Lineage {
 	pinned := slices.Clone(l)
 	for i, s := range pinned {
@@ -94,15 +95,15 @@ func (l Lineage) includes(other Lineage) bool {
 	return slices.ContainsFunc(l, func(s Span) bool { return s.ID == head.ID && s.Last >= head.Last })
 }
 
-// includesUnrecorded is includes for a root from a release without lineages. The leader of that
-// release recorded no span, so its commands count towards the span before its term.
+// includesUnrecorded is like includes for a root from a release without lineages. A leader of that release recorded no
+// span, so its commands count towards the span before its term.
 func (l Lineage) includesUnrecorded(r *Root) bool {
 	for _, s := range slices.Backward(l) {
 		if s.ID == "" || s.Term < r.Term {
 			return r.Applied <= s.Last
 		}
 		if s.Term == r.Term {
-			return false // this term had another leader here
+			return false // in this lineage, the term had a different leader
 		}
 	}
 	return r.Applied == 0
@@ -118,8 +119,8 @@ func (l Lineage) CheckRoot(r *Root) error {
 		ErrBehind, rootKey(r.Group), r.Term, max(r.Applied, r.Lineage.Head().Last))
 }
 
-// CheckConfirmed returns an error that wraps ErrBehind if the leader of a term told the heartbeat
-// of a command that the state lacks. Terms are ambiguous, so CheckRoot must pass first.
+// CheckConfirmed returns an error that wraps ErrBehind if the heartbeat shows that the leader of term applied an index
+// that the state lacks. Diverged histories reuse terms, so CheckRoot must pass first.
 func (l Lineage) CheckConfirmed(group uint32, term, index uint64) error {
 	for _, s := range l {
 		if s.ID != "" && s.Term == term && s.Last < index {
@@ -181,7 +182,7 @@ func relation(older, newer bool) Relation {
 	return Diverged
 }
 
-// withoutIdleSpans drops the newest spans that have no command but their own.
+// withoutIdleSpans drops the newest spans whose only command is the one that recorded them.
 func (l Lineage) withoutIdleSpans() Lineage {
 	if len(l) == 0 {
 		return l.At(0)

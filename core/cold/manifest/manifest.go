@@ -1,15 +1,13 @@
-// Package manifest is what an object store says about its cluster: whose it is, and for each group
-// where the entries of its streams lie. Readers without Raft go by it, and a cluster is
-// rebuilt from it. docs/internals/formats/manifest.md has the formats.
+// Package manifest reads and writes a cluster's metadata in the object store: the store's owner, and the location of
+// each group's stream entries. Readers without Raft use it, and so does a restore. docs/internals/formats/manifest.md
+// has the formats.
 //
-// The identity names the store. The root of a group describes the group's state at one
-// moment, the cut. It refers to tables, which lie in cold objects: a full table has the
-// entry of every stream, and each later one has what changed since, with tombstones for
-// deleted names. The newest entry of a name counts.
+// The identity names the store. A group's root describes a checkpoint: the group's state at one log index. It
+// references tables, which are stored in cold objects. A full table has the entry of every stream, and each later table
+// has the changes since, with tombstones for deleted names. The newest entry of a name wins.
 //
-// Invariants: a root never makes room for one of a lower epoch or term, nor, within an
-// epoch, for one of an earlier cut or another lineage; a Writer that was fenced writes no more; what was read
-// has passed its checksum.
+// Invariants: a root is never replaced by one of a lower epoch or term, nor, within an epoch, by one of an earlier
+// checkpoint or a diverged lineage; a fenced Writer never writes again; all data returned has passed its checksum.
 //
 // The package does not know what entries and the state of a group mean, when a checkpoint
 // is due, or which objects may be deleted.
@@ -27,27 +25,27 @@ import (
 	"ursula/core/objstore"
 )
 
-// Outcomes that callers tell apart. Test with errors.Is.
+// Errors that callers distinguish with errors.Is.
 var (
 	// ErrForeign says that an object store belongs to another cluster.
 	ErrForeign = errors.New("the S3 bucket or directory belongs to another store")
 	// ErrFenced says that a later leader or a restored cluster has taken over.
 	ErrFenced = errors.New("a later leader has taken over the manifest")
-	// ErrBehind says that the store describes a later state than this node has, or another history.
+	// ErrBehind says that the store has a later state than this node, or a diverged history.
 	ErrBehind = errors.New("the object store is ahead of this node")
 	// ErrDamaged says that a document or table does not hold what was written.
 	ErrDamaged = errors.New("the manifest is damaged")
-	// ErrNoBackup says that there is no complete backup of a name.
+	// ErrNoBackup says that no complete backup has the given name.
 	ErrNoBackup = errors.New("there is no such backup")
 	// ErrBackupExists says that a name is taken.
 	ErrBackupExists = errors.New("there is a backup of this name")
-	// ErrBackupName says that a text cannot name a backup.
+	// ErrBackupName says that a backup name is invalid.
 	ErrBackupName = errors.New("a backup's name has up to 64 letters, digits, - and _")
 	// ErrNone says that a store has no manifest.
 	ErrNone = errors.New("the store of cold objects has no manifest: it needs --cold s3://BUCKET/PREFIX, or dir:PATH on a standalone node")
 	// ErrNoEntry says that a group's tables have no stream of this name.
 	ErrNoEntry = errors.New("no such stream in the manifest")
-	// ErrMoved says that a group had not the slot of a stream when its root was written.
+	// ErrMoved says that a group did not own a stream's slot when its root was written.
 	ErrMoved = errors.New("another group has the slot")
 )
 
@@ -95,15 +93,14 @@ func CheckOverlap(ctx context.Context, b objstore.Store) error {
 // Versions of the format. The version of a root is also that of its tables.
 const (
 	Version = 1
-	// VersionOfSplits is that of documents which say what slots a group has. Who does not know splits must not read them: he
-	// would miss the streams that moved.
+	// VersionOfSplits is the version of documents that record a group's slots. Releases without splits must reject
+	// them, because they would miss the streams that moved.
 	VersionOfSplits = 2
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// document is the frame of the identity and of roots. The checksum covers the bytes of the
-// content as they stand.
+// document is the JSON envelope of all manifest documents. The checksum covers the raw bytes of Content.
 type document struct {
 	Version  int             `json:"version"`
 	Checksum uint32          `json:"checksum"`
@@ -122,8 +119,7 @@ func seal(content any) ([]byte, error) {
 	return json.Marshal(document{Version: version, Checksum: crc32.Checksum(encoded, castagnoli), Content: encoded})
 }
 
-// open decodes the document that lies under key. Errors wrap ErrDamaged, except for
-// another version.
+// open verifies and decodes the document stored under key. Errors wrap ErrDamaged, except for an unsupported version.
 func open(key string, data []byte, content any) error {
 	var d document
 	if err := json.Unmarshal(data, &d); err != nil {
@@ -144,19 +140,19 @@ func open(key string, data []byte, content any) error {
 	return nil
 }
 
-// maxConflicts is how often a writer tries again. A writer of a lower term wins once at
-// most, and then learns that it is fenced.
+// maxConflicts limits the attempts of a conditional write. Few are needed: a writer of a lower term wins at most once,
+// and then learns that it is fenced.
 const maxConflicts = 8
 
-// replacement is a document that takes the place of the present one.
+// replacement is a conditional write of a document, with retries.
 type replacement struct {
-	nonce  string                 // random, in the document: tells the writer its own after a lost answer
-	encode func() ([]byte, error) // makes the document anew for each attempt
+	nonce  string                 // random, stored in the document: identifies this write if its response is lost
+	encode func() ([]byte, error) // encodes the document for each attempt
 	put    func(data []byte) error
-	reload func() (nonce string, err error) // reads the present one; the error says that it must stay
+	reload func() (nonce string, err error) // reads the stored document; an error means that it must not be replaced
 }
 
-// run tries until the document is in the object store or may not be there.
+// run writes the document, and retries after conflicts. After an error, the write may or may not have taken effect.
 func (r *replacement) run() error {
 	var putErr error
 	for range maxConflicts {
@@ -172,7 +168,7 @@ func (r *replacement) run() error {
 			return fmt.Errorf("%w (after: %v)", err, putErr)
 		}
 		if present == r.nonce {
-			return nil // only the answer was lost
+			return nil // the write succeeded, and only its response was lost
 		}
 		if !errors.Is(putErr, objstore.ErrConflict) {
 			return putErr
@@ -189,8 +185,8 @@ func putNext(ctx context.Context, b objstore.Conditional, key string, present ob
 	return b.Replace(ctx, key, present, data)
 }
 
-// mayReplace returns an error if a document that says these things of its writer must stay, as far as a
-// leader in a term may judge.
+// mayReplace returns an error unless the leader of term may replace a stored document. store, epoch and by are the
+// store ID, epoch and term of that document's writer.
 func (id *Identity) mayReplace(key string, term uint64, store string, epoch, by uint64) error {
 	switch {
 	case store != id.Store:

@@ -23,19 +23,19 @@ type Reader struct {
 	known map[uint32]*known
 }
 
-// known is the newest root of a group that a Reader has seen, nil at first.
+// known holds the newest root of a group that a Reader has seen, initially nil.
 type known struct {
 	root    atomic.Pointer[Root]
-	loading chan struct{} // holds one: who reads the root
+	loading chan struct{} // semaphore, held while the root is fetched
 }
 
-// NewReader returns a reader of a store's roots and, perhaps through a cache, of its cold objects.
+// NewReader returns a Reader that fetches roots from roots and tables from objects, which may be cached.
 func NewReader(roots objstore.Conditional, objects objstore.Store, store Identity) *Reader {
 	return &Reader{roots: roots, objects: objects, blocks: coldobject.NewReader(), store: store, known: make(map[uint32]*known)}
 }
 
-// Root returns the newest root of a group that the reader knows, unless that is stale: then
-// it reads the root anew, once for all who wait for it. The caller must not change the root.
+// Root returns the cached root of a group. If none is cached, or the cached one is stale, it fetches the root, once for
+// all concurrent callers. The caller must not modify the root.
 func (r *Reader) Root(ctx context.Context, group uint32, stale *Root) (*Root, error) {
 	k := r.of(group)
 	if root := k.root.Load(); root != stale {
@@ -67,10 +67,9 @@ func (r *Reader) of(group uint32) *known {
 	return r.known[group]
 }
 
-// Lookup returns the newest entry of a stream in a group, and the root that led there. The
-// error wraps ErrNoEntry when the root has no such stream, and ErrMoved when the group had
-// not the stream's slot then. An object that is missing is never taken for that: Lookup reads
-// the root once more, and then the error wraps objstore.ErrUnavailable.
+// Lookup returns the newest entry of a stream in a group, and the root that it used. The error wraps ErrNoEntry if the
+// root has no such stream, and ErrMoved if the group did not own the stream's slot at the checkpoint. A missing object
+// is never reported as a missing stream: Lookup retries with a fresh root, and then fails with objstore.ErrUnavailable.
 func (r *Reader) Lookup(ctx context.Context, group, slot uint32, name string) (entry []byte, root *Root, err error) {
 	if root, err = r.Root(ctx, group, nil); err != nil {
 		return nil, nil, err
@@ -85,8 +84,7 @@ func (r *Reader) Lookup(ctx context.Context, group, slot uint32, name string) (e
 	return entry, root, unavailable(err)
 }
 
-// find asks all tables at the same time. A table that fails does not matter when a newer
-// one has the name.
+// find searches all tables concurrently. An error in one table is ignored if a newer table has the name.
 func (r *Reader) find(ctx context.Context, root *Root, slot uint32, name string) ([]byte, error) {
 	if !r.store.ShareOf(root.Group, root.Share).Has(slot) {
 		return nil, fmt.Errorf("%w: %s is not in group %d", ErrMoved, name, root.Group)
@@ -112,7 +110,7 @@ func (r *Reader) find(ctx context.Context, root *Root, slot uint32, name string)
 	return nil, noEntry(name)
 }
 
-// answer is what one table says of a name: a found one without an entry was deleted.
+// answer is the result of a lookup in one table. found with a nil entry is a tombstone.
 type answer struct {
 	entry []byte
 	found bool
@@ -142,10 +140,9 @@ func unavailable(err error) error {
 // readAhead is how many bytes of blocks Each gets in one request, unless a block is larger.
 const readAhead = 1 << 20
 
-// Each calls fn for each stream that a root describes, in the order of names, with the
-// newest entry. fn may keep the entry, but that keeps up to a MiB around it in memory. Each
-// itself holds about a MiB of each table. It stops at the first error, of the object store or of
-// fn.
+// Each calls fn with the newest entry of each stream in a root, in name order. fn may retain the entry, but that
+// retains a buffer of up to 1 MiB. Each itself buffers about 1 MiB per table. It stops at the first error from the
+// object store or from fn.
 func Each(ctx context.Context, objects objstore.Store, root *Root, fn func(name string, entry []byte) error) error {
 	for row, err := range Rows(ctx, objects, root.Group, root.Tables) {
 		if err == nil && row.Entry != nil {
@@ -184,7 +181,7 @@ func Rows(ctx context.Context, objects objstore.Store, group uint32, tables []Ta
 	}
 }
 
-// first returns the cursor at the first name, of several the newest, or nil at the end.
+// first returns the cursor with the smallest name, preferring the newest table, or nil if all are exhausted.
 func first(cursors []*cursor) (found *cursor) {
 	for _, c := range cursors {
 		if !c.done && (found == nil || c.name <= found.name) {
@@ -206,7 +203,7 @@ func pass(ctx context.Context, cursors []*cursor, name string) error {
 	return nil
 }
 
-// cursor goes through one table.
+// cursor iterates over one table.
 type cursor struct {
 	entries
 	objects objstore.Store
@@ -229,7 +226,7 @@ func (c *cursor) next(ctx context.Context) (err error) {
 	return nil
 }
 
-// take returns the next blocks that lie behind one another, as one.
+// take consumes the next contiguous blocks, up to readAhead bytes, and returns them as one block.
 func (c *cursor) take() Block {
 	taken := c.blocks[0]
 	for c.blocks = c.blocks[1:]; len(c.blocks) > 0; c.blocks = c.blocks[1:] {

@@ -17,35 +17,34 @@ import (
 // MaxRoot bounds an encoded root, in bytes.
 const MaxRoot = 16 << 20
 
-// Root describes one group at one cut. A Writer fills in Store, Epoch, Group, Term and
-// Nonce.
+// Root describes one checkpoint of a group. A Writer fills in Store, Epoch, Group, Term and Nonce.
 type Root struct {
 	Store    string  `json:"store"`
 	Epoch    uint64  `json:"epoch"`
 	Group    uint32  `json:"group"`
 	Term     uint64  `json:"term"`           // of the leader that wrote the root
-	Nonce    string  `json:"nonce"`          // random: tells a writer its own root after a lost answer
-	Applied  uint64  `json:"applied"`        // log index of the cut; 0 for a group without a checkpoint in this epoch
-	Cut      int64   `json:"cut"`            // when that was, in Unix milliseconds
-	State    []byte  `json:"state"`          // what the group has beside its streams
+	Nonce    string  `json:"nonce"`          // random: lets a writer recognize its own root after a lost response
+	Applied  uint64  `json:"applied"`        // log index of the checkpoint; 0 if the group has none in this epoch
+	Cut      int64   `json:"cut"`            // time of the checkpoint, in Unix milliseconds
+	State    []byte  `json:"state"`          // the group's state other than its streams
 	Metadata uint64  `json:"metadata"`       // number of the object with metadata entries, 0 for none
-	Tables   []Table `json:"tables"`         // a full one, then what changed, oldest first
+	Tables   []Table `json:"tables"`         // a full table, then delta tables, oldest first
 	Full     int64   `json:"full,omitempty"` // when the first table was written, in Unix milliseconds; 0 if unknown
 	Streams  int     `json:"streams"`        // for reports
 
-	Share *slot.Share `json:"share,omitempty"` // the slots that the group had at the cut; see ShareOf
+	Share *slot.Share `json:"share,omitempty"` // the group's slots at the checkpoint; see ShareOf
 
-	// Lineage is the writer's when it wrote the root, which may be later than the cut. A Writer
-	// fills it in. Releases without lineages ignore it, and drop it when they claim the root.
+	// Lineage is the writer's lineage when it wrote the root, which may be later than the checkpoint. A Writer fills it
+	// in. Releases without lineages ignore it, and drop it when they claim the root.
 	Lineage Lineage `json:"lineage,omitempty"`
 	// Stopped marks the final checkpoint of a leader that stopped cleanly and knew of no successor.
 	// The next claim clears it.
 	Stopped bool `json:"stopped,omitempty"`
-	// Earlier is set while the checkpoint is still that of an earlier epoch.
+	// Earlier is set while the root still holds the checkpoint of an earlier epoch.
 	Earlier *Checkpoint `json:"earlier,omitempty"`
 }
 
-// Checkpoint is the fields of a Root that place its state in a log.
+// Checkpoint holds the fields of a Root that locate its state in a log.
 type Checkpoint struct {
 	Epoch   uint64  `json:"epoch"`
 	Term    uint64  `json:"term"`
@@ -65,14 +64,14 @@ func (r *Root) AsCheckpointed() *Root {
 
 func rootKey(group uint32) string { return coldobject.Prefix(group) + "root.json" }
 
-// ParseRootKey returns the group whose root lies under a key, or false when the key is not a root's.
+// ParseRootKey returns the group of a root's key. ok is false for any other key.
 func ParseRootKey(key string) (group uint32, ok bool) {
 	number, err := strconv.ParseUint(strings.TrimSuffix(strings.TrimPrefix(key, "g"), "/root.json"), 10, 32)
 	return uint32(number), err == nil && rootKey(uint32(number)) == key
 }
 
-// ReadRoot returns the present root of a group. The error wraps objstore.ErrNotFound when
-// there is none, and ErrDamaged for one that cannot be trusted.
+// ReadRoot returns a group's current root. The error wraps objstore.ErrNotFound if there is none, and ErrDamaged if it
+// fails validation.
 func ReadRoot(ctx context.Context, b objstore.Conditional, group uint32) (*Root, error) {
 	r, _, err := readRoot(ctx, b, group)
 	return r, err
@@ -104,7 +103,7 @@ func (r *Root) encode() ([]byte, error) {
 	return data, nil
 }
 
-// Keys lists the objects that have the root's tables and metadata entries.
+// Keys returns the keys of the objects that hold the root's tables and metadata entries.
 func (r *Root) Keys() (keys []string) {
 	var last uint64
 	for _, t := range r.Tables {
@@ -121,16 +120,16 @@ func (r *Root) Keys() (keys []string) {
 	return keys
 }
 
-// Writer replaces the root of one group during one leadership. One goroutine uses it.
+// Writer replaces the root of one group during one leadership. It is not safe for concurrent use.
 type Writer struct {
 	objects objstore.Conditional
 	store   Identity
 	group   uint32
 	term    uint64
-	stopped error          // why nothing may be written
+	stopped error          // if not nil, Write fails with this error
 	lineage func() Lineage // of the writer's state; nil if it has none
 
-	present  Root // what was last seen in the object store
+	present  Root // the root last seen in the object store
 	version  objstore.Version
 	replaced string
 }
@@ -151,10 +150,9 @@ func (w *Writer) WithLineage(current func() Lineage) *Writer {
 // Replaced returns the ID of the newest span of the root that Claim found, or "" if it had none.
 func (w *Writer) Replaced() string { return w.replaced }
 
-// Claim fences the leaders of earlier terms: it replaces the root with the same content
-// under this term, and returns it. Where there is none it makes one without tables, so that
-// an earlier leader cannot write the first. The error wraps ErrFenced, ErrForeign or
-// ErrBehind, which are final, or is the object store's; then Claim can be repeated.
+// Claim fences the leaders of earlier terms: it rewrites the root with the same content and this term, and returns it.
+// If there is no root, it creates one without tables, so that an earlier leader cannot create it later. Errors that
+// wrap ErrFenced, ErrForeign or ErrBehind are permanent. After an error of the object store, Claim can be retried.
 func (w *Writer) Claim(ctx context.Context, term uint64) (Root, error) {
 	w.term = term
 	if w.stopped = w.reload(ctx); w.stopped != nil {
@@ -169,9 +167,9 @@ func (w *Writer) Claim(ctx context.Context, term uint64) (Root, error) {
 	return w.present, w.stopped
 }
 
-// Write replaces the root. After an error other than ErrFenced, ErrForeign and ErrBehind
-// the new root may be there, or appear until the next successful Write: what it refers to
-// must be kept, and so must what the root before it refers to.
+// Write replaces the root. After an error other than ErrFenced, ErrForeign or ErrBehind, the new root may be stored, or
+// may appear at any time until the next successful Write. The caller must then keep the objects of both the old and the
+// new root.
 func (w *Writer) Write(ctx context.Context, r Root) error {
 	if w.stopped != nil {
 		return w.stopped
@@ -183,8 +181,7 @@ func (w *Writer) Write(ctx context.Context, r Root) error {
 	return err
 }
 
-// replace puts what content returns in the place of the present root. After a conflict it
-// asks for the content again.
+// replace replaces the stored root with the result of content, which it calls again after each conflict.
 func (w *Writer) replace(ctx context.Context, content func() Root) error {
 	var r Root
 	next := replacement{
@@ -220,7 +217,7 @@ func (w *Writer) put(ctx context.Context, r *Root, data []byte) error {
 	return err
 }
 
-// reload reads the present root, and returns an error if it may not be replaced.
+// reload reads the stored root, and returns an error if this writer may not replace it.
 func (w *Writer) reload(ctx context.Context) error {
 	r, version, err := readRoot(ctx, w.objects, w.group)
 	switch {
@@ -239,7 +236,7 @@ func (w *Writer) reload(ctx context.Context) error {
 		if r.Applied != 0 {
 			r.Earlier = &Checkpoint{Epoch: r.Epoch, Term: r.Term, Applied: r.Applied, Lineage: r.Lineage}
 		}
-		r.Applied, r.Lineage = 0, nil // of another log
+		r.Applied, r.Lineage = 0, nil // they refer to the log of the earlier epoch
 	} else if w.lineage != nil {
 		if err := w.lineage().CheckRoot(r); err != nil {
 			return err

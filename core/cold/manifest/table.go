@@ -13,25 +13,25 @@ import (
 	"ursula/core/objstore"
 )
 
-// Table says where the blocks of a table lie.
+// Table holds the locations of a table's blocks.
 type Table struct {
 	Blocks []Block // in the order of names
 }
 
 // Block is a part of a table, in a cold object of the group.
 type Block struct {
-	First  string // no name in the block is before it, and all names of earlier blocks are
+	First  string // at most the block's first name, and greater than all names in earlier blocks
 	Object uint64 // number of the object
 	Offset uint64 // in the object's logical sequence
 	Length uint32 // bytes, at least 1
 }
 
-// precedes reports whether the other block lies behind this one in the same object.
+// precedes reports whether other directly follows b in the same object.
 func (b Block) precedes(other Block) bool {
 	return b.Object == other.Object && b.Offset+uint64(b.Length) == other.Offset
 }
 
-// Place moves a table that TableWriter has made to where its bytes lie in an object.
+// Place sets the location of a table from TableWriter, whose bytes are stored at offset in object.
 func (t *Table) Place(object, offset uint64) {
 	for i := range t.Blocks {
 		t.Blocks[i].Object = object
@@ -56,8 +56,8 @@ func (t *Table) find(name string) (Block, bool) {
 	return t.Blocks[after-1], true
 }
 
-// A root can have thousands of blocks. Most lie behind one another: they form a run, which
-// names its object and first offset once.
+// A root can have thousands of blocks, most of them contiguous. The JSON encoding groups contiguous blocks into a run,
+// which names its object and first offset once.
 type (
 	tableJSON struct {
 		Runs []run `json:"runs"`
@@ -72,7 +72,7 @@ type (
 
 var errTable = errors.New("malformed table")
 
-// MarshalJSON implements json.Marshaler. It refuses what could not be read.
+// MarshalJSON implements json.Marshaler. It rejects a table that UnmarshalJSON would reject.
 func (t Table) MarshalJSON() ([]byte, error) {
 	out := tableJSON{Runs: []run{}}
 	for i, b := range t.Blocks {
@@ -118,7 +118,7 @@ func (t *Table) check() error {
 	return nil
 }
 
-// BlockSize is how many bytes a block of a table has at least, except for the last one and those before a large entry.
+// BlockSize is the minimum size of a table's block, except for the last block and blocks before a large entry.
 const BlockSize = 64 << 10
 
 // largeEntry is the size above which an entry has a block to itself, so that readers of its neighbours do not fetch it.
@@ -126,16 +126,15 @@ const largeEntry = 4 * BlockSize
 
 // TableWriter packs entries into the blocks of a table. The zero value is ready.
 type TableWriter struct {
-	blocks [][]byte // apart, so that a large table needs no room to grow
+	blocks [][]byte // separate slices, so that a large table is not copied as it grows
 	size   uint64
 	table  Table
-	open   bool // the last block takes more
+	open   bool // the last block accepts more entries
 	last   string
 }
 
-// Add appends a copy of the entry of a stream; a nil one is a tombstone. Names are UTF-8, and each
-// comes after all earlier ones in the order of bytes; Add panics otherwise, for a table out
-// of order hides streams.
+// Add appends a copy of a stream's entry; a nil entry is a tombstone. Names must be valid UTF-8 and in strictly
+// increasing byte order. Add panics otherwise, because lookups in an unsorted table would miss streams.
 func (w *TableWriter) Add(name string, entry []byte) {
 	if name <= w.last || !utf8.ValidString(name) {
 		panic(fmt.Sprintf("manifest: name %q after %q in a table", name, w.last))
@@ -157,15 +156,15 @@ func (w *TableWriter) Add(name string, entry []byte) {
 // Size returns the bytes of the blocks that Finish would return.
 func (w *TableWriter) Size() uint64 { return w.size }
 
-// Finish returns the table's blocks, their size together, and the table, with offsets in these bytes.
-// A table without entries has no blocks. Entries that are added afterwards make the next part of the same table.
+// Finish returns the encoded blocks, their total size, and a Table whose offsets are relative to the first block. A
+// table without entries has no blocks. Entries added afterwards form the next part of the same table.
 func (w *TableWriter) Finish() (blocks [][]byte, size uint64, t Table) {
 	blocks, size, t = w.blocks, w.size, w.table
 	*w = TableWriter{last: w.last}
 	return blocks, size, t
 }
 
-// separator returns the shortest text that is after last and not after name.
+// separator returns the shortest prefix of name that sorts after last.
 func separator(last, name string) string {
 	n := 0
 	for n < len(last) && last[n] == name[n] {
@@ -188,7 +187,7 @@ func appendEntry(b []byte, name string, entry []byte) []byte {
 	return append(b, entry...)
 }
 
-// readBlock returns the bytes of a block. They may be more than one read can get.
+// readBlock returns the bytes of a block, with several reads if it exceeds coldobject.MaxRead.
 func readBlock(ctx context.Context, b objstore.Store, r *coldobject.Reader, group uint32, at Block) (data []byte, err error) {
 	id := coldobject.ID{Group: group, Object: at.Object}
 	src := objstore.Source{Store: b, Key: id.Key()}
@@ -205,11 +204,10 @@ func readBlock(ctx context.Context, b objstore.Store, r *coldobject.Reader, grou
 	return data, nil
 }
 
-// entries goes through one or more blocks. The checksums of the cold object vouch for
-// the bytes.
+// entries iterates over the entries of one or more blocks. The cold object's checksums have already verified the bytes.
 type entries struct {
 	rest  []byte
-	name  string // begins as a name that all others come after
+	name  string // initially empty, which sorts before all names
 	entry []byte // nil for a tombstone; shares the block's memory
 	err   error
 }
@@ -233,7 +231,7 @@ func (e *entries) next() bool {
 	return e.err == nil
 }
 
-// take returns the bytes behind their length, which was written with something added.
+// take consumes a length-prefixed byte string. The stored prefix is the length plus added.
 func (e *entries) take(added uint64) []byte {
 	length, n := binary.Uvarint(e.rest)
 	if n <= 0 || length < added || length-added > uint64(len(e.rest)-n) {
@@ -250,7 +248,7 @@ func (e *entries) fail() {
 	e.rest, e.err = nil, fmt.Errorf("%w: a block of a table after %q", ErrDamaged, e.name)
 }
 
-// find returns the entry of a name: nil for a tombstone, false for none.
+// find returns the entry of a name, which is nil for a tombstone. found is false if the name is absent.
 func (e *entries) find(name string) (entry []byte, found bool) {
 	for e.next() && e.name <= name {
 		if e.name == name {

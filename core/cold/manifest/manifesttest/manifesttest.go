@@ -1,4 +1,4 @@
-// Package manifesttest has what tests of several packages do to a manifest.
+// Package manifesttest provides manifest helpers for the tests of other packages.
 package manifesttest
 
 import (
