@@ -49,14 +49,14 @@ func TestSDKWithTheLowestPeers(t *testing.T) {
 			t.Fatalf("the SDK accepts %s %s, but the package %[1]s-lowest is %[3]s", name, accepted, version)
 		}
 	}
-	runOnOneNode(t, project, "", []string{"providers", "invariants", "appends", "stored", "model"}, "URSULA_MODEL_SEEDS=4")
+	runOnOneNode(t, project, "", []string{"providers", "invariants", "appends", "proxies", "stored", "model"}, "URSULA_MODEL_SEEDS=4")
 }
 
 // TestSDKWithTheLastRelease runs against a server without identities.
 func TestSDKWithTheLastRelease(t *testing.T) {
 	harness.ParallelBusy(t)
 	program := harness.Release(t, harness.LastRelease)
-	runOnOneNode(t, installPacked(t, ""), program, []string{"providers", "appends", "stored", "model"}, lastRelease, "URSULA_MODEL_SEEDS=5")
+	runOnOneNode(t, installPacked(t, ""), program, []string{"providers", "appends", "proxies", "stored", "model"}, lastRelease, "URSULA_MODEL_SEEDS=5")
 }
 
 // runOnOneNode runs suites against a program, or against the one under test if that is "".

@@ -1,6 +1,6 @@
 import { toBase64Url } from "./bytes.js";
 import { type Connection, type Delivery, pauseAfter } from "./connection.js";
-import { hasCode, hasStatus, isFromServer, isTemporary, UnknownOutcomeError } from "./errors.js";
+import { hasCode, hasStatus, isTemporary, UnknownOutcomeError } from "./errors.js";
 import { Scope, sleep, timeoutError } from "./wait.js";
 
 /** Identifies an append, so that the server stores it once however often it is sent. */
@@ -23,7 +23,29 @@ const rememberedForMs = 110_000;
 const maxIdle = 1000;
 
 /** Sends one attempt at a write, with a producer for each of its streams or with none. It throws unless the server has acknowledged it. */
-export type Attempt<T> = (producers: readonly Producer[], signal: AbortSignal, delivery: Delivery) => Promise<T>;
+export type Attempt<T> = (producers: readonly Producer[], signal: AbortSignal | null | undefined, delivery: Delivery) => Promise<T>;
+
+/**
+ * Reports whether a refusal shows that no earlier attempt with the same producer was stored. The server recognizes a duplicate
+ * before it checks conditions, unless it has forgotten the producer. Other refusals say nothing about earlier attempts.
+ */
+function settles(error: unknown): boolean {
+  return hasStatus(error, 409, 412) && !["", "identity-mismatch"].includes(error.code) && error.headers.get("Producer-Expected-Seq") !== "0";
+}
+
+/** Sends a write whose producers are all the caller's. The server remembers those, so the retries have no time limit. */
+export async function writeWithOwnProducers<T>(connection: Connection, attempt: Attempt<T>, signal?: AbortSignal | null): Promise<T> {
+  const write: Delivery = { possible: false }; // of any attempt
+  try {
+    return await connection.retry(signal, () => {
+      const delivery = { possible: false };
+      return attempt([], signal, delivery).finally(() => (write.possible ||= delivery.possible));
+    });
+  } catch (error) {
+    signal?.throwIfAborted();
+    throw write.possible && !settles(error) ? new UnknownOutcomeError(error) : error;
+  }
+}
 
 /**
  * Stores writes exactly once. A producer serves one write at a time, so concurrent writes do not depend on each other. It
@@ -63,9 +85,7 @@ export class Appender {
         // A server without temporary producers has no room for this one, so the write gets one attempt.
         [producers, repeatable] = [[], false];
       } else if (!isTemporary(error) && !hasStatus(error, 408)) {
-        // The server recognizes a duplicate before it checks conditions. Other refusals say nothing about earlier attempts.
-        const decided = producers.length > 0 && hasStatus(error, 409, 412) && isFromServer(error) && error.code !== "identity-mismatch";
-        if (uncertain && !decided) throw new UnknownOutcomeError(error);
+        if (uncertain && !(producers.length > 0 && settles(error))) throw new UnknownOutcomeError(error);
         if (!uncertain && hasStatus(error, 412, 413)) this.#release(urls, producers);
         throw error;
       } else {

@@ -1,10 +1,11 @@
-import type { Producer } from "./appender.js";
+import { type Attempt, type Producer, writeWithOwnProducers } from "./appender.js";
 import { toBase64, toBytes } from "./bytes.js";
 import { Client } from "./client.js";
-import type { Cancel, Connection, ConnectionOptions, Delivery } from "./connection.js";
+import type { Cancel, Connection, ConnectionOptions } from "./connection.js";
 import { hasCode, hasStatus } from "./errors.js";
 import { listRequest, listUpdate, type Update } from "./live.js";
 import { json } from "./media.js";
+import { bodyIs, statusIs } from "./proofs.js";
 import { type Appended, type AppendOptions, type Attrs, Stream } from "./stream.js";
 import { bucketUrls, builtIn, escapeName, isRoute, withQuery } from "./urls.js";
 
@@ -60,6 +61,17 @@ interface Entry {
   attrs?: Attrs;
 }
 
+/** The answer to one operation of a transaction. */
+interface Result {
+  status: number;
+  stream_next_offset: string;
+  etag?: string;
+}
+
+const isListing = bodyIs((body) => Array.isArray((body as { streams?: unknown } | null)?.streams));
+
+const isResult = (result: Partial<Result> | null): boolean => typeof result?.stream_next_offset === "string";
+
 const asJson = { "Content-Type": json };
 
 const listQuery = (prefix: string, { attrs }: ListOptions): Record<string, string> => (attrs ? { prefix, attrs: "true" } : { prefix });
@@ -84,7 +96,8 @@ export class Bucket {
     if (this.name === builtIn) throw new TypeError("the built-in bucket always exists");
     const fields = Object.entries(settings).map(([name, value]) => [name.replace(/[A-Z]/g, (c) => `_${c.toLowerCase()}`), value] as const);
     try {
-      await this.#connection.request(this.#urls.root.slice(0, -1), { method: "PUT", headers: asJson, body: JSON.stringify(Object.fromEntries(fields)), signal });
+      const body = JSON.stringify(Object.fromEntries(fields));
+      await this.#connection.request(this.#urls.root.slice(0, -1), { method: "PUT", headers: asJson, body, signal, proof: statusIs(201) });
       return true;
     } catch (error) {
       if (hasCode(error, "bucket-exists")) return false;
@@ -101,7 +114,7 @@ export class Bucket {
   /** Lists the streams whose names begin with a prefix, in order. */
   async *list(prefix = "", options: ListOptions = {}): AsyncGenerator<ListedStream> {
     for (let after = "", more = true; more; ) {
-      const response = await this.#connection.request(withQuery(this.#urls.listing, { ...listQuery(prefix, options), after }), { signal: options.signal });
+      const response = await this.#connection.request(withQuery(this.#urls.listing, { ...listQuery(prefix, options), after }), { signal: options.signal, proof: isListing });
       const page = (await response.json()) as { streams: Entry[]; next_cursor?: string; has_more: boolean };
       for (const entry of page.streams) yield await this.#listed(entry, options);
       [after, more] = [page.next_cursor ?? "", page.has_more];
@@ -173,13 +186,13 @@ export class Bucket {
         }),
       }),
     });
-    const parse = (response: Response): Promise<{ status: number; stream_next_offset: string; etag?: string }[]> => response.json();
-    const attempt = (lent: readonly Producer[], stop: AbortSignal, delivery: Delivery): ReturnType<typeof parse> =>
-      this.#connection.once(`${base}$transaction`, { ...request([...lent]), signal: stop }, delivery).then(parse);
+    const proof = bodyIs((body) => Array.isArray(body) && body.length === operations.length && body.every(isResult));
+    const attempt: Attempt<Result[]> = async (lent, stop, delivery) =>
+      (await this.#connection.once(`${base}$transaction`, { ...request([...lent]), signal: stop, proof }, delivery)).json() as Promise<Result[]>;
     const urls = operations.flatMap((o) => (o.producer ? [] : [base + encodeURIComponent(o.stream)]));
     const results = await (urls.length > 0
       ? this.#client.appender.write(this.#connection, urls, attempt, signal)
-      : this.#connection.request(`${base}$transaction`, { ...request([]), signal }).then(parse));
+      : writeWithOwnProducers(this.#connection, attempt, signal));
     return results.map((r, i) => ({ offset: r.stream_next_offset, etag: r.etag, duplicate: r.status === 204 && operations[i]?.producer !== undefined }));
   }
 

@@ -1,6 +1,7 @@
-import { Appender, setProducer } from "./appender.js";
-import { Connection, type ConnectionOptions, header } from "./connection.js";
+import { Appender, type Attempt, setProducer, writeWithOwnProducers } from "./appender.js";
+import { Connection, type ConnectionOptions } from "./connection.js";
 import { Follower } from "./follower.js";
+import { isAppended } from "./proofs.js";
 
 /** What the streams of a `Bucket` share. A `Stream` that is opened by its URL has a client of its own. */
 export class Client {
@@ -16,13 +17,12 @@ export class Client {
 
   /** Sends an append or a close, and returns its acknowledgement. Unless the request names a producer, it gets one if it has data. */
   post(url: string | URL, init: RequestInit, hasData: boolean, connection = this.connection): Promise<Response> {
-    if (new Headers(init.headers).has("Producer-Id")) return connection.request(url, init);
-    return this.appender.write(connection, hasData ? [String(url)] : [], async ([producer], signal, delivery) => {
+    const attempt: Attempt<Response> = ([producer], signal, delivery) => {
       const headers = new Headers(init.headers);
       if (producer) setProducer(headers, producer);
-      const response = await connection.once(url, { ...init, headers, signal }, delivery);
-      header(response, "Stream-Next-Offset"); // a proxy's page is no acknowledgement
-      return response;
-    }, init.signal);
+      return connection.once(url, { ...init, headers, signal, proof: isAppended }, delivery);
+    };
+    if (new Headers(init.headers).has("Producer-Id")) return writeWithOwnProducers(connection, attempt, init.signal);
+    return this.appender.write(connection, hasData ? [String(url)] : [], attempt, init.signal);
   }
 }

@@ -1,7 +1,8 @@
 import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { Credential } from "./credential.js";
-import { isHtml, isTemporary, UrsulaError } from "./errors.js";
+import { isTemporary, UrsulaError } from "./errors.js";
+import { isEvents, isRead, type Proof } from "./proofs.js";
 import { pollMs, takeSlot } from "./slots.js";
 import { Scope, sleep } from "./wait.js";
 
@@ -26,6 +27,11 @@ export interface Delivery {
   possible: boolean;
 }
 
+/** The options of `fetch`, and what a successful response must show. The default is `isRead`, so every write needs its own proof. */
+export interface Call extends RequestInit {
+  proof?: Proof;
+}
+
 /** How long a poll by SSE waits for another event. */
 const pollIdleMs = 500;
 
@@ -38,17 +44,31 @@ export function header(response: Response, name: string): string {
   return value;
 }
 
-/** A successful response that is not the server's, as from a proxy, a captive portal or a wrong URL. */
-class PageError extends Error {}
+/** A response that does not answer the request, as from a proxy, a captive portal, a wrong URL or a redirect. */
+class PageError extends Error {
+  constructor({ redirected }: Response) {
+    super(`a web page or a proxy has answered in the place of the server${redirected ? ", or a redirect other than 307 and 308 has changed the request" : ""}`);
+  }
+}
 
 /** How often a request is repeated after a page, unless it has worked before. A wrong URL should fail. */
 const pageRetries = 5;
 
-const isPage = ({ ok, headers }: Response): boolean =>
-  ok && isHtml(headers) && !headers.has("Stream-Next-Offset") && !headers.has("Stream-Snapshot-Digest");
+/** Reports whether a refusal is that of the GET which a redirect has made of a write. The 412 of an append has the stream's tail. */
+async function refusesRead(response: Response, method = "GET"): Promise<boolean> {
+  const { redirected, status, headers, url } = response;
+  if (!redirected || method === "GET" || method === "HEAD") return false;
+  const { code } = UrsulaError.from({ status, headers, text: await response.clone().text(), url });
+  return status === 405 || (method !== "PUT" && code === "offset-not-retained") || (method === "POST" && code === "precondition-failed" && !headers.has("Stream-Next-Offset"));
+}
 
-/** A proxy may send its own page after it has forwarded a request, unless it refuses the credential, the size or the rate. */
-const mayFollowDelivery = ({ status, headers }: Response): boolean => status < 400 || status >= 500 || (isHtml(headers) && ![401, 413, 429].includes(status));
+/**
+ * A proxy may send its own answer after it has forwarded a request, unless it refuses the credential, the size or the rate.
+ * A 403 after a redirect may refuse only the read that followed a write.
+ */
+function mayFollowDelivery({ redirected }: Response, { status, code }: UrsulaError): boolean {
+  return status < 400 || status >= 500 || (code === "" && ![401, 413, 429].includes(status)) || (redirected && status === 403);
+}
 
 /** Returns the pause after so many failures in a row, with jitter. It is no shorter than the error's `Retry-After`. */
 export function pauseAfter(failures: number, { initialDelay, multiplier, maxDelay }: BackoffOptions, error?: unknown): number {
@@ -76,28 +96,28 @@ export class Connection {
   }
 
   /** `fetch` with the credential. A 401 has changed nothing, so any request whose body is not a stream can be sent again. */
-  readonly fetch = async (url: RequestInfo | URL, init?: RequestInit, delivery: Delivery = { possible: false }): Promise<Response> => {
+  readonly fetch = async (url: RequestInfo | URL, { proof = isRead, ...init }: Call = {}, delivery: Delivery = { possible: false }): Promise<Response> => {
     const send = async (token: string): Promise<Response> => {
-      const headers = new Headers(init?.headers);
+      const headers = new Headers(init.headers);
       if (token) headers.set("Authorization", `Bearer ${token}`);
       delivery.possible = true;
       const response = await (this.#options.fetch ?? fetch)(url, { ...init, headers });
-      delivery.possible = mayFollowDelivery(response);
-      if (!isPage(response)) return response;
-      await response.body?.cancel();
-      throw new PageError("a web page has answered in the place of the server");
+      delivery.possible = response.status !== 401;
+      if (response.ok ? await proof(response) : !(await refusesRead(response, init.method))) return response;
+      response.body?.cancel().catch(() => undefined); // with an unfinished clone, this would not settle
+      throw new PageError(response);
     };
-    const used = await this.credential.token(init?.signal);
+    const used = await this.credential.token(init.signal);
     const response = await send(used);
     if (response.status !== 401 || !this.credential.renewable) return response;
-    const repeatable = !(init?.body instanceof ReadableStream);
+    const repeatable = !(init.body instanceof ReadableStream);
     if (repeatable) await response.body?.cancel();
-    const renewed = await this.credential.token(init?.signal, used);
+    const renewed = await this.credential.token(init.signal, used);
     return repeatable ? send(renewed) : response;
   };
 
   /** Sends a request once, and returns the whole, successful response. */
-  async once(url: string | URL, init: RequestInit, delivery?: Delivery): Promise<Response> {
+  async once(url: string | URL, init: Call, delivery?: Delivery): Promise<Response> {
     const scope = new Scope(init.signal);
     try {
       return await this.#whole(await this.#begin(url, init, scope, delivery), scope);
@@ -107,16 +127,29 @@ export class Connection {
   }
 
   /** Is `once` with retries. */
-  request(url: string | URL, init: RequestInit): Promise<Response> {
-    return this.#retry(init.signal, () => this.once(url, init));
+  request(url: string | URL, init: Call): Promise<Response> {
+    return this.retry(init.signal, () => this.once(url, init));
+  }
+
+  /** Repeats an attempt after temporary failures. */
+  async retry<T>(signal: AbortSignal | null | undefined, attempt: () => Promise<T>): Promise<T> {
+    for (let failures = 0; ; failures++) {
+      try {
+        return await attempt();
+      } catch (error) {
+        signal?.throwIfAborted();
+        this.backoff.onFailedAttempt?.();
+        if (!isTemporary(error) || failures >= Math.min(this.backoff.maxRetries ?? Infinity, error instanceof PageError ? pageRetries : Infinity)) throw error;
+        await sleep(pauseAfter(failures, this.backoff, error), signal);
+      }
+    }
   }
 
   /** Yields `{event: "open"}` and the events of one SSE response. It throws if the connection breaks. An incomplete event is dropped. */
   async *response(url: URL, init: RequestInit): AsyncGenerator<EventSourceMessage> {
     const scope = new Scope(init.signal);
     try {
-      const response = await this.#begin(url, init, scope);
-      if (!response.headers.get("Content-Type")?.startsWith("text/event-stream")) throw new PageError(`${url.pathname} does not answer with events`);
+      const response = await this.#begin(url, { ...init, proof: isEvents }, scope);
       yield { event: "open", data: "" };
       const events: EventSourceMessage[] = [];
       const parser = createParser({ onEvent: (event) => events.push(event) });
@@ -125,6 +158,7 @@ export class Connection {
         parser.feed(decoder.decode(chunk, { stream: true }));
         for (const event of events.splice(0)) {
           scope.signal.throwIfAborted();
+          if (init.method === "POST" && event.event === "listing") throw new PageError(response); // as a GET, a list follows the whole bucket
           yield event;
         }
       }
@@ -175,14 +209,16 @@ export class Connection {
     }
   }
 
-  async #begin(url: string | URL, init: RequestInit, scope: Scope, delivery?: Delivery): Promise<Response> {
+  async #begin(url: string | URL, init: Call, scope: Scope, delivery?: Delivery): Promise<Response> {
     scope.signal.throwIfAborted();
     const { body } = init;
     const size = typeof body === "string" ? body.length : body instanceof Uint8Array || body instanceof ArrayBuffer ? body.byteLength : 0;
     const response = await scope.limit(this.timeoutMs + size / slowestUpload, this.fetch(url, { ...init, signal: scope.signal }, delivery));
     if (response.ok) return response;
     const text = await this.#whole(response, scope).then((whole) => whole.text(), () => "");
-    throw UrsulaError.from({ status: response.status, headers: response.headers, text, url: String(url) });
+    const error = UrsulaError.from({ status: response.status, headers: response.headers, text, url: String(url) });
+    if (delivery) delivery.possible = mayFollowDelivery(response, error);
+    throw error;
   }
 
   async #whole(response: Response, scope: Scope): Promise<Response> {
@@ -194,18 +230,5 @@ export class Connection {
   async *#chunks(response: Response, scope: Scope): AsyncGenerator<Uint8Array<ArrayBuffer>> {
     const reader = response.body?.getReader();
     for (let chunk; reader && !(chunk = await scope.limit(this.timeoutMs, reader.read())).done; ) yield chunk.value;
-  }
-
-  async #retry<T>(signal: AbortSignal | null | undefined, attempt: () => Promise<T>): Promise<T> {
-    for (let failures = 0; ; failures++) {
-      try {
-        return await attempt();
-      } catch (error) {
-        signal?.throwIfAborted();
-        this.backoff.onFailedAttempt?.();
-        if (!isTemporary(error) || failures >= Math.min(this.backoff.maxRetries ?? Infinity, error instanceof PageError ? pageRetries : Infinity)) throw error;
-        await sleep(pauseAfter(failures, this.backoff, error), signal);
-      }
-    }
   }
 }

@@ -28,19 +28,20 @@ export class UrsulaError extends Error {
 /** The retries of a write have ended without an answer that settles it. It is stored once or not at all: read the stream to find out. */
 export class UnknownOutcomeError extends Error {
   override readonly name = "UnknownOutcomeError";
-  /** Of the last response, if there was one. */
+  /** As in `UrsulaError`, if the last failure was one. */
   readonly status: number | undefined;
+  readonly code: string | undefined;
+  readonly headers: Headers | undefined;
 
   /** `cause` is the last failure. */
   constructor(cause: unknown) {
     super(`the write may or may not have been stored: ${asError(cause).message}`, { cause });
-    this.status = cause instanceof UrsulaError ? cause.status : undefined;
+    const refusal = cause instanceof UrsulaError ? cause : undefined;
+    [this.status, this.code, this.headers] = [refusal?.status, refusal?.code, refusal?.headers];
   }
 }
 
 const isProblem = (headers: Headers): boolean => headers.get("Content-Type") === "application/problem+json";
-
-export const isHtml = (headers: Headers): boolean => (headers.get("Content-Type") ?? "").startsWith("text/html");
 
 export const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));
 
@@ -49,10 +50,10 @@ export const hasStatus = (error: unknown, ...statuses: number[]): error is Ursul
 export const hasCode = (error: unknown, ...codes: string[]): boolean => error instanceof UrsulaError && codes.includes(error.code);
 
 /** Reports whether Ursula gave the answer, and not a proxy. */
-export const isFromServer = (error: UrsulaError): boolean => error.code !== "" || isProblem(error.headers);
+const isFromServer = (error: UrsulaError): boolean => error.code !== "" || isProblem(error.headers);
 
 /** Reports whether a refusal is a proxy's error page, which says nothing about the stream. */
-export const isErrorPage = (error: UrsulaError): boolean => ![401, 403, 413].includes(error.status) && isHtml(error.headers);
+export const isErrorPage = (error: UrsulaError): boolean => ![401, 403, 413].includes(error.status) && !isFromServer(error);
 
 /** Reports whether the same request may succeed a moment later. A full bucket has the status 429, but does not empty by itself. */
 export function isTemporary(error: unknown): boolean {

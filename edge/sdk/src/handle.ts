@@ -1,8 +1,9 @@
-import { type AppendOptions, type CloseOptions, type CloseResult, DurableStream, type DurableStreamOptions, FetchError } from "@durable-streams/client";
+import { type AppendOptions, type CloseOptions, type CloseResult, DurableStream, type DurableStreamOptions, FetchError, IdempotentProducer } from "@durable-streams/client";
 import { concat, decodeText, toBytes } from "./bytes.js";
 import type { Client } from "./client.js";
-import { UrsulaError } from "./errors.js";
+import { asError, UrsulaError } from "./errors.js";
 import { isJson } from "./media.js";
+import { isCreated, type Proof, statusIs } from "./proofs.js";
 import { abortable } from "./wait.js";
 
 export type HandleOptions = Omit<DurableStreamOptions, "url" | "fetch">;
@@ -17,6 +18,9 @@ interface Queued {
 /** The size up to which waiting appends share a request. */
 const batchBytes = 1 << 20;
 
+/** By method, for the writes that are no appends. */
+const proofs: Partial<Record<string, Proof>> = { PUT: isCreated, DELETE: statusIs(204) };
+
 /**
  * The official client's handle, whose writes go through the `Client`. It batches appends itself, because the official one
  * fails all waiting appends together, and retries them without a producer.
@@ -25,16 +29,17 @@ export class Handle extends DurableStream {
   readonly #client: Client;
   readonly #options: HandleOptions;
   readonly #writer: DurableStream; // builds the requests of writes, and leaves the retries to the client
+  readonly #post: typeof fetch;
   readonly #queue: Queued[] = [];
   #draining: Promise<void> | undefined;
 
   constructor(url: string, client: Client, options: HandleOptions) {
     const { connection } = client;
-    super({ backoffOptions: connection.backoff, ...options, url, fetch: (to, init) => connection.fetch(to, init) });
+    super({ backoffOptions: connection.backoff, ...options, url, fetch: (to, init) => connection.fetch(to, { ...init, proof: proofs[init?.method ?? "GET"] }) });
     this.#client = client;
     this.#options = options;
     const writes = connection.with(options.backoffOptions ?? {});
-    const post = async (to: RequestInfo | URL, init: RequestInit = {}): Promise<Response> => {
+    this.#post = async (to: RequestInfo | URL, init: RequestInit = {}): Promise<Response> => {
       try {
         const body = init.body == null ? undefined : new Uint8Array(await new Response(init.body).arrayBuffer());
         return await client.post(to as string, { ...init, body }, Boolean(body?.length), writes);
@@ -45,7 +50,7 @@ export class Handle extends DurableStream {
       }
     };
     const backoffOptions = { initialDelay: 0, maxDelay: 0, multiplier: 1, maxRetries: 0 };
-    this.#writer = new DurableStream({ ...options, url, fetch: post, backoffOptions, batching: false, warnOnHttp: false });
+    this.#writer = new DurableStream({ ...options, url, fetch: this.#post, backoffOptions, batching: false, warnOnHttp: false });
   }
 
   override async append(body: Uint8Array | string | Promise<Uint8Array | string>, options: AppendOptions = {}): Promise<void> {
@@ -68,7 +73,27 @@ export class Handle extends DurableStream {
     return this.#writer.close(this.#typed(options));
   }
 
-  /** `IdempotentProducer` and `writable` take the credential from here, because they do not use the handle's `fetch`. */
+  /** Is the official `writable`, whose producer would use the global `fetch`, and take any 200 for an acknowledgement. */
+  override writable({ producerId, onError, ...options }: Parameters<DurableStream["writable"]>[0] = {}): WritableStream<Uint8Array | string> {
+    let failure: Error | undefined;
+    const producer = new IdempotentProducer(this, producerId ?? `writable-${crypto.randomUUID().slice(0, 8)}`, {
+      ...options, autoClaim: true, signal: options.signal ?? this.#options.signal, fetch: this.#post,
+      onError: (error) => {
+        failure ??= error;
+        onError?.(error);
+      },
+    });
+    return new WritableStream({
+      write: (chunk) => { producer.append(chunk); },
+      close: async () => {
+        await producer.close();
+        if (failure) throw failure;
+      },
+      abort: () => { producer.detach().catch((error: unknown) => onError?.(asError(error))); },
+    });
+  }
+
+  /** An `IdempotentProducer` takes the credential from here, because it does not use the handle's `fetch`. */
   override async resolveHeaders(): Promise<Record<string, string>> {
     const [headers, token] = await Promise.all([super.resolveHeaders(), this.#client.connection.credential.token(this.#options.signal)]);
     const own = Object.keys(headers).some((name) => name.toLowerCase() === "authorization");

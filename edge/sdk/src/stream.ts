@@ -8,6 +8,7 @@ import { Handle, type HandleOptions } from "./handle.js";
 import { type Batch, streamBatches } from "./live.js";
 import { isJson, json } from "./media.js";
 import { parseMultipart } from "./multipart.js";
+import { isCreated, statusIs } from "./proofs.js";
 import { extensionUrl, withQuery } from "./urls.js";
 
 /** An application's state after all messages before an offset. */
@@ -128,20 +129,19 @@ export class Stream<T = unknown> {
   /** Creates the stream. If it exists with other options, the error has status 409. */
   async create({ contentType, attrs, ttlSeconds, identity, signal }: CreateOptions & Cancel): Promise<void> {
     const headers = headersOf({ "Content-Type": contentType, "Stream-Attrs": attrs && asciiJson(attrs), "Stream-TTL": ttlSeconds, "Stream-Identity": identity });
-    const response = await this.#connection.request(this.url, { method: "PUT", headers, signal });
-    header(response, "Stream-Next-Offset"); // a proxy's page is no acknowledgement
+    const response = await this.#connection.request(this.url, { method: "PUT", headers, signal, proof: isCreated });
     if (identity !== undefined && originOf(response).identity !== identity) throw new Error("the server has ignored the identity: it needs release 0.4");
   }
 
   async attrs({ signal }: Cancel = {}): Promise<Attrs> {
-    return (await this.#connection.request(extensionUrl(this.url, "attrs"), { signal })).json() as Promise<Attrs>;
+    return (await this.#connection.request(extensionUrl(this.url, "attrs"), { signal, proof: ({ headers }) => headers.has("ETag") && isJson(headers.get("Content-Type") ?? "") })).json() as Promise<Attrs>;
   }
 
   /** Replaces all attributes. It takes the `create` permission. */
   async setAttrs(attrs: Attrs, { signal }: Cancel = {}): Promise<void> {
     const unknown = Object.keys(attrs).find((key) => key !== "title" && key !== "metadata");
     if (unknown !== undefined) throw new TypeError(`attributes have a title and metadata; put ${JSON.stringify(unknown)} in the metadata`);
-    await this.#connection.request(extensionUrl(this.url, "attrs"), { method: "PUT", headers: { "Content-Type": json }, body: JSON.stringify(attrs), signal });
+    await this.#connection.request(extensionUrl(this.url, "attrs"), { method: "PUT", headers: { "Content-Type": json }, body: JSON.stringify(attrs), signal, proof: statusIs(204) });
   }
 
   /** Returns the last `count` messages of a JSON stream, or all that it has. Follow it from the batch's `offset`. */
@@ -172,8 +172,8 @@ export class Stream<T = unknown> {
   }
 
   /**
-   * Appends exactly once, and with `ifMatch` or `recordMatch` compares first. It throws `UnknownOutcomeError` if a minute of
-   * retries gets no answer. With `lastSeq`, the append takes all the producer's numbers up to that one.
+   * Appends exactly once, and with `ifMatch` or `recordMatch` compares first. It throws `UnknownOutcomeError` if the retries
+   * end without an answer that settles it. With `lastSeq`, the append takes all the producer's numbers up to that one.
    */
   async append(data: string | Uint8Array, options: AppendOptions & Cancel & { lastSeq?: number }): Promise<Appended> {
     const { producer, lastSeq, signal } = options;
@@ -264,12 +264,12 @@ export class Stream<T = unknown> {
   async publishSnapshot(offset: string, data: string | Uint8Array, options: { contentType?: string; replaces?: string } & Cancel = {}): Promise<string> {
     const headers = new Headers({ "Content-Type": options.contentType ?? "application/octet-stream" });
     if (options.replaces !== undefined) headers.set("Stream-Snapshot-Match", options.replaces);
-    const init = { method: "PUT", headers, body: toBytes(data), signal: options.signal };
+    const init = { method: "PUT", headers, body: toBytes(data), signal: options.signal, proof: statusIs(204) };
     return header(await this.#connection.request(extensionUrl(this.url, "snapshot", offset), init), "Stream-Snapshot-Digest");
   }
 
   /** Deletes the data before an offset, which must not be after the snapshot. */
   async trim(offset: string, { signal }: Cancel = {}): Promise<void> {
-    await this.#connection.request(extensionUrl(this.url, "retention", offset), { method: "PUT", signal });
+    await this.#connection.request(extensionUrl(this.url, "retention", offset), { method: "PUT", signal, proof: statusIs(204) });
   }
 }

@@ -14,8 +14,8 @@ export interface Entry extends Pending, Contents {
   minimal?: boolean;
   /** It came from the stream, so it is not unsent unless a restore turns out to have lost it. */
   received?: boolean;
-  /** It replaces an entry that was acknowledged, and yet was not in the stream. */
-  resent?: boolean;
+  /** It replaces an entry that was acknowledged, and yet was not in the stream: how often that has happened, and when its refusal ends. */
+  dropped?: { times: number; resendAt: number };
 }
 
 export const keyOf = ({ producer, seq }: Pending): string => `${producer} ${String(seq)}`;

@@ -1,6 +1,6 @@
 import { toBase64 } from "../bytes.js";
 import { pauseAfter } from "../connection.js";
-import { hasCode, hasStatus, UrsulaError } from "../errors.js";
+import { hasCode, hasStatus, UnknownOutcomeError, UrsulaError } from "../errors.js";
 import { json } from "../media.js";
 import type { Stream } from "../stream.js";
 import { Condition } from "../wait.js";
@@ -23,6 +23,9 @@ const safeBytes = 256 << 10;
 
 /** How often an update that is too large is cut again, which helps after its content was deleted. */
 const cutAgainMs = 10_000;
+
+/** The longest pause before an update that the stream keeps dropping is sent again. */
+const maxResendMs = 3_600_000;
 
 const sizeOf = (batch: readonly Entry[]): number => batch.reduce((size, entry) => size + entry.update.length, 0);
 
@@ -68,11 +71,15 @@ export class Uploader {
       this.faults.set("write", undefined);
       this.faults.set("connection", undefined);
       const refused = outbox.entries.filter((entry) => entry.refusal);
-      if (refused.length > 0 && Date.now() >= cutAt) {
+      const resendAt = refused.reduce((first, entry) => Math.min(first, entry.dropped?.resendAt ?? Infinity), Infinity);
+      if (Date.now() >= resendAt) {
+        for (const entry of refused) if (entry.dropped?.resendAt === resendAt) [entry.refusal, entry.dropped.resendAt] = [undefined, Infinity];
+        this.faults.changed.notify();
+      } else if (refused.length > 0 && Date.now() >= cutAt) {
         cutAt = Date.now() + cutAgainMs;
         for (const entry of refused) this.ledger.cut(entry, this.#limit);
       } else {
-        await this.faults.changed.wait(signal, refused.length > 0 ? cutAgainMs : undefined, false);
+        await this.faults.changed.wait(signal, refused.length > 0 ? Math.min(cutAgainMs, resendAt - Date.now()) : undefined, false);
       }
     }
   }
@@ -112,7 +119,8 @@ export class Uploader {
     let [accepted, offset] = [batch.length, ""];
     try {
       ({ offset } = await this.stream.append(body, { contentType: json, producer, lastSeq: producer.seq + batch.length - 1, identityMatch, signal }));
-    } catch (error) {
+    } catch (thrown) {
+      const error = thrown instanceof UnknownOutcomeError ? thrown.cause : thrown; // the next attempt has the same numbers
       if (!hasStatus(error, 409) || error.code !== "producer-sequence-gap") throw error;
       accepted = Number(error.headers.get("Producer-Expected-Seq")) - producer.seq;
       if (accepted <= 0 && producer.seq === 0) throw error;
@@ -152,14 +160,21 @@ export class Uploader {
     await this.#retry.wait(signal, isRefusal(error) ? backoff.maxDelay : pauseAfter(this.#failures++, backoff, error), !permanent);
   }
 
-  /** An entry whose offset the mirror has passed is not in the stream, as after a snapshot that left it out. It needs a new number. */
+  /**
+   * An entry whose offset the mirror has passed is not in the stream, as after a snapshot that left it out. It needs a new number.
+   * From the second time on, it is an error and waits for a pause that doubles, because each attempt may add to the stream.
+   */
   #resendDropped(): void {
     const { outbox, mirror, identity } = this.ledger;
     const dropped = new Set(outbox.entries.filter(({ acknowledged }) => acknowledged !== undefined && mirror && hasPassed(mirror.offset, acknowledged)));
     for (const entry of dropped) {
-      const flaw = entry.resent ? new Error("the stream does not show an update that it has acknowledged twice") : undefined;
-      Object.assign(outbox.add(entry.update, { ranges: entry.ranges, flaw }, identity), { resent: true, minimal: entry.resent });
+      const times = (entry.dropped?.times ?? 0) + 1;
+      const again = outbox.add(entry.update, { ranges: entry.ranges }, identity);
+      again.dropped = { times, resendAt: Date.now() + Math.min(this.stream.backoff.maxDelay * 2 ** (times - 2), maxResendMs) };
+      if (times > 1) again.refusal = new Error("the stream does not show an update that it has acknowledged twice");
     }
-    if (dropped.size > 0) outbox.remove((entry) => dropped.has(entry));
+    if (dropped.size === 0) return;
+    outbox.remove((entry) => dropped.has(entry));
+    this.faults.changed.notify();
   }
 }
