@@ -6,15 +6,16 @@ import (
 	"strings"
 )
 
-// BucketUsage is what a bucket has in a group, or in all. Each figure follows from the log, so it counts what was
-// acknowledged, once, whatever fails.
+// BucketUsage is a bucket's usage in one group, or the sum over all groups. It is derived from the log, so each
+// acknowledged write counts exactly once, even after failures.
 type BucketUsage struct {
-	Streams int64 // that clients can see, and forks in the making
-	Bytes   int64 // that are stored, also of streams that only forks read
+	Streams int64 // visible streams and pending forks
+	Bytes   int64 // stored bytes, including those of deleted streams that forks still read
 	Overhead
-	// Since the bucket was made; for the built-in bucket, since the group reached level 2:
-	Appends   int64 // with data, initial content included
-	Written   int64 // bytes of these
+	// The following are totals since the bucket was created. For the built-in bucket they start when the group reaches
+	// feature version 2.
+	Appends   int64 // appends with data, including a stream's initial content
+	Written   int64 // bytes in those appends
 	ByteHours int64 // integral of Bytes over time
 }
 
@@ -28,18 +29,18 @@ func (u *BucketUsage) Add(v BucketUsage) {
 	u.ByteHours += v.ByteHours
 }
 
-// account is the usage of a bucket in this group. It belongs to a generation, as a stream's state does.
+// account is the usage of a bucket in this group. Like state, it is copied on write if it has an older generation.
 type account struct {
 	generation uint32
-	streams    int64 // derived from the streams, as bytes
+	streams    int64 // like bytes, derived from the streams
 	bytes      int64
 	appends    uint64
 	written    uint64
-	time       int64     // Unix milliseconds up to which stored counts
-	stored     [2]uint64 // integral of bytes over milliseconds; the upper half first
+	time       int64     // Unix milliseconds up to which stored is computed
+	stored     [2]uint64 // integral of bytes over milliseconds, as 128 bits with the high word first
 }
 
-// settle counts what was stored up to now.
+// settle advances the integral of stored bytes to now.
 func (a *account) settle(now int64) {
 	if now <= a.time {
 		return // a clock may go back
@@ -61,14 +62,14 @@ func (a account) usage(now int64) BucketUsage {
 	}
 }
 
-// accountOf returns the account of a stream's bucket for a change at the time of the current command.
+// accountOf returns a modifiable account for a stream's bucket, advanced to the time of the current command.
 func (m *Machine) accountOf(name Name) *account {
 	a := m.unsettled(name)
 	a.settle(m.now)
 	return a
 }
 
-// unsettled returns an account as it was after its last change.
+// unsettled returns a modifiable account for a stream's bucket, without advancing its time.
 func (m *Machine) unsettled(name Name) *account {
 	bucket := name.Bucket()
 	a, ok := m.accounts.Get(bucket)
@@ -84,14 +85,14 @@ func (m *Machine) unsettled(name Name) *account {
 	return a
 }
 
-// countStream counts a stream that clients begin to see, or cease to.
+// countStream adds n to the number of visible streams in the bucket of s. Internal streams do not count.
 func (m *Machine) countStream(s *state, n int64) {
 	if a := m.accountOf(s.name); !s.name.isInternal() {
 		a.streams += n
 	}
 }
 
-// countStored counts bytes that are stored, or are no more.
+// countStored adds n, which may be negative, to the stored bytes in the bucket of s.
 func (m *Machine) countStored(s *state, n int64) { m.accountOf(s.name).bytes += n }
 
 // countWritten counts an append.
@@ -102,13 +103,13 @@ func (m *Machine) countWritten(s *state, n int) {
 	a.written += uint64(n)
 }
 
-// isVisible reports whether clients see the stream, or will.
+// isVisible reports whether the stream is neither deleted nor recorded as expired. A pending fork counts as visible.
 func (s *state) isVisible() bool { return !s.deleted && s.lapsed == 0 }
 
-// stored is how many bytes the stream takes.
+// stored returns the number of the stream's own bytes that are retained.
 func (s *state) stored() int64 { return int64(s.tail - max(s.base(), s.few().start.Position)) }
 
-// closeAccount forgets what a deleted bucket had, but not what forks still read.
+// closeAccount resets the totals of a deleted bucket. It keeps the count of the bytes that forks still read.
 func (m *Machine) closeAccount(bucket string) {
 	a, ok := m.accounts.Get(bucket)
 	switch {
@@ -120,17 +121,17 @@ func (m *Machine) closeAccount(bucket string) {
 	}
 }
 
-// hasTotals reports whether the totals of a bucket's account are replicated state at a level. Release 0.2 keeps no
-// account of the built-in bucket, so below level 2 replicas agree only on what follows from its streams.
+// hasTotals reports whether the totals of a bucket's account are replicated at a feature version. Release 0.2 has no
+// account for the built-in bucket, so below version 2 replicas agree only on values derived from its streams.
 func hasTotals(bucket string, level uint64) bool { return bucket != DefaultBucket || level >= 2 }
 
-// startBuiltInTotals starts the totals of the built-in bucket at zero, when the group reaches level 2.
+// startBuiltInTotals resets the totals of the built-in bucket when the group reaches feature version 2.
 func (m *Machine) startBuiltInTotals() {
 	u := m.BucketUsage(DefaultBucket, m.now)
 	m.accounts.Set(DefaultBucket, &account{generation: m.generation, streams: u.Streams, bytes: u.Bytes, time: m.now})
 }
 
-// BucketUsage returns what a bucket has in this group at now.
+// BucketUsage returns the usage of a bucket in this group at now.
 func (m *Machine) BucketUsage(bucket string, now int64) (u BucketUsage) {
 	if a, ok := m.accounts.Get(bucket); ok {
 		u = a.usage(now)
@@ -170,8 +171,8 @@ func (c *Command) copied() int64 {
 	return int64(c.Fork.At - min(c.First.Position, c.Fork.At))
 }
 
-// Added returns how many bytes a bucket needs room for before it accepts a command that Grows. Attributes and snapshots
-// need room only for what they add to those that they replace. Added only reads.
+// Added returns the free quota, in bytes, that a command needs if Grows is true for it. Attributes and stream snapshots
+// need only the amount by which they exceed the ones that they replace. Added does not modify the machine.
 func (m *Machine) Added(c *Command) int64 {
 	s, found := m.streams.Get(c.Name)
 	switch {
@@ -185,7 +186,8 @@ func (m *Machine) Added(c *Command) int64 {
 	return c.MaxAdded()
 }
 
-// addedBySnapshot returns 0 for a snapshot that lets the stream shrink, and otherwise its size less that of the current one.
+// addedBySnapshot returns 0 for a stream snapshot that lets the stream shrink, and otherwise its size minus the size of
+// the current snapshot.
 //
 // A snapshot lets the stream shrink if it is no larger than the stored bytes before it, or if it grows by no more than
 // the bytes that it newly covers. Each stored byte thus pays for at most one byte of snapshot, so a client that never
@@ -207,9 +209,9 @@ func (s *state) addedBySnapshot(next *Published) int64 {
 	return added
 }
 
-// Grows reports whether more may be stored after a command of a client than before. That is not so if the command was carried out already,
-// if it creates a stream that exists, whatever comes of it, if it is for one that is missing or closed, or if it replaces a snapshot or
-// attributes by ones that are not larger. Like the methods in view.go, it only reads.
+// Grows reports whether a client's command may increase its bucket's usage. It is false for a duplicate, for a create
+// of an existing stream (whether that succeeds or not), for a write to a missing or closed stream, and for a stream
+// snapshot or attributes that are no larger than the current ones. Grows does not modify the machine.
 func (m *Machine) Grows(c *Command) bool {
 	if c.Op == OpTransaction {
 		for i := range c.Appends {
@@ -221,10 +223,10 @@ func (m *Machine) Grows(c *Command) bool {
 	}
 	s, found := m.streams.Get(c.Name)
 	switch {
-	case c.Op == OpCopy: // a fork that clients already use is detached whatever its bucket allows
+	case c.Op == OpCopy: // a fork that is already visible is copied regardless of the quota
 		return found && s.pending
 	case c.Op == OpCreate && !found:
-		return m.CheckName(c.Name) == nil // otherwise another group knows
+		return m.CheckName(c.Name) == nil // otherwise the stream belongs to another group
 	case c.Op == OpCreate:
 		return s.replaceable(c.Now)
 	case !found || s.readable(c.Now) != nil || c.Op == OpAppend && s.closed:

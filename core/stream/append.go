@@ -7,9 +7,8 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// append adds data, closes, or does both (PROTOCOL.md 5.2, 5.3). Precedence:
-// missing, identity, duplicate of an accepted append, stale producer, closed, content
-// type, producer sequence, Stream-Seq, conditions.
+// append adds data, closes the stream, or does both (PROTOCOL.md 5.2, 5.3). It checks in this order: missing stream,
+// identity, duplicate, stale producer, closed stream, content type, producer sequence, Stream-Seq, conditions.
 func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	s, err := m.writable(c.Name, c.Now)
 	if err == nil {
@@ -19,7 +18,7 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 		return Result{Err: err}, events
 	}
 	s.remembers(c)
-	var p *producer // nil as well if the stream does not know it
+	var p *producer // nil if the append has no producer, or the stream does not know the producer
 	if c.Producer.ID != "" {
 		p = s.producers.find(c.Producer.ID)
 	}
@@ -53,8 +52,8 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	})
 }
 
-// admit decides whether an append of producer p may go on. It changes only the stream's
-// producers: a duplicate renews the producer's last use, and a new producer gets room.
+// admit validates an append by producer p. If done is true, r is the final result and nothing is appended. It changes
+// only the stream's producers: a duplicate renews the producer's last use, and a new producer may evict an idle one.
 func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool) {
 	refuse := func(err error) (Result, bool) {
 		return Result{Err: err, Next: s.at(s.tail), Closed: s.closed, Records: s.since(s.records)}, true
@@ -104,9 +103,9 @@ func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool)
 	return Result{}, false
 }
 
-// repeated answers a duplicate with the highest accepted sequence and its offset. That is
-// the answer to the first append if no other one followed it. Its records are those that it had
-// then, for the newest appends.
+// repeated returns the result for a duplicate: the producer's highest accepted sequence number and its offset. That
+// equals the original result unless the producer has appended since. The record range is the original one if the append
+// is among the producer's last maxAnswers.
 func (s *state) repeated(p *producer, seq uint64) Result {
 	return Result{
 		Duplicate: true,

@@ -7,39 +7,39 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// A bucket exists if the cluster's metadata has it. Each group has a gate for a bucket, which says
-// whether streams may be made in it. A gate opens late, when the first stream is to be made in the
-// group. Before a bucket is deleted, the gates of all groups are shut, and each group refuses that
-// if it has a stream of the bucket. So no stream is made in a deleted bucket, and none is lost.
+// A bucket exists if it is in the cluster's metadata. Each group has a creation fence (a Gate) for each bucket, which
+// says whether streams may be created in it. A group's fence opens lazily, before the bucket's first stream in that
+// group. Deleting a bucket first closes the fences of all groups, and a group refuses that if it has a stream of the
+// bucket. So no stream is created in a deleted bucket, and none is lost.
 //
-// Each change of a bucket has an epoch, greater than those before. A gate follows the greatest one
-// that it has seen, whatever arrives late.
+// Each change of a bucket has a higher epoch than the previous one. A fence keeps the state of the highest epoch that
+// it has seen, so delayed commands have no effect.
 
-// Why a change of a gate is refused.
+// Errors of OpBucket.
 var (
 	ErrBucketNotEmpty = errors.New("bucket has streams")
 	ErrStaleBucket    = errors.New("bucket has changed meanwhile")
 )
 
-// Gate says whether streams may be made in a bucket.
+// Gate is the state of a creation fence: whether streams may be created in a bucket.
 type Gate uint8
 
-// The states of a gate.
+// The states of a creation fence.
 const (
 	GateOpen Gate = 1 + iota
 	GateShut
-	GateGone // as shut, and the bucket is deleted: the group forgets its gate
+	GateGone // the bucket is deleted: the group removes its fence, which then counts as closed
 )
 
-// Gates is the key of the metadata entry with the greatest epoch of all gates that the group forgot. A gate's own
-// entry has the bucket's name behind it.
+// Gates is the prefix of the metadata keys of creation fences, followed by the bucket's name. The entry with the bare
+// prefix as its key holds the highest epoch of all removed fences.
 const Gates = "gate/"
 
-// BuiltInConfigured is the key of a metadata entry that each group gets before the built-in bucket gets settings. That
-// bucket has no gate; the prefix makes a split copy the entry.
+// BuiltInConfigured is the key of a metadata entry that is written to each group before the built-in bucket gets
+// settings. That bucket has no creation fence. The key uses the prefix so that a split copies the entry.
 const BuiltInConfigured = Gates + DefaultBucket
 
-// gate returns the epoch of a bucket's gate, and whether it is open.
+// gate returns the epoch of a bucket's creation fence, and whether the fence is open.
 func (m *Machine) gate(bucket string) (epoch uint64, open bool) {
 	e, ok := m.metadata.Get(Gates + bucket)
 	if !ok {
@@ -58,7 +58,7 @@ func (m *Machine) setGate(bucket string, epoch uint64, gate Gate) {
 	m.metadata.Set(Gates+bucket, metadataEntry{version: m.lastVersion, value: value})
 }
 
-// changeBucket carries out OpBucket. It may be repeated. With ErrStaleBucket, the next position is the epoch of the gate.
+// changeBucket applies OpBucket. It is idempotent. With ErrStaleBucket, Next.Position is the fence's current epoch.
 func (m *Machine) changeBucket(c *Command) Result {
 	epoch, open := m.gate(c.Bucket)
 	switch {
@@ -77,10 +77,10 @@ func (m *Machine) changeBucket(c *Command) Result {
 	return Result{}
 }
 
-// examined bounds the expired streams that are looked at before a bucket counts as inhabited.
+// examined is the number of streams after which inhabited stops searching, and assumes that the bucket is not empty.
 const examined = 1024
 
-// inhabited reports whether a bucket has streams at now that clients can see, or will.
+// inhabited reports whether a bucket has visible streams or pending forks at now.
 func (m *Machine) inhabited(bucket string, now int64) (found bool) {
 	if a, ok := m.accounts.Get(bucket); !ok || a.streams == 0 {
 		return false
@@ -97,7 +97,7 @@ func (m *Machine) inhabited(bucket string, now int64) (found bool) {
 	return found
 }
 
-// forgetGate forgets the gate of a deleted bucket, unless a later bucket has the name.
+// forgetGate removes the creation fence of a deleted bucket, unless the fence belongs to a newer bucket of that name.
 func (m *Machine) forgetGate(bucket string, epoch, deleted uint64) {
 	if epoch > deleted {
 		return
@@ -109,7 +109,7 @@ func (m *Machine) forgetGate(bucket string, epoch, deleted uint64) {
 	m.closeAccount(bucket)
 }
 
-// admits reports whether a stream may be made in a bucket.
+// admits reports whether a stream may be created in a bucket.
 func (m *Machine) admits(bucket string) bool {
 	if bucket == DefaultBucket {
 		return true

@@ -6,7 +6,7 @@ import (
 	"unsafe"
 )
 
-// ErrCodec says that bytes are not what this version writes.
+// ErrCodec means that the input is not a valid encoding for this build.
 var ErrCodec = errors.New("malformed encoding")
 
 // The codec's primitives: unsigned and zig-zag varints, and byte strings with
@@ -72,8 +72,8 @@ func (d *Decoder) Bytes() []byte {
 	return v
 }
 
-// string returns a string that shares the buffer, which nobody may modify. The
-// machine clones what it keeps, so that a kept name does not pin a log entry.
+// string returns a string that aliases the buffer, so the buffer must not be modified. The machine clones the strings
+// that it stores, so that they do not keep a log entry in memory.
 func (d *Decoder) string() string {
 	b := d.Bytes()
 	if len(b) == 0 {

@@ -6,17 +6,16 @@ import (
 	"slices"
 )
 
-// Command is one change to a group, as a value. Which fields matter depends on
-// Op; the others are zero. The proposer fills Now; nothing in a rule reads a
-// clock.
+// Command is one change to a group's state. Op determines which fields are used; the others are zero. The proposer sets
+// Now, because the state machine never reads a clock.
 type Command struct {
 	Op  Op
 	Now int64 // Unix milliseconds, stamped by the leader
 	// Term is the term of the command's log entry. The engine sets it when it applies
 	// the entry, so it is not encoded. 0 for an engine without terms.
 	Term  uint64
-	Index uint64 // of the entry, likewise
-	// Hashed is what HashAhead returned for the command, or nil. It is not encoded either.
+	Index uint64 // log index of the entry; like Term, set by the engine and not encoded
+	// Hashed is the digest that HashAhead computed for the command, or nil. It is not encoded.
 	Hashed *Hashed
 	Name   Name
 
@@ -24,8 +23,8 @@ type Command struct {
 	ContentType string // as given by the client; empty on close-only
 	Data        []byte // stored form: raw bytes, or framed JSON (see FrameJSON)
 	Close       bool
-	Ends        []uint64 // where records end in Data that has several; none for JSON, where each message is one
-	Match       *uint64  // append only if the stream has so many records
+	Ends        []uint64 // record boundaries inside Data; unused for JSON, where each message is a record
+	Match       *uint64  // append only if the stream has exactly this many records
 	Seq         string   // Stream-Seq, empty when absent
 	Producer    Producer // zero ID when absent
 	SeqSpan     uint64   // sequence numbers before Producer.Seq that the append also takes
@@ -33,25 +32,26 @@ type Command struct {
 
 	If *Condition // OpAppend, OpDelete and OpAttributes; nil if there is none
 
-	// Identity is that of the new stream for OpCreate. For OpAppend and OpDelete the stream must have it. Empty if there is none.
+	// Identity is the new stream's identity for OpCreate. For OpAppend and OpDelete it is the identity that the stream
+	// must have. It is optional.
 	Identity string
 
 	// Create only.
 	Expiry  Expiry
 	Past    *Past // incarnations in offsets up to the fork's divergence
 	Fork    *Fork
-	Before  *uint64 // records before the first byte of a fork's own, or before the Position of OpTrim, if the stream counts them
-	Confirm bool    // the limit of streams is reached: only confirm an existing one
+	Before  *uint64 // if records are counted: their number before a fork's own bytes, or before the Position of OpTrim
+	Confirm bool    // the stream limit is reached, so the command succeeds only if the stream already exists
 
-	Attributes []byte    // OpCreate and OpAttributes: in normal form, none if empty
+	Attributes []byte    // OpCreate and OpAttributes: normalized JSON, or empty for no attributes
 	Appends    []Command // OpTransaction: their payloads are parts of Data, in order
 
-	// Snapshots. Those of forks come from their source.
+	// Stream snapshots. A fork inherits the snapshot of its source.
 	Snapshot *Published // OpPublish, and OpCreate of some forks: Data begins with its bytes
-	Replaces string     // OpPublish: the digest that the last one must have, or empty
+	Replaces string     // OpPublish: the digest that the current snapshot must have, or empty
 	First    Mark       // OpCreate and OpRetain: the first inherited byte
 
-	// Forks: the reference and the incarnation that it refers to. Snapshots: that of the stream.
+	// Ref is the token of a fork's reference to its source. ID is the incarnation that the stream Name must have.
 	Ref string
 	ID  uint64
 
@@ -60,18 +60,18 @@ type Command struct {
 	FeatureVersion uint64 // OpUpgrade
 	SkipGrace      bool   // OpExpire: the proposer leaves Grace at 0
 
-	Grace    int64    // OpExpire: most milliseconds that an expired stream is kept
-	Outbox   uint64   // OpSettle: the entry carried out
+	Grace    int64    // OpExpire: the longest time, in milliseconds, for which an expired stream is kept
+	Outbox   uint64   // OpSettle: the outbox entry that is complete
 	Flush    *Flush   // OpFlush
 	Objects  []uint64 // OpSweep and OpReturn
 	Metadata *MetadataBatch
 
 	// Splits.
-	Group    uint32   // the new group, or for OpReturn the one that needs the objects no longer
+	Group    uint32   // the child group; for OpReturn, the group that releases the objects
 	AllSlots bool     // OpSplit: all slots move to the new group, instead of half
-	Voters   []string // OpSplit: the new group's first ones
+	Voters   []string // OpSplit: the child's initial voters
 
-	// OpBucket. Name is a stream that is to be made, if there is one.
+	// Fields of OpBucket. Name is the stream that is about to be created, if any, and selects the group.
 	Bucket      string
 	BucketEpoch uint64
 	Gate        Gate
@@ -128,7 +128,8 @@ func (c *Command) validPublish() bool {
 
 func (c *Command) validCopy() bool { return len(c.Data) > 0 && c.endsFit() }
 
-// inheritsFit reports whether only a fork begins with a snapshot, or without the beginning of its source, and before its own bytes.
+// inheritsFit reports whether the Snapshot and First of a create are valid. Only a fork may have them, and both must be
+// at or before the position at which the fork diverges.
 func (c *Command) inheritsFit() bool {
 	if c.Fork == nil {
 		return c.Snapshot == nil && c.First == Mark{}
@@ -137,7 +138,7 @@ func (c *Command) inheritsFit() bool {
 	return c.First.Position <= c.Fork.At && (p == nil || p.Size <= uint64(len(c.Data)) && c.First.Position <= p.At && p.At <= c.Fork.At)
 }
 
-// endsFit reports whether Ends are positions within Data, in order.
+// endsFit reports whether Ends are ascending positions inside Data.
 func (c *Command) endsFit() bool {
 	last := uint64(0)
 	for _, end := range c.Ends {
@@ -158,7 +159,7 @@ type Producer struct {
 
 // Limits travel in the command so that every replica applies the same ones.
 type Limits struct {
-	Producers int // most producers that one stream remembers; 0 = DefaultMaxProducers
+	Producers int // maximum number of producers per stream; 0 means DefaultMaxProducers
 }
 
 // DefaultMaxProducers bounds the producers that a stream remembers.
@@ -171,14 +172,14 @@ type Expiry struct {
 	ExpiresAt int64 // Unix milliseconds; 0 means none
 }
 
-// maxTTL keeps sums of times far from overflow. It is some 34,000 years.
+// maxTTL caps a TTL in seconds (about 34,000 years), so that adding it to a time cannot overflow.
 const maxTTL = 1 << 40
 
 // idle is the TTL in milliseconds.
 func (l Expiry) idle() int64 { return min(l.TTL, maxTTL) * 1000 }
 
-// Slack is how many milliseconds a renewal of a sliding TTL may be younger than
-// the one that is recorded: the stream outlives its TTL by as much.
+// Slack returns how many milliseconds a stream outlives its sliding TTL. Reads renew the TTL at most once in that time,
+// so the latest read can be this much later than the recorded one.
 func (l Expiry) Slack() int64 { return l.idle() / slackShare }
 
 // Forever returns the expiry of a stream that never expires.
@@ -187,21 +188,20 @@ func Forever() Expiry { return Expiry{TTL: -1} }
 // Fork says where a stream's inherited bytes come from.
 type Fork struct {
 	Source    Name
-	SourceID  uint64 // incarnation of the source, which alone can grant the reference
-	At        uint64 // first byte that is the fork's own
-	Depth     uint64 // sources behind the fork: the source, its own source, and so on
+	SourceID  uint64 // incarnation of the source; no other incarnation can grant the reference
+	At        uint64 // position of the first byte that is not inherited
+	Depth     uint64 // length of the chain of sources: the source, its own source, and so on
 	Requested Offset // Stream-Fork-Offset as requested, or at CurrentTail
 	Sub       uint64 // Stream-Fork-Sub-Offset as requested
-	Inherits  bool   // no expiry was requested: the source's is taken over
+	Inherits  bool   // the request had no expiry, so the fork uses the source's
 	Ref       string // unique token of this fork's reference
 }
 
-// CurrentTail as position of Fork.Requested stands for a Stream-Fork-Offset that
-// was left out. The source may have grown by the time the request comes again, so such a
-// request confirms a fork whatever its offset.
+// CurrentTail is the position in Fork.Requested if the request had no Stream-Fork-Offset. The source may grow before
+// such a request is retried, so the retry matches an existing fork at any offset.
 const CurrentTail = math.MaxUint64
 
-// Flush says that an object of the cold store holds these ranges.
+// Flush lists the stream ranges that a new cold object contains.
 type Flush struct {
 	Object uint64
 	Size   int64 // bytes of the object
@@ -214,16 +214,16 @@ type FlushedRange struct {
 	ID     uint64
 	From   uint64
 	To     uint64
-	Offset uint64 // where From lies in the object
+	Offset uint64 // offset of the byte at From in the object
 }
 
-// MetadataBatch changes the group's metadata entries all together or not at all.
+// MetadataBatch is an atomic change of the group's metadata entries. Sets are applied only if all Checks hold.
 type MetadataBatch struct {
 	Checks []MetadataCheck
 	Sets   []MetadataSet
 }
 
-// MetadataCheck demands that an entry is at a version; 0 means it must not exist.
+// MetadataCheck requires an entry to have a version. Version 0 means that the entry must not exist.
 type MetadataCheck struct {
 	Key     string
 	Version uint64

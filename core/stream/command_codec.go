@@ -47,8 +47,8 @@ const (
 
 	tagCondition = 40
 
-	// tagLevel replaces tagAt in an upgrade above level 1. Release 0.2 accepts any level under
-	// tagAt, and would apply the rest of the log by its own rules.
+	// tagLevel replaces tagAt in an upgrade above feature version 1. Release 0.2 accepts any version under tagAt, and
+	// would then apply the rest of the log by its own rules. It refuses this tag.
 	tagLevel = 50
 
 	tagSeqSpan = 55
@@ -81,7 +81,7 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	return append(appendRare(dst, c), tagEnd)
 }
 
-// appendRare encodes the fields that appends do not have.
+// appendRare encodes the fields that an ordinary append does not use.
 func appendRare(dst []byte, c *Command) []byte {
 	if c.Fork != nil {
 		dst = appendFork(append(dst, tagFork), c.Fork)
@@ -289,7 +289,7 @@ func appendTagged[T ~string | ~[]byte](dst []byte, tag byte, v T) []byte {
 	return appendBytes(append(dst, tag), v)
 }
 
-// appendNumber encodes a number that may be 0, or absent.
+// appendNumber encodes an optional number. Unlike appendTaggedUint, it also encodes 0.
 func appendNumber(dst []byte, tag byte, v *uint64) []byte {
 	if v == nil {
 		return dst
@@ -304,11 +304,12 @@ func appendTaggedUint(dst []byte, tag byte, v uint64) []byte {
 	return binary.AppendUvarint(append(dst, tag), v)
 }
 
-// A batch is what one log entry of a group holds: a version byte, then each
-// command with its length in front (docs/internals/formats/command.md).
+// A batch is the content of one log entry: a version byte, then each command prefixed by its length
+// (docs/internals/formats/command.md).
 const batchVersion = 2
 
-// migratedBatchVersion has the same layout. Release 0.2 refuses it, where it would skip the import operations.
+// migratedBatchVersion has the same layout as batchVersion. The separate number makes release 0.2 refuse the batch,
+// instead of skipping its import operations.
 const migratedBatchVersion = 3
 
 // BeginMigratedBatch is BeginBatch for a batch that may have OpImport and OpImportProducer.
@@ -319,16 +320,15 @@ func BeginBatch(dst []byte) []byte { return append(dst[:0], batchVersion) }
 
 // AppendToBatch adds a command to a batch.
 func AppendToBatch(dst []byte, c *Command) []byte {
-	// The length goes in front of a body whose size is known only afterwards.
-	// Four bytes in fixed form keep the body where it was written.
+	// The length precedes the body, but is known only after encoding it. A fixed four bytes avoid moving the body.
 	at := len(dst)
 	dst = AppendCommand(append(dst, 0, 0, 0, 0), c)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	return dst
 }
 
-// CommandsIn returns how many commands a batch seems to hold, without decoding
-// them. It is for sizing: only EachInBatch finds damage.
+// CommandsIn counts the commands in a batch without decoding them. Use it only to size buffers: it does not validate
+// the batch.
 func CommandsIn(entry []byte) (n int) {
 	for rest := entry[min(1, len(entry)):]; len(rest) >= 4; n++ {
 		size := uint64(binary.LittleEndian.Uint32(rest)) + 4
@@ -337,14 +337,13 @@ func CommandsIn(entry []byte) (n int) {
 	return n
 }
 
-// EachInBatch decodes a batch and calls fn with its commands in order. A command
-// is valid until fn returns; its strings and data share entry, which must not be
-// modified before.
+// EachInBatch decodes a batch and calls fn with each command in order. A command is valid until fn returns. Its strings
+// and data alias entry, which must not be modified while they are in use.
 func EachInBatch(entry []byte, fn func(*Command)) error {
 	if len(entry) == 0 || entry[0] != batchVersion && entry[0] != migratedBatchVersion {
 		return fmt.Errorf("batch version: %w", ErrCodec)
 	}
-	var c Command // one for all of them: a batch costs one allocation
+	var c Command // reused, so that a batch costs one allocation
 	for rest := entry[1:]; len(rest) > 0; {
 		if len(rest) < 4 {
 			return fmt.Errorf("batch: %w", ErrCodec)

@@ -14,9 +14,9 @@ var ErrPrecondition = errors.New("precondition failed")
 // AnyTag in a Condition matches every entity tag.
 const AnyTag = "*"
 
-// Condition restricts an append, a delete or a change of attributes to some entity tags: those of
-// the stream, or for OpAttributes those of its attributes. Tags are compared as text, so their
-// formats are rules of the state machine and cannot change without a new level.
+// Condition makes an append, a delete or a change of attributes depend on an entity tag: the stream's tag, or for
+// OpAttributes the tag of its attributes. Tags are compared as text, so their formats are rules of the state machine
+// and cannot change without a new feature version.
 type Condition struct {
 	Match     []string // if not empty, the current tag must be one of these
 	NoneMatch []string // the current tag must be none of these
@@ -45,7 +45,7 @@ type Version struct {
 	Closed      bool
 }
 
-// Tag returns the version's entity tag, which is also that of a read of the whole stream.
+// Tag returns the version's entity tag. A read of the whole stream has the same tag.
 func (v Version) Tag() string {
 	tag := strconv.AppendUint(append(make([]byte, 0, 48), '"'), v.Incarnation, 10)
 	tag = strconv.AppendUint(append(tag, ":0:"...), v.Tail, 10)
@@ -64,9 +64,9 @@ func AttributesTag(incarnation uint64, attributes string) string {
 	return fmt.Sprintf(`"%d:a:%x"`, incarnation, sum[:16])
 }
 
-// Version returns the version of the stream at r.Next, for the result of a create, an append, a change
-// of attributes, or a failed condition. ok is false if the result does not tell, which happens only
-// with a leader of release 0.2.
+// Version returns the version of the stream at r.Next, for the result of a create, an append, a change of attributes,
+// or a failed condition. ok is false if the result lacks the incarnation, which happens only with a leader of release
+// 0.2.
 func (r *Result) Version() (v Version, ok bool) {
 	v = Version{r.Next.Incarnation, r.Next.Position, r.Closed}
 	if r.Info != nil {
@@ -75,9 +75,10 @@ func (r *Result) Version() (v Version, ok bool) {
 	return v, v.Incarnation != LegacyIncarnation
 }
 
-// versioned completes the result of an append for Result.Version. Next usually has the stream's incarnation, but not
-// in a migrated stream, nor in a fork or a restored stream that has not grown yet. An append that adds no bytes
-// always gets an Info, so that its result differs from that of release 0.2, which may have such a Next.
+// versioned adds Info to the result of an append if Result.Version needs it. Next usually has the stream's incarnation,
+// but not in a migrated stream, nor in a fork or a restored stream that has not grown yet. An append without bytes
+// always gets an Info, so that its result can be distinguished from one of release 0.2, whose Next may have the wrong
+// incarnation.
 func (s *state) versioned(r Result, grew bool) Result {
 	if !grew || s.past != nil && r.Next.Incarnation != s.present() {
 		r.Info = s.described()

@@ -8,16 +8,15 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// DefaultContentType is what a stream gets when its creator names none.
+// DefaultContentType is the content type of a stream that is created without one.
 const DefaultContentType = "application/octet-stream"
 
-// create makes a stream, or confirms an existing one with the same configuration
-// (PROTOCOL.md 5.1). A fork begins as pending: it becomes visible once its
-// source, which may live in another group, has granted the reference.
+// create creates a stream, or succeeds if one exists with the same configuration (PROTOCOL.md 5.1). A fork starts as
+// pending. It becomes visible once its source, which may be in another group, has granted the reference.
 func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 	s, taken := m.streams.Get(c.Name)
 	if taken && s.lapsed != 0 {
-		s, events = m.judge(s, c.Now, events) // it may be back
+		s, events = m.judge(s, c.Now, events) // a clock correction may have undone the expiry
 	}
 	if taken && !s.replaceable(c.Now) {
 		return confirm(s, c), events
@@ -90,7 +89,7 @@ func (s *state) replaceable(now int64) bool {
 	return len(s.refs()) == 0 && !s.deleted && (s.lapsed != 0 || s.expired(now))
 }
 
-// confirm answers a create for a name that is taken.
+// confirm returns the result of a create whose name is taken. It succeeds if the configurations match.
 func confirm(s *state, c *Command) Result {
 	switch {
 	case s.pending:
@@ -113,7 +112,7 @@ func sameConfiguration(s *state, c *Command) bool {
 		(s.expiry == c.Expiry || c.Fork != nil && c.Fork.Inherits)
 }
 
-// sameType compares content types. A fork may leave its own out.
+// sameType reports whether a create matches the stream's content type. A request for a fork may omit the type.
 func sameType(s *state, c *Command) bool {
 	switch {
 	case c.ContentType != "":
@@ -124,8 +123,8 @@ func sameType(s *state, c *Command) bool {
 	return sameMedia(s.media.contentType, DefaultContentType)
 }
 
-// sameFork compares the client's parts of two forks. The server chose the source's
-// incarnation, the resolved position and the reference token.
+// sameFork reports whether a request matches an existing fork. It compares only the fields that the client chose, not
+// the source's incarnation, the resolved position or the reference token.
 func sameFork(s *state, asked *Fork) bool {
 	kept := s.fork
 	if kept == nil || asked == nil {
@@ -136,7 +135,7 @@ func sameFork(s *state, asked *Fork) bool {
 		(asked.Requested.Position == CurrentTail || info.Resolve(asked.Requested).Same(info.Resolve(s.requested())))
 }
 
-// requested is the offset that a fork was asked for, with the default filled in.
+// requested returns the offset that the fork's creator requested, or the fork's position if the request had none.
 func (s *state) requested() Offset {
 	if s.fork.Requested.Position == CurrentTail {
 		return s.at(s.fork.At)
@@ -159,8 +158,8 @@ func (m *Machine) keepData(s *state, data []byte, ends []uint64) []byte {
 	return stored
 }
 
-// bornEvent announces a new stream. data is its first content, or nil if readers must read
-// it from the stream.
+// bornEvent returns the event for a new stream. data is its initial content, or nil if readers must read that from the
+// stream.
 func bornEvent(s *state, data []byte) Event {
 	return Event{Name: s.name, ID: s.present(), From: s.base(), To: s.tail, Data: data, Closed: s.closed}
 }

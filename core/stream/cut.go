@@ -6,13 +6,13 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Cut is a group's state at one moment, for the manifest in the object store
-// (docs/internals/formats/manifest.md). It never changes and may be read while the machine goes on.
+// Cut is a point-in-time view of a group's state, from which a checkpoint is written to the object store
+// (docs/internals/formats/manifest.md). It is immutable, and may be read while the machine applies commands.
 type Cut struct {
-	// Full says that Each visits all streams, and not only those that differ from the base.
+	// Full is true if Each visits all streams, and false if it visits only those that changed since the base.
 	Full bool
 
-	// Pending says that there are forks in it that clients cannot see yet.
+	// Pending is true if the cut has pending forks.
 	Pending bool
 
 	snapshot  *Snapshot
@@ -20,17 +20,17 @@ type Cut struct {
 	unflushed bool
 }
 
-// Base is the checkpoint that a cut continues. With the zero value the cut is full.
+// Base identifies the previous checkpoint, which an incremental cut extends. The zero value requests a full cut.
 type Base struct {
 	// Index is a log index up to which the checkpoint has all changes.
 	Index uint64
-	// Committed says that the group has recorded the places of all bytes that the checkpoint stored. That is not known of
-	// another leader's checkpoint, so the cut then also has the streams that were flushed since.
+	// Committed is true if the group's state has the extents of all bytes that the checkpoint stored. That is unknown
+	// for another leader's checkpoint, so the cut then also includes the streams that were flushed since.
 	Committed bool
 }
 
-// Cut takes a cut. Like Freeze it costs the same however large the state is. It is full if the changes since the
-// base are not known. The caller releases it.
+// Cut returns a cut of the current state. Like Freeze, it takes constant time. The cut is full if the changes since
+// base are unknown. The caller must release it.
 func (m *Machine) Cut(base Base) *Cut {
 	return &Cut{
 		Full: base.Index == 0 || base.Index < m.streams.forgotten || base.Index > m.clock, Pending: m.pending.Len() > 0,
@@ -38,23 +38,24 @@ func (m *Machine) Cut(base Base) *Cut {
 	}
 }
 
-// Next returns the base for the cut after this one, once this one is stored and its places are committed.
+// Next returns the base for the next cut. It is valid once this cut is stored and its extents are committed.
 func (c *Cut) Next() Base { return Base{c.snapshot.clock, true} }
 
-// differs reports whether an entry with these stamps may differ from that of the base.
+// differs reports whether a stream may have changed since the base. changed and placed are the log indexes of its last
+// change and its last flush.
 func (b Base) differs(changed, placed uint64, unflushed bool) bool {
 	return changed > b.Index || unflushed || !b.Committed && placed > b.Index
 }
 
-// At tells a machine that was read from a portable snapshot the log index of its last command. Earlier changes have no
-// stamps. It has no effect on others.
+// At sets the log index of the last applied command, for a machine that was read from a portable snapshot. Such a
+// snapshot does not record when each stream last changed. At has no effect on other machines.
 func (m *Machine) At(index uint64) {
 	if m.clock == 0 {
 		m.clock, m.streams.forgotten = index, index
 	}
 }
 
-// Changed is a stream of a cut.
+// Changed is a stream in a cut.
 type Changed struct {
 	Name Name
 	Gone bool // there is no stream of this name
@@ -62,15 +63,15 @@ type Changed struct {
 	state *state
 }
 
-// Place is where bytes of a stream, from the end of those before up to To, lie in the cold store.
+// Place locates a range of a stream in a cold object. The range starts at the end of the previous one, and ends at To.
 type Place struct {
 	To     uint64
 	Object uint64
 	Offset uint64 // of the first byte in the object
 }
 
-// Each calls visit with the streams of the cut, in the order of names, until it returns false. After an error, which
-// wraps ErrIndex, some were left out.
+// Each calls visit with the streams of the cut in name order, until visit returns false. An error wraps ErrIndex, and
+// means that some streams were skipped.
 func (c *Cut) Each(visit func(Changed) bool) error {
 	t := c.snapshot.streams
 	if c.Full {
@@ -83,14 +84,12 @@ func (c *Cut) Each(visit func(Changed) bool) error {
 	return t.err()
 }
 
-// Unflushed returns the range of the stream that only memory holds, of at most limit bytes
-// from offset from on.
+// Unflushed returns at most limit unflushed bytes of the stream, starting at position from or later.
 func (s *Changed) Unflushed(from uint64, limit int64) FlushCandidate {
 	return s.state.flushCandidate(max(from, s.state.flushed()), limit)
 }
 
-// Entry appends the stream's record to dst. places has the places of its unflushed bytes, all
-// of them.
+// Entry appends the stream's encoded entry to dst. places must cover all of its unflushed bytes.
 func (s *Changed) Entry(dst []byte, places []Place) []byte {
 	flushed := *s.state
 	flushed.cold = slices.Clip(flushed.cold)
@@ -112,13 +111,13 @@ func (c *Cut) Streams() int { return c.snapshot.streams.Len() }
 // Time is the time of the last command before the cut, in Unix milliseconds.
 func (c *Cut) Time() int64 { return int64(c.snapshot.counters[4]) }
 
-// Newest is the newest incarnation that the group has given to a stream.
+// Newest returns the highest incarnation that the group has allocated.
 func (c *Cut) Newest() uint64 { return c.snapshot.counters[0] }
 
-// Garbage returns the objects that nothing in the state reaches.
+// Garbage returns the cold objects that the state no longer references.
 func (c *Cut) Garbage() []uint64 { return c.snapshot.garbage }
 
-// Claim returns the slots that the group had, or nil for those that the cluster began with for it.
+// Claim returns the group's slots, or nil if it still has exactly its initial slots.
 func (c *Cut) Claim() *slot.Share {
 	if c.snapshot.slots == nil {
 		return nil
@@ -126,7 +125,7 @@ func (c *Cut) Claim() *slot.Share {
 	return new(c.snapshot.slots.share)
 }
 
-// Given returns the shares that went to other groups, oldest first. It must not be changed.
+// Given returns the slots that splits have moved to other groups, oldest first. The caller must not modify the result.
 func (c *Cut) Given() []Given {
 	if c.snapshot.slots == nil {
 		return nil
@@ -134,14 +133,14 @@ func (c *Cut) Given() []Given {
 	return c.snapshot.slots.given
 }
 
-// Refers reports whether bytes of a stream lie in an object.
+// Refers reports whether the state references a cold object.
 func (c *Cut) Refers(id uint64) bool {
 	_, ok := c.snapshot.objects.Get(id)
 	return ok
 }
 
-// State returns what the group has beside streams, objects and metadata entries: counters and
-// references to release. The encoding is that of a snapshot's items.
+// State returns the part of the state that is not streams, objects or metadata entries: the counters and the outbox. It
+// is encoded as snapshot items.
 func (c *Cut) State() []byte {
 	return items(func(e *itemWriter) {
 		c.snapshot.writeCounters(e)

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// Dated says how far a stream was at a time: the bytes before are at least as old.
+// Dated is the tail of a stream at a point in time. All bytes before Tail were written at or before Time.
 type Dated struct {
 	Time int64 // Unix milliseconds
 	Tail uint64
 }
 
-// maxDates bounds what a stream remembers. Without the oldest entry, its bytes count as younger.
+// maxDates bounds the dates of a stream. When the oldest date is dropped, its bytes count as younger than they are.
 const maxDates = 32
 
-// date carries out OpDate: it notes how far a stream is now. A stream that has not grown since the last time stays as it is.
+// date applies OpDate: it records the stream's current tail, unless the stream has not grown since the last date.
 func (m *Machine) date(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	switch {
@@ -34,7 +34,7 @@ func (m *Machine) date(c *Command) Result {
 	return Result{}
 }
 
-// forgetDates drops those of bytes that clients can no longer read.
+// forgetDates drops the dates of trimmed bytes.
 func (r *rare) forgetDates() {
 	r.dates = slices.DeleteFunc(slices.Clone(r.dates), func(d Dated) bool { return d.Tail <= r.first.Position })
 }

@@ -2,8 +2,7 @@ package stream
 
 import "errors"
 
-// delete removes a stream; while forks refer to it, it is only hidden
-// (PROTOCOL.md 5.4).
+// delete removes a stream, or soft-deletes it if forks refer to it (PROTOCOL.md 5.4).
 func (m *Machine) delete(c *Command, events []Event) (Result, []Event) {
 	s, err := m.writable(c.Name, c.Now)
 	if errors.Is(err, ErrIncompleteFork) {
@@ -22,7 +21,7 @@ func (m *Machine) delete(c *Command, events []Event) (Result, []Event) {
 	return Result{}, append(events, goneEvent(s))
 }
 
-// retire hides a stream from clients, and removes it if no fork reads it.
+// retire removes a stream if no fork reads it, and otherwise soft-deletes it.
 func (m *Machine) retire(s *state) {
 	switch {
 	case len(s.refs()) == 0:

@@ -8,16 +8,16 @@ import (
 	"hash"
 )
 
-// Digest is the SHA-256 of a stream's bytes from a position on, as clients read them: of a JSON stream, the messages with
-// a newline behind each (NDJSON). It never changes: an append gives the stream another one.
+// Digest is the running SHA-256 of a stream's bytes from position From. A JSON stream is hashed as NDJSON: each message
+// followed by a newline. A Digest is immutable; an append replaces it with a new one.
 type Digest struct {
 	From  uint64            // position of the first byte
-	state [digestBytes]byte // of the hash: what crypto/sha256 marshals, without the magic number in front
+	state [digestBytes]byte // the hash state as crypto/sha256 marshals it, without the leading magic number
 }
 
 const (
 	sha256Magic = "sha\x03"
-	digestBytes = sha256.Size + sha256.BlockSize + 8 // running hash, the beginning of a block, the length so far
+	digestBytes = sha256.Size + sha256.BlockSize + 8 // running hash, incomplete block, total length
 )
 
 // Sum returns the hash of the bytes so far.
@@ -28,7 +28,7 @@ func (d *Digest) Sum() (sum [sha256.Size]byte) {
 	return sum
 }
 
-// extend returns the digest with the stored form of further bytes.
+// extend returns a new digest that also covers the given bytes, which are in stored form.
 func (d *Digest) extend(h *hasher, stored []byte, json bool) *Digest {
 	h.resume(d)
 	if json {
@@ -50,7 +50,7 @@ func newDigest(from uint64) *Digest {
 	return d
 }
 
-// hasher goes on with any digest. It saves the allocations of a new hash for each.
+// hasher is a SHA-256 hash that can resume from any Digest. Reusing one avoids an allocation for each append.
 type hasher struct {
 	hash.Hash
 	buf []byte // a marshaled state
@@ -63,7 +63,7 @@ func newHasher() *hasher {
 func (h *hasher) resume(d *Digest) {
 	h.buf = append(h.buf[:len(sha256Magic)], d.state[:]...)
 	if err := h.Hash.(encoding.BinaryUnmarshaler).UnmarshalBinary(h.buf); err != nil {
-		panic("stream: state of a digest: " + err.Error()) // its length is right
+		panic("stream: state of a digest: " + err.Error()) // unreachable: the state always has the right length
 	}
 }
 
@@ -74,7 +74,7 @@ func (h *hasher) digest(from uint64) *Digest {
 	return d
 }
 
-// writeLines hashes framed messages without the comma behind each.
+// writeLines hashes stored JSON messages, omitting the comma after each.
 func (h *hasher) writeLines(stored []byte) {
 	for len(stored) > 0 {
 		end := bytes.IndexByte(stored, '\n')
@@ -90,7 +90,7 @@ func (h *hasher) writeLines(stored []byte) {
 // length is the number of bytes that were hashed.
 func (d *Digest) length() uint64 { return binary.BigEndian.Uint64(d.state[digestBytes-8:]) }
 
-// append encodes what the hash of further bytes depends on.
+// append encodes the part of the hash state that is needed to resume hashing.
 func (d *Digest) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, d.From), d.length())
 	if d.length() >= sha256.BlockSize {
@@ -119,20 +119,22 @@ func (d *Decoder) fill(dst []byte) {
 	d.buf = d.buf[copy(dst, d.buf):]
 }
 
-// longData is from how many bytes on data is hashed before its command is applied, when nobody waits for the state.
+// longData is the size from which a command's data is hashed before Apply, so that readers of the machine do not wait
+// for the hashing.
 const longData = 256 << 10
 
-// Hashed is the digest of a stream after an append, computed before that was applied.
+// Hashed holds the digests of a stream before and after an append. HashAhead computes it before the append is applied.
 type Hashed struct{ before, after *Digest }
 
-// HashAhead returns the digests that an entry's commands with much data lead to, by the place of the command, or nil if there are
-// none. digest returns that of a stream now, or nil. A digest that does not fit when its command is applied is computed again.
+// HashAhead precomputes the digests for the large commands of a log entry. The result is keyed by the command's index
+// in the entry, and is nil if there are none. digest returns a stream's current digest, or nil. If the stream has a
+// different digest when the command is applied, Apply hashes the data again.
 func HashAhead(entry []byte, digest func(Name) *Digest) (ahead map[int]*Hashed) {
 	if len(entry) < longData {
 		return nil
 	}
 	i := 0
-	_ = EachInBatch(entry, func(c *Command) { // who applies the entry sees the error
+	_ = EachInBatch(entry, func(c *Command) { // the error is reported when the entry is applied
 		if len(c.Data) >= longData {
 			if before := c.digestBefore(digest); before != nil {
 				if ahead == nil {
@@ -149,7 +151,7 @@ func HashAhead(entry []byte, digest func(Name) *Digest) (ahead map[int]*Hashed) 
 // digestBefore returns the digest of the stream to which a command adds data, or nil if there is none.
 func (c *Command) digestBefore(digest func(Name) *Digest) *Digest {
 	switch {
-	case c.Snapshot != nil: // Data does not begin with that of the stream
+	case c.Snapshot != nil: // Data begins with the snapshot, not with the stream's bytes
 		return nil
 	case c.Op == OpAppend:
 		return digest(c.Name)

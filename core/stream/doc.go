@@ -1,24 +1,23 @@
 // Package stream is the pure state machine of one group of streams.
 //
-// It owns what a stream is: its offsets, content type, attributes, closure,
-// expiry, producers, records, snapshot, forks and where its bytes lie, and the
-// commands that change any of it. It also has the group's slots, which a split
-// divides, and what each bucket has in them. A Machine takes Commands through its one Apply and answers with Results
-// and Events. Equal machines that apply equal commands stay equal: the clock
-// reading and every random draw that a rule needs travel inside the Command.
+// It owns the state of each stream (offsets, content type, attributes, closure, expiry, producers, records, stream
+// snapshot, forks and the location of its bytes) and the commands that change it. It also tracks the group's slots,
+// which a split divides, and the usage of each bucket. Machine.Apply takes a Command, and returns a Result and Events.
+// Machines with equal states that apply the same commands stay equal, because the Command carries the time and any
+// random values.
 //
 // Invariants:
 //   - a stream's bytes are [Base, Tail); a fork's earlier bytes belong to its
-//     source and are never copied;
+//     source, which for a fork across buckets is a private copy;
 //   - flushed ranges are adjacent, in order, and end where the next flush
 //     begins; the ring holds everything from there to the tail;
 //   - a byte below the tail never changes, and the tail never goes back;
 //   - data, producer state, Stream-Seq and closure of one append change in one
 //     Apply or not at all;
 //   - the number of a JSON message never changes, and numbers have no gaps;
-//   - the digest of a stream is that of its bytes up to the tail.
+//   - a stream's digest covers its bytes up to the tail.
 //
-// The entries of idle streams may be in an Index on disk. No result depends on that.
+// The entries of idle streams may be kept in an Index on disk. That does not affect any result.
 //
 // The package does not know time, randomness, goroutines, Raft, files, HTTP or
 // object stores. A Machine is not safe for concurrent use: its owner serialises

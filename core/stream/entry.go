@@ -1,10 +1,10 @@
 package stream
 
-// Entry is a stream as a manifest describes it: at one moment in the past, with all its bytes
-// in the cold store. Its methods may be called concurrently.
+// Entry is a stream as a checkpoint recorded it, with all its bytes in cold objects. Its methods may be called
+// concurrently.
 type Entry struct{ state *state }
 
-// DecodeEntry reads what Changed.Entry wrote. The error wraps ErrCodec.
+// DecodeEntry decodes the output of Changed.Entry. The error wraps ErrCodec.
 func DecodeEntry(entry []byte) (Entry, error) {
 	d := Decoder{buf: entry}
 	s := d.state(nil)
@@ -47,7 +47,7 @@ func (e Entry) Objects() []uint64 {
 // Retention is the reason why a state keeps bytes that clients can no longer read.
 type Retention int
 
-// The reasons.
+// The values of Retention.
 const (
 	ForForks Retention = iota + 1 // the stream was deleted or trimmed, and has forks
 	ForGrace                      // the stream has expired, and is in its grace period

@@ -7,17 +7,16 @@ import (
 	"slices"
 )
 
-// Clients can no longer see an expired stream, and its name is free. The state is still kept
-// for a grace period, because the leader's clock may be wrong: once the clock is corrected,
-// the stream is back.
+// An expired stream is invisible to clients, and its name can be reused. Its state is still kept for a grace period,
+// because the leader's clock may be wrong. If the clock is corrected in that time, the stream becomes visible again.
 
-// correction is the smallest step back, in milliseconds, that counts as a corrected clock.
-// Smaller steps are normal: commands get their time before their place in the log, and the
-// clocks of leaders differ.
+// correction is the threshold, in milliseconds, above which a backward step of time counts as a clock correction.
+// Smaller steps are normal: commands are timestamped before they are ordered in the log, and the clocks of leaders
+// differ.
 const correction = 60 * 1000
 
-// expire checks whether a stream has expired, and removes it after its grace period. The
-// proposer only guessed that there is something to do.
+// expire applies OpExpire: it records whether a stream has expired, and removes it after its grace period. It does
+// nothing if the proposer was wrong and the stream is not due.
 func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok {
@@ -30,8 +29,8 @@ func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 	return Result{}, events
 }
 
-// judge records whether a stream has expired at now. An expired stream stays expired for
-// later commands, even with slightly earlier times, until the clock is corrected.
+// judge records whether a stream has expired at now. An expired stream stays expired for later commands, even if their
+// times are slightly earlier. Only a clock correction undoes the expiry.
 func (m *Machine) judge(s *state, now int64, events []Event) (*state, []Event) {
 	if !s.unjudged(now) {
 		return s, events
@@ -41,7 +40,7 @@ func (m *Machine) judge(s *state, now int64, events []Event) (*state, []Event) {
 	m.local.unlapse(s)
 	m.local.deadlines.late = m.local.deadlines.late || known
 	if s.lapsed = 0; !s.expired(now) {
-		m.countStream(s, 1) // it was lapsed
+		m.countStream(s, 1) // a clock correction has undone the expiry
 		return s, append(events, bornEvent(s, nil))
 	}
 	s.lapsed = max(now, 1)
@@ -64,8 +63,8 @@ func (s *state) unjudged(now int64) bool {
 	return s.lapsed-now > correction
 }
 
-// grace is the grace period of the stream: its own TTL or planned age, but at most most. So
-// expired streams take at most as much room as living ones.
+// grace returns the stream's grace period in milliseconds: its TTL or its planned lifetime, capped at most. So expired
+// streams take no more space than live ones.
 func (s *state) grace(most int64) int64 {
 	own := s.expiry.idle()
 	if s.expiry.ExpiresAt != 0 {
@@ -74,7 +73,7 @@ func (s *state) grace(most int64) int64 {
 	return min(max(own, 0), most)
 }
 
-// attention is the next time at which OpExpire has to check or remove the stream.
+// attention returns the next time at which OpExpire must check or remove the stream. most caps the grace period.
 func (s *state) attention(now, most int64) int64 {
 	switch at, _ := s.deadline(); {
 	case s.unjudged(now):
@@ -86,13 +85,13 @@ func (s *state) attention(now, most int64) int64 {
 	}
 }
 
-// incarnationGap is how many creations in one group a lost history may have had beyond what is
-// known of it.
+// incarnationGap is the number of incarnations per group that a restore skips. It must exceed the number of streams
+// that the lost cluster may have created after its last checkpoint.
 const incarnationGap = 1 << 28
 
-// IncarnationFloor returns where the incarnations of a restored cluster begin. used is the greatest
-// one that any earlier history is known to have issued. The random number keeps apart histories
-// that do not know of each other, such as two that began with copies of one directory.
+// IncarnationFloor returns the number above which a restored cluster allocates incarnations. used is the highest
+// incarnation that any earlier cluster is known to have allocated. random separates clusters that do not know of each
+// other, such as two that were restored from copies of one directory.
 func IncarnationFloor(used, random uint64) (uint64, error) {
 	floor := (used/MaxGroups + 1 + incarnationGap + random%incarnationGap) * MaxGroups
 	if floor > MaxIncarnation-incarnationGap*MaxGroups {
@@ -101,15 +100,14 @@ func IncarnationFloor(used, random uint64) (uint64, error) {
 	return floor, nil
 }
 
-// AllOffsets as a position for Renew keeps no offset of the stream valid.
+// AllOffsets is a position for Renew that invalidates all offsets of a stream.
 const AllOffsets = math.MaxUint64
 
-// Renew starts a new history: the next bytes of every stream, and all new streams, get
-// incarnations above floor. Offsets up to the tail stay valid, and offsets of lost bytes never
-// name other bytes.
+// Renew prepares a restored state for new writes: the future bytes of every stream, and all new streams, get
+// incarnations above floor. Offsets up to the tail stay valid, and the offsets of lost bytes are never reused.
 //
-// unsure has the streams whose last bytes may never have been committed, with the position
-// before these. They count as new bytes, because the lost history may have others there.
+// unsure maps each stream whose last bytes may never have been committed to the position where those bytes start. They
+// get new offsets too, because clients of the lost cluster may have seen other bytes there.
 func (m *Machine) Renew(floor uint64, unsure map[Name]uint64) {
 	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
 	m.update(func(*state) bool { return true }, func(s *state) {
@@ -126,14 +124,14 @@ func (m *Machine) Renew(floor uint64, unsure map[Name]uint64) {
 	})
 }
 
-// deadlines is a heap of the times at which streams in the cache may expire or reach the end of their
-// grace period. An entry can be too early but never too late, because renewals only postpone
-// a stream's deadline. After a change that breaks this rule, renew builds all entries anew.
+// deadlines is a min-heap of the times at which cached streams may expire or reach the end of their grace period. An
+// entry can be too early but never too late, because renewing a TTL only postpones the deadline. After an event that
+// breaks this rule, such as a clock correction, renew rebuilds the heap.
 type deadlines struct {
 	lazyQueue[deadline]
-	late   bool  // the clock was corrected, and streams found alive
+	late   bool  // a clock correction has changed an expiry, so entries may be too late
 	newest int64 // latest time at which a stream was found expired
-	grace  int64 // longest one that entries count with
+	grace  int64 // the maximum grace period that the entries were computed with
 }
 
 type deadline struct {
@@ -149,7 +147,7 @@ func (d *deadlines) watch(s *state) {
 	}
 }
 
-// renew builds the entries anew if some may be too late.
+// renew rebuilds the heap if some entries may be too late.
 func (d *deadlines) renew(m *Machine, now, grace int64) {
 	if d.grace = max(d.grace, grace); !d.late && d.grace == grace && d.newest-now <= correction {
 		return
@@ -166,8 +164,7 @@ func (d *deadlines) renew(m *Machine, now, grace int64) {
 	heap.Init(d)
 }
 
-// unwatch records that clients can no longer see a stream. Its entry stays until it is
-// popped or dead entries are swept.
+// unwatch marks the entry of a deleted stream as dead. The entry stays in the heap until it is popped or swept.
 func (d *deadlines) unwatch(m *Machine, s *state) {
 	if _, ok := s.deadline(); !ok {
 		return
@@ -177,7 +174,7 @@ func (d *deadlines) unwatch(m *Machine, s *state) {
 	}
 }
 
-// expires returns the stream of a deadline, or nil if clients can no longer see it.
+// expires returns the stream of a deadline, or nil if the stream was deleted or has left the cache.
 func (m *Machine) expires(e deadline) *state {
 	if s, ok := m.streams.cached(e.name); ok && s.id == e.id && !s.deleted {
 		return s
@@ -207,15 +204,15 @@ func (d *deadlines) Pop() any {
 	return last
 }
 
-// lazyQueue is a list, oldest first, whose entries may die in place. Dead entries are removed
-// together once they are the majority. So a queue is never longer than twice its living
-// entries plus a constant, and a removal costs constant time.
+// lazyQueue is a FIFO queue with lazy deletion. An obsolete ("dead") entry stays in place, and all dead entries are
+// removed together once they are the majority. So the length is at most twice the number of live entries plus a
+// constant, and a deletion takes amortized constant time.
 type lazyQueue[T any] struct {
 	entries []T
 	dead    int
 }
 
-// sweepFrom is how many dead entries a queue tolerates whatever its length.
+// sweepFrom is the minimum number of dead entries that triggers a sweep.
 const sweepFrom = 64
 
 func (q *lazyQueue[T]) push(e T) { q.entries = append(q.entries, e) }
@@ -223,7 +220,7 @@ func (q *lazyQueue[T]) push(e T) { q.entries = append(q.entries, e) }
 // shift drops the oldest entry.
 func (q *lazyQueue[T]) shift() { q.entries = q.entries[1:] }
 
-// died records that n entries died, and reports whether it removed the dead ones.
+// died records that n more entries are dead, and reports whether that triggered a sweep.
 func (q *lazyQueue[T]) died(n int, alive func(T) bool) (swept bool) {
 	q.dead += n
 	if q.dead < sweepFrom || 2*q.dead < len(q.entries) {

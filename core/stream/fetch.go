@@ -5,19 +5,19 @@ import (
 	"math"
 )
 
-// Fetch reads entries from the index while the machine goes on, so that nobody waits for the disk who does not need
-// them. A reading method of the machine makes it, Read carries it out, and Machine.Admit puts the result into the cache.
-// Without that, the machine reads what it needs by itself. A nil Fetch has nothing to read.
+// Fetch prefetches stream entries from the index without blocking the machine, so that only the requests that need them
+// wait for the disk. Machine.Fetch prepares it, Read does the I/O, and Machine.Admit puts the result into the cache.
+// Prefetching is optional: the machine reads missing entries itself. A nil Fetch has nothing to read.
 type Fetch struct {
 	disk  *layers
 	refs  tableRefs
 	names []Name
 	found []*state
 	due   *dueScan
-	all   bool // a split will read all rows, and cannot be undone if one is damaged
+	all   bool // verify all rows first: a split reads them all, and cannot be undone if one is damaged
 }
 
-// Fetch returns what reads the entries that an operation on a stream needs, or nil if they are in the cache.
+// Fetch returns a Fetch for the entries that an operation on a stream needs, or nil if they are all cached.
 func (m *Machine) Fetch(name Name) *Fetch { return m.fetch(nil, name) }
 
 // FetchEntry is Fetch for the commands of a log entry.
@@ -25,7 +25,7 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 	if m.streams.disk == nil {
 		return nil
 	}
-	_ = EachInBatch(entry, func(c *Command) { // who applies the entry sees the error
+	_ = EachInBatch(entry, func(c *Command) { // the error is reported when the entry is applied
 		f = m.fetch(f, c.Name)
 		for i := range c.Appends {
 			f = m.fetch(f, c.Appends[i].Name)
@@ -35,7 +35,7 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 			f.all = true
 		}
 		if c.Op == OpBucket && c.Gate == GateShut {
-			m.inhabited(c.Bucket, c.Now) // damage that Apply meets cannot be repaired from a checkpoint; Err reports this
+			m.inhabited(c.Bucket, c.Now) // finds damage now, for Err: damage found during Apply cannot be repaired from a checkpoint
 		}
 		if c.Flush != nil {
 			for i := range c.Flush.Ranges {
@@ -46,7 +46,7 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 	return f
 }
 
-// fetch adds a stream and its companions to f, as far as the cache lacks them.
+// fetch adds a stream and its internal streams to f, except those that are cached.
 func (m *Machine) fetch(f *Fetch, name Name) *Fetch {
 	if m.streams.disk == nil || name == "" {
 		return f
@@ -114,8 +114,8 @@ func (f *Fetch) Read() error {
 	return nil
 }
 
-// Admit puts what a Fetch has read into the cache, and reports whether it did: the index may have changed since. Like Apply,
-// it must not run concurrently with any other method.
+// Admit puts the entries that f has read into the cache. It returns false, and does nothing, if the index has changed
+// since f was prepared. Like Apply, it must not run concurrently with any other method.
 func (m *Machine) Admit(f *Fetch) bool {
 	if f == nil || f.disk != m.streams.disk {
 		return false
@@ -131,12 +131,12 @@ func (m *Machine) Admit(f *Fetch) bool {
 	return true
 }
 
-// scanned is how far the index was searched for streams that are due. The heap of deadlines has those that were found,
-// until a spill drops them from the cache.
+// scanned records which key ranges of the index were already searched for streams that are due for OpExpire. The
+// streams that were found stay in the deadline heap until a spill drops them from the cache.
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan
-	next  int64 // nothing else in the index is due before; 0: never
+	next  int64 // the earliest time at which another stream in the index is due; 0 if there is none
 }
 
 // keySpan is the keys in [from, to).
@@ -149,7 +149,8 @@ type dueScan struct {
 	limit      int
 }
 
-// FetchDue is Fetch for Due, which only knows the cache.
+// FetchDue returns a Fetch for up to limit streams in the index that are due for OpExpire. Due sees only cached
+// streams.
 func (m *Machine) FetchDue(now, grace int64, limit int) *Fetch {
 	disk := m.streams.disk
 	if disk == nil {
@@ -167,7 +168,7 @@ func (d *dueScan) read(f *Fetch) error {
 	d.next = 0
 	for i, want := range [...]struct {
 		kind            byte
-		from, to, delay int64 // the keys of times from to to are due; a later one is due after the delay
+		from, to, delay int64 // keys with times in [from, to] are due now; a later key is due at its time plus delay
 	}{
 		{keyDeadline, math.MinInt64, d.now, 0},
 		{keyLapsed, math.MinInt64, d.now - d.grace, d.grace},

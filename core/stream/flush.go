@@ -6,17 +6,15 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// flush records that ranges now lie in the cold store. A range counts only if
-// its stream still lives, and the range continues what was flushed before or
-// replaces flushed ranges; anything else in the object is dead weight. An object
-// that no range of it counts for is garbage at once.
+// flush applies OpFlush: it records that ranges are stored in a cold object. A range is accepted only if its stream
+// still exists, and it either continues the flushed bytes or exactly replaces flushed ranges. Other ranges are unused
+// space in the object. An object without any accepted range becomes garbage immediately.
 //
-// Object numbers only rise. A repeated command, or one that follows a greater number, has no
-// effect: its object may have become garbage in the meantime, and be deleted already.
+// Object numbers only increase. No range is accepted from a repeated command, or from one whose object number is below
+// an earlier one: the object may have become garbage and been deleted meanwhile.
 //
-// The same holds for an object that was numbered in an earlier term than the one
-// that the command was committed in: a leader in between may have taken it for
-// abandoned.
+// The same applies if the object was numbered in an earlier term than the one in which the command was committed. A
+// leader in between may have considered the object abandoned.
 func (m *Machine) flush(c *Command) Result {
 	f := c.Flush
 	if m.KnowsObject(f.Object) {
@@ -35,8 +33,7 @@ func (m *Machine) flush(c *Command) Result {
 	return Result{}
 }
 
-// flushRange notes where bytes of a stream lie. The range continues what was flushed before, or
-// replaces ranges.
+// flushRange records the location of one range, and reports whether it accepted the range.
 func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 	s, ok := m.incarnation(r.Name, r.ID)
 	if !ok || r.To <= r.From || r.To > s.tail {
@@ -46,7 +43,7 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 	if r.From != s.flushed() {
 		return m.replaceRanges(s, object, r)
 	}
-	s = m.unshared(s) // the entry of the last cut has these places already, or the append after it counts
+	s = m.unshared(s) // not marked as changed: the last checkpoint has this extent, or a later append has marked the stream
 	s.placed, m.streams.placed = m.clock, m.clock
 	s.cold = append(s.cold, coldRange{to: r.To, object: object, offset: r.Offset, records: s.recordsTo(r.To)})
 	if m.local.forgetful {
@@ -56,8 +53,8 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 	return true
 }
 
-// replaceRanges puts one range in the place of those that it covers, which must begin and end
-// where it does. What memory holds of them, it keeps.
+// replaceRanges replaces consecutive flushed ranges by r, after a compaction. r must start and end on their boundaries.
+// Bytes that are cached in memory stay there.
 func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	first, start := s.coldFrom(r.From)
 	last, _ := s.coldFrom(r.To - 1)
@@ -72,7 +69,7 @@ func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	return true
 }
 
-// sweep forgets garbage that is no longer in the cold store.
+// sweep removes deleted objects from the garbage list.
 func (m *Machine) sweep(objects []uint64) Result {
 	left := make([]uint64, 0, len(m.garbage))
 	for _, id := range m.garbage {
@@ -84,17 +81,17 @@ func (m *Machine) sweep(objects []uint64) Result {
 	return Result{}
 }
 
-// Flushed is the part of a stream that lies in the cold store.
+// Flushed describes the part of a stream that is stored in cold objects.
 type Flushed struct {
 	Name    Name
 	ID      uint64
-	From    uint64  // where the first place begins
+	From    uint64  // start of the first extent
 	Places  []Place // adjacent
 	Created int64   // Unix milliseconds
-	Touched int64   // when a client used the stream last, about
+	Touched int64   // approximate time of the last use by a client
 }
 
-// ObjectSize is how many bytes an object has, 0 for one that no stream needs.
+// ObjectSize returns the size of a cold object in bytes, or 0 if the state does not reference it.
 func (s *Snapshot) ObjectSize(id uint64) int64 {
 	o, _ := s.objects.Get(id)
 	return o.size
@@ -103,18 +100,18 @@ func (s *Snapshot) ObjectSize(id uint64) int64 {
 // Objects returns the numbers of the objects that streams need, in order.
 func (s *Snapshot) Objects() []uint64 { return s.objects.Keys() }
 
-// Needs reports whether an incarnation of a stream is there, be it only for its forks, and keeps all
-// of its bytes from an offset on. Check Err after a no.
+// Needs reports whether an incarnation of a stream exists, even if only for its forks, and retains all bytes from
+// position from. If it returns false, check Err.
 func (s *Snapshot) Needs(name Name, id, from uint64) bool {
 	st, ok := s.streams.Get(name)
 	return ok && st.id == id && st.few().start.Position <= from
 }
 
-// Live is what streams have in an object.
+// Live describes the data in a cold object that streams still reference.
 type Live struct {
 	Ranges int
 	Bytes  int64 // in the ranges
-	Names  int64 // bytes of the name of each range's stream, together
+	Names  int64 // sum over the ranges of the length of the stream's name
 }
 
 // EachObject visits the objects in which streams have ranges.
@@ -127,9 +124,9 @@ func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 	})
 }
 
-// EachFlushedTo calls visit with the streams that have ranges in some objects, and perhaps with others, in the
-// order of names, until it returns false. What visit gets is valid until it returns. It leaves out the tables that
-// are older than the objects.
+// EachFlushedTo calls visit in name order with every stream that has ranges in the given objects, and possibly with
+// other streams, until visit returns false. The argument is valid only during the call. Index tables that are older
+// than the objects are skipped.
 func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) bool) {
 	since := s.clock
 	for id := range objects {
@@ -140,7 +137,7 @@ func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) b
 	s.streams.ascend("", since, func(st *state) bool { return len(st.cold) == 0 || visit(f.describe(st)) })
 }
 
-// FewRanges is the number of flushed ranges up to which a stream is not fragmented.
+// FewRanges is the largest number of flushed ranges that a stream can have without counting as fragmented.
 const FewRanges = 4
 
 // EachFragmented is like EachFlushedTo for the streams with more than FewRanges ranges, in any order.
@@ -157,21 +154,21 @@ func (f *Flushed) describe(s *state) *Flushed {
 	return f
 }
 
-// Objects of the cold store are numbered by the group that makes them: above a count is the term of
-// the leader. After a split, streams of the new group have bytes in objects of others. There, the
-// upper bits of a number name the group that gave it. So a number has a meaning only together with
-// the group whose state, plan or table it is from.
+// Each group numbers its own cold objects: the leader's term in the upper bits, and a counter in the lower bits. After
+// a split, the child's streams have bytes in objects of other groups. The child refers to those with the owner's group
+// number in the highest bits. So an object number is meaningful only together with the group whose state, plan or table
+// contains it.
 
 // ObjectTermShift is the position of the term in an object's number.
 const ObjectTermShift = 32
 
 const (
-	foreign    = 1 << 63 // an object of another group
-	ownerShift = 51      // of that group: it was in a term below 2^19 when it was split
+	foreign    = 1 << 63 // set for an object of another group
+	ownerShift = 51      // position of the owner's group number; a group splits only while its term is below 2^19
 )
 
-// ObjectOwner returns the group that made an object to which the state of a group refers, and the
-// number that the object has there.
+// ObjectOwner takes an object number from the state of group. It returns the group that created the object, and the
+// object's number in that group.
 func ObjectOwner(group uint32, object uint64) (owner uint32, number uint64) {
 	if object&foreign == 0 {
 		return group, object
@@ -179,7 +176,7 @@ func ObjectOwner(group uint32, object uint64) (owner uint32, number uint64) {
 	return uint32(object >> ownerShift % MaxGroups), object % (1 << ownerShift)
 }
 
-// ObjectIn returns how the state of a group refers to an object that a group made.
+// ObjectIn is the inverse of ObjectOwner: it returns the number by which group refers to an object of owner.
 func ObjectIn(group, owner uint32, number uint64) uint64 {
 	if group == owner {
 		return number
@@ -187,7 +184,7 @@ func ObjectIn(group, owner uint32, number uint64) uint64 {
 	return foreign | uint64(owner)<<ownerShift | number
 }
 
-// translate returns how one group refers to an object that another one refers to.
+// translate converts an object number in the state of group from to the number of the same object in group to.
 func translate(from, to uint32, object uint64) uint64 {
 	owner, number := ObjectOwner(from, object)
 	return ObjectIn(to, owner, number)

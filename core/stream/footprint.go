@@ -2,8 +2,9 @@ package stream
 
 import "unsafe"
 
-// A cache that only counted entries would not bound memory: attributes and producers can make one entry thousands of times
-// larger than most. So a machine also keeps the sum of what its entries take beyond ordinaryBytes each.
+// Limiting the number of cached entries does not bound memory: attributes and producers can make one entry thousands of
+// times larger than usual. So the machine also tracks the excess: the sum of the bytes by which its entries exceed
+// ordinaryBytes.
 
 const (
 	// ordinaryBytes is the memory that an entry may take without counting as large. It is enough for a stream with a producer.
@@ -11,21 +12,21 @@ const (
 	// excessPerEntry and minExcess define ExcessLimit.
 	excessPerEntry = 128
 	minExcess      = 1 << 20
-	// refBytes is about what a fork's reference takes in its source, and slotBytes what an item takes in a tree.
+	// refBytes estimates the memory of a fork's reference in its source, and slotBytes that of one item in a B-tree.
 	refBytes  = 64
 	slotBytes = 32
 )
 
-// ExcessLimit returns how much Excess goes with a cache of so many idle entries.
+// ExcessLimit returns the Excess that is allowed for a cache with the given number of idle entries.
 func ExcessLimit(entries int) int64 { return max(int64(entries)*excessPerEntry, minExcess) }
 
-// Excess is the memory in bytes that large entries take beyond that of ordinary ones.
+// Excess is the memory, in bytes, by which large entries exceed the size of ordinary ones.
 type Excess struct {
-	Idle   int64 // a spill frees it
+	Idle   int64 // of idle streams; a spill frees it
 	Pinned int64 // of streams with unflushed bytes, and of pending forks
 }
 
-// Excess returns that of the entries in memory.
+// Excess returns the excess of the cached entries.
 func (m *Machine) Excess() Excess { return m.streams.excess }
 
 // add adds an entry, or subtracts it if sign is -1.
@@ -39,7 +40,7 @@ func (e *Excess) add(s *state, sign int64) {
 	}
 }
 
-// footprint returns about how many bytes an entry takes in memory, without its ring. Its cost does not grow with the entry.
+// footprint estimates the memory of an entry in bytes, without its ring. It takes constant time.
 func (s *state) footprint() int {
 	n := slotBytes + int(unsafe.Sizeof(*s)) + len(s.name) + len(s.cold)*int(unsafe.Sizeof(coldRange{}))
 	if s.media != nil {
@@ -105,8 +106,8 @@ func (t *streamSet) set(s *state) *state {
 	return old
 }
 
-// beginChange takes an entry out of the excess until the command that may change it has ended. Changes outside of a command are
-// counted by the next spill.
+// beginChange subtracts an entry from the excess, because the current command may change its size. endCommand adds it
+// back. Changes outside of a command are accounted for by the next spill.
 func (t *streamSet) beginChange(s *state) {
 	if t.inCommand && !s.changing {
 		t.excess.add(s, -1)
@@ -114,7 +115,7 @@ func (t *streamSet) beginChange(s *state) {
 	}
 }
 
-// endCommand counts the entries again that a command may have changed.
+// endCommand adds the entries that the command may have changed back to the excess.
 func (t *streamSet) endCommand() {
 	for _, s := range t.changing {
 		if s.changing {

@@ -8,22 +8,20 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// A fork and its source may live in different groups, so making one takes three
-// commands. The fork's group is told first and remembers the whole intention:
+// A fork and its source may be in different groups, so creating a fork takes three commands. The first goes to the
+// fork's group, and records everything that is needed to complete the others:
 //
 //	create   (fork's group)    pending, invisible
 //	retain   (source's group)  the source holds its bytes for the fork
 //	activate (fork's group)    visible
 //
-// Each step may be repeated by anyone at any time, so a crash between two of
-// them leaves work to finish, never a reference without an owner. When the
-// source refuses, abandon takes the pending fork back. A fork that goes puts its
-// reference into its group's outbox; release gives it back, settle clears the
-// entry. A fork across buckets is activated by detach instead (forkcopy.go).
+// Any node may repeat any step at any time. So a crash between two steps leaves unfinished work, but never a reference
+// without an owner. If the source refuses, abandon removes the pending fork. Removing a fork puts its reference into
+// its group's outbox. Then release drops the reference in the source's group, and settle clears the outbox entry. A
+// fork across buckets is activated by detach instead (forkcopy.go).
 
-// retain gives a reference on the source to the fork that owns c.Ref. One that
-// was granted before is confirmed whatever has happened to the source since:
-// two drivers of the same fork must not come to different conclusions.
+// retain applies OpRetain: it adds the fork's reference c.Ref to the source. Repeating a granted request succeeds even
+// if the source was deleted or trimmed since, because two nodes that complete the same fork must get the same answer.
 func (m *Machine) retain(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if ok && slices.Contains(s.refs(), c.Ref) {
@@ -48,8 +46,8 @@ func (m *Machine) retain(c *Command) Result {
 	return Result{Info: s.described()}
 }
 
-// release takes a reference back. The last one of a hidden stream removes it,
-// which may in turn release the stream's own source.
+// release applies OpRelease: it drops a fork's reference. Dropping the last reference of a soft-deleted stream removes
+// the stream, which may in turn release the stream's own source.
 func (m *Machine) release(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if !ok {
@@ -83,8 +81,8 @@ func (m *Machine) activate(c *Command, events []Event) (Result, []Event) {
 	return Result{Created: true, Next: s.at(s.tail), Closed: s.closed, Info: s.described()}, events
 }
 
-// abandon takes back a pending fork. Its reference goes through the outbox all
-// the same: an earlier retain may have succeeded without our knowing.
+// abandon removes a pending fork. Its reference is still released through the outbox, because an earlier retain may
+// have succeeded although its answer was lost.
 func (m *Machine) abandon(c *Command) Result {
 	s, ok := m.streams.Get(c.Name)
 	if ok && s.pending && s.fork.Ref == c.Ref {
@@ -93,8 +91,9 @@ func (m *Machine) abandon(c *Command) Result {
 	return Result{}
 }
 
-// cancelFork answers the deletion of a pending fork. No client has seen the fork, so it is not found, and must then not
-// appear later. Below level 3 it cannot be cancelled, and the client has to repeat the request.
+// cancelFork handles the deletion of a pending fork. No client has seen the fork, so the result is ErrNotFound, and the
+// fork is removed so that it cannot appear later. Below feature version 3 it cannot be cancelled: the result is
+// ErrPending, and the client must retry.
 func (m *Machine) cancelFork(c *Command) Result {
 	if m.level < 3 || c.conditional() || c.hasIdentity() {
 		return Result{Err: ErrPending}
@@ -114,9 +113,9 @@ func (f *Fork) clone() *Fork {
 	return &c
 }
 
-// DetachForks keeps the bytes of forks that Reconcile would drop because their source lacks what they
-// inherit. Each such fork with bytes of its own becomes an ordinary stream that is trimmed at the
-// first of them, and keeps its offsets. It returns those that clients can see.
+// DetachForks saves the data of forks that Reconcile would drop because their source lacks the inherited bytes. Each
+// such fork with bytes of its own becomes an ordinary stream that is trimmed to its first own byte, and keeps its
+// offsets. DetachForks returns the names of those that are not deleted.
 //
 // Call it before Reconcile, with the same groups.
 func DetachForks(groups []*Machine, place func(Name) int) []Name {
@@ -135,8 +134,8 @@ type detachment struct {
 	detached []Name
 }
 
-// keep detaches a fork if it must, and reports whether Reconcile will keep the stream. Sources come
-// first, because a detached one has less to inherit.
+// keep detaches a fork if necessary, and reports whether Reconcile will keep the stream. It handles the source first,
+// because detaching the source trims bytes that the fork may need.
 func (d *detachment) keep(name Name) bool {
 	m := d.groups[d.place(name)]
 	s, ok := m.streams.Get(name)
@@ -159,7 +158,7 @@ func (d *detachment) keep(name Name) bool {
 	return true
 }
 
-// detach trims what a fork inherits, and forgets its source.
+// detach turns a fork into an ordinary stream by trimming its inherited bytes.
 func (m *Machine) detach(s *state) {
 	own, r := s.begin(), s.change()
 	s.fork, r.start, r.before = nil, own, 0

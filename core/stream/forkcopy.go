@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// A fork of a stream in another bucket must not pin that stream, so from level 2 on it gets its own
-// copy of the bytes that it inherits. The copy is an internal stream beside the fork, in the same
-// bucket and group, with the positions of the source. To readers it is a soft-deleted source.
+// A fork must not keep a stream of another bucket alive, so from feature version 2 it gets its own copy of the
+// inherited bytes. The copy is an internal stream in the fork's bucket and group, with the same positions as the
+// source. Readers treat it as a soft-deleted source.
 //
 //	copy    appends a chunk of the source to the copy; repeated until the copy is complete
 //	detach  makes the copy the fork's source, releases the old one, and activates a pending fork
@@ -17,7 +17,7 @@ import (
 // originSeparator separates the token in the Ref of a detached fork from the name of its former source.
 const originSeparator = "\x00"
 
-// Foreign reports whether the fork of this name reads a stream of another bucket.
+// Foreign reports whether the source of the fork with this name is in another bucket.
 func (f *Fork) Foreign(name Name) bool { return f.Source.Bucket() != name.Bucket() }
 
 // token identifies the fork before and after it is detached.
@@ -61,7 +61,8 @@ func (m *Machine) forkWith(name Name, ref string) (*state, bool) {
 	return s, ok && s.fork != nil && s.fork.token() == ref
 }
 
-// inheritedStart is the first inherited byte that a fork keeps, or the end of the inherited bytes.
+// inheritedStart returns the first inherited byte that a fork retains, or the end of the inherited bytes if it retains
+// none.
 func (s *state) inheritedStart() Mark {
 	if start := s.few().start; start.Position < s.fork.At {
 		return start
@@ -97,7 +98,7 @@ func (m *Machine) copyChunk(c *Command) Result {
 	return Result{}
 }
 
-// copyOf returns the copy of a foreign fork for a change, and creates it if there is none.
+// copyOf returns the modifiable copy of a cross-bucket fork, and creates it if necessary.
 func (m *Machine) copyOf(s *state) (*state, error) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
 		return m.own(dst), nil
@@ -230,10 +231,10 @@ func (c *Chunk) Command(name Name, ref string) *Command {
 	return command
 }
 
-// The methods in this file find what a deleted bucket leaves behind. Like those in view.go, they only read.
+// The methods below find the streams that remain of a deleted bucket. They do not modify the machine.
 
-// Leftovers returns streams of a bucket that clients can no longer see: at most limit expired ones,
-// and the first of those that are kept for their forks.
+// Leftovers returns at most limit streams of a bucket that clients can no longer see. These are expired streams, and
+// the first soft-deleted stream.
 func (m *Machine) Leftovers(bucket string, now int64, limit int) (found []Info) {
 	pinned := false
 	m.streams.Ascend(Name(bucket+"/"), func(name Name, s *state) bool {

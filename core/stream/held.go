@@ -5,27 +5,27 @@ import (
 	"slices"
 )
 
-// held keeps an incarnation for responses in progress: they can read its recent bytes to the
-// end even if the stream is deleted or trimmed meanwhile. It is local to this node, never replicated.
+// held tracks a stream incarnation that is pinned by responses in progress. They can finish reading its hot bytes even
+// if the stream is deleted or trimmed meanwhile. Pins are local to this node, and never replicated.
 //
-// If a stream with holders goes to a new group, that one begins with one Hold of it: see Held.
+// If a split moves a pinned stream, the child group starts with one pin on it: see Held.
 type held struct {
 	readers int
-	removed *state      // nil while the stream is there
+	removed *state      // the stream's last state; nil until it is removed
 	trimmed []untrimmed // oldest first
-	copyID  uint64      // of a fork's copy, if that is held with the fork
+	copyID  uint64      // incarnation of the fork's copy, if that is pinned together with the fork
 }
 
-// untrimmed is a held stream as it was before a trim, for the responses that had begun by then.
+// untrimmed is the state of a pinned stream before a trim, for the responses that started before the trim.
 type untrimmed struct {
 	*state
-	memory int64 // that the trim would have freed
+	memory int64 // bytes that the trim would have freed
 }
 
 // maxUntrimmed is the number of trims that a response in progress survives.
 const maxUntrimmed = 16
 
-// Hold keeps an incarnation readable by InheritedPlan until LetGo.
+// Hold keeps an incarnation readable by InheritedPlan until the matching LetGo.
 func (m *Machine) Hold(id uint64) {
 	if m.local.held == nil {
 		m.local.held = make(map[uint64]*held)
@@ -38,7 +38,7 @@ func (m *Machine) Hold(id uint64) {
 	h.readers++
 }
 
-// holdCopy holds a fork's copy for as long as the fork is held. Call it before the copy loses bytes.
+// holdCopy pins a fork's copy for as long as the fork is pinned. Call it before the copy is trimmed or removed.
 func (m *Machine) holdCopy(fork, dst *state) {
 	if h := m.local.held[fork.id]; h != nil && h.copyID == 0 {
 		h.copyID = dst.id
@@ -46,14 +46,14 @@ func (m *Machine) holdCopy(fork, dst *state) {
 	}
 }
 
-// Held returns the incarnations that are held.
+// Held returns the pinned incarnations.
 func (m *Machine) Held() []uint64 { return slices.Collect(maps.Keys(m.local.held)) }
 
-// LetGo ends one Hold.
+// LetGo releases one pin of an incarnation.
 func (m *Machine) LetGo(id uint64) {
 	h := m.local.held[id]
 	if h == nil {
-		return // begun with another state of the group
+		return // it was pinned in a machine that this one has replaced
 	}
 	if h.readers--; h.readers > 0 {
 		return
@@ -66,7 +66,7 @@ func (m *Machine) LetGo(id uint64) {
 	}
 }
 
-// keep retains a removed stream for its holders. Its recent bytes count as memory until then.
+// keep retains a removed stream if it is pinned. Its hot bytes count as memory until it is unpinned.
 func (l *local) keep(s *state) {
 	if h := l.held[s.id]; h != nil {
 		h.removed = s
@@ -74,7 +74,8 @@ func (l *local) keep(s *state) {
 	}
 }
 
-// keepUntrimmed retains the state before a trim for its holders. The memory that the trim freed stays in use.
+// keepUntrimmed retains the state of a pinned stream from before a trim. The memory that the trim freed counts as used
+// again.
 func (l *local) keepUntrimmed(before *state, memory int64) {
 	h := l.held[before.id]
 	h.trimmed = append(h.trimmed, untrimmed{before, memory})
@@ -96,7 +97,8 @@ func (h *held) evict() (freed int64) {
 	return freed
 }
 
-// readingRange is readingOn for a read that may begin in what was trimmed while the stream was held.
+// readingRange is like readingOn, but also finds the state from before a trim if the stream is pinned and from is
+// trimmed.
 func (m *Machine) readingRange(name Name, id, from, to uint64) (*state, error) {
 	s, err := m.readingOn(name, id, to)
 	if h := m.local.held[id]; h != nil && err == nil && from < s.few().start.Position {
@@ -109,8 +111,8 @@ func (m *Machine) readingRange(name Name, id, from, to uint64) (*state, error) {
 	return s, err
 }
 
-// readingOn looks up an incarnation for a read up to an offset, including a removed one that is
-// held. The errors are those of find.
+// readingOn returns an incarnation for a read up to position to. It also finds a removed stream that is pinned. It
+// returns the same errors as find.
 func (m *Machine) readingOn(name Name, id, to uint64) (*state, error) {
 	if h := m.local.held[id]; h != nil && h.removed != nil && to <= h.removed.tail {
 		return h.removed, nil

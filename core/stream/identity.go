@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// A stream's identity tells it from earlier and later streams of its name. Unlike an incarnation it is not repeated by a
-// rebuilt cluster, and no restore changes it.
+// A stream's identity distinguishes it from earlier and later streams of the same name. Unlike an incarnation, it is
+// not reused by a rebuilt cluster, and no restore changes it.
 //
-// Most streams store none: theirs is derived from the name and the creation time. The incarnation is no part of it, because
-// a Salvage may have to guess that. A stream stores an identity if its creator gave one, or if an earlier stream of
-// its name may have had the same creation time.
+// Most streams do not store their identity: it is derived from the name and the creation time. The incarnation is not
+// an input, because a Salvage may have to guess it. A stream stores an identity if its creator supplied one, or if an
+// earlier stream of the same name may have had the same creation time.
 
-// IdentityLevel is the level from which commands may have an identity.
+// IdentityLevel is the feature version from which commands may have an identity.
 const IdentityLevel = 3
 
 // MaxIdentity bounds the length of an identity.
@@ -57,7 +57,8 @@ func (s *state) storedIdentity() string {
 	return s.rare.identity
 }
 
-// deriveIdentity is a rule of the state machine, and clients keep its results: it can never change.
+// deriveIdentity computes a stream's identity. The formula must never change: it is a rule of the state machine, and
+// clients store its results.
 func deriveIdentity(name Name, created int64, salt uint64) string {
 	input := binary.BigEndian.AppendUint64(make([]byte, 0, 256), uint64(created))
 	input = binary.BigEndian.AppendUint64(input, salt)
@@ -65,17 +66,18 @@ func deriveIdentity(name Name, created int64, salt uint64) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// assignIdentity stores the identity of a new stream, unless the derived one will do.
+// assignIdentity stores an identity in a new stream if the creator supplied one, or if the derived one may not be
+// unique.
 func (m *Machine) assignIdentity(s *state, c *Command) {
 	switch {
 	case c.Identity != "":
 		s.change().identity = strings.Clone(c.Identity)
-	case m.removed != 0 && s.created <= m.removed: // within a millisecond, or the clock was set back
+	case m.removed != 0 && s.created <= m.removed: // created in the same millisecond as a removed stream, or the clock was set back
 		s.change().identity = deriveIdentity(s.name, s.created, s.id)
 	}
 }
 
-// retireIdentity keeps later streams from deriving the identity of one that is removed.
+// retireIdentity records the creation time of a removed stream, so that no later stream derives the same identity.
 func (m *Machine) retireIdentity(s *state) {
 	if m.level >= IdentityLevel && s.storedIdentity() == "" && !s.name.IsSnapshot() && !s.name.isForkCopy() {
 		m.removed = max(m.removed, s.created)

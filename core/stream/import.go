@@ -1,6 +1,6 @@
 package stream
 
-// Only core/node/migrate writes OpImport and OpImportProducer, in the place of log entries of release 0.1.
+// Only core/node/migrate writes OpImport and OpImportProducer, when it translates log entries of release 0.1.
 
 // nextIncarnation returns the incarnation of a new stream. An imported one keeps its number,
 // which cold objects, forks and subscriptions refer to.

@@ -13,27 +13,28 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// The index holds the entries of idle streams on disk (docs/internals/formats/index.md). It is a stack of immutable tables, so a
-// Snapshot, and both halves of a split, share it at no cost. It is local to a replica: what is in the index and what
-// is in the cache makes no difference to any result.
+// The index holds the entries of idle streams on disk (docs/internals/formats/index.md). It is a stack of immutable
+// tables, so snapshots, and the parent and child of a split, share it without copying. It is local to a replica: no
+// result depends on whether an entry is in the index or in the cache.
 
 // ErrIndex says that a table of the index is damaged or cannot be read.
 var ErrIndex = errors.New("the stream index cannot be read")
 
-// Index says where machines keep the entries of idle streams.
+// Index configures where machines store the entries of idle streams.
 type Index struct {
 	Tables Tables
 	// Batch is how many idle entries a machine holds in memory while it is being read or rebuilt. See ExcessLimit for large ones.
 	Batch int
-	// Progress is told how many streams of a group have been read, after each batch. Optional.
+	// Progress, if not nil, is called after each batch with the number of streams read so far.
 	Progress func(group uint32, streams int)
 }
 
 // Tables stores tables. Both methods give the caller a reference to the table, and may be called concurrently.
 type Tables interface {
-	// Write returns a durable table with the rows that fill adds, in ascending order. There are at most rows of them.
+	// Write returns a durable table with the rows that fill adds. fill adds them in ascending order, and rows is an
+	// upper bound on their number.
 	Write(rows int, fill func(add func(key, value []byte) error) error) (Table, error)
-	// Open returns a table that Write has made. If that fails, the table's Err says why.
+	// Open opens a table that Write has created. If that fails, the table's Err returns the reason.
 	Open(id uint64, size int64) Table
 }
 
@@ -64,8 +65,8 @@ type Cursor interface {
 	Close() error
 }
 
-// The first byte of a key. An entry's key continues with its name. The others are secondary keys, and continue with a
-// time and the name. Their value is one byte, or empty for a tombstone.
+// Kinds of keys, stored in the first byte. A keyEntry is followed by the stream's name. The other kinds are secondary
+// keys, followed by a time and the name. Their value is one byte, or empty for a tombstone.
 const (
 	keyDeadline   = 'd' // when the stream expires, or its own grace period ends
 	keyFragmented = 'f' // it has more than FewRanges ranges
@@ -120,7 +121,8 @@ func (s *state) isFragmented() bool { return len(s.cold) > FewRanges }
 
 func (s *state) isRetained() bool { return s.fork != nil || len(s.refs()) > 0 || !s.isVisible() }
 
-// appendRow encodes an entry's value: its stamps, and unless it is a tombstone the state.
+// appendRow encodes an entry's value: the log indexes of its last change and last flush, followed by the state unless
+// the entry is a tombstone.
 func (s *state) appendRow(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.changed), s.placed)
 	if s.absent {
@@ -129,7 +131,7 @@ func (s *state) appendRow(dst []byte) []byte {
 	return s.append(dst)
 }
 
-// row decodes what appendRow wrote.
+// row decodes the output of appendRow.
 func (d *Decoder) row(name Name, types *mediaTypes) *state {
 	changed, placed := d.Uvarint(), d.Uvarint()
 	if len(d.buf) == 0 {
@@ -142,14 +144,14 @@ func (d *Decoder) row(name Name, types *mediaTypes) *state {
 	return s
 }
 
-// stampOf returns the newer stamp in an entry's value, and whether that is a tombstone.
+// stampOf returns the log index of the last change or flush in an entry's value, and whether the entry is a tombstone.
 func stampOf(value []byte) (stamp uint64, absent bool) {
 	d := Decoder{buf: value}
 	stamp = max(d.Uvarint(), d.Uvarint())
 	return stamp, len(d.buf) == 0
 }
 
-// checksum identifies the replicated state of a stream without unflushed bytes.
+// checksum returns a hash of the replicated state of a stream that has no unflushed bytes.
 func (s *state) checksum() uint64 {
 	if s.absent {
 		return 0
@@ -158,20 +160,20 @@ func (s *state) checksum() uint64 {
 	return xxhash.Sum64(s.append(buffer[:0]))
 }
 
-// layers is a group's index at one moment. It never changes. A nil one is empty.
+// layers is an immutable version of a group's index. A nil *layers is an empty index.
 type layers struct {
 	group uint32
-	share slot.Share // that shared layers are filtered by
+	share slot.Share // the group's slots; rows of other slots in shared layers are ignored
 	stack []layer    // newest first; a row hides those with its key in older layers
 }
 
 // layer is a table as one group sees it.
 type layer struct {
 	Table
-	group  uint32 // whose numbers of objects the entries have
+	group  uint32 // the group whose object numbers the entries use
 	shared bool   // it was written before a split, and has rows of other groups
-	rows   int    // about
-	newest uint64 // the greatest stamp in it
+	rows   int    // approximate number of rows
+	newest uint64 // highest log index of a change or flush in the table
 }
 
 func (l *layers) all() []layer {
@@ -193,7 +195,7 @@ func (l *layers) err() error {
 
 func indexError(cause error) error { return fmt.Errorf("%w: %w", ErrIndex, cause) }
 
-// narrow returns the index of a group that has a part of the slots after a split.
+// narrow returns the view of the index for a group that has only the slots in share after a split.
 func (l *layers) narrow(group uint32, share slot.Share) *layers {
 	if l == nil || share.Empty() {
 		return nil
@@ -210,13 +212,13 @@ func (l *layers) hides(in *layer, name Name) bool {
 	return in.shared && !l.share.HasKey(name.Affinity())
 }
 
-// get reads a stream's entry. It is absent if there is none.
+// get reads a stream's entry. It returns a tombstone if there is none.
 func (l *layers) get(name Name) (*state, error) {
 	key := entryKey(name)
 	for i := range l.all() {
 		in := &l.stack[i]
 		if l.hides(in, name) {
-			break // and so do the older ones
+			break // older layers are shared too, so they also hide the name
 		}
 		value, found, err := in.Get(key)
 		if err != nil {
@@ -237,7 +239,7 @@ func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (
 		return nil, indexError(in.Fail(fmt.Errorf("entry of %q: %w", name, ErrCodec)))
 	}
 	if s.absent {
-		s.name = nameOf(entryKey(name)) // the caller's may be a part of a log entry
+		s.name = nameOf(entryKey(name)) // copy the name, which may alias a log entry
 	}
 	if in.group != l.group {
 		for i := range s.cold {
@@ -247,7 +249,7 @@ func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (
 	return s, nil
 }
 
-// head is the next row of a layer.
+// head is a cursor over a layer, with its current row.
 type head struct {
 	Cursor
 	in         *layer
@@ -257,8 +259,8 @@ type head struct {
 
 func (h *head) next() { h.key, h.value, h.ok = h.Next() }
 
-// merge calls visit with the newest row of each key in [from, to) that some layers have, in order, until it returns
-// false. That includes tombstones.
+// merge calls visit in key order with the newest row of each key in [from, to) among the layers of stack, including
+// tombstones, until visit returns false.
 func (l *layers) merge(stack []layer, from, to []byte, visit func(key, value []byte, in *layer) bool) (err error) {
 	heads := make([]head, len(stack))
 	for i := range stack {
@@ -276,7 +278,7 @@ func (l *layers) merge(stack []layer, from, to []byte, visit func(key, value []b
 		var first *head
 		for i := range heads {
 			switch h := &heads[i]; {
-			case !h.ok && h.in.Err() != nil: // without its rows, those that it hides would show
+			case !h.ok && h.in.Err() != nil: // continuing without this layer would expose outdated rows of older layers
 				return indexError(h.in.Err())
 			case h.ok && (first == nil || bytes.Compare(h.key, first.key) < 0):
 				first = h

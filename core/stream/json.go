@@ -8,29 +8,26 @@ import (
 	"unicode/utf8"
 )
 
-// Why a JSON body is refused.
+// Errors of FrameJSON.
 var (
 	ErrJSON       = errors.New("body is not valid JSON")
 	ErrDeepJSON   = fmt.Errorf("JSON is nested deeper than %d levels", MaxJSONDepth)
 	ErrEmptyArray = errors.New("body is an empty JSON array")
 )
 
-// messageEnd follows every stored message. The newline is the message
-// delimiter: FrameJSON leaves no other one in, so that the boundaries of a page
-// are found by searching for a byte, and an array is made by adding brackets.
+// messageEnd follows every stored message. FrameJSON removes all other newlines, so message boundaries can be found by
+// searching for one byte. The comma lets a page become a JSON array by adding brackets.
 const messageEnd = ",\n"
 
-// MaxJSONDepth is how many levels of arrays and objects a page of JSON messages has
-// at most; the page's own array is the first. Parsers of some clients stop there.
+// MaxJSONDepth is the maximum nesting of arrays and objects in a page of JSON messages, counting the page's own array.
+// The parsers of some clients accept no more.
 const MaxJSONDepth = 512
 
-// FrameJSON appends the stored form of a JSON body to dst: each message followed
-// by ",\n". A top-level array is flattened by exactly one level (PROTOCOL.md
-// 9.1.2). White space between tokens goes; all else of a message stays as it is:
-// numbers, keys, their order and repetitions. An empty array gives ErrEmptyArray
-// unless allowEmpty is set, in which case nothing is appended. A body that is no
-// JSON gives an error that wraps ErrJSON and says where. body is not modified, and
-// must not overlap dst.
+// FrameJSON appends the stored form of a JSON body to dst: each message followed by ",\n". A top-level array is
+// flattened by exactly one level (PROTOCOL.md 9.1.2). White space between tokens is removed. Everything else is
+// preserved, including the spelling of numbers, the order of keys and duplicate keys. An empty array returns
+// ErrEmptyArray unless allowEmpty is set, in which case nothing is appended. Invalid JSON returns an error that wraps
+// ErrJSON and gives the position. body is not modified, and must not overlap dst.
 func FrameJSON(dst, body []byte, allowEmpty bool) ([]byte, error) {
 	c := compactor{src: body, dst: dst}
 	if !c.body() {
@@ -46,7 +43,8 @@ func FrameJSON(dst, body []byte, allowEmpty bool) ([]byte, error) {
 // message boundary; 0 when there is none.
 func CutJSON(stored []byte) int { return bytes.LastIndexByte(stored, '\n') + 1 }
 
-// AppendMessageEnds appends to dst the positions at which messages end in stored, whose first byte is at a position.
+// AppendMessageEnds appends to dst the stream positions at which the messages in stored end. at is the position of
+// stored[0].
 func AppendMessageEnds(dst []uint64, at uint64, stored []byte) []uint64 {
 	for i := bytes.IndexByte(stored, '\n'); i >= 0; i = bytes.IndexByte(stored, '\n') {
 		at += uint64(i) + 1
@@ -56,8 +54,8 @@ func AppendMessageEnds(dst []uint64, at uint64, stored []byte) []uint64 {
 	return dst
 }
 
-// AppendLines appends messages to dst without the comma behind each (NDJSON). stored may begin and end within one, but not between
-// its comma and the newline.
+// AppendLines converts stored messages to NDJSON by dropping the comma after each, and appends them to dst. stored may
+// begin and end inside a message, but not between a message's comma and its newline.
 func AppendLines(dst, stored []byte) []byte {
 	for i := bytes.IndexByte(stored, '\n'); i >= 0; i = bytes.IndexByte(stored, '\n') {
 		dst = append(append(dst, bytes.TrimSuffix(stored[:i], []byte{','})...), '\n')
@@ -80,15 +78,14 @@ func SkipJSON(stored []byte, n uint64) (length int, found uint64) {
 	return length, found
 }
 
-// compactor checks a JSON text (RFC 8259) and copies its messages without the
-// white space between tokens, in one pass. The methods that read a part of the
-// grammar return false at the first byte that does not fit, where at then is.
+// compactor validates a JSON text (RFC 8259) and copies its messages without the white space between tokens, in one
+// pass. Its parsing methods return false at the first invalid byte, and leave the field at pointing to that byte.
 type compactor struct {
 	src    []byte
 	at     int // next byte to read
-	copied int // bytes of src that are dealt with: in dst, or left out
+	copied int // length of the prefix of src that was already copied to dst or skipped
 	dst    []byte
-	deep   bool // at is one level too deep
+	deep   bool // parsing stopped because the nesting exceeds MaxJSONDepth
 }
 
 // body reads a message, or an array of messages.
@@ -116,7 +113,7 @@ func (c *compactor) body() bool {
 	return false
 }
 
-// message reads a value inside a page's array, and the space behind it.
+// message reads one message and the white space after it, and appends its stored form to dst.
 func (c *compactor) message() bool {
 	if !c.value(1) {
 		return false
@@ -127,7 +124,7 @@ func (c *compactor) message() bool {
 	return true
 }
 
-// next returns the next byte, and 0, which fits nowhere, at the end.
+// next returns the next byte without consuming it. At the end it returns 0, which is not valid anywhere in JSON.
 func (c *compactor) next() byte {
 	if c.at < len(c.src) {
 		return c.src[c.at]
@@ -135,7 +132,7 @@ func (c *compactor) next() byte {
 	return 0
 }
 
-// space leaves out white space.
+// space skips white space, and omits it from dst.
 func (c *compactor) space() {
 	start := c.at
 	for c.at < len(c.src) && isSpace(c.src[c.at]) {
@@ -149,20 +146,20 @@ func (c *compactor) space() {
 
 func isSpace(b byte) bool { return b == ' ' || b == '\n' || b == '\r' || b == '\t' }
 
-// skip leaves out the next byte and the white space behind it.
+// skip omits the next byte, and the white space after it, from dst.
 func (c *compactor) skip() {
 	c.at++
 	c.copied = c.at
 	c.space()
 }
 
-// copy copies what was read.
+// copy appends the bytes that were read but not yet copied to dst.
 func (c *compactor) copy() {
 	c.dst = append(c.dst, c.src[c.copied:c.at]...)
 	c.copied = c.at
 }
 
-// problem says what is wrong at the byte where reading ended.
+// problem returns the error for the byte at which parsing stopped.
 func (c *compactor) problem() error {
 	before := c.src[:c.at]
 	line := bytes.Count(before, []byte{'\n'}) + 1
@@ -178,7 +175,7 @@ func (c *compactor) problem() error {
 	return fmt.Errorf("%w: unexpected %q %s", ErrJSON, string(c.src[c.at:c.at+size]), place)
 }
 
-// value reads a value that lies depth levels deep.
+// value reads a value that is nested in depth arrays or objects.
 func (c *compactor) value(depth int) bool {
 	switch c.next() {
 	case '{':
@@ -225,7 +222,7 @@ func (c *compactor) members(depth int, end byte) bool {
 	}
 }
 
-// key reads a member's name and the colon behind it.
+// key reads the name of an object's member, and the colon after it.
 func (c *compactor) key() bool {
 	if c.next() != '"' || !c.text() {
 		return false
@@ -257,7 +254,7 @@ func (c *compactor) text() bool {
 	}
 }
 
-// plain returns how many bytes at the beginning of a string's text mean themselves.
+// plain returns the length of the prefix of text that is ASCII without quotes, backslashes or control characters.
 func plain(text []byte) int {
 	for i, b := range text {
 		if b < ' ' || b == '"' || b == '\\' || b >= utf8.RuneSelf {
@@ -267,7 +264,7 @@ func plain(text []byte) int {
 	return len(text)
 }
 
-// character reads one that is not ASCII.
+// character reads one multi-byte UTF-8 character.
 func (c *compactor) character() bool {
 	r, size := utf8.DecodeRune(c.src[c.at:])
 	if r == utf8.RuneError && size == 1 {

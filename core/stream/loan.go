@@ -5,18 +5,17 @@ import (
 	"slices"
 )
 
-// After a split, streams of the new group have bytes in objects of the old one, or in those that
-// it needed of a third. The old group keeps them until the new one gives them back, which may
-// have lent them to another one in the meantime. So an object is deleted by the group that
-// numbered it, when nobody needs it any more.
+// After a split, the child's streams have bytes in cold objects of the parent, including objects that the parent shares
+// with its own parent. The parent keeps these objects until the child releases them, and the child may share them with
+// its own children meanwhile. Only the group that created an object deletes it, once no group needs it.
 
-// loan is the objects that another group needs. It does not change.
+// loan lists the cold objects that a child group still references. It is immutable.
 type loan struct {
 	group   uint32
 	objects []uint64 // sorted
 }
 
-// lend gives objects to a new group, with what its streams have in each.
+// lend shares objects with a child group. ranges holds, for each object, the live data that moves to the child.
 func (m *Machine) lend(to *Machine, ranges map[uint64]object) {
 	if len(ranges) == 0 {
 		return
@@ -33,8 +32,8 @@ func (m *Machine) lend(to *Machine, ranges map[uint64]object) {
 	m.loans = append(slices.Clip(m.loans), l)
 }
 
-// takeBack carries out OpReturn, which has the objects as the other group refers to them. Those that it has given back
-// already do not count.
+// takeBack applies OpReturn: a child releases shared objects. The command uses the child's object numbers. Objects that
+// were already released are ignored.
 func (m *Machine) takeBack(c *Command) Result {
 	back := make([]uint64, len(c.Objects))
 	for i, id := range c.Objects {
@@ -61,7 +60,7 @@ func (m *Machine) takeBack(c *Command) Result {
 	return Result{}
 }
 
-// countLent notes with each object in how many loans it is. A snapshot has only the loans.
+// countLent sets each object's count of child groups that share it. Snapshots store the lists, but not the counts.
 func (m *Machine) countLent() {
 	for _, l := range m.loans {
 		for _, id := range l.objects {
@@ -72,8 +71,8 @@ func (m *Machine) countLent() {
 	}
 }
 
-// lendAgain makes the loans of groups, by number, that know none. Each borrows from the group that it was split from, which has
-// a lower number.
+// lendAgain rebuilds the shared object references of restored groups, which have none. groups is indexed by group
+// number. A child has a higher number than its parent, so iterating backward handles children first.
 func lendAgain(groups []*Machine) {
 	for _, m := range slices.Backward(groups) {
 		borrowed, _ := m.Borrowed(m.objects.Keys())
@@ -98,8 +97,8 @@ func lendAgain(groups []*Machine) {
 	}
 }
 
-// Borrowed returns those of some objects that other groups have numbered, and the group that lent them. It is told by
-// OpReturn when nothing here needs them, before OpSweep.
+// Borrowed returns the given objects that belong to other groups, and the parent group that shared them. Once this
+// group no longer needs them, propose OpReturn to the parent, and only then OpSweep here.
 func (m *Machine) Borrowed(objects []uint64) (borrowed []uint64, lender uint32) {
 	for _, id := range objects {
 		if id&foreign != 0 {

@@ -11,8 +11,8 @@ type local struct {
 	dirty      lazyQueue[dirtyStream]
 	cached     lazyQueue[cachedRange]
 	deadlines  deadlines
-	expired    int // streams that are kept for their grace
-	internal   int // streams with the bytes of snapshots, and copies of forks
+	expired    int // expired streams in their grace period
+	internal   int // internal streams: the contents of stream snapshots, and copies of forks
 	overheads  overheads
 	held       map[uint64]*held
 	media      mediaTypes
@@ -23,15 +23,13 @@ type local struct {
 	hasher     *hasher
 }
 
-// dirtyStream queues a stream with unflushed bytes. It is alive while the
-// stream holds its ticket.
+// dirtyStream is a queue entry for a stream with unflushed bytes. It is live while the stream has the same ticket.
 type dirtyStream struct {
 	name   Name
 	ticket uint64
 }
 
-// cachedRange queues flushed bytes that a ring still holds, from wherever the
-// ring starts up to the end of a flushed range.
+// cachedRange is a queue entry for flushed bytes that are still in a ring, from the start of the ring to position to.
 type cachedRange struct {
 	name Name
 	id   uint64
@@ -50,7 +48,7 @@ const maxMedia = 256
 // mediaTypes lets streams share their content types.
 type mediaTypes struct{ known map[string]*media }
 
-// of returns a content type. If t is nil, it is not shared.
+// of returns the interned media for a content type. If t is nil, it returns a new one.
 func (t *mediaTypes) of(contentType string) *media {
 	if t == nil {
 		return &media{strings.Clone(contentType), IsJSON(contentType)}
@@ -79,7 +77,7 @@ func (l *local) grew(s *state, data, memory int) {
 	}
 }
 
-// flushed accounts for n bytes of a stream that the cold store took over.
+// flushed accounts for n bytes of a stream that were written to a cold object.
 func (l *local) flushed(m *Machine, s *state, n int64) {
 	l.unflushed -= n
 	if s.hot.Start() < s.flushed() {
@@ -134,10 +132,11 @@ func (m *Machine) isCached(c cachedRange) bool {
 		return false
 	}
 	i, _ := s.coldFrom(c.to - 1)
-	return s.cold[i].to == c.to // or another range took the place of this one
+	return s.cold[i].to == c.to // false if a compaction has replaced the range
 }
 
-// cachedRanges is how many entries of the cached queue are about s.
+// cachedRanges returns the number of flushed ranges of s that are still at least partly in its ring. Each has an entry
+// in local.cached.
 func (s *state) cachedRanges() (n int) {
 	for i := len(s.cold) - 1; i >= 0 && s.cold[i].to > s.hot.Start(); i-- {
 		n++
@@ -145,14 +144,14 @@ func (s *state) cachedRanges() (n int) {
 	return n
 }
 
-// rebuild derives everything anew from the replicated state.
+// rebuild recomputes all local state from the replicated state.
 func (l *local) rebuild(m *Machine) {
 	*l = local{media: l.media}
 	m.recount()
 	l.queue(m)
 }
 
-// queue derives what follows from the streams in the cache.
+// queue computes the memory totals and the work queues from the cached streams.
 func (l *local) queue(m *Machine) {
 	m.streams.excess = m.streams.countExcess()
 	m.streams.eachCached(func(s *state) {
@@ -167,7 +166,7 @@ func (l *local) queue(m *Machine) {
 	})
 }
 
-// recount derives the totals over all streams and metadata entries. Those in m.local must be zero.
+// recount recomputes the totals over all streams and metadata entries. The totals in m.local must be zero beforehand.
 func (m *Machine) recount() {
 	m.now = m.time
 	for _, bucket := range m.accounts.Keys() {

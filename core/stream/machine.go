@@ -17,46 +17,46 @@ type Machine struct {
 	generation uint32
 
 	share slot.Share // the slots whose streams and metadata entries the group has
-	given []Given    // what it had before; a prefix is shared with snapshots
-	half  *Half      // what the newest split gave away, until the new group has it on disk
+	given []Given    // slots that splits have moved away; snapshots share a prefix of the slice
+	half  *Half      // initial state of the latest child, until the child has it on disk
 
 	streams    streamSet
 	pending    btree.Map[Name, struct{}] // forks that wait for their source
 	lastStream uint64                    // the newest incarnation
 	removed    int64                     // the latest creation time of a removed stream with a derived identity; 0 below IdentityLevel
 
-	outbox     btree.Map[uint64, *Fork] // references to give back
+	outbox     btree.Map[uint64, *Fork] // references of removed forks, to be released in their sources' groups
 	lastOutbox uint64
 
 	objects    btree.Map[uint64, object]
-	garbage    []uint64 // objects that nothing reaches, until swept; a prefix is shared with snapshots
+	garbage    []uint64 // unreferenced objects, until OpSweep; snapshots share a prefix of the slice
 	lastObject uint64
-	loans      []loan // objects of this state that streams of other groups need; shared with snapshots
-	lender     uint32 // the group that this one was split from; itself if the cluster began with it
+	loans      []loan // objects that child groups still reference; shared with snapshots
+	lender     uint32 // the parent group, or this group if no split created it
 
 	metadata    btree.Map[string, metadataEntry]
 	lastVersion uint64
 
 	accounts btree.Map[string, *account] // by bucket
 
-	time  int64  // of the last command that was carried out, Unix milliseconds
-	now   int64  // of the current command; not in snapshots
-	clock uint64 // the stamp of changes: the log index of the last command; not replicated
-	level uint64 // of the rules that the group follows
+	time  int64  // time of the last successful command, in Unix milliseconds
+	now   int64  // time of the current command; not in snapshots
+	clock uint64 // log index of the current or last command, which changes are stamped with; not replicated
+	level uint64 // the group's feature version
 
 	local local // derived, never replicated
 }
 
-// object is an object of the cold store that the group's state refers to.
+// object is a cold object that the group's state references.
 type object struct {
 	ranges int // live ranges in it
-	lent   int // groups that need it, too
+	lent   int // number of child groups that also reference it
 	size   int64
 
 	// Derived, for compaction.
 	bytes int64  // in the live ranges
 	names int64  // bytes of their streams' names
-	since uint64 // no stream with a range in it has smaller stamps
+	since uint64 // every stream with a range in it was changed or flushed at this log index or later
 }
 
 // count adds a range of a stream, or subtracts it if sign is -1.
@@ -74,24 +74,24 @@ type metadataEntry struct {
 // MaxGroups bounds the groups of a cluster.
 const MaxGroups = 4096
 
-// NewMachine returns the empty state of a group at the newest level, which owns all slots until Own is called.
-// Incarnations are unique in the cluster and rise: a group's are those that leave its
-// number when they are divided by MaxGroups.
+// NewMachine returns the empty state of a group at the newest feature version. It owns all slots until Own is called. A
+// group allocates increasing incarnations that equal its number modulo MaxGroups, so incarnations are unique in the
+// cluster.
 func NewMachine(group uint32) *Machine {
 	group %= MaxGroups
 	return &Machine{generation: 1, share: slot.All(), lender: group, lastStream: uint64(group), level: Level}
 }
 
-// SkipIncarnations is for a group that keeps nothing over a restart: the next incarnation is
-// one that no earlier process used. time is the start of this process in Unix milliseconds.
+// SkipIncarnations advances the incarnation counter beyond any value that an earlier process can have used. It is for a
+// group that stores nothing across restarts. time is the start of this process in Unix milliseconds.
 func (m *Machine) SkipIncarnations(time int64) {
 	m.lastStream = max(m.lastStream, uint64(time/100)*MaxGroups+m.lastStream%MaxGroups)
 }
 
-// Apply applies one command. It returns the result, and events extended by those that
-// readers at the tail must see. Replicated state changes in no other way.
+// Apply applies one command. It returns the result, and appends the changes that live readers must see to events.
+// Replicated state changes in no other way.
 //
-// A result whose error wraps ErrIndex is no result: the machine must be replaced.
+// If the result's error wraps ErrIndex, the command may be partly applied, and the machine must be replaced.
 func (m *Machine) Apply(c *Command, events []Event) (Result, []Event) {
 	if !invariants.Enabled {
 		return m.applyUnchecked(c, events)
@@ -230,14 +230,14 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	return Result{Err: fmt.Errorf("operation %d %w", c.Op, errNoRule)}, events
 }
 
-// own returns s for a change, or a copy if a snapshot shares it.
+// own returns a modifiable s, and marks it as changed by the current command. It copies s if a snapshot shares it.
 func (m *Machine) own(s *state) *state {
 	s = m.unshared(s)
 	s.changed, m.streams.changed = m.clock, m.clock
 	return s
 }
 
-// unshared returns s, or a copy if a snapshot shares it, for a change of local state.
+// unshared is like own, but does not mark s as changed for the next checkpoint.
 func (m *Machine) unshared(s *state) *state {
 	if s.generation != m.generation {
 		shared := s
@@ -248,7 +248,7 @@ func (m *Machine) unshared(s *state) *state {
 	return s
 }
 
-// writable returns the stream for a change by a client at now.
+// writable returns a modifiable stream, or an error if clients cannot use the stream at now.
 func (m *Machine) writable(name Name, now int64) (*state, error) {
 	s, ok := m.streams.Get(name)
 	if !ok {
@@ -301,7 +301,7 @@ func (m *Machine) remove(s *state) {
 	}
 }
 
-// unlink gives up the ranges s.cold[first:last].
+// unlink drops the references of the ranges s.cold[first:last] to their objects.
 func (m *Machine) unlink(s *state, first, last int) {
 	for i := first; i < last; i++ {
 		id := s.cold[i].object
@@ -312,7 +312,7 @@ func (m *Machine) unlink(s *state, first, last int) {
 	}
 }
 
-// keepObject records what needs an object. One that nothing needs is garbage.
+// keepObject stores the updated record of an object, or moves the object to the garbage list if nothing references it.
 func (m *Machine) keepObject(id uint64, o object) {
 	if o.ranges > 0 || o.lent > 0 {
 		m.objects.Set(id, o)
@@ -322,9 +322,9 @@ func (m *Machine) keepObject(id uint64, o object) {
 	m.garbage = append(m.garbage, id)
 }
 
-// A group's level says which rules its replicas follow. It begins at 0, because the log may begin
-// with commands of a build that knows no levels, and OpUpgrade raises it once all replicas can
-// read what comes of the next one.
+// Level is the highest feature version that this build supports. A group's feature version selects the rules that its
+// replicas apply. It starts at 0, because the log may begin with commands of a build without feature versions.
+// OpUpgrade raises it once all members support a higher one.
 //
 //	0  the rules of the first builds
 //	1  the commands and rules of release 0.2
@@ -332,17 +332,17 @@ func (m *Machine) keepObject(id uint64, o object) {
 //	3  all commands and rules of this build
 const Level = 3
 
-// OldestMachine returns the state that a log begins with. It is as NewMachine's, at level 0.
+// OldestMachine returns the state at the start of a log: an empty machine at feature version 0.
 func OldestMachine(group uint32) *Machine {
 	m := NewMachine(group)
 	m.level = 0
 	return m
 }
 
-// Level returns the level of the rules that the group follows.
+// Level returns the group's feature version.
 func (m *Machine) Level() uint64 { return m.level }
 
-// upgrade carries out OpUpgrade. A level never goes back.
+// upgrade applies OpUpgrade. The feature version never decreases.
 func (m *Machine) upgrade(c *Command) Result {
 	if m.level < 2 && c.FeatureVersion >= 2 {
 		m.startBuiltInTotals()

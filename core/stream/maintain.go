@@ -9,9 +9,9 @@ import "container/heap"
 // exists.
 const dueAgain = 1000
 
-// Due returns up to limit streams that have expired at now, or whose grace period of at most
-// grace has ended, and the time of the next deadline (0 if there is none). A leader proposes
-// OpExpire for each of them. With an index, Admit what FetchDue has read first.
+// Due returns up to limit streams that have expired at now, or whose grace period (capped at grace) has ended. It also
+// returns the time of the next deadline, or 0. A leader proposes OpExpire for each of the streams. If the machine has
+// an index, first load the due streams with FetchDue and Admit.
 func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 	d := &m.local.deadlines
 	d.renew(m, now, grace)
@@ -39,9 +39,9 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 // replay and the log may be much larger than the memory.
 func (m *Machine) KeepFlushed(keep bool) { m.local.forgetful = !keep }
 
-// Evict drops up to about target bytes of ring memory that the cold store also
-// holds, oldest flushed first, and returns how much it freed. Trimmed bytes that are kept for
-// responses in progress go first, so that slow readers cannot hold up appends.
+// Evict frees about target bytes of ring memory by dropping flushed bytes, in the order of their flushes. It returns
+// the number of bytes freed. It first drops the trimmed bytes that are kept for responses in progress, so that slow
+// readers cannot block appends.
 func (m *Machine) Evict(target int64) (freed int64) {
 	for _, h := range m.local.held {
 		freed += h.evict()
@@ -62,9 +62,9 @@ func (m *Machine) Evict(target int64) (freed int64) {
 	return freed
 }
 
-// Shrink frees up to about target bytes of the ring memory that Evict cannot: a few unflushed
-// bytes keep their whole chunk. It copies them to smaller chunks, and returns how much that freed.
-// It may visit every stream that has unflushed bytes.
+// Shrink frees about target bytes of ring memory that Evict cannot free, because a few unflushed bytes keep their whole
+// chunk allocated. It copies those bytes to smaller chunks, and returns the number of bytes freed. It may visit every
+// stream that has unflushed bytes.
 func (m *Machine) Shrink(target int64) (freed int64) {
 	for _, d := range m.local.dirty.entries {
 		if freed >= target {

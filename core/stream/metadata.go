@@ -6,14 +6,13 @@ import (
 	"strings"
 )
 
-// Metadata entries are small versioned values that other parts of the server keep in the
-// group's replicated state: subscriptions, their cursors, signing keys. The
-// machine gives them atomic compare-and-set and knows nothing of their content. An entry is in
-// the group that has the slot of its home.
+// Metadata entries are small versioned values that other parts of the server keep in the group's replicated state:
+// subscriptions, their cursors, signing keys. The machine provides atomic compare-and-set, and does not interpret the
+// values. An entry is stored in the group that owns the slot of its home (see HomeOf).
 
-// HomeOf returns the home of an entry, which its key says: entries of one home are always in the same group. It is "" for
-// an entry of the group itself or of the cluster, which stays in the group when that splits. The rule is part of the data
-// format.
+// HomeOf returns the home of a metadata key: the string that selects its slot. Entries with the same home are always in
+// the same group. The home is "" for entries about the group itself or the cluster, which a split does not move. This
+// mapping is part of the data format.
 func HomeOf(key string) string {
 	kind, rest, _ := strings.Cut(key, "/")
 	switch kind {
@@ -26,7 +25,7 @@ func HomeOf(key string) string {
 	return ""
 }
 
-// inEachGroup reports whether each group has an entry of its own for a key. A split copies it.
+// inEachGroup reports whether every group has its own entry with this key. A split copies such entries to the child.
 func inEachGroup(key string) bool {
 	return strings.HasPrefix(key, "backup/") || strings.HasPrefix(key, Gates)
 }
@@ -54,8 +53,8 @@ func (m *Machine) setMetadata(b *MetadataBatch) Result {
 	return Result{}
 }
 
-// Metadata returns the value of an entry, not to be modified, and its version, which
-// is 0 when there is none. CheckHome tells whether another group may have it.
+// Metadata returns an entry's value, which must not be modified, and its version. The version is 0 if there is no such
+// entry. Use CheckHome to find out whether the entry belongs to another group.
 func (m *Machine) Metadata(key string) (value []byte, version uint64) {
 	r, _ := m.metadata.Get(key)
 	return r.value, r.version

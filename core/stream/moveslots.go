@@ -11,24 +11,26 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// slotMove moves slots, with all that belongs to them, from one machine to another. Everything waits meanwhile, so it visits
-// each name once, and only the streams that move.
+// slotMove moves slots, with their streams and metadata entries, from one machine to another. The group is blocked
+// meanwhile, so it makes one pass over the names, and changes only the streams that move.
 type slotMove struct {
 	from, to *Machine
-	ranges   map[uint64]object // that moved, by object
+	ranges   map[uint64]object // live data that moved, by object
 	tickets  ticketSet         // of dirty streams that moved
 
 	dirty, cached, watched int // live entries of the queues that moved
 }
 
-// ticketSet is a set of tickets from first on. With it, the queue of dirty streams is divided without another look at all names.
+// ticketSet is a bitmap of tickets, starting at first. It lets a split divide the queue of dirty streams without
+// hashing each name again.
 type ticketSet struct {
 	first uint64
-	bits  []uint64 // nil if there are few tickets among many numbers
+	bits  []uint64 // nil if the tickets are too sparse for a bitmap
 }
 
-// newTicketSet makes a set for the tickets of a queue. A stream that is written all the time keeps its ticket for ever, and others
-// get new ones whenever they were flushed: such a set could take gigabytes.
+// newTicketSet returns an empty set that can hold the tickets in the dirty queue. It allocates no bitmap if the tickets
+// are sparse. A stream that is written continuously keeps its ticket, while others get a new one after each flush, so
+// the bitmap could take gigabytes.
 func newTicketSet(l *local) (t ticketSet) {
 	if len(l.dirty.entries) > 0 {
 		t.first = l.dirty.entries[0].ticket
@@ -49,7 +51,7 @@ func (t *ticketSet) has(ticket uint64) bool {
 	return t.bits[(ticket-t.first)/64]&(1<<((ticket-t.first)%64)) != 0
 }
 
-// moveSlots moves what belongs to the slots of another machine there.
+// moveSlots moves everything that belongs to the slots in to.share from m to to.
 func (m *Machine) moveSlots(to *Machine) {
 	from, l := &m.local, &to.local
 	l.media, l.forgetful = mediaTypes{maps.Clone(from.media.known)}, from.forgetful
@@ -68,8 +70,8 @@ func (m *Machine) moveSlots(to *Machine) {
 	m.lend(to, p.ranges)
 }
 
-// streams divides the cache. Both groups keep all tables, and see only their own rows in them. Those that move are read once,
-// for the totals.
+// streams divides the cache. Both groups keep all index tables, and each sees only its own rows in them. The rows that
+// move are read once, to update the totals.
 func (p *slotMove) streams() {
 	from, to := &p.from.streams, &p.to.streams
 	from.Scan(func(name Name, s *state) bool {
@@ -98,7 +100,7 @@ func (p *slotMove) streams() {
 	to.excess = to.countExcess()
 	to.setDisk(from.disk.narrow(p.to.Group(), p.to.share))
 	from.setDisk(from.disk.narrow(p.from.Group(), p.from.share))
-	from.forgotten, to.forgotten = p.from.clock, p.from.clock // no checkpoint from before has these slots
+	from.forgotten, to.forgotten = p.from.clock, p.from.clock // earlier checkpoints cover other slots, so the next ones must be full
 }
 
 func (p *slotMove) moves(name Name) bool { return p.to.share.HasKey(name.Affinity()) }
@@ -110,7 +112,7 @@ func (p *slotMove) movesDirty(d dirtyStream) bool {
 	return p.tickets.has(d.ticket)
 }
 
-// move accounts for a stream that changes its machine, and returns its state there.
+// move transfers a stream's share of the totals to the child, and returns the stream's state in the child.
 func (p *slotMove) move(s *state) *state {
 	from, to := &p.from.local, &p.to.local
 	p.usage(s)
@@ -128,7 +130,7 @@ func (p *slotMove) move(s *state) *state {
 	return p.moveCold(s)
 }
 
-// queued accounts for a stream that changes its cache.
+// queued transfers the memory of a cached stream to the child's totals, and counts the stream's queue entries.
 func (p *slotMove) queued(s *state) {
 	from, to := &p.from.local, &p.to.local
 	memory, unflushed := int64(s.hot.Size()), s.unflushed()
@@ -144,7 +146,7 @@ func (p *slotMove) queued(s *state) {
 	p.cached += s.cachedRanges()
 }
 
-// usage moves what the account of a bucket has of a stream.
+// usage transfers a stream's bucket usage to the child.
 func (p *slotMove) usage(s *state) {
 	p.from.countStored(s, -s.stored())
 	p.to.countStored(s, s.stored())
@@ -156,14 +158,14 @@ func (p *slotMove) usage(s *state) {
 	}
 }
 
-// moveCold has a stream refer to its objects as the new group does.
+// moveCold returns the stream with its object numbers translated for the child, and adds its ranges to p.ranges.
 func (p *slotMove) moveCold(s *state) *state {
 	if len(s.cold) == 0 {
 		return s
 	}
 	switch s.generation {
 	case p.to.generation:
-	case 0: // it still equals the entry in the index, as the new group reads that
+	case 0: // stays generation 0: the child translates the entry in the index in the same way
 		s = s.clone(0)
 	default:
 		s = s.clone(p.to.generation)
@@ -207,14 +209,14 @@ func (p *slotMove) metadata() {
 	p.from.metadata = kept
 }
 
-// queues divides the other queues of local work. Both parts keep their order.
+// queues divides the queues of cached ranges and of deadlines, preserving their order.
 func (p *slotMove) queues() {
 	from, to := &p.from.local, &p.to.local
 	from.cached.divide(&to.cached, func(c cachedRange) bool { return p.moves(c.name) })
 	from.deadlines.divide(&to.deadlines.lazyQueue, func(d deadline) bool { return p.moves(d.name) })
 }
 
-// divide moves entries to another queue, which is empty.
+// divide moves the entries for which moves returns true to another queue, which must be empty.
 func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 	about := len(q.entries)/2 + len(q.entries)/16
 	kept, given := make([]T, 0, about), make([]T, 0, about)
@@ -228,7 +230,7 @@ func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 	q.entries, to.entries = kept, given
 }
 
-// sweep counts the dead entries of all queues. One may have got most of them.
+// sweep recomputes the number of dead entries in each divided queue, and sweeps a queue if they are the majority.
 func (p *slotMove) sweep() {
 	from, to := &p.from.local, &p.to.local
 	from.dirty.divideDead(&to.dirty, p.dirty)
@@ -242,7 +244,7 @@ func (p *slotMove) sweep() {
 	}
 }
 
-// divideDead divides the number of dead entries. alive of those in the other queue are alive.
+// divideDead divides the count of dead entries between q and to. alive is the number of live entries in to.
 func (q *lazyQueue[T]) divideDead(to *lazyQueue[T], alive int) {
 	to.dead = len(to.entries) - alive
 	q.dead -= to.dead

@@ -21,9 +21,8 @@ var ErrName = errors.New("invalid stream path")
 // have several segments; percent-encoding is already undone.
 type Name string
 
-// MakeName joins bucket and path and checks the path: segments must not be
-// empty, "." or "..", and control characters and what is not UTF-8 are refused.
-// It returns an error that wraps ErrName and says what is wrong.
+// MakeName joins a bucket and a path, and validates the path. It must be UTF-8 without control characters, and no
+// segment may be empty, "." or "..". The error wraps ErrName.
 func MakeName(bucket, path string) (Name, error) {
 	if len(bucket)+1+len(path) > MaxNameBytes {
 		return "", fmt.Errorf("%w: longer than %d bytes", ErrName, MaxNameBytes)
@@ -51,27 +50,28 @@ func (n Name) Path() string {
 	return path
 }
 
-// snapshotSuffix ends the names of hidden streams. Clients cannot name them: it has a control character.
+// snapshotSuffix ends the name of the internal stream that holds a stream snapshot. It contains a control character, so
+// clients cannot use such a name.
 const snapshotSuffix = "\x00snapshot"
 
-// MaxStoredNameBytes bounds the names of all streams, hidden ones included.
+// MaxStoredNameBytes bounds the names of all streams, including internal ones.
 const MaxStoredNameBytes = MaxNameBytes + len(snapshotSuffix)
 
-// Snapshot is the name of the hidden stream with the bytes of the stream's snapshot.
+// Snapshot returns the name of the internal stream that holds the content of this stream's snapshot.
 func (n Name) Snapshot() Name { return n + snapshotSuffix }
 
-// IsSnapshot reports whether a name is that of such a hidden stream.
+// IsSnapshot reports whether n names an internal stream that holds a stream snapshot.
 func (n Name) IsSnapshot() bool { return strings.HasSuffix(string(n), snapshotSuffix) }
 
-// forkCopySuffix ends the name of a fork's copy of its source. With the slash, edges of 0.2 find the
-// copy's slot, too, except in the built-in bucket.
+// forkCopySuffix ends the name of a fork's copy of its source. The slash lets edges of release 0.2, which do not know
+// the suffix, compute the right slot outside the built-in bucket.
 const forkCopySuffix = "/\x00copy"
 
 func (n Name) forkCopy() Name { return n + forkCopySuffix }
 
 func (n Name) isForkCopy() bool { return strings.HasSuffix(string(n), forkCopySuffix) }
 
-// isInternal reports whether a stream belongs to another one, and does not count as a stream.
+// isInternal reports whether n names a stream snapshot or a fork's copy. These do not count as streams.
 func (n Name) isInternal() bool { return n.IsSnapshot() || n.isForkCopy() }
 
 // Affinity is the part of the name that decides its slot. Outside the built-in bucket, the
@@ -83,7 +83,7 @@ func (n Name) Affinity() string {
 	}
 	bucket, path, _ := strings.Cut(string(n), "/")
 	key, _, _ := strings.Cut(path, "/")
-	return string(n[:min(len(bucket)+len("/")+len(key), len(n))]) // a command of another node may have no slash in its name
+	return string(n[:min(len(bucket)+len("/")+len(key), len(n))]) // a forwarded command may have a name without a slash
 }
 
 func checkSegment(segment string) error {

@@ -5,12 +5,10 @@ import (
 	"fmt"
 )
 
-// Offset is a place in a stream: a byte position, and the incarnation of the
-// name that the position was told of. Clients know it by its token, for example
-// "0000000000000042_0000000000040960": sixteen digits of position, an underscore,
-// and sixteen digits that are ten times the incarnation. The last digit is always
-// zero in tokens that the server makes, and ignored in those that it takes:
-// some clients count a token up to skip what it points at.
+// Offset is a byte position in a stream, together with the incarnation in which the position is valid. Clients see it
+// as a token, for example "0000000000000042_0000000000040960": sixteen digits of position, an underscore, and sixteen
+// digits that are ten times the incarnation. The last digit is always zero in tokens from the server, and is ignored in
+// tokens from clients, because some clients increment a token to skip the data at that offset.
 //
 // Equal lengths make tokens sort as text the way positions sort as numbers
 // (PROTOCOL.md section 8). Migrated streams have other tokens: see LegacyIncarnation.
@@ -28,18 +26,17 @@ const (
 // grows beyond it.
 const MaxOffset = 9_999_999_999_999_999
 
-// MaxIncarnation bounds incarnations, so that a client that keeps the second half
-// of a token as a number of JavaScript loses nothing.
+// MaxIncarnation bounds incarnations, so that the second half of a token is exact as a JavaScript number.
 const MaxIncarnation = 900_000_000_000_000
 
-// What a token can be refused for.
+// Errors for offset tokens.
 var (
 	ErrOffset        = errors.New("invalid offset")
 	ErrForeignOffset = errors.New("offset is of another stream, such as a deleted one of the same name; " +
 		"this one begins at offset -1")
 )
 
-// Same says that two offsets are one place. The beginning of every stream is.
+// Same reports whether two offsets are equivalent. All offsets at position 0 are, whatever their incarnations.
 func (o Offset) Same(other Offset) bool {
 	return o == other || o.Position == 0 && other.Position == 0
 }
@@ -67,9 +64,8 @@ func putDigits(digits []byte, value uint64) {
 	}
 }
 
-// ParseOffset returns the offset of a token, or an error that wraps ErrOffset.
-// Info.Resolve says what it means for a stream, and Info.Check whether it is one
-// of that stream. The sentinels "-1" and "now" are not tokens.
+// ParseOffset parses a token, or returns an error that wraps ErrOffset. Use Info.Resolve to interpret the result for a
+// stream, and Info.Check to validate it. The sentinels "-1" and "now" are not tokens.
 func ParseOffset(token string) (Offset, error) {
 	if len(token) == tokenLength && token[offsetDigits] == '_' {
 		position, ok := digits(token[:offsetDigits])
@@ -99,15 +95,15 @@ func digits(text string) (value uint64, ok bool) {
 // it, and their forks, keep these legacy tokens. A legacy token looks like today's token of
 // position 0, so only the stream can tell which one a client means: see Info.Resolve.
 
-// LegacyIncarnation stands for the legacy token format in an Offset or a Past. No stream has it as its own.
+// LegacyIncarnation marks the legacy token format in an Offset or a Past. It is never the ID of a stream.
 const LegacyIncarnation = 1 << 62
 
 // MigratedFloor is where the incarnations of new streams begin in a group with migrated streams. The second
 // half of their tokens is then greater than any real position, so it is never that of a legacy token.
 const MigratedFloor = 1 << 48
 
-// lastDigitShift is where ParseOffset keeps the last digit of a token that may be a legacy one, in
-// Offset.Incarnation. Nodes of earlier releases pass it on, and ignore it at position 0.
+// lastDigitShift is the bit position in Offset.Incarnation at which ParseOffset keeps the last digit of a token that
+// may be a legacy one. Nodes of earlier releases forward these bits, and ignore them at position 0.
 const lastDigitShift = 56
 
 // LegacyPast returns the Past of a stream whose offsets are all legacy tokens.
@@ -116,7 +112,7 @@ func LegacyPast() *Past { return &Past{To: MaxOffset, Incarnation: LegacyIncarna
 // Legacy reports whether the offset has a legacy token.
 func (o Offset) Legacy() bool { return o.Incarnation == LegacyIncarnation }
 
-// AsLegacy returns what a parsed token means if it is a legacy one. ok is false if it cannot be one.
+// AsLegacy interprets a parsed token as a legacy token. ok is false if it cannot be one.
 func (o Offset) AsLegacy() (legacy Offset, ok bool) {
 	if o.Legacy() || o.Position != 0 {
 		return o, o.Legacy()
@@ -135,9 +131,9 @@ func (o Offset) Migrated() bool {
 	return ok && legacy.Position < 10*MigratedFloor
 }
 
-// Resolve returns what a parsed token means for this stream. Call it before using the position
-// of an offset from a client. For a stream that has replaced a migrated one, a legacy token is not
-// the beginning but an offset that Check refuses.
+// Resolve interprets a parsed token for this stream, as a legacy token or a current one. Call it before using the
+// position of an offset from a client. If the stream has replaced a migrated stream of the same name, a legacy token
+// resolves to an offset that Check refuses, and not to position 0.
 func (i *Info) Resolve(o Offset) Offset {
 	legacy, ok := o.AsLegacy()
 	if !ok {
@@ -153,8 +149,8 @@ func (i *Info) Resolve(o Offset) Offset {
 // Legacy reports whether the next bytes of the stream get legacy tokens. After a restore they do not.
 func (i *Info) Legacy() bool { return i.At(MaxOffset).Legacy() }
 
-// present returns the incarnation that tells the next bytes from those of other streams of the
-// name. id is the stream's own.
+// present returns the incarnation that distinguishes the stream's future bytes from those of other streams with the
+// same name. id is the stream's ID, which is used instead of LegacyIncarnation.
 func (p *Past) present(id uint64) uint64 {
 	if incarnation := p.incarnation(id, MaxOffset); incarnation != LegacyIncarnation {
 		return incarnation

@@ -1,42 +1,42 @@
 package stream
 
-// Op says what a Command does.
+// Op is the operation of a Command.
 type Op uint8
 
 // The operations of a group. Values are part of the log format: they are never
 // reused.
 const (
-	OpCreate   Op = 1  // create a stream, or confirm one with the same configuration
+	OpCreate   Op = 1  // create a stream, or succeed if it exists with the same configuration
 	OpAppend   Op = 2  // append, append and close, or close
 	OpDelete   Op = 3  // delete, or soft-delete while forks refer to the stream
 	OpTouch    Op = 4  // a read renewed a sliding TTL
 	OpExpire   Op = 5  // check whether a stream has expired, or its grace period has ended
 	OpRetain   Op = 6  // a fork takes a reference to its source
-	OpRelease  Op = 7  // a fork gives its reference back
-	OpActivate Op = 8  // a pending fork got its reference and becomes visible
-	OpAbandon  Op = 9  // a pending fork was refused by its source
-	OpSettle   Op = 10 // a release in the outbox is done
-	OpFlush    Op = 11 // ranges now lie in an object of the cold store
-	OpSweep    Op = 12 // unreachable objects were deleted from the cold store
+	OpRelease  Op = 7  // a fork releases its reference to its source
+	OpActivate Op = 8  // make a pending fork visible, after its source has granted the reference
+	OpAbandon  Op = 9  // remove a pending fork whose source has refused the reference
+	OpSettle   Op = 10 // remove a completed release from the outbox
+	OpFlush    Op = 11 // record that ranges of streams are stored in a cold object
+	OpSweep    Op = 12 // record that unreferenced cold objects were deleted
 	OpMetadata Op = 13 // compare-and-set of the group's metadata entries
 
-	OpSplit     Op = 14 // half of the group's slots, or all of them, go to a new group
-	OpSplitDone Op = 15 // the new group's voters have its state on disk, all of them
-	OpReturn    Op = 16 // a group no longer needs objects that a split left with this one
+	OpSplit     Op = 14 // move half of the group's slots, or all, to a new child group
+	OpSplitDone Op = 15 // record that all voters of the child have its state on disk
+	OpReturn    Op = 16 // a child releases its references to cold objects of this group
 
-	OpUpgrade     Op = 17 // all replicas know the rules of a level
-	OpPublish     Op = 18 // a snapshot of a stream takes the place of the last one
-	OpTrim        Op = 19 // clients can no longer read what lies before an offset
+	OpUpgrade     Op = 17 // raise the group's feature version, once all members support it
+	OpPublish     Op = 18 // replace a stream's snapshot
+	OpTrim        Op = 19 // make the bytes before a position unreadable
 	OpAttributes  Op = 20 // replace a stream's attributes
-	OpTransaction Op = 21 // several appends to streams of one affinity, all or none
-	OpBucket      Op = 22 // open or shut the group's gate of a bucket
-	OpDate        Op = 23 // note how far a stream is at the time of the command
+	OpTransaction Op = 21 // append atomically to several streams with the same affinity key
+	OpBucket      Op = 22 // open or close the group's creation fence for a bucket
+	OpDate        Op = 23 // record a stream's tail at the time of the command, for retention by age
 
-	OpCopy   Op = 24 // the next bytes, from Position on, of a fork's copy of its source in another bucket
-	OpDetach Op = 25 // a fork's complete copy replaces its source
+	OpCopy   Op = 24 // append to a fork's copy of its source, which is in another bucket
+	OpDetach Op = 25 // replace a fork's source by the completed copy
 
-	OpImport         Op = 30 // create a stream of release 0.1 with its incarnation, ID
-	OpImportProducer Op = 31 // set the state of a producer of such a stream, or with Close forget it
+	OpImport         Op = 30 // create a stream that is migrated from release 0.1, with the incarnation in ID
+	OpImportProducer Op = 31 // set the state of a migrated stream's producer; with Close, remove the producer
 )
 
 // operations has a row for each Op. All code that treats operations by class reads this table. The rows have no field

@@ -1,17 +1,16 @@
 package stream
 
-// Past lists the incarnations that offsets of a stream carry where that is not its own:
-// Incarnation up to and including To, unless an earlier part of the list covers the offset. So
-// the offsets of a source stay valid in its fork, and those of bytes that a restore lost are
-// no offsets of what grows there again. Most streams have no Past. It never changes.
+// Past is an immutable list of the position ranges in which a stream's offsets carry an incarnation other than its ID.
+// An element gives Incarnation to the positions up to and including To, except those that Before covers. This keeps a
+// source's offsets valid in its forks, and keeps offsets of bytes lost in a restore from matching new bytes at the same
+// positions. Most streams have none.
 type Past struct {
 	To          uint64
 	Incarnation uint64
 	Before      *Past
 }
 
-// incarnation returns the incarnation that an offset at a position carries. id is the
-// stream's own.
+// incarnation returns the incarnation in the offset of a position. id is the stream's ID.
 func (p *Past) incarnation(id, position uint64) uint64 {
 	for ; p != nil && position <= p.To; p = p.Before {
 		id = p.Incarnation
@@ -24,10 +23,10 @@ func (i *Info) At(position uint64) Offset {
 	return Offset{Position: position, Incarnation: i.Past.incarnation(i.ID, position)}
 }
 
-// Present returns the incarnation that the offsets of the next bytes carry.
+// Present returns the incarnation in the offsets of bytes that are appended from now on.
 func (i *Info) Present() uint64 { return i.Past.present(i.ID) }
 
-// Check returns ErrForeignOffset for an offset that is not one of this stream.
+// Check returns ErrForeignOffset if the offset does not belong to this stream.
 func (i *Info) Check(o Offset) error {
 	if o = i.Resolve(o); o.Same(i.At(o.Position)) {
 		return nil
@@ -35,8 +34,8 @@ func (i *Info) Check(o Offset) error {
 	return ErrForeignOffset
 }
 
-// Resume returns where a client goes on whose offset Check refuses: at the last position that the
-// client's history has in common with the stream, or else at the earliest retained one.
+// Resume returns the offset at which a client should continue after Check has refused its offset. That is the last
+// position that the client's history shares with the stream, or else the first retained position.
 func (i *Info) Resume(o Offset) Offset {
 	o = i.Resolve(o)
 	for p := i.Past; p != nil; p = p.Before {
@@ -47,13 +46,13 @@ func (i *Info) Resume(o Offset) Offset {
 	return i.At(i.First)
 }
 
-// MaxForkDepth is how many sources may lie behind a fork, one behind the other:
-// reads of inherited bytes go through all of them, and its past grows with them.
+// MaxForkDepth bounds the length of a fork's chain of sources. A read of inherited bytes may visit every source, and
+// the fork's Past grows with the chain.
 const MaxForkDepth = 256
 
-// Diverge makes c create a fork of a source, at a position. It returns
-// ErrForkDepth when too many sources lie behind that one, and ErrTrimmed when the source no longer has
-// what came before the position, or a snapshot in its place.
+// Diverge fills in the fields of c that create a fork of source at position at. It returns ErrForkDepth if the chain of
+// sources would be too long. It returns ErrTrimmed if the source has neither all bytes before the position nor a
+// snapshot that replaces them.
 func (c *Command) Diverge(source *Info, at uint64) error {
 	if at < source.First || source.Inherited() != nil && at < source.Snapshot.At {
 		return ErrTrimmed
@@ -70,7 +69,7 @@ func (c *Command) Diverge(source *Info, at uint64) error {
 	return nil
 }
 
-// pastAt is the past of a fork that diverges at a position.
+// pastAt returns the Past for a fork that diverges from this stream at a position.
 func (i *Info) pastAt(position uint64) *Past {
 	if i.Legacy() {
 		return LegacyPast()
@@ -82,15 +81,15 @@ func (i *Info) pastAt(position uint64) *Past {
 	return &Past{To: position, Incarnation: i.At(position).Incarnation, Before: before}
 }
 
-// at is Info.At without the Info.
+// at returns the offset of a position, like Info.At.
 func (s *state) at(position uint64) Offset {
 	return Offset{Position: position, Incarnation: s.past.incarnation(s.id, position)}
 }
 
 func (s *state) present() uint64 { return s.past.present(s.id) }
 
-// renew gives the offsets of all bytes beyond a position another incarnation. The position is not
-// before that of an earlier renewal.
+// renew gives a new incarnation to the offsets of all bytes after position. position must not be less than in an
+// earlier call.
 func (s *state) renew(position, incarnation uint64) {
 	before := s.past
 	if before != nil && before.To == MaxOffset { // renewed earlier

@@ -17,26 +17,27 @@ type Span struct {
 	Inherited *Fork // read [From, To) of Inherited.Source, incarnation SourceID
 }
 
-// Cold is where a span lies in the cold store.
+// Cold is the location of a span in a cold object.
 type Cold struct {
 	Object uint64
 	Offset uint64 // of the span's first byte in the object
 }
 
-// Plan describes where the bytes [From, To) of a stream lie, in order and without
-// gaps. Making a plan copies no bytes and never waits.
+// Plan lists the locations of the bytes [From, To) of a stream, in order and without gaps. Building a plan copies no
+// bytes and never waits.
 type Plan struct {
 	Info  Info
 	From  uint64
 	To    uint64
 	Spans []Span
-	Ends  []uint64 // where appends in memory end, if that was asked for
+	Ends  []uint64 // end positions of the appends in memory; set only on request
 }
 
 // AtTail reports whether the plan reaches the tail.
 func (p *Plan) AtTail() bool { return p.To == p.Info.Tail }
 
-// A plan travels to a node that has no replica of the group (docs/internals/formats/forward.md).
+// planVersion is the version of the encoding in which a plan is sent to a node without a replica of the group
+// (docs/internals/formats/forward.md).
 const planVersion = 1
 
 // The forms of a span.
@@ -75,8 +76,8 @@ func appendSpan(dst []byte, s *Span) []byte {
 	return dst
 }
 
-// DecodePlan reads one plan that fills buf, which its spans keep: nobody may modify it
-// afterwards. Its Info keeps nothing of buf, because live readers keep the Info.
+// DecodePlan decodes a plan that fills buf. The spans alias buf, which must not be modified afterwards. The Info is
+// copied, because live readers keep it for a long time.
 func DecodePlan(buf []byte) (p Plan, err error) {
 	d := Decoder{buf: buf}
 	if d.byte() != planVersion {

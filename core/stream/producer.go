@@ -3,7 +3,7 @@ package stream
 type verdict int
 
 const (
-	fresh     verdict = iota // may be appended unless the error says otherwise
+	fresh     verdict = iota // a new append; it is valid unless check also returns an error
 	duplicate                // was appended before
 	stale                    // belongs to an epoch that was fenced off
 )
@@ -47,13 +47,14 @@ func (p *producer) accept(t Producer, next uint64, now int64, a *answers) {
 	p.epoch, p.seq, p.next, p.used, p.answers = t.Epoch, t.Seq, next, max(p.used, now), a
 }
 
-// maxAnswers is how many appends a producer may have under way, and repeat, for each to be told its own records.
+// maxAnswers is the number of a producer's latest appends whose record ranges are kept, so that a retry of one of them
+// gets its original range.
 const maxAnswers = 5
 
-// answers are the records of a producer's last appends, the newest first. They never change.
+// answers holds the record ranges of a producer's latest appends, newest first. It is immutable.
 type answers [maxAnswers]Records
 
-// answered returns the last answers to a producer that the stream may not know.
+// answered returns p.answers, or nil if p is nil.
 func (p *producer) answered() *answers {
 	if p == nil {
 		return nil
@@ -61,7 +62,7 @@ func (p *producer) answered() *answers {
 	return p.answers
 }
 
-// and returns the answers with a newer one. There are none without records.
+// and returns a copy of a with newest in front, or nil if the stream does not count records.
 func (a *answers) and(newest Records) *answers {
 	if !newest.Counted {
 		return nil
@@ -73,7 +74,8 @@ func (a *answers) and(newest Records) *answers {
 	return next
 }
 
-// at returns the answer to the append that was the last but so many.
+// at returns the record range of an earlier append. before is 0 for the latest append, 1 for the previous one, and so
+// on.
 func (a *answers) at(before uint64) Records {
 	switch {
 	case a == nil:
@@ -93,9 +95,9 @@ func (p *producer) idleLonger(q *producer) bool {
 	return p.used < q.used || p.used == q.used && p.id < q.id
 }
 
-// checkAppend is check for an append that may take a range of sequence numbers: the SeqSpan
-// numbers before Producer.Seq, and that one. A range is all new or all old. One that overlaps the
-// accepted numbers is a gap, whose error tells the producer where to continue.
+// checkAppend is like check, for an append that takes the sequence numbers from Producer.Seq-SeqSpan to Producer.Seq.
+// The range must be entirely new or entirely accepted. A partial overlap returns ErrSequenceGap with the number at
+// which the producer must continue.
 func (p *producer) checkAppend(c *Command) (verdict, error) {
 	v, err := p.check(c.Producer)
 	if c.SeqSpan == 0 || v != fresh {
@@ -109,8 +111,8 @@ func (p *producer) checkAppend(c *Command) (verdict, error) {
 	return v, err
 }
 
-// answersBefore returns the answers to keep when c is accepted. They are indexed by the distance
-// between sequence numbers, so none survives a range.
+// answersBefore returns the earlier record ranges that stay valid when c is accepted. They are indexed by the distance
+// between sequence numbers, so an append that takes several numbers invalidates them all.
 func (p *producer) answersBefore(c *Command) *answers {
 	if c.SeqSpan > 0 {
 		return nil

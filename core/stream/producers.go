@@ -2,23 +2,24 @@ package stream
 
 import "strings"
 
-// TemporaryPrefix begins the id of a temporary producer: one that a client makes up to retry its appends safely, and
-// abandons without notice. From temporaryLevel on they have a limit of their own, and are forgotten sooner.
+// TemporaryPrefix begins the id of a temporary producer. A client generates such an id to retry its appends safely, and
+// abandons it without notice. From feature version temporaryLevel, temporary producers have their own limit and are
+// removed sooner.
 const TemporaryPrefix = "__ds-tmp-"
 
 const temporaryLevel = 3
 
 const (
-	// producerRetention is how many milliseconds a producer is kept after its last append, even
-	// beyond the limit. A client without an answer repeats its append within this time, and the
-	// append must not count twice. A temporary producer expires after it.
+	// producerRetention is the minimum time, in milliseconds, for which a producer is kept after its last append, even
+	// if the stream is at its limit. Clients retry unanswered appends within this time, and a retry must be recognised
+	// as a duplicate. A temporary producer expires after this time.
 	producerRetention = 10 * 60 * 1000
-	// temporaryRetention takes its place for a temporary producer at the limit.
+	// temporaryRetention replaces producerRetention when a stream is at its limit of temporary producers.
 	temporaryRetention = 2 * 60 * 1000
 
 	// maxTemporary keeps the largest entry within a block of the index, which has at most 64 MiB.
 	maxTemporary = 60_000
-	// maxExpired bounds the producers that one append removes one by one.
+	// maxExpired bounds the number of expired producers that one append removes individually.
 	maxExpired = 64
 )
 
@@ -34,7 +35,7 @@ func (l Limits) producers() int {
 
 func isTemporary(id string) bool { return strings.HasPrefix(id, TemporaryPrefix) }
 
-// producers are those that a stream remembers. The id alone decides which table has one, at every level.
+// producers holds the producers of a stream. The id alone selects the table, at every feature version.
 type producers struct {
 	ordinary  producerTable
 	temporary *producerTable // nil if there are none
@@ -65,7 +66,7 @@ func (t *producers) find(id string) *producer {
 
 // each calls fn with all producers in the order of their ids.
 func (t *producers) each(fn func(*producer)) {
-	pending := t.temporary // their ids are adjacent
+	pending := t.temporary // temporary ids share a prefix, so they sort as one block
 	t.ordinary.each(func(p *producer) {
 		if pending != nil && p.id > TemporaryPrefix {
 			pending.each(fn)
@@ -78,7 +79,7 @@ func (t *producers) each(fn func(*producer)) {
 	}
 }
 
-// accept is that of the producer's table.
+// accept calls accept on the producer's table, and creates that table if necessary.
 func (t *producers) accept(known *producer, last Producer, next uint64, now int64, a *answers) Producer {
 	if t.tableOf(last.ID) == nil {
 		t.temporary = new(producerTable)
@@ -86,7 +87,7 @@ func (t *producers) accept(known *producer, last Producer, next uint64, now int6
 	return t.tableOf(last.ID).accept(known, last, next, now, a)
 }
 
-// setAnswers completes a producer that is being decoded.
+// setAnswers sets the record ranges of a producer that is being decoded.
 func (t *producers) setAnswers(p *producer, a *answers) {
 	before := p.footprint()
 	p.answers = a
@@ -95,8 +96,8 @@ func (t *producers) setAnswers(p *producer, a *answers) {
 	}
 }
 
-// makeRoom returns nil if there is room for a new producer. At the limit it removes the producer that was idle longest,
-// unless that one wrote within the retention.
+// makeRoom returns nil if a new producer may be added. At the limit it evicts the producer that has been idle longest,
+// or returns an error if that producer wrote within the retention time.
 func (t *producers) makeRoom(id string, limits Limits, now int64, level uint64) error {
 	switch {
 	case level < temporaryLevel:
@@ -126,8 +127,8 @@ func (t *producers) oldest() *producer {
 	return oldest
 }
 
-// evict removes a producer unless it wrote within the retention. A time far ahead of now comes from a clock that has been
-// corrected since.
+// evict removes a producer unless it wrote within the retention time, and reports whether it did. A last use far in the
+// future comes from a clock that was corrected since, and does not protect the producer.
 func (t *producers) evict(p *producer, retention, now int64) bool {
 	if idle := now - p.used; -producerRetention < idle && idle < retention {
 		return false
@@ -139,8 +140,8 @@ func (t *producers) evict(p *producer, retention, now int64) bool {
 	return true
 }
 
-// expire removes temporary producers that have been idle for producerRetention: the whole table if all have, and
-// otherwise up to maxExpired.
+// expire removes temporary producers that have been idle for producerRetention. If all have, it drops the whole table.
+// Otherwise it removes at most maxExpired.
 func (t *producers) expire(now int64) {
 	if t.temporary == nil {
 		return
@@ -158,7 +159,8 @@ func (t *producers) expire(now int64) {
 	}
 }
 
-// order builds what finds the oldest producers, so that short-lived clones share it instead of each building its own.
+// order builds the trees that sort producers by last use, so that short-lived clones share them instead of each
+// building its own.
 func (t *producers) order() {
 	for _, table := range [...]*producerTable{&t.ordinary, t.temporary} {
 		if table != nil && table.many != nil {

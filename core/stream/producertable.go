@@ -11,7 +11,7 @@ import (
 // a slice takes the least memory.
 type producerTable struct {
 	few  []producer    // sorted; at most fewProducers
-	many *producerTree // replaces few for good when there are more
+	many *producerTree // permanently replaces few once there are more than fewProducers
 }
 
 // fewProducers is the largest number for which a linear search is as fast as a tree.
@@ -131,7 +131,7 @@ func (t *producerTable) clone() producerTable {
 // producerTree holds the producers of a table that has many. The cost of a lookup, an
 // update, removing the oldest producer, and cloning hardly depends on their number.
 //
-// Entries never change, a new one replaces the old. So clones can share them.
+// Entries are immutable, so clones can share them. An update replaces the entry.
 type producerTree struct {
 	byID  *btree.Map[string, *producer]
 	byUse *btree.BTreeG[*producer] // the same entries, the longest idle first; nil until it is needed

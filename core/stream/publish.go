@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// Published describes a snapshot that an application has made of a stream: its state after all
-// bytes before an offset. It never changes.
+// Published describes a stream snapshot: an application's state after it has processed all bytes before a position. It
+// is immutable.
 //
-// The snapshot's bytes are those of a hidden stream, which is beside the other one in its group and
-// ends with it. So they are flushed, moved and restored like any bytes.
+// The snapshot's content is stored in an internal stream, which is in the same group as its stream and is removed with
+// it. So the content is flushed, moved and restored like any other stream data.
 type Published struct {
-	At          uint64 // the offset
-	Records     uint64 // before it, of a stream that counts them
+	At          uint64 // the position up to which the snapshot covers the stream
+	Records     uint64 // number of records before At, if the stream counts them
 	ContentType string
 	Digest      string // of content type and bytes
 	Size        uint64
-	ID          uint64 // incarnation of the hidden stream
+	ID          uint64 // incarnation of the internal stream
 }
 
 // same reports whether two snapshots have the same content at the same offset.
@@ -34,8 +34,8 @@ func (p *Published) clone() *Published {
 	return &c
 }
 
-// Inherited returns the snapshot that forks of the stream need, because bytes before it may be gone.
-// It is nil for most streams.
+// Inherited returns the stream snapshot that a fork must copy, because the stream is trimmed. It is nil if the stream
+// is not trimmed or has no snapshot.
 func (i *Info) Inherited() *Published {
 	if i.First == 0 {
 		return nil
@@ -43,9 +43,9 @@ func (i *Info) Inherited() *Published {
 	return i.Snapshot
 }
 
-// Inherit makes c create a fork that has its source's snapshot, with its content.
+// Inherit adds the source's snapshot p and its content to a command that creates a fork. p may be nil.
 func (c *Command) Inherit(p *Published, content []byte) {
-	if c.Snapshot != nil { // of an earlier attempt
+	if c.Snapshot != nil { // remove the snapshot of an earlier attempt
 		c.Data = c.Data[c.Snapshot.Size:]
 	}
 	c.Snapshot, c.Data = nil, c.Data[:len(c.Data):len(c.Data)]
@@ -54,8 +54,8 @@ func (c *Command) Inherit(p *Published, content []byte) {
 	}
 }
 
-// publish carries out OpPublish. A repeated one succeeds; otherwise a newer snapshot takes the
-// place of the last one.
+// publish applies OpPublish. Repeating the current snapshot succeeds without a change. Any other snapshot must be at a
+// later position, and replaces the current one.
 func (m *Machine) publish(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
@@ -83,7 +83,7 @@ func (m *Machine) publish(c *Command) Result {
 	return Result{Err: err, Next: s.at(next), Closed: s.closed}
 }
 
-// keepSnapshot makes a command's snapshot the newest one of a stream.
+// keepSnapshot stores the command's snapshot as the current snapshot of s.
 func (m *Machine) keepSnapshot(s *state, c *Command) {
 	m.dropSnapshot(s)
 	m.lastStream += MaxGroups
@@ -115,7 +115,7 @@ func (m *Machine) dropSnapshot(s *state) {
 	}
 }
 
-// The encodings of what snapshots and retention add to commands, states and descriptions.
+// Encodings of stream snapshots and trim positions, in commands, states and Infos.
 
 func appendPublished(dst []byte, p *Published) []byte {
 	for _, v := range [...]uint64{p.At, p.Records, p.Size, p.ID} {

@@ -6,13 +6,13 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Rebuild makes a group's state from a cut: what Cut.State and Cut.Metadata returned, and the
-// entry of each stream.
+// Rebuild reconstructs a group's state from a checkpoint: the outputs of Cut.State and Cut.Metadata, and the entry of
+// each stream.
 type Rebuild struct{ in restorer }
 
 // NewRebuild returns a state without streams. index may be nil. The error wraps ErrCodec.
 func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
-	r := &Rebuild{restorer{m: NewMachine(0)}} // the counters say of which group
+	r := &Rebuild{restorer{m: NewMachine(0)}} // the counters item sets the real group number
 	r.in.m.UseIndex(index)
 	for _, items := range [][]byte{state, metadata} {
 		for in := bytes.NewReader(items); in.Len() > 0; {
@@ -28,11 +28,11 @@ func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
 	return r, nil
 }
 
-// Add adds a stream. The error wraps ErrCodec, or is one of the index.
+// Add adds a stream. The error wraps ErrCodec, or comes from writing the index.
 func (r *Rebuild) Add(entry []byte) error { return r.in.read(itemStream, entry) }
 
-// Machine returns the state, once all streams were added. size says how many bytes an object has. The state knows nothing of
-// objects that only other groups need: see Reconcile.
+// Machine returns the state after all streams were added. size returns the size of a cold object. The state lacks the
+// objects that only child groups reference; Reconcile adds them.
 func (r *Rebuild) Machine(size func(object uint64) int64) *Machine {
 	m := r.in.m
 	m.countObjects(size)
@@ -59,17 +59,17 @@ func (m *Machine) countObjects(size func(object uint64) int64) {
 	m.local.rebuild(m)
 }
 
-// EmptyGroup returns the state of a restored group of which nothing is known. parent is the group
-// that it was split from, or the group itself.
+// EmptyGroup returns the state for restoring a group that has no checkpoint. parent is the group that it was split
+// from, or the group itself.
 func EmptyGroup(group, parent uint32) *Machine {
 	m := NewMachine(group)
 	m.lender = parent
 	return m
 }
 
-// Settle sets the slots of a group that is restored, and where others are that it had. It drops
-// the streams and metadata entries of other slots, and what Reconcile derives anew: garbage, shared
-// object references and the state of a split's child.
+// Settle sets the slots that a restored group owns, and those that it has moved to other groups. It drops the streams
+// and metadata entries of slots that it does not own. It also drops the garbage list, the shared object references and
+// the initial state of a split's child; Reconcile rebuilds the references.
 func (m *Machine) Settle(share slot.Share, given []Given) {
 	m.share, m.given = share, given
 	for _, key := range m.metadata.Keys() {

@@ -6,21 +6,21 @@ import (
 	"slices"
 )
 
-// Lost is what Reconcile had to remove.
+// Lost lists the streams that Reconcile had to remove.
 type Lost struct {
-	Forks []Name // whose source was not there, or not as far as they need it
+	Forks []Name // forks whose source is missing, or lacks bytes that they inherit
 }
 
-// Reconcile makes the groups of a store fit together after they were rebuilt from cuts of
-// different moments: forks and their sources agree again, and what was under way is dropped.
-// place says which of groups a stream is in; groups are by number. They lend each other the objects that several need.
+// Reconcile makes groups consistent with each other after they were rebuilt from checkpoints of different times. It
+// drops pending forks and forks without a source, and rebuilds the references of forks and the shared object
+// references. groups is indexed by group number, and place returns the group of a stream.
 //
-// Every stream gets a whole TTL. Call Renew before the groups take appends, and check their Err. Groups with an Index keep
-// about a batch of entries in memory meanwhile.
+// Every sliding TTL restarts at now. Afterwards, call Renew before the groups accept appends, and check their Err. A
+// group with an Index keeps only about one batch of entries in memory meanwhile.
 func Reconcile(groups []*Machine, place func(Name) int, now int64) (lost Lost) {
 	r := &reconciliation{groups: groups, place: place}
 	for _, m := range groups {
-		m.updateRetained(func(s *state) bool { return s.pending }, m.drop) // no client was told of them
+		m.updateRetained(func(s *state) bool { return s.pending }, m.drop) // no client has seen them
 		m.adoptCopies()
 		m.updateRetained(func(s *state) bool { return len(s.refs()) > 0 }, func(s *state) { s.change().refs = nil })
 	}
@@ -31,7 +31,7 @@ func Reconcile(groups []*Machine, place func(Name) int, now int64) (lost Lost) {
 	lendAgain(groups)
 	for _, m := range groups {
 		m.touchAll(now)
-		m.outbox.Clear() // references are those of the forks that are there
+		m.outbox.Clear() // nothing is left to release: the references were rebuilt from the existing forks
 		m.local.rebuild(m)
 	}
 	return lost
@@ -42,7 +42,7 @@ type reconciliation struct {
 	place  func(Name) int
 }
 
-// source returns the stream that a fork reads, if it has all that the fork needs.
+// source returns a fork's source, or nil if the source is missing or lacks bytes that the fork inherits.
 func (r *reconciliation) source(fork *state) *state {
 	f := fork.fork
 	s, ok := r.groups[r.place(f.Source)].incarnation(f.Source, f.SourceID)
@@ -78,7 +78,7 @@ func (r *reconciliation) addReferences() {
 				few.refs = slices.Concat(few.refs, batch[name])
 				slices.Sort(few.refs)
 			}
-			_ = m.spillBatch() // Err has it
+			_ = m.spillBatch() // the caller checks Err
 		}
 		clear(batch)
 	}
@@ -99,28 +99,29 @@ func (r *reconciliation) addReferences() {
 	flush()
 }
 
-// dropHidden removes deleted streams that no fork reads, and with such a fork the sources that were only kept for it.
+// dropHidden removes soft-deleted streams that no fork reads. If such a stream is itself a fork, its soft-deleted
+// sources may be removed in turn.
 func (r *reconciliation) dropHidden() {
 	unread := func(s *state) bool { return s.deleted && len(s.refs()) == 0 }
 	for _, m := range r.groups {
 		m.updateRetained(unread, func(s *state) {
 			for of := m; s != nil && unread(s); {
 				of.drop(s)
-				_ = of.spillBatch() // Err has it
+				_ = of.spillBatch() // the caller checks Err
 				of, s = r.release(s.fork)
 			}
 		})
 	}
 }
 
-// release takes the reference of a removed stream back, and returns its source. That is nil if the stream was no fork, or
-// read a copy, which has gone with it.
+// release drops the reference of a removed fork, and returns the source with its machine. It returns nil if f is nil,
+// or if the source was the fork's copy, which was removed with the fork.
 func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 	if f == nil {
 		return nil, nil
 	}
 	m := r.groups[r.place(f.Source)]
-	_ = m.spillBatch() // Err has it
+	_ = m.spillBatch() // the caller checks Err
 	s, ok := m.incarnation(f.Source, f.SourceID)
 	if !ok {
 		return nil, nil
@@ -133,14 +134,16 @@ func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 
 func (s *state) isFork() bool { return s.fork != nil }
 
-// drop is remove for a state that is being reconciled. It queues no release, because references are derived anew.
+// drop removes a stream during reconciliation. Unlike remove it queues no release, because Reconcile rebuilds all
+// references.
 func (m *Machine) drop(s *state) {
 	m.remove(s)
 	m.outbox.Clear()
 }
 
-// updateRetained is update for streams that are forks, have forks, or are hidden from clients. It does not scan the index
-// if these are few and none is selected. Many are faster to scan than to look up.
+// updateRetained is like update, but only for streams that are forks, have forks, or are hidden from clients. It first
+// looks these up by their secondary key, and skips the full scan if none is selected. It stops the lookups after
+// referenceBatch streams, because a scan is then faster.
 func (m *Machine) updateRetained(selects func(*state) bool, change func(*state)) {
 	scan, seen := false, 0
 	m.streams.eachRetained(func(s *state) bool {

@@ -6,23 +6,23 @@ import (
 	"sort"
 )
 
-// A record is a message of a JSON stream. Records are numbered from 0 in the order of the stream. The state knows how many end
-// up to a few positions (marks), so a record is found by looking at the bytes, or the index of the cold object, between two
-// of these. Streams of earlier builds, and their forks, do not count records.
+// A record is a message of a JSON stream. Records are numbered from 0 in stream order. The state stores the record
+// count only at a few positions (see Mark). To find a record between two marks, a reader scans the bytes or uses the
+// cold object's index. Streams that were created at feature version 0, and their forks, do not count records.
 
-// Records are adjacent records of a stream: those from From on, before To.
+// Records is the range [From, To) of record numbers.
 type Records struct {
 	From, To uint64
-	Counted  bool // the stream counts its records; else the others are 0
+	Counted  bool // whether the stream counts records; if not, From and To are 0
 }
 
-// UnknownRecords are the records of an append that was made too long ago.
+// UnknownRecords returns the value for a duplicate append whose original record range is no longer stored.
 func UnknownRecords() Records { return Records{From: 1, Counted: true} }
 
-// Known reports whether From and To say which records are meant.
+// Known reports whether From and To are a valid range.
 func (r Records) Known() bool { return r.Counted && r.From <= r.To }
 
-// since returns the records from a number on.
+// since returns the range of records from number first to the tail.
 func (s *state) since(first uint64) Records {
 	if !s.counted {
 		return Records{}
@@ -54,7 +54,7 @@ func (m *Machine) extendHistory(s *state, c *Command) {
 	if s.counted {
 		s.records += CountRecords(c.Data)
 	}
-	if s.digest == nil { // of a stream that is older than the upgrade
+	if s.digest == nil { // the stream was created at feature version 0
 		s.digest = newDigest(s.tail)
 	}
 	if h := c.Hashed; h != nil && *h.before == *s.digest {
@@ -71,7 +71,7 @@ func (m *Machine) hasher() *hasher {
 	return m.local.hasher
 }
 
-// before is the number of records before the first own one of a fork.
+// before returns the number of records that a fork inherits.
 func (s *state) before() uint64 {
 	if s.rare == nil {
 		return 0
@@ -79,8 +79,8 @@ func (s *state) before() uint64 {
 	return s.rare.before
 }
 
-// recordsTo counts the records up to a position that memory still has. It counts from the end of the flushed bytes or
-// from the tail, whichever is nearer.
+// recordsTo returns the number of records that end at or before position to, which must be in the unflushed bytes. It
+// counts from the end of the flushed bytes or from the tail, whichever is nearer.
 func (s *state) recordsTo(to uint64) uint64 {
 	if !s.counted {
 		return 0
@@ -99,7 +99,7 @@ func (s *state) countHot(from, to uint64) (n uint64) {
 	return n
 }
 
-// Mark is a position in a stream, and the number of records that end up to there.
+// Mark is a position in a stream, with the number of records that end at or before it.
 type Mark struct{ Position, Records uint64 }
 
 // flushedMark is the end of the flushed bytes.
@@ -110,7 +110,7 @@ func (s *state) flushedMark() Mark {
 	return s.begin()
 }
 
-// begin is where the stream's own bytes begin that are kept.
+// begin returns the start of the retained bytes that the stream stores itself, as opposed to inherited bytes.
 func (s *state) begin() Mark {
 	if few := s.few(); few.start.Position > s.base() {
 		return few.start
@@ -118,13 +118,14 @@ func (s *state) begin() Mark {
 	return Mark{s.base(), s.before()}
 }
 
-// Seek asks where a record begins, or how many end up to a position.
+// Seek is a query for the position at which a record begins or, with ByPosition, for the number of records before a
+// position.
 type Seek struct {
-	Number     uint64 // of the record, or the position
+	Number     uint64 // the record number, or with ByPosition the position
 	ByPosition bool
 }
 
-// Key returns what is sought of a mark.
+// Key returns the field of m that Number is compared with.
 func (s Seek) Key(m Mark) uint64 {
 	if s.ByPosition {
 		return m.Position
@@ -132,7 +133,7 @@ func (s Seek) Key(m Mark) uint64 {
 	return m.Records
 }
 
-// Answer returns the other side of a mark that was found.
+// Answer returns the field of m that the query asks for.
 func (s Seek) Answer(m Mark) uint64 {
 	if s.ByPosition {
 		return m.Records
@@ -140,15 +141,16 @@ func (s Seek) Answer(m Mark) uint64 {
 	return m.Position
 }
 
-// Found is what the state knows of a Seek. If the marks are equal, they are the answer. Otherwise the answer is behind From, and at or
-// before To. With a Source it is in that stream.
+// Found is the result of Machine.Seek. If From equals To, that mark is the answer. Otherwise the answer is after From,
+// and at or before To. If Source is set, the answer is in the inherited bytes, and the caller must search the source.
 type Found struct {
 	From, To Mark
 	Source   *Fork
 }
 
-// Seek looks for a record or a position up to the tail in an incarnation of a stream, as InheritedPlan does. It returns ErrBeyondTail
-// if this replica does not have it yet, and ErrUncounted if the stream does not count records.
+// Seek narrows down a record or a position in one incarnation of a stream. Like InheritedPlan, it also finds streams
+// that clients cannot see. It returns ErrBeyondTail if this replica does not have the record or position yet, and
+// ErrUncounted if the stream does not count records.
 func (m *Machine) Seek(name Name, id uint64, at Seek) (Found, error) {
 	s, err := m.readingOn(name, id, 0)
 	if err != nil {
@@ -184,10 +186,10 @@ func (s *state) seek(at Seek) (Found, error) {
 	return f, nil
 }
 
-// mark is the end of a flushed range.
+// mark returns the end of the flushed range with index i.
 func (s *state) mark(i int) Mark { return Mark{s.cold[i].to, s.cold[i].records} }
 
-// ascends reports whether no mark has more records than a later one.
+// ascends reports whether the record counts never decrease, from before through the flushed ranges to the tail.
 func (s *state) ascends(before uint64) bool {
 	for _, r := range s.cold {
 		if r.records < before {
@@ -198,7 +200,7 @@ func (s *state) ascends(before uint64) bool {
 	return before <= s.records
 }
 
-// What a stream that counts its records has in snapshots.
+// Encoding of a stream's record counts in Raft snapshots and entries.
 
 func (s *state) appendRecords(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.records), s.before())
@@ -225,7 +227,7 @@ func (s *state) decodeRecords(d *Decoder) {
 	}
 }
 
-// append writes how many answers there are, and then these.
+// append encodes the number of record ranges, followed by the ranges.
 func (a *answers) append(dst []byte) []byte {
 	n := 0
 	for a != nil && n < maxAnswers && a[n].Counted {

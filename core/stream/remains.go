@@ -8,24 +8,25 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Salvager is a Tables that can read what is left of a damaged table.
+// Salvager is implemented by a Tables that can read the intact parts of a damaged table.
 type Salvager interface {
-	// Salvage returns the rows in intact blocks. With correct it includes blocks in which it has undone one flipped bit, which may
-	// be a wrong guess.
+	// Salvage returns the rows in intact blocks. If correct is true, it also includes blocks that it has repaired by
+	// flipping one bit. Such a repair may be wrong.
 	Salvage(id uint64, correct bool) (*Remains, error)
 }
 
-// Remains is what is left of a damaged table.
+// Remains holds the readable part of a damaged table.
 type Remains struct {
 	File      string
-	Table     Table // with the rows that are left
-	Gaps      []Gap // where others may have been
-	Corrected bool  // some rows are from a block with a flipped bit
-	// MayHave is false for most keys that the table did not have. It is nil if that is not known.
+	Table     Table // the readable rows
+	Gaps      []Gap // key ranges in which rows may be lost
+	Corrected bool  // some rows come from a block that was repaired by flipping a bit
+	// MayHave is the table's Bloom filter: it returns false for most keys that the table did not have. It is nil if the
+	// filter is unavailable.
 	MayHave func(key []byte) bool
 }
 
-// Gap is the keys between two others. A nil key is no bound.
+// Gap is the range of keys strictly between After and Before. A nil key means no bound.
 type Gap struct{ After, Before []byte }
 
 // mayLack reports whether a row with a key may be lost. r may be nil.
@@ -35,7 +36,7 @@ func (r *Remains) mayLack(key []byte) bool {
 	}) && (r.MayHave == nil || r.MayHave(key))
 }
 
-// names returns the bounds of the gap among entries, or false if it has only secondary keys.
+// names returns the bounds of the gap as stream names. ok is false if the gap covers only secondary keys.
 func (g Gap) names() (after, before Name, ok bool) {
 	if len(g.After) > 0 && g.After[0] > keyEntry || len(g.Before) > 0 && g.Before[0] < keyEntry {
 		return "", "", false
@@ -52,14 +53,15 @@ func (g Gap) names() (after, before Name, ok bool) {
 // Fallback is another state of a group from the same history, such as its checkpoint. It supplies the entries that a damaged index
 // has lost.
 type Fallback struct {
-	// The state is that of a log index in [From, To]. Both are 0 if that is not known, or if the state is incomplete.
+	// The state corresponds to some log index in [From, To]. Both are 0 if the index is unknown, or if the state is
+	// incomplete.
 	From, To uint64
 	Share    slot.Share
 
 	each func(visit func(*state) error) error
 }
 
-// NewFallback returns a fallback with the entries that each passes to its argument.
+// NewFallback returns a fallback whose entries come from each, which must call add for every encoded entry.
 func NewFallback(from, to uint64, share slot.Share, each func(add func(entry []byte) error) error) *Fallback {
 	return &Fallback{from, to, share, func(visit func(*state) error) error {
 		return each(func(entry []byte) error {
@@ -72,7 +74,8 @@ func NewFallback(from, to uint64, share slot.Share, each func(add func(entry []b
 	}}
 }
 
-// AsFallback returns a fallback with the streams of a machine that has applied a log index, and no longer changes.
+// AsFallback returns a fallback with the machine's streams. applied is the machine's last log index. The machine must
+// not change afterwards.
 func (m *Machine) AsFallback(applied uint64) *Fallback {
 	return &Fallback{applied, applied, m.share, func(visit func(*state) error) (err error) {
 		m.streams.Scan(func(_ Name, s *state) bool {
@@ -85,12 +88,12 @@ func (m *Machine) AsFallback(applied uint64) *Fallback {
 	}}
 }
 
-// damagedIndex is the streams of a group as a snapshot with damaged tables has them.
+// damagedIndex is a view of a group's streams in a snapshot whose index has damaged tables.
 type damagedIndex struct {
-	streams *streamSet // with the remains in the place of the damaged tables
+	streams *streamSet // each damaged table is replaced by its readable rows
 	remains []*Remains // by layer; nil for an intact one
 	newest  uint64     // no lost row has changed after this log index
-	err     error      // of reading the remains
+	err     error      // an error from reading the remaining rows
 }
 
 // readDamaged reads all tables of a set, and returns nil if they are intact.
@@ -158,8 +161,8 @@ func (d *damagedIndex) mayLack(name Name) bool {
 	return true
 }
 
-// rebuild gives a machine a new index with the rows that are left. Where a row may be lost it takes the newer of the fallback's entry
-// and the row of an older table. f may be nil.
+// rebuild gives m a new index with the readable rows. For a name whose row may be lost, it takes the fallback's entry
+// or the row of an older table, whichever is newer. f may be nil.
 func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	fresh := NewMachine(m.Group())
 	defer fresh.Release()
@@ -193,7 +196,7 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	}
 	m.streams.cache = *d.streams.cache.Copy()
 	m.streams.setDisk(fresh.streams.disk)
-	fresh.streams.eachCached(func(s *state) { // a replica's streams with unflushed bytes
+	fresh.streams.eachCached(func(s *state) { // streams with unflushed bytes, if the fallback is another replica
 		s.generation = m.generation
 		m.streams.set(s)
 	})
@@ -201,7 +204,7 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	return m.Err()
 }
 
-// newerThan reports whether a row may be newer than what a fallback has for its name.
+// newerThan reports whether the row s may be newer than the fallback's entry of the same name.
 func (d *damagedIndex) newerThan(f *Fallback, s *state) bool {
 	if s.absent {
 		return f.From != 0 && s.changed > f.From

@@ -15,9 +15,9 @@ type Restocked struct {
 	refs       tableRefs // to disk
 }
 
-// Restock rebuilds a damaged index from the entries of a checkpoint, which each passes to its argument, and from the
-// tables that are newer than the damaged ones. It succeeds only if the result has the checksum of the entries that the
-// index had, so it never guesses.
+// Restock rebuilds a damaged index from the entries of a checkpoint, and from the tables that are newer than the
+// damaged ones. each must call add for every entry of the checkpoint. Restock succeeds only if the result matches the
+// checksum of the original index, so it never guesses.
 func (s *Snapshot) Restock(each func(add func(entry []byte) error) error) (*Restocked, error) {
 	t := s.streams
 	if t.broken != nil || t.disk == nil {
@@ -33,7 +33,7 @@ func (s *Snapshot) Restock(each func(add func(entry []byte) error) error) (*Rest
 	}
 	err := each(func(entry []byte) error {
 		e, err := DecodeEntry(entry)
-		if err != nil || e.state.pending { // the cache has these
+		if err != nil || e.state.pending { // pending forks are always in the cache
 			return err
 		}
 		return set(e.state)
@@ -61,8 +61,8 @@ func (s *Snapshot) Restock(each func(add func(entry []byte) error) error) (*Rest
 	return &Restocked{t.disk, m.streams.disk, m.streams.disk.retain()}, nil
 }
 
-// intact returns the layers that are newer than all damaged ones. It reads their entries, because damage is unknown until a read
-// meets it.
+// intact returns the layers that are newer than all damaged ones. It reads their entries, because damage is only
+// detected by reading.
 func (l *layers) intact() *layers {
 	for {
 		damaged := slices.IndexFunc(l.stack, func(in layer) bool { return in.Err() != nil })
@@ -83,7 +83,7 @@ func (m *Machine) UseRestocked(r *Restocked) bool {
 	}
 	m.streams.setDisk(r.disk)
 	m.streams.forgotten, m.local.scanned = m.clock, scanned{}
-	for _, id := range m.objects.Keys() { // the checkpoint's entries have no stamps
+	for _, id := range m.objects.Keys() { // the checkpoint's entries do not record when they last changed
 		o, _ := m.objects.Get(id)
 		o.since = 0
 		m.objects.Set(id, o)

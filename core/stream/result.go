@@ -5,40 +5,38 @@ import (
 	"fmt"
 )
 
-// Result is the answer to a Command. When Err is set the command changed
-// nothing, but Next and Closed still describe the stream where that helps the
-// client (a closed stream's final offset, for example).
+// Result is the outcome of a Command. If Err is set, the command was refused, but Next and Closed may still describe
+// the stream for the client (a closed stream's final offset, for example).
 type Result struct {
 	Err       error
-	Created   bool // OpCreate: a new stream, not the confirmation of one
+	Created   bool // OpCreate: the stream is new, and did not exist already
 	Duplicate bool // OpAppend: the producer had sent this before
 	Next      Offset
 	Closed    bool
-	Records   Records  // OpAppend, if the stream counts them: those of the append, or where they would begin
-	Producer  Producer // the epoch and highest accepted sequence in force
-	Info      *Info    // OpCreate, OpRetain and OpActivate: the stream (the source); rarely needed, so not in every Result
-	Parts     []Result // OpTransaction: of each append
+	Records   Records  // OpAppend, if records are counted: the appended range; after a refusal, an empty range at the tail
+	Producer  Producer // the producer's current epoch and highest accepted sequence number
+	Info      *Info    // the stream, for OpCreate, OpActivate and a few other results; the source for OpRetain
+	Parts     []Result // OpTransaction: the result of each append
 	Pending   *Fork    // OpCreate: the fork waits for its source and must be completed
 }
 
-// Event is a change of a stream that readers at its tail must see. Its Data shares
-// the stream's memory and never changes.
+// Event is a change of a stream that live readers must see. Its Data aliases the stream's memory and is immutable.
 type Event struct {
 	Name   Name
-	ID     uint64 // incarnation that offsets of these bytes carry: Info.Present
+	ID     uint64 // the incarnation in the offsets of these bytes; see Info.Present
 	From   uint64
 	To     uint64
-	Data   []byte // [From, To), or nil when it is to be read
+	Data   []byte // the bytes [From, To), or nil if readers must read them from the stream
 	Closed bool   // the stream is closed and To is its final offset
-	Gone   bool   // the stream was deleted or has expired; told again if its name is taken later
+	Gone   bool   // the stream was deleted or has expired; sent again if its name is reused later
 
 	Attributes bool // only the attributes have changed, which does not concern readers
 }
 
-// Info describes a stream at one moment. It is a value: nothing in it changes.
+// Info is an immutable description of a stream at one point in time.
 type Info struct {
 	Name        Name
-	ID          uint64 // incarnation, unique in the cluster; a name's later ones are greater
+	ID          uint64 // incarnation, unique in the cluster; a later stream of the same name has a higher one
 	ContentType string
 	JSON        bool // ContentType is application/json: data is framed messages
 	Base        uint64
@@ -49,24 +47,24 @@ type Info struct {
 	Past        *Past      // not to be modified; nil for most streams
 	Fork        *Fork      // not to be modified; nil unless the stream is a fork
 	First       uint64     `json:",omitempty"` // earliest position that clients may read
-	FirstRecord uint64     `json:",omitempty"` // of a JSON stream: the number of the message there
-	Snapshot    *Published `json:",omitempty"` // the newest one, not to be modified; nil if there is none
+	FirstRecord uint64     `json:",omitempty"` // JSON streams: the number of the message at First
+	Snapshot    *Published `json:",omitempty"` // the current stream snapshot, or nil; not to be modified
 	Counted     bool       `json:",omitempty"` // Records is known
-	Records     uint64     `json:",omitempty"` // of a JSON stream: the number of its messages, and that of the next one
+	Records     uint64     `json:",omitempty"` // JSON streams: the number of messages, which is also the next message's number
 	Digest      *Digest    `json:"-"`          // up to Tail; nil for a stream of an earlier build that has not grown since
-	Attributes  string     `json:",omitempty"` // if Stat returned this, else empty
+	Attributes  string     `json:",omitempty"` // set only by Stat
 	Touched     int64      `json:",omitempty"` // Unix milliseconds of the last write, or renewal by a read; only in lists and from a node's Head
-	Dates       []Dated    `json:"-"`          // how far it was at some times, not to be modified; only in lists of a replica here
-	Age         int64      `json:"-"`          // seconds since this was certainly so; 0 if it is so now, as nodes say
+	Dates       []Dated    `json:"-"`          // the tail at earlier times; not to be modified; set only in listings of a local replica
+	Age         int64      `json:"-"`          // seconds since this Info was known to be current; always 0 from a node
 
 	StoredIdentity string `json:",omitempty"` // empty for most streams: use Identity
 }
 
-// ErrTooManyTemporaryProducers wraps ErrTooManyProducers, which is what edges of release 0.3 decode. Later ones
-// recognise its text, which therefore must not change.
+// ErrTooManyTemporaryProducers wraps ErrTooManyProducers, so edges of release 0.3 decode it as that error. Later edges
+// recognise it by its text, which therefore must not change.
 var ErrTooManyTemporaryProducers = fmt.Errorf("too many temporary producers: %w", ErrTooManyProducers)
 
-// What a command or a lookup can be refused for. A refusal changes nothing.
+// Errors of commands and lookups. A refused command changes nothing.
 var (
 	ErrNotFound         = errors.New("stream not found")
 	ErrNoBucket         = errors.New("bucket not found")
@@ -100,20 +98,20 @@ var (
 // earlier releases refuse unknown codes.
 var ErrIncompleteFork = fmt.Errorf("%w: a fork of this name is being created", ErrNotFound)
 
-// errIncomplete answers a command that no proposer of this version makes.
+// errIncomplete refuses a malformed command. No proposer of this build creates one.
 var errIncomplete = errors.New("command lacks what its operation is about")
 
-// The ways in which a producer's tuple is refused (PROTOCOL.md 5.2.1).
+// Errors for a producer's epoch and sequence number (PROTOCOL.md 5.2.1).
 var (
 	ErrStaleEpoch  = errors.New("producer epoch is stale")
 	ErrSequenceGap = errors.New("producer sequence has a gap")
 	ErrEpochStart  = errors.New("a new producer epoch must start at sequence 0")
 )
 
-// ProducerError carries what a refused producer needs to recover. It wraps
-// ErrStaleEpoch, ErrSequenceGap or ErrEpochStart.
+// ProducerError carries the values that a refused producer needs to recover. It wraps ErrStaleEpoch, ErrSequenceGap or
+// ErrEpochStart.
 type ProducerError struct {
-	Epoch    uint64 // the epoch in force
+	Epoch    uint64 // the producer's current epoch
 	Expected uint64 // the sequence number that would be accepted
 	Received uint64
 	Err      error

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// A result travels from the leader to the node that forwarded the command
-// (docs/internals/formats/forward.md): a version, flags, the error, the numbers, and what
-// rarely is there.
+// resultVersion is the version of the encoding in which the leader returns a result to the node that forwarded the
+// command (docs/internals/formats/forward.md). The encoding is the version, flags, the error, the numbers, and the
+// optional fields.
 const resultVersion = 3
 
 const (
@@ -28,8 +28,7 @@ const (
 	hasRecords = 2
 )
 
-// refusals are the errors of results. An error's code is its place: new ones are
-// added at the end.
+// refusals returns the errors that have a wire code. The code is the index in the list, so add new errors at the end.
 func refusals() []error {
 	return []error{
 		nil, ErrNotFound, ErrGone, ErrClosed, ErrExists, ErrContentType, ErrSequence, ErrTooManyProducers,
@@ -46,7 +45,7 @@ func refusals() []error {
 	}
 }
 
-// codeOther is for errors without a code: their text travels instead.
+// codeOther is the code of all other errors. Only their text is sent.
 const codeOther = 255
 
 // AppendResult appends the encoding of r to dst.
@@ -87,7 +86,7 @@ func AppendResult(dst []byte, r *Result) []byte {
 	return dst
 }
 
-// appendMore encodes what few results had in earlier builds.
+// appendMore encodes the second byte of flags, and the fields that it announces.
 func appendMore(dst []byte, r *Result) []byte {
 	dst = append(dst, bit(r.Parts != nil, hasParts)|bit(r.Records.Counted, hasRecords))
 	if r.Parts != nil {
@@ -119,7 +118,7 @@ func bit(set bool, flag byte) byte {
 	return 0
 }
 
-// appendRefusal writes an error's code, and its text unless that is the code's own.
+// appendRefusal encodes an error's code, and its text if that differs from the text of the code's sentinel error.
 func appendRefusal(dst []byte, err error) []byte {
 	if err == nil {
 		return append(dst, 0)
@@ -136,7 +135,7 @@ func appendRefusal(dst []byte, err error) []byte {
 	return appendBytes(append(dst, codeOther), err.Error())
 }
 
-// refusal is an error with a code, and the text that it had where it arose.
+// refusal wraps a sentinel error, and replaces its text with a more detailed message.
 type refusal struct {
 	error
 	text string
@@ -146,7 +145,7 @@ func (r *refusal) Error() string { return r.text }
 
 func (r *refusal) Unwrap() error { return r.error }
 
-// DecodeResult reads one result that fills buf, which it keeps: nobody may modify it afterwards.
+// DecodeResult decodes a result that fills buf. The result aliases buf, which must not be modified afterwards.
 func DecodeResult(buf []byte) (r Result, err error) {
 	if len(buf) < 3 || buf[0] != resultVersion {
 		return r, fmt.Errorf("result: %w", ErrCodec)
@@ -246,7 +245,7 @@ func appendInfo(dst []byte, i *Info) []byte {
 	return dst
 }
 
-// What few descriptions have, in the order in which it follows.
+// Flags for the optional fields of an Info, in the order in which the fields are encoded.
 const (
 	infoFork = 1 << iota
 	infoFirst

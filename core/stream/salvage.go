@@ -9,48 +9,53 @@ import (
 
 // Salvage replays a log on a snapshot whose index may be damaged, for a recovery.
 //
-// A stream whose newest row may be lost is in doubt. It keeps an older entry if there is one, which is a state that it really had,
-// and is frozen: whether its later commands were accepted, and at which offsets, is not known. So they are skipped, and reported.
-// The exception is a create for a name without any entry. That is assumed to have made a new stream.
+// A stream whose newest row may be lost is "in doubt". It keeps an older entry if there is one, which is a state that
+// the stream really had. Its later commands are skipped and reported, because it is unknown whether they were accepted,
+// and at which offsets. The exception is a create for a name without any entry, which is assumed to have created a new
+// stream.
 //
-// Both may be wrong about whether an incarnation was used up. In doubt one is, so a replayed stream never gets a lower incarnation
-// than it had, and never that of an earlier stream of its name. A later command that names the replayed incarnation confirms all
-// assumptions before it. Streams without such a confirmation get new offsets.
+// For a skipped command or an assumed create, it is unknown whether the original allocated an incarnation. Salvage
+// assumes that it did, so a replayed stream never gets a lower incarnation than it had, nor that of an earlier stream
+// of the same name. A later command that names a replayed incarnation confirms all assumptions before it. Streams
+// without such a confirmation get new offsets.
 type Salvage struct {
 	m        *Machine
 	repaired []string      // files that were damaged without any loss
 	index    *damagedIndex // nil if no row is lost
 
-	// If the fallback is not older than the lost rows, it has the streams in doubt as of a log index in [from, to]. Otherwise to is 0.
+	// If the fallback is at least as new as the lost rows, it has the state of the streams in doubt at some log index
+	// in [from, to]. Otherwise to is 0.
 	from, to uint64
 
 	frozen  map[Name]bool   // true: commands were skipped. false: the stream was replayed from its creation on
 	assumed map[Name]uint64 // the incarnations of streams that were assumed to be new
-	created map[Name]uint64 // likewise, of all that were created since an assumption that was not confirmed
-	refused map[Name]bool   // streams whose incarnation a command did not match meanwhile
+	created map[Name]uint64 // the incarnations of all streams that were created after an unconfirmed assumption
+	refused map[Name]bool   // such streams that refused a command for a lower incarnation
 	shut    bool            // a bucket was found empty, perhaps only because its streams are lost
 
-	confirmed uint64 // the incarnations up to here are those that the group gave
-	doubted   uint64 // the newest incarnation that rests on an assumption of its own
+	confirmed uint64 // incarnations up to this one are known to match the original ones
+	doubted   uint64 // the highest incarnation that was allocated by assumption
 }
 
-// NewSalvage reads all tables of a machine that has just been read from a snapshot, or from first, and replaces them if any is
-// damaged. That needs an index whose Tables is a Salvager. first and f may be nil.
+// NewSalvage verifies all index tables of m, and rebuilds the index if one is damaged. That requires an index whose
+// Tables is a Salvager. m must have just been read from a snapshot, or come from the split first. first and f may be
+// nil.
 func NewSalvage(m *Machine, first *Half, f *Fallback) (*Salvage, error) {
 	if first != nil && first.salvage != nil {
 		return first.salvage.clone(m), nil
 	}
 	v := &Salvage{m: m, frozen: map[Name]bool{}, assumed: map[Name]uint64{}, created: map[Name]uint64{}, refused: map[Name]bool{}}
-	if f != nil && f.Share != m.share { // it says nothing of the slots that it lacks
+	if f != nil && f.Share != m.share { // a fallback with other slots is incomplete, so its log indexes prove nothing
 		f = &Fallback{each: f.each}
 	}
-	original := m.streams.frozen() // its references are kept: the rows of its intact tables are read until the end
+	original := m.streams.frozen() // keeps its references: its intact tables are read until the salvage ends
 	d, err := readDamaged(original, true)
 	if d == nil {
 		original.refs.release()
 		return v, err
 	}
-	// The snapshot has a checksum of all entries. It proves corrections, and that older entries are still the newest.
+	// The snapshot has a checksum of all entries. A match proves that the bit corrections are right, and that no lost
+	// row was newer than the entry that replaces it.
 	whole := func(f *Fallback) bool {
 		err = d.rebuild(m, f)
 		return err == nil && m.streams.sum == original.sum && m.streams.count == original.count
@@ -111,7 +116,7 @@ func (v *Salvage) Apply(c *Command, events []Event) []Event {
 	return events
 }
 
-// namesOf returns the streams that decide what a command does.
+// namesOf returns the streams on which the outcome of a command depends.
 func (v *Salvage) namesOf(c *Command) (names []Name) {
 	switch {
 	case c.Name == "", c.Op == OpBucket, v.m.CheckName(c.Name) != nil:
@@ -148,7 +153,8 @@ func (v *Salvage) mayTry(c *Command) bool {
 	return c.Op == OpCreate && !exists || c.Op == OpDelete && c.If == nil && c.Identity == ""
 }
 
-// skip freezes the streams of a command, unless their entries in the fallback include it.
+// skip records that a command is not replayed. It freezes the command's streams, unless their entries in the fallback
+// already include the command.
 func (v *Salvage) skip(c *Command, names []Name) {
 	for _, name := range names {
 		if c.Index > v.from || !v.index.mayLack(name) {
@@ -157,7 +163,7 @@ func (v *Salvage) skip(c *Command, names []Name) {
 	}
 	if c.Op == OpCreate && c.Index <= v.from && c.Snapshot == nil && !v.unconfirmed() {
 		switch s, ok := v.m.streams.Get(c.Name); {
-		case ok && !v.frozen[c.Name] && s.id <= v.m.lastStream: // it confirmed the stream that the fallback has
+		case ok && !v.frozen[c.Name] && s.id <= v.m.lastStream: // the create found the existing stream, and allocated nothing
 			return
 		case ok && !v.frozen[c.Name] && s.id == v.m.lastStream+MaxGroups:
 			v.m.lastStream = s.id
@@ -167,7 +173,8 @@ func (v *Salvage) skip(c *Command, names []Name) {
 	v.useIncarnations(c, v.m.lastStream)
 }
 
-// useIncarnations assumes that a command used up as many incarnations as it can. before is the newest one before the command.
+// useIncarnations assumes that a command allocated as many incarnations as it can. before is the highest incarnation
+// before the command.
 func (v *Salvage) useIncarnations(c *Command, before uint64) {
 	n := uint64(1)
 	switch {
@@ -183,7 +190,7 @@ func (v *Salvage) useIncarnations(c *Command, before uint64) {
 	v.doubted = v.m.lastStream
 }
 
-// applied records what a command's result rests on.
+// applied records the assumptions on which the result of a replayed command depends.
 func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	created := c.Op == OpCreate && r.Created
 	switch {
@@ -210,7 +217,8 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	}
 }
 
-// confirm looks for the incarnations of replayed streams in a command. It also drops the ranges of a flush that the fallback includes.
+// confirm marks the incarnation of a replayed stream as confirmed if the command names it. It also removes the ranges
+// from a flush that the fallback already includes.
 func (v *Salvage) confirm(c *Command) {
 	see := func(name Name, id uint64) {
 		if id != 0 && v.created[name] == id {
@@ -227,14 +235,14 @@ func (v *Salvage) confirm(c *Command) {
 	})
 }
 
-// Salvaged says what damaged tables have cost.
+// Salvaged reports the outcome of a Salvage.
 type Salvaged struct {
 	Repaired    []string // damaged files whose entries are all recovered
 	Losses      []error
 	Unconfirmed []Name // streams whose incarnation is not confirmed. Pass them to Renew with AllOffsets
 }
 
-// Finish makes the state consistent after the last command, and returns what it lacks. Call Settle afterwards.
+// Finish makes the state consistent after the last command, and reports the losses. Call Settle afterwards.
 func (v *Salvage) Finish() (*Salvaged, error) {
 	out := new(Salvaged)
 	if v.index == nil {

@@ -14,13 +14,13 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Snapshot is a machine's replicated state at one moment. It may be written
-// while the machine goes on.
+// Snapshot is a machine's replicated state at one point in time, for a Raft snapshot. It may be written while the
+// machine applies further commands.
 type Snapshot struct {
 	counters [5]uint64
 	level    uint64
 	removed  int64
-	slots    *slots // nil for a group that was not split and did not come of a split
+	slots    *slots // nil unless the group is the parent or the child of a split
 	clock    uint64
 	streams  *streamSet
 	totals   totals
@@ -33,16 +33,15 @@ type Snapshot struct {
 	half     *Half
 }
 
-// slots is which slots a group has, and how it came to them.
+// slots holds a group's slots, its parent, and the slots that it has moved to children.
 type slots struct {
 	share  slot.Share
 	lender uint32
 	given  []Given
 }
 
-// Freeze takes a snapshot. It costs the same however large the state is: trees
-// are shared and copied as they change, and states of this generation are
-// copied before Apply changes them again. The caller releases it.
+// Freeze takes a snapshot in constant time. The trees are copy-on-write, and Freeze starts a new generation, so that
+// Apply copies each state before changing it. The caller must release the snapshot.
 func (m *Machine) Freeze() *Snapshot {
 	m.generation++
 	s := &Snapshot{
@@ -68,16 +67,17 @@ func (m *Machine) Freeze() *Snapshot {
 
 const (
 	snapshotMagic = "URSNAP"
-	// Without splits and levels, snapshots are those of the builds that know none, for rolling upgrades.
+	// A snapshot has the lowest version that can represent its state, so that older builds can read it during a rolling
+	// upgrade.
 	undividedVersion = 3
 	dividedVersion   = 4
 	leveledVersion   = 5
 	migratedVersion  = 6 // may have legacy offsets, which release 0.2 would print wrongly
-	level2Version    = 7 // release 0.2 would go on by the rules of level 1
+	level2Version    = 7 // refused by release 0.2, which would apply the rules of feature version 1
 	localVersion     = 8 // never leaves its node: see WriteLocal
-	level3Version    = 9 // release 0.3 would go on by the rules of level 2
-	// maxSnapshotItem bounds one item's encoding. Stream data comes in pieces of
-	// about hotItemBytes, but never cut inside an append.
+	level3Version    = 9 // refused by release 0.3, which would apply the rules of feature version 2
+	// maxSnapshotItem bounds the encoding of one item. Stream data is divided into items of about hotItemBytes, but an
+	// append is never divided.
 	maxSnapshotItem = 256 << 20
 )
 
@@ -90,10 +90,10 @@ const (
 	itemObject
 	itemGarbage
 	itemMetadata
-	itemHot   // bytes of the stream before it
+	itemHot   // unflushed bytes of the preceding stream
 	itemSlots // this one and the following from version 4 on
 	itemLoan
-	itemHalf // in the place of the end: the snapshot of what a split gave away follows
+	itemHalf // replaces itemEnd; the snapshot of a split's child follows
 	itemAccount
 	itemIndex // this one and the following in version 8 only
 	itemUsage
@@ -161,7 +161,7 @@ func (s *Snapshot) version() byte {
 	return undividedVersion
 }
 
-// writeCounters writes what is there once, and small.
+// writeCounters writes the counters, the slots and the accounts of the buckets.
 func (s *Snapshot) writeCounters(e *itemWriter) {
 	counters := s.counters[:]
 	if s.level > 0 {
@@ -179,7 +179,7 @@ func (s *Snapshot) writeCounters(e *itemWriter) {
 	})
 }
 
-// writeHalf ends the snapshot with that of what a split gave away.
+// writeHalf ends the snapshot with the initial state of the latest split's child.
 func (s *Snapshot) writeHalf(e *itemWriter, local bool) (int64, error) {
 	if !e.item(itemHalf, s.half.append) {
 		return e.written, e.err
@@ -202,12 +202,13 @@ func (s *Snapshot) writeMetadata(e *itemWriter) {
 	})
 }
 
-// ReadSnapshot returns the machine whose snapshot r holds, with all its streams in memory. Machine.Own tells it of its slots,
-// if the group was never split.
+// ReadSnapshot reads a machine from a snapshot, and keeps all its streams in memory. The snapshot has no slots unless
+// the group took part in a split, so call Machine.Own afterwards.
 func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnapshot(r) }
 
-// ReadSnapshot returns a machine that uses the index, which may be nil. The idle streams of a large portable snapshot are
-// written to it. A local snapshot must be one of this index; if its tables are damaged, the machine's Err says so.
+// ReadSnapshot reads a machine that uses the index x, which may be nil. The idle streams of a large portable snapshot
+// are written to the index. A local snapshot must have been written with the same index; if its tables are damaged, the
+// machine's Err reports that.
 func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	m, err := x.readSnapshot(r)
 	if err != nil || m.half == nil {
@@ -216,13 +217,13 @@ func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	return m, m.half.read(x, r)
 }
 
-// readSnapshot reads up to the end, or up to what a split gave away.
+// readSnapshot reads one group's state. It stops before the state of a split's child, if one follows.
 func (x *Index) readSnapshot(r io.Reader) (_ *Machine, err error) {
 	version, err := readHeader(r)
 	if err != nil {
 		return nil, err
 	}
-	m := NewMachine(0) // the snapshot says of which group
+	m := NewMachine(0) // the counters item sets the real group number
 	m.UseIndex(x)
 	defer func() {
 		if err != nil {
@@ -269,7 +270,7 @@ func readHeader(r io.Reader) (version byte, err error) {
 // restorer fills a machine from a snapshot's items.
 type restorer struct {
 	m     *Machine
-	local bool   // the snapshot is
+	local bool   // whether it is a local snapshot
 	last  *state // the stream that hot items belong to
 }
 
@@ -331,7 +332,7 @@ func (in *restorer) stream(d *Decoder) {
 	in.began(s)
 }
 
-// began records a stream whose bytes may follow.
+// began registers a decoded stream, whose hot items may follow.
 func (in *restorer) began(s *state) {
 	if s.absent {
 		return
@@ -342,7 +343,7 @@ func (in *restorer) began(s *state) {
 	}
 }
 
-// setCounters reads the counters. Before there were levels, the group's was not among them.
+// setCounters decodes the counters. Snapshots at feature version 0 omit the feature version.
 func (m *Machine) setCounters(d *Decoder) {
 	c := d.uints()
 	if len(c) < 5 || len(c) > 7 {
@@ -402,7 +403,7 @@ func (e *itemWriter) raw(b []byte) {
 	e.written, e.err = e.written+int64(n), err
 }
 
-// item writes one item and reports whether to go on.
+// item writes one item, and reports whether all writes so far have succeeded.
 func (e *itemWriter) item(kind byte, body func([]byte) []byte) bool {
 	e.buf = body(append(e.buf[:0], kind, 0, 0, 0, 0))
 	if len(e.buf)-5 > maxSnapshotItem {
@@ -413,7 +414,7 @@ func (e *itemWriter) item(kind byte, body func([]byte) []byte) bool {
 	return e.err == nil
 }
 
-// items returns the items that write writes.
+// items returns the bytes that the function write produces.
 func items(write func(*itemWriter)) []byte {
 	var b bytes.Buffer
 	write(&itemWriter{w: &b})
@@ -434,7 +435,7 @@ func readItem(r io.Reader) (kind byte, body []byte, err error) {
 		_, err = io.ReadFull(r, body)
 		return head[0], body, err
 	}
-	// Grow with what is really there: a damaged length costs no memory.
+	// Grow the buffer while reading, so that a damaged length does not cause a huge allocation.
 	body, err = io.ReadAll(io.LimitReader(r, int64(n)))
 	if err == nil && len(body) < int(n) {
 		err = io.ErrUnexpectedEOF

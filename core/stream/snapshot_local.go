@@ -7,13 +7,14 @@ import (
 	"slices"
 )
 
-// A local snapshot is for the disk of the replica that takes it. It has the entries that changed since they were spilled,
-// and names the tables with the others. So it takes time in proportion to the active streams, to write and to read. What
-// would otherwise be derived from all streams is stored. Other nodes get the portable form, from WriteTo.
+// A local snapshot stays on the disk of the replica that takes it. It contains the entries that changed since they were
+// spilled, and refers to the index tables for the others. It also stores the totals, which would otherwise need a scan
+// of all streams. So the time to write or read it is proportional to the number of active streams. Other nodes get the
+// portable form, from WriteTo.
 
 // WriteLocal writes a local snapshot. Its Tables must be retained for as long as it may be read.
 //
-// Below level 2 it writes the portable form instead, because the directory may go back to release 0.2.
+// Below feature version 2 it writes the portable form instead, because the node may be rolled back to release 0.2.
 func (s *Snapshot) WriteLocal(w io.Writer) error {
 	_, err := s.write(w, s.isLocal())
 	return err
@@ -21,7 +22,7 @@ func (s *Snapshot) WriteLocal(w io.Writer) error {
 
 func (s *Snapshot) isLocal() bool { return s.level >= 2 && s.streams.index != nil }
 
-// Tables returns the tables that WriteLocal names.
+// Tables returns the index tables that the output of WriteLocal refers to.
 func (s *Snapshot) Tables() (tables []Table) {
 	if !s.isLocal() {
 		return nil
@@ -43,13 +44,14 @@ func IsLocal(header []byte) bool {
 	return len(header) == HeaderBytes && header[len(snapshotMagic)] == localVersion
 }
 
-// totals is what a local snapshot has of a machine's local state.
+// totals is the part of a machine's local state that a local snapshot stores.
 type totals struct {
 	expired, internal int
 	overheads         overheads
 }
 
-// writeTotals writes what a portable snapshot leaves to the reader, after the accounts and the objects.
+// writeTotals writes the values that the reader of a portable snapshot recomputes. They must follow the accounts and
+// the objects.
 func (s *Snapshot) writeTotals(e *itemWriter) {
 	t := s.streams
 	e.item(itemIndex, func(b []byte) []byte {

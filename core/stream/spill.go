@@ -7,8 +7,9 @@ import (
 	"slices"
 )
 
-// Spill moves the idle entries of a group from the cache to the index. Machine.BeginSpill makes it, Write carries it out
-// while the machine goes on, and Machine.EndSpill takes over the result. A machine has one at a time.
+// Spill moves the idle entries of a group from the cache to the index. Machine.BeginSpill prepares it, Write does the
+// I/O while the machine applies further commands, and Machine.EndSpill installs the result. A machine has at most one
+// spill at a time.
 type Spill struct {
 	SpillOptions
 	owner *Machine
@@ -22,21 +23,21 @@ type Spill struct {
 	forgotten uint64
 }
 
-// SpillOptions say what a Spill keeps.
+// SpillOptions configure a Spill.
 type SpillOptions struct {
-	// Published is the log index up to which the manifest has all changes. Tombstones of later ones are kept for the
-	// next Cut.
+	// Published is the log index up to which the manifest has all changes. Tombstones of later deletions are kept,
+	// because the next checkpoint needs them.
 	Published uint64
 	// Rewrite replaces all tables, so that the index keeps nothing of removed streams and of earlier versions.
 	Rewrite bool
-	// Room is how many bytes of tables may be merged, unless Rewrite is set; 0: any number.
+	// Room limits the total size, in bytes, of the tables that are merged. It is ignored if it is 0 or Rewrite is set.
 	Room int64
 }
 
 // idleEntry is an entry that leaves the cache.
 type idleEntry struct {
 	*state
-	sum uint64 // what that adds to streamSet.sum
+	sum uint64 // the checksum to add to streamSet.sum
 }
 
 // isPinned reports whether a stream must stay in the cache.
@@ -45,8 +46,8 @@ func (s *state) isPinned() bool { return !s.absent && (s.pending || s.unflushed(
 // UseIndex gives a machine without streams an index. index may be nil.
 func (m *Machine) UseIndex(index *Index) { m.streams.index = index }
 
-// Err returns an error that wraps ErrIndex if the index is damaged. The machine may then take streams for missing, and
-// refuses all commands.
+// Err returns an error that wraps ErrIndex if the index is damaged. Existing streams may then appear to be missing, and
+// the machine refuses all commands.
 func (m *Machine) Err() error { return m.streams.err() }
 
 // Cached returns how many entries are in memory, and how many of these must stay because they have unflushed bytes or are
@@ -59,7 +60,7 @@ func (m *Machine) Cached() (entries, pinned int) {
 // HasTables reports whether some entries may be in the index only.
 func (m *Machine) HasTables() bool { return m.streams.disk != nil }
 
-// EachTable visits the tables of the index, each with about the number of its rows that are the group's.
+// EachTable visits the tables of the index, each with an estimate of the number of rows that belong to this group.
 func (m *Machine) EachTable(visit func(t Table, rows int)) {
 	for _, in := range m.streams.disk.all() {
 		visit(in.Table, in.rows)
@@ -111,8 +112,9 @@ func (p *Spill) Write() error {
 	return nil
 }
 
-// mergeRatio is how many times larger a table must be than all newer ones together, or it is merged with them. So the number
-// of tables, and of times that an entry is written, grows with the logarithm of the number of streams.
+// mergeRatio decides which tables a spill merges: a table is merged with the newer ones unless it has more than
+// mergeRatio times their rows. So the number of tables, and the number of times that an entry is rewritten, is
+// logarithmic in the number of streams.
 const mergeRatio = 2
 
 // changes lists the idle entries, and returns the rows that bring the index up to date, in order.
@@ -126,7 +128,7 @@ func (p *Spill) changes() (rows []row, err error) {
 		case !s.isPinned():
 			p.idle = append(p.idle, idleEntry{s, s.checksum()})
 		case p.Rewrite:
-			next = &state{name: s.name, absent: true} // the cache has the only version that counts
+			next = &state{name: s.name, absent: true} // drop the outdated row; the current version stays in the cache
 		default:
 			return true
 		}
@@ -140,7 +142,7 @@ func (p *Spill) changes() (rows []row, err error) {
 	return rows, err
 }
 
-// appendChange appends the rows that replace one version of an entry by the next.
+// appendChange appends the rows that replace version old of an entry by version next, including its secondary keys.
 func appendChange(rows []row, old, next *state) []row {
 	rows = append(rows, row{entryKey(next.name), next.appendRow(make([]byte, 0, 128+len(next.name)))})
 	keys := next.secondaryKeys()
@@ -155,8 +157,8 @@ func appendChange(rows []row, old, next *state) []row {
 	return rows
 }
 
-// merge writes rows, and those of some layers that they do not hide, to one table. If it will be the oldest one, its tombstones
-// have nothing to hide.
+// merge writes one table with rows, and with the rows of stack that they do not replace. If the table will be the
+// oldest one, tombstones up to Published are dropped, because no older row is left for them to hide.
 func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged layer, err error) {
 	merged.group = p.group
 	merged.Table, err = p.from.index.Tables.Write(total, func(add func(key, value []byte) error) (err error) {
@@ -201,9 +203,9 @@ func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged
 	return merged, err
 }
 
-// EndSpill drops the entries from the cache that have not changed since the spill began, and reports whether the spill took
-// effect. If Write has failed, it drops those that the index had before. Like Apply, it must not run concurrently with any
-// other method.
+// EndSpill installs the new index, and drops the cached entries that have not changed since the spill began. It reports
+// whether the spill took effect. If Write has failed, it drops only the entries that the old index already had. Like
+// Apply, it must not run concurrently with any other method.
 func (m *Machine) EndSpill(p *Spill) bool {
 	defer p.from.refs.release()
 	defer p.made.release()
@@ -230,7 +232,7 @@ func (m *Machine) EndSpill(p *Spill) bool {
 		t.setDisk(p.next)
 		t.forgotten = max(t.forgotten, p.forgotten)
 	} else if t.disk != nil {
-		t.disk = new(*t.disk) // a FetchDue in progress counts on entries that were dropped
+		t.disk = new(*t.disk) // a new pointer invalidates a FetchDue in progress, which relies on the dropped entries
 	}
 	l.scanned = scanned{}
 	l.cached.sweep(m.isCached)
@@ -239,8 +241,8 @@ func (m *Machine) EndSpill(p *Spill) bool {
 	return p.written
 }
 
-// DropTombstones is a rewrite for a machine without tables: it drops the tombstones that the manifest does not need. No spill may be in
-// progress.
+// DropTombstones drops the tombstones up to log index published from the cache of a machine without tables. For a
+// machine with tables, use a Spill with Rewrite. No spill may be in progress.
 func (m *Machine) DropTombstones(published uint64) {
 	if t := &m.streams; t.disk == nil {
 		t.keepCached(func(s *state) bool {
@@ -253,8 +255,9 @@ func (m *Machine) DropTombstones(published uint64) {
 	}
 }
 
-// spillBatch spills if the cache has more than a batch of entries beyond those that the last call left, or too many large ones. It is
-// for a machine that nobody else uses yet. An error is also kept for Err.
+// spillBatch spills synchronously if the cache has grown by more than Index.Batch entries since the last call that
+// spilled, or if its excess is over the limit. The caller must have exclusive use of the machine. Err also returns the
+// error afterwards.
 func (m *Machine) spillBatch() error {
 	t := &m.streams
 	if t.index == nil || t.cache.Len() <= m.local.unspilled+t.index.Batch && t.excess.Idle <= ExcessLimit(t.index.Batch) {
@@ -270,8 +273,9 @@ func (m *Machine) spillBatch() error {
 	return nil
 }
 
-// update calls change with each stream that it selects, and keeps the cache small meanwhile. It is for a machine that nobody else
-// uses yet, and change may only touch its stream. Check Err afterwards.
+// update calls change with each stream for which selects returns true, and spills as needed to keep the cache small.
+// The caller must have exclusive use of the machine, and change may modify only the stream that it is given. Check Err
+// afterwards.
 func (m *Machine) update(selects func(*state) bool, change func(*state)) {
 	m.generation++
 	before := m.streams.frozen()

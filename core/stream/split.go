@@ -12,39 +12,40 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// A split gives half of a group's slots to a new group, with all that belongs to them: streams
-// with their bytes, producers, references and forks, and metadata entries. One command does
-// it, so both halves are the same on every replica.
+// A split moves half of a group's slots to a new group, the child. It moves everything in those slots: streams with
+// their bytes, producers, references and forks, and metadata entries. A single command does this, so parent and child
+// are the same on every replica.
 //
-//	split       the new group's state is cut out, and kept here as well
-//	split done  the new group can do without this one, which forgets its state
+//	split       creates the child's state, and keeps a copy in the parent
+//	split done  the child has its state on disk, so the parent drops the copy
 //
-// In between, the new group's first state is part of this group's, and as safe as anything in
-// it: a replica that was away gets it with the snapshot or the log of this group.
+// Between the two commands, the child's initial state is part of the parent's replicated state. A replica that was
+// offline gets it from the parent's snapshot or log.
 //
-// References that are to be released, and garbage, stay here: they belong to no slot.
+// The outbox and the garbage list stay in the parent, because they belong to no slot.
 
-// What a split is refused for.
+// Errors of OpSplit.
 var (
 	ErrSplitting   = errors.New("the group's last split is not done yet")
 	ErrIndivisible = errors.New("group has too few slots to split, or the new group's number is taken")
 )
 
-// Half is the state that a new group begins with. It does not change. It has many users and no owner, so its tables stay until it is
-// unreachable.
+// Half is the immutable initial state of a split's child group. It is shared without reference counting, so its index
+// tables stay until it is garbage collected.
 type Half struct {
-	Group  uint32   // the new one
-	Index  uint64   // of the entry that split the old group, with its Term: the new log continues there
-	Term   uint64   //
-	Voters []string // the new group's first ones
+	Group  uint32   // the child's number
+	Index  uint64   // log index of the parent's OpSplit; the child's log continues from there
+	Term   uint64   // term of that entry
+	Voters []string // the child's initial voters
 
 	state *Snapshot
 	live  atomic.Pointer[Machine]
 
-	salvage *Salvage // what was in doubt at the split, if a recovery replayed it
+	salvage *Salvage // the salvage's state at the split, if a recovery replayed the split
 }
 
-// Machine returns the new group's machine, for the caller alone. The first call is fast.
+// Machine returns a machine with the child's initial state, which the caller owns. The first call is fast; later calls
+// make a copy.
 func (h *Half) Machine() (*Machine, error) {
 	if live := h.live.Swap(nil); live != nil {
 		return live, nil
@@ -60,7 +61,8 @@ func (h *Half) Machine() (*Machine, error) {
 	return m, err
 }
 
-// WithoutState returns what describes the split. Unlike h, it keeps no stream in memory and no table on disk.
+// WithoutState returns a copy with only the exported fields. Unlike h, it keeps no stream in memory and no table on
+// disk.
 func (h *Half) WithoutState() *Half {
 	return &Half{Group: h.Group, Index: h.Index, Term: h.Term, Voters: h.Voters}
 }
@@ -68,10 +70,10 @@ func (h *Half) WithoutState() *Half {
 // Snapshot returns the new group's state.
 func (h *Half) Snapshot() *Snapshot { return h.state }
 
-// Half returns what the newest split gave away, or nil if the new group has it on disk.
+// Half returns the initial state of the latest split's child, or nil after OpSplitDone.
 func (m *Machine) Half() *Half { return m.half }
 
-// split carries out OpSplit. It is done at most once for a new group.
+// split applies OpSplit. Repeating it for the same child has no effect.
 func (m *Machine) split(c *Command) Result {
 	if slices.ContainsFunc(m.given, func(g Given) bool { return g.Group == c.Group }) {
 		return Result{}
@@ -100,8 +102,8 @@ func newHalf(c *Command, m *Machine) *Half {
 	return h
 }
 
-// newGroup returns the empty machine of a new group that continues this one. Its incarnations are
-// greater than all that this group has given to a name.
+// newGroup returns an empty machine for a child of this group. The child continues the parent's counters, so it
+// allocates higher incarnations than any that the parent has allocated.
 func (m *Machine) newGroup(group uint32) *Machine {
 	return &Machine{
 		generation:  m.generation,
@@ -117,7 +119,7 @@ func (m *Machine) newGroup(group uint32) *Machine {
 	}
 }
 
-// splitDone carries out OpSplitDone.
+// splitDone applies OpSplitDone.
 func (m *Machine) splitDone(c *Command) Result {
 	if m.half != nil && m.half.Group == c.Group {
 		m.half = nil
@@ -125,11 +127,11 @@ func (m *Machine) splitDone(c *Command) Result {
 	return Result{}
 }
 
-// ErrMoved says that the slot of a stream or of a metadata entry belongs to another group. It
-// comes as a *MovedError where this group had it before.
+// ErrMoved means that the slot of a stream or a metadata entry belongs to another group. If this group once owned the
+// slot, the error is a *MovedError.
 var ErrMoved = errors.New("another group has the slot")
 
-// MovedError names the group that a slot went to. That one may have given it away since.
+// MovedError names the child group that a slot was moved to. A later split may have moved the slot again.
 type MovedError struct{ Group uint32 }
 
 func (e *MovedError) Error() string { return fmt.Sprintf("%v: it went to group %d", ErrMoved, e.Group) }
@@ -137,27 +139,27 @@ func (e *MovedError) Error() string { return fmt.Sprintf("%v: it went to group %
 // Unwrap returns ErrMoved.
 func (e *MovedError) Unwrap() error { return ErrMoved }
 
-// Given is a share that went to another group.
+// Given records the slots that a split has moved to a child group.
 type Given struct {
 	Share slot.Share
 	Group uint32
 }
 
-// Own sets the slots that the cluster began with for this group. It has no effect on a group that was split or came of a
-// split: its state says which ones it has.
+// Own sets the initial slots of the group. It has no effect on the parent or the child of a split, whose slots are part
+// of the replicated state.
 func (m *Machine) Own(share slot.Share) {
 	if !m.divided() {
 		m.share = share
 	}
 }
 
-// divided reports whether the group was split, or came of a split.
+// divided reports whether the group is the parent or the child of a split.
 func (m *Machine) divided() bool { return m.lender != m.Group() || len(m.given) > 0 }
 
-// Share returns the slots that the group has. What it does not have is not in its lists.
+// Share returns the slots that the group owns. Its listings cover only these slots.
 func (m *Machine) Share() slot.Share { return m.share }
 
-// Claim returns the slots that the group has, or nil if it has those that the cluster began with for it.
+// Claim returns the group's slots, or nil if it still has exactly its initial slots.
 func (m *Machine) Claim() *slot.Share {
 	if !m.divided() {
 		return nil
@@ -165,7 +167,7 @@ func (m *Machine) Claim() *slot.Share {
 	return new(m.share)
 }
 
-// Given returns the shares that went to other groups, oldest first. It must not be changed.
+// Given returns the slots that splits have moved to other groups, oldest first. The caller must not modify the result.
 func (m *Machine) Given() []Given { return m.given }
 
 // CheckName returns an error that wraps ErrMoved if another group has the slot of a stream.
@@ -180,7 +182,7 @@ func (m *Machine) CheckHome(home string) error {
 	return m.checkKey(slot.Home(home))
 }
 
-// moved returns an error that wraps ErrMoved for a command that another group must carry out.
+// moved returns an error that wraps ErrMoved if the command belongs to another group.
 func (m *Machine) moved(c *Command) error {
 	if c.Name != "" {
 		return m.checkKey(c.Name.Affinity())
@@ -219,7 +221,7 @@ func (m *Machine) find(name Name) (*state, error) {
 	return nil, ErrNotFound
 }
 
-// What a snapshot says of splits.
+// Encodings of slots and splits in Raft snapshots.
 
 func appendShare(dst []byte, s slot.Share) []byte {
 	for _, v := range [...]uint32{s.Groups, s.Root, s.Parts, s.Part} {
@@ -275,7 +277,7 @@ func (d *Decoder) half() *Half {
 	return &Half{Group: d.uint32(), Index: d.Uvarint(), Term: d.Uvarint(), Voters: d.strings()}
 }
 
-// read reads the state, which has no half itself.
+// read decodes the child's initial state, which must not contain a child of its own.
 func (h *Half) read(x *Index, r io.Reader) error {
 	m, err := x.readSnapshot(r)
 	if err != nil {

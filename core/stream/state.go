@@ -8,17 +8,16 @@ import (
 
 // state is the state of one stream.
 //
-// A state belongs to the generation in which it was made or copied. Apply may
-// change one of the machine's current generation in place; an older one is
-// shared with a snapshot and is copied first (Machine.own). So is one of generation 0, which
-// comes from the index.
+// States are copy-on-write. Apply may change a state in place only if it has the machine's current generation. A state
+// of an older generation is shared with a snapshot, and one of generation 0 mirrors an entry in the index. Machine.own
+// copies both kinds first.
 type state struct {
-	generation uint32 // beside the flags, where it takes no memory
+	generation uint32 // placed next to the flags to avoid padding
 
 	closed  bool
 	deleted bool // soft-deleted: only forks read it
 	pending bool // a fork that waits for its source
-	counted bool // records is the number of the stream's JSON messages, those of a fork's sources included
+	counted bool // whether records is valid: the number of JSON messages, including inherited ones
 	absent  bool // a tombstone: there is no stream of this name. Only streamSet has these
 
 	changing bool // the command in progress may change it: see streamSet.beginChange
@@ -37,33 +36,33 @@ type state struct {
 	lapsed  int64 // when the stream was found expired, by the leader's clock; 0: not expired
 	expiry  Expiry
 
-	*writers // nil for a stream that nobody has written to with a producer or Stream-Seq
+	*writers // nil until an append has a producer or a Stream-Seq
 
 	past *Past // offsets that carry other incarnations; nil for most streams
 	fork *Fork
 	rare *rare // nil for most streams
 
 	// The rest is never replicated.
-	changed uint64 // stamp of the last change, other than by a flush of new bytes
-	placed  uint64 // stamp of the last flush
-	ticket  uint64 // place in the local queue of dirty streams; 0 = none
+	changed uint64 // log index of the last change, not counting flushes of new bytes
+	placed  uint64 // log index of the last flush
+	ticket  uint64 // identifies the stream's entry in local.dirty; 0 if it has none
 }
 
-// writers is what a stream remembers of those who write to it. It is apart from the state because
-// a million streams at rest do without.
+// writers holds a stream's last Stream-Seq and its producers. It is allocated separately to save memory, because most
+// idle streams have neither.
 type writers struct {
 	seq       string
 	producers producers
 }
 
-// remembers has the stream remember what c says of its writer.
+// remembers allocates s.writers if c has a producer or a Stream-Seq.
 func (s *state) remembers(c *Command) {
 	if s.writers == nil && (c.Producer.ID != "" || c.Seq != "") {
 		s.writers = new(writers)
 	}
 }
 
-// written returns what the stream remembers, not to be modified.
+// written returns s.writers, or the zero value if that is nil. The caller must not modify it.
 func (s *state) written() writers {
 	if s.writers == nil {
 		return writers{}
@@ -77,10 +76,10 @@ type coldRange struct {
 	to      uint64
 	object  uint64
 	offset  uint64
-	records uint64 // that end up to here, if the stream counts them
+	records uint64 // number of records that end at or before to, if the stream counts them
 }
 
-// clone copies what Apply changes in place.
+// clone returns a copy of s with the given generation. Changing the copy does not affect s.
 func (s *state) clone(generation uint32) *state {
 	c := *s
 	c.generation = generation
@@ -93,7 +92,7 @@ func (s *state) clone(generation uint32) *state {
 	return &c
 }
 
-// base is the position of the first own byte: 0, or where the fork diverges.
+// base returns the position of the first byte that is not inherited: 0, or the position at which a fork diverges.
 func (s *state) base() uint64 {
 	if s.fork == nil {
 		return 0
@@ -101,7 +100,7 @@ func (s *state) base() uint64 {
 	return s.fork.At
 }
 
-// flushed is the offset up to which the stream's own bytes lie in the cold store.
+// flushed returns the position up to which the stream's own bytes are stored in cold objects.
 func (s *state) flushed() uint64 {
 	if len(s.cold) == 0 {
 		return s.begin().Position
@@ -120,10 +119,9 @@ func (s *state) rangeBytes(i int) uint64 {
 // unflushed is how many bytes only the ring holds.
 func (s *state) unflushed() int64 { return int64(s.tail - s.flushed()) }
 
-// slackShare is the part of a TTL that a stream outlives it by: renewals by
-// reads are replicated at most once in that part of the TTL, so an unrecorded
-// one can be this much younger than the recorded one. Late is safe, early is
-// not.
+// slackShare sets the slack of a sliding TTL to TTL/slackShare. Reads renew the TTL in the log at most once per slack,
+// so the latest read can be that much later than the recorded one. A stream therefore outlives its TTL by the slack:
+// expiring late is safe, but expiring early is not.
 const slackShare = 8
 
 // deadline returns when the stream expires, in Unix milliseconds. ok is false if it never
@@ -143,7 +141,7 @@ func (s *state) expired(now int64) bool {
 	return ok && now >= at
 }
 
-// readable reports whether clients may use the stream at now.
+// readable returns nil if clients may use the stream at now, and otherwise the error to give them.
 func (s *state) readable(now int64) error {
 	switch {
 	case s.deleted:
@@ -159,7 +157,7 @@ func (s *state) readable(now int64) error {
 	return nil
 }
 
-// described is info where it is kept.
+// described returns info as a pointer, for a Result.
 func (s *state) described() *Info {
 	info := s.info()
 	return &info
@@ -177,18 +175,17 @@ func (s *state) info() Info {
 	}
 }
 
-// rare is what few streams have. It is apart from the state because a million streams at rest do
-// without.
+// rare holds the optional fields of a stream. It is nil for most streams, to save memory.
 type rare struct {
 	refs     []string   // forks that read this stream, by reference token
-	before   uint64     // records before the first byte of a fork's own
-	first    Mark       // where clients may begin to read
-	start    Mark       // what is kept: from first on, or more while forks read the stream
-	snapshot *Published // the newest one; nil if there is none
+	before   uint64     // number of records that a fork inherits
+	first    Mark       // the first byte that clients may read
+	start    Mark       // the first retained byte; before first if forks still read trimmed bytes
+	snapshot *Published // the current stream snapshot, or nil
 
 	identity   string // empty if it is derived
 	attributes string
-	dates      []Dated // ascending; of streams in buckets that keep so many days
+	dates      []Dated // ascending; only in buckets with retention by age
 }
 
 func (r *rare) clone() *rare {
@@ -200,7 +197,8 @@ func (r *rare) clone() *rare {
 	return &c
 }
 
-// change returns what few streams have, for a change. The stream is the caller's to change.
+// change returns the optional fields for modification, and allocates them if necessary. s must be modifiable (see
+// Machine.own).
 func (s *state) change() *rare {
 	if s.rare == nil {
 		s.rare = new(rare)
@@ -208,7 +206,7 @@ func (s *state) change() *rare {
 	return s.rare
 }
 
-// few returns what few streams have, not to be modified.
+// few returns the optional fields for reading, or the zero value if the stream has none.
 func (s *state) few() rare {
 	if s.rare == nil {
 		return rare{}
@@ -219,13 +217,13 @@ func (s *state) few() rare {
 // refs returns the references of forks, not to be modified.
 func (s *state) refs() []string { return s.few().refs }
 
-// Attributes are a small JSON object that applications keep beside a stream: a title, say. The machine does not look
-// into them. A stream has them in one normal form, so that equal objects are equal bytes; none is the empty string.
+// Attributes are a small JSON object that applications store with a stream, such as a title. The machine does not parse
+// them. They are normalized, so that equal objects have equal bytes. The empty string means no attributes.
 
 // MaxAttributes bounds the bytes of a stream's attributes.
 const MaxAttributes = 16 << 10
 
-// setAttributes carries out OpAttributes, also for a closed stream. It is no use of the stream: its expiry stays.
+// setAttributes applies OpAttributes. It also works on a closed stream, and does not renew a sliding TTL.
 func (m *Machine) setAttributes(c *Command, events []Event) (Result, []Event) {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {

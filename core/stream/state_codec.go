@@ -38,8 +38,7 @@ func flagIf(set bool, flag uint64) uint64 {
 	return 0
 }
 
-// append encodes what describes a stream; its bytes follow in items of their
-// own.
+// append encodes the stream's entry. In a snapshot, its unflushed bytes follow in separate items.
 func (s *state) append(dst []byte) []byte {
 	dst = appendBytes(dst, s.name)
 	dst = binary.AppendUvarint(dst, s.id)
@@ -88,8 +87,8 @@ func (s *state) appendLists(dst []byte) []byte {
 	return dst
 }
 
-// appendRefs writes a stored identity before the references of forks, as one more of them. Edges and Lambda functions
-// of releases up to 0.3 refuse an entry with a further field, but serve it whatever its references are.
+// appendRefs encodes the references of forks. A stored identity is encoded as an additional first reference, because
+// edges and Lambda functions up to release 0.3 refuse an entry with an unknown field, but ignore its references.
 func (s *state) appendRefs(dst []byte) []byte {
 	if identity := s.storedIdentity(); identity != "" {
 		dst = appendBytes(binary.AppendUvarint(dst, uint64(len(s.refs())+1)), identity)
@@ -120,8 +119,8 @@ func (s *state) decodeRefs(d *Decoder, flags uint64) {
 // hotItemBytes is about how many bytes of stream data one item carries.
 const hotItemBytes = 1 << 20
 
-// eachHot calls fn with the encodings of the bytes that only the ring holds,
-// piece by piece, cut where appends ended.
+// eachHot divides the unflushed bytes into pieces of about hotItemBytes that end on append boundaries, and calls fn
+// with an encoder for each piece.
 func (s *state) eachHot(fn func(encode func([]byte) []byte) bool) {
 	ends := s.hot.Ends(nil, s.flushed(), s.tail)
 	for from := s.flushed(); len(ends) > 0; {
@@ -147,7 +146,7 @@ func (s *state) appendHot(dst []byte, from uint64, ends []uint64) []byte {
 	return dst
 }
 
-// state reads what state.append wrote. types may be nil.
+// state decodes the output of state.append. types may be nil.
 func (d *Decoder) state(types *mediaTypes) *state {
 	s := &state{name: Name(string(d.Bytes())), id: d.Uvarint()}
 	s.media = types.of(d.string())
@@ -204,8 +203,8 @@ func (d *Decoder) writers(seq string) *writers {
 	return &writers{seq, t}
 }
 
-// sound checks what the rules take for granted. Snapshots come with a checksum
-// of their keeper's, so this is for mistakes, not for damage.
+// sound reports whether the stream's positions are consistent, as the rules assume. It detects bugs; damage is detected
+// by the checksum of the file that holds the snapshot.
 func (s *state) sound() bool {
 	at := s.begin().Position
 	for _, r := range s.cold {
@@ -247,7 +246,7 @@ func (d *Decoder) object() object {
 	return object{ranges: int(d.Uvarint()), size: d.Varint()}
 }
 
-// The encodings of a command's parts, each beside its decoding.
+// Encoders and decoders for the parts of a command.
 
 func appendProducer(dst []byte, p Producer) []byte {
 	dst = appendBytes(dst, p.ID)
@@ -276,7 +275,7 @@ func (d *Decoder) offset() Offset {
 	return Offset{Position: d.Uvarint(), Incarnation: d.Uvarint()}
 }
 
-// appendPast writes the parts from the newest to the oldest, after their number.
+// appendPast encodes the length of the list, and then its elements from newest to oldest.
 func appendPast(dst []byte, p *Past) []byte {
 	n := uint64(0)
 	for q := p; q != nil; q = q.Before {

@@ -6,15 +6,15 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// streamSet is the streams of a group: a cache in memory, over the index. The cache has
+// streamSet holds the streams of a group: an in-memory cache on top of the index. The cache has
 //
 //   - the streams that changed since they were last spilled, and tombstones of those that were removed;
-//   - copies of entries in the index, and of names that it lacks. Their generation is 0, so they never change.
+//   - copies of entries in the index, and tombstones for names that it lacks. These have generation 0, and are immutable.
 //
-// Without an Index everything is of the first kind.
+// Without an Index, all cache entries are of the first kind.
 //
-// A method that cannot read the index acts as if it had nothing more, and err says so from then on. In Apply it panics
-// with an indexFailure instead, because a rule must not go on with a wrong answer.
+// If reading the index fails, a method acts as if the index had no further entries, and err returns the error from then
+// on. During Apply it panics with an indexFailure instead, because a rule must not continue with a wrong answer.
 type streamSet struct {
 	cache btree.Map[Name, *state]
 	disk  *layers   // see setDisk
@@ -22,12 +22,12 @@ type streamSet struct {
 	index *Index
 
 	count int    // of streams
-	sum   uint64 // of the checksums of those that have not changed since they were spilled
+	sum   uint64 // sum of the checksums of the streams that have not changed since they were spilled
 
-	// Stamps are log indexes.
+	// The following are log indexes, also called stamps.
 	changed   uint64 // of the newest change of an entry
 	placed    uint64 // of the newest flush
-	forgotten uint64 // the stamps and tombstones of changes up to here may be missing
+	forgotten uint64 // changes up to this index may have lost their stamps and tombstones
 
 	excess    Excess   // of the entries in the cache, except those that are changing
 	changing  []*state // see beginChange
@@ -37,10 +37,11 @@ type streamSet struct {
 	broken   error  // why a command was applied in part only
 }
 
-// indexFailure is the panic that ends a command. Apply recovers it.
+// indexFailure is the panic value that aborts a command if the index cannot be read. Apply recovers it.
 type indexFailure struct{ err error }
 
-// frozen returns a copy for reading. The states are shared: the caller begins a new generation, and releases the copy's refs.
+// frozen returns a read-only copy that shares the states. The caller must start a new generation, and later release the
+// copy's refs.
 func (t *streamSet) frozen() *streamSet {
 	c := *t
 	c.cache, c.refs, c.applying = *t.cache.Copy(), t.disk.retain(), nil
@@ -55,7 +56,7 @@ func (t *streamSet) err() error {
 	return t.disk.err()
 }
 
-// check reports whether a read succeeded.
+// check reports whether err is nil. During Apply it panics instead of returning false.
 func (t *streamSet) check(err error) bool {
 	if err != nil && t.applying != nil {
 		panic(indexFailure{err})
@@ -66,7 +67,7 @@ func (t *streamSet) check(err error) bool {
 // Len returns the number of streams.
 func (t *streamSet) Len() int { return t.count }
 
-// Get returns a stream. It reads the index if it must. Only Apply keeps what it has read in the cache.
+// Get returns a stream, and reads the index on a cache miss. It caches the result only during Apply.
 func (t *streamSet) Get(name Name) (*state, bool) {
 	s, ok := t.cache.Get(name)
 	if !ok && t.disk != nil {
@@ -82,7 +83,7 @@ func (t *streamSet) Get(name Name) (*state, bool) {
 	return s, true
 }
 
-// cached is Get for streams in the cache.
+// cached is like Get, but never reads the index.
 func (t *streamSet) cached(name Name) (*state, bool) {
 	s, ok := t.cache.Get(name)
 	return s, ok && !s.absent
@@ -108,7 +109,7 @@ func (t *streamSet) insert(s *state) {
 	}
 }
 
-// replace puts the next version of a stream in the place of the present one.
+// replace replaces the current version of a stream by next.
 func (t *streamSet) replace(old, next *state) {
 	if old.generation == 0 {
 		t.sum -= old.checksum()
@@ -129,7 +130,8 @@ func (t *streamSet) remove(s *state, generation uint32, stamp uint64) {
 	}
 }
 
-// keepCached drops from the cache what keep does not want. It builds the tree anew, which is faster than many deletions.
+// keepCached drops the cached entries for which keep returns false. It rebuilds the tree, which is faster than many
+// deletions.
 func (t *streamSet) keepCached(keep func(*state) bool) {
 	var kept btree.Map[Name, *state]
 	t.excess = Excess{}
@@ -157,12 +159,13 @@ func (t *streamSet) eachCached(visit func(*state)) {
 // Scan calls visit with all streams in the order of their names, until it returns false.
 func (t *streamSet) Scan(visit func(Name, *state) bool) { t.Ascend("", visit) }
 
-// Ascend is Scan from a name on.
+// Ascend is like Scan, but starts at the name first.
 func (t *streamSet) Ascend(first Name, visit func(Name, *state) bool) {
 	t.ascend(first, 0, func(s *state) bool { return s.absent || visit(s.name, s) })
 }
 
-// ascend is Ascend with tombstones. It may leave out entries whose stamps are less than since.
+// ascend is like Ascend, but includes tombstones. It may skip entries that were last changed or flushed before log
+// index since.
 func (t *streamSet) ascend(first Name, since uint64, visit func(*state) bool) {
 	if t.disk == nil {
 		t.cache.Ascend(first, func(_ Name, s *state) bool { return visit(s) })
@@ -171,7 +174,8 @@ func (t *streamSet) ascend(first Name, since uint64, visit func(*state) bool) {
 	cache, types := t.cache.Iter(), new(mediaTypes)
 	cached, more := cache.Seek(first), true
 	var invalid error
-	// Stamps of a name never decrease, so a layer that is left out hides nothing that counts.
+	// A name's stamps never decrease, so skipping an old layer cannot expose an outdated row with a stamp of at least
+	// since.
 	stack := slices.DeleteFunc(slices.Clone(t.disk.stack), func(in layer) bool { return in.newest < since })
 	err := t.disk.merge(stack, entryKey(first), []byte{keyEntry + 1}, func(key, value []byte, in *layer) bool {
 		hidden := false
@@ -191,8 +195,8 @@ func (t *streamSet) ascend(first Name, since uint64, visit func(*state) bool) {
 	}
 }
 
-// eachKeyed calls visit with the streams that have a kind of secondary key, until it returns false: first with those in
-// the cache, which has decides, and then with the others.
+// eachKeyed calls visit with the streams that have a secondary key of the given kind, until visit returns false. It
+// first visits the cached streams for which has returns true, and then the others from the index.
 func (t *streamSet) eachKeyed(kind byte, has func(*state) bool, visit func(*state) bool) {
 	more := true
 	t.cache.Scan(func(_ Name, s *state) bool {

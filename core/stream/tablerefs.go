@@ -1,7 +1,7 @@
 package stream
 
-// tableRefs is the references to tables that one owner has: a machine, a snapshot, a spill or a fetch. It records exactly what was
-// retained, so releasing it twice cannot close a table that another owner still needs.
+// tableRefs holds the table references of one owner: a machine, a snapshot, a spill or a fetch. release empties it, so
+// releasing twice cannot close a table that another owner still needs.
 type tableRefs []Table
 
 // retain returns a new reference to each table. The caller must have one already.
@@ -34,5 +34,5 @@ func (m *Machine) Release() { m.streams.refs.release() }
 // Release releases the snapshot's tables. Its streams must not be read afterwards. It may be called again.
 func (s *Snapshot) Release() { s.streams.refs.release() }
 
-// Release is Snapshot.Release for a cut.
+// Release releases the cut's tables, like Snapshot.Release.
 func (c *Cut) Release() { c.snapshot.Release() }

@@ -8,10 +8,10 @@ import (
 	"ursula/core/stream/ring"
 )
 
-// A transaction is several appends to streams of one affinity: all of them or none. Each is a command of its own, which
-// may append, close or do both. Their payloads follow one another in the transaction's Data.
+// A transaction atomically appends to several streams with the same affinity key. Each of its Appends is a Command that
+// appends, closes, or does both. Their payloads are concatenated in the transaction's Data.
 
-// transact carries out a transaction. The appends are tried on copies of the streams first, so that a refusal changes
+// transact applies OpTransaction. It first tries the appends on copies of the streams, so that a refusal changes
 // nothing.
 func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 	for i := range c.Appends {
@@ -51,7 +51,7 @@ func checkRepeats(parts []Result) error {
 		"the operations of a transaction must be all new or all repeated", repeat, fresh)}
 }
 
-// appendAt returns an append of a transaction with what it has from there.
+// appendAt returns append i of a transaction, with the transaction's time and limits.
 func (c *Command) appendAt(i int) *Command {
 	one := c.Appends[i]
 	one.Now, one.Limits = c.Now, c.Limits
@@ -80,7 +80,8 @@ func (s *state) trial(generation uint32) *state {
 	return c
 }
 
-// oneAffinity reports whether a transaction has appends, and all are for streams of its affinity.
+// oneAffinity reports whether a transaction has at least one append, and all its streams have the transaction's
+// affinity key.
 func (c *Command) oneAffinity() bool {
 	for i := range c.Appends {
 		if c.Appends[i].Name.Affinity() != c.Name.Affinity() {
@@ -90,7 +91,7 @@ func (c *Command) oneAffinity() bool {
 	return len(c.Appends) > 0
 }
 
-// appendAppends encodes a transaction's appends, each with the size of its payload behind it.
+// appendAppends encodes a transaction's appends, each followed by the size of its payload.
 func appendAppends(dst []byte, appends []Command) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(appends)))
 	for _, c := range appends {
@@ -101,7 +102,7 @@ func appendAppends(dst []byte, appends []Command) []byte {
 	return dst
 }
 
-// decodeAppends decodes the appends of a transaction, whose Data is known. They have no appends themselves.
+// decodeAppends decodes the appends of a transaction. c.Data must be decoded already. Transactions cannot be nested.
 func (c *Command) decodeAppends(d *Decoder) {
 	if c.Op != OpTransaction {
 		d.Fail()

@@ -2,9 +2,9 @@ package stream
 
 import "slices"
 
-// trim carries out OpTrim: clients can no longer read what lies before an offset. The newest
-// snapshot stands for it. With c.Automatic, which is for the settings of a bucket, streams without a
-// snapshot are cut, too, and others at most up to theirs.
+// trim applies OpTrim: clients can no longer read the bytes before c.Position. A client may trim only bytes that the
+// stream snapshot covers. An automatic trim, for a bucket's retention settings, needs no snapshot, but stops at the
+// snapshot if the stream has one.
 func (m *Machine) trim(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
@@ -39,7 +39,7 @@ func (m *Machine) trim(c *Command) Result {
 	return Result{Err: err, Next: s.at(s.few().first.Position), Closed: s.closed}
 }
 
-// discard frees the bytes that clients can no longer read, unless forks do.
+// discard frees the trimmed bytes of a stream, unless it has forks.
 func (m *Machine) discard(s *state) {
 	if few := s.few(); len(few.refs) > 0 || few.start == few.first {
 		return
@@ -75,7 +75,7 @@ func (m *Machine) discardTrimmed(s *state) {
 	m.local.trimmed(m, s, unflushed-s.unflushed(), cached-s.cachedRanges())
 }
 
-// trimmed accounts for bytes that are no longer kept.
+// trimmed updates the totals and queues after a trim has dropped unflushed bytes and cached ranges.
 func (l *local) trimmed(m *Machine, s *state, unflushed int64, cached int) {
 	l.unflushed -= unflushed
 	l.cached.died(cached, m.isCached)

@@ -5,14 +5,14 @@ import (
 	"crypto/sha256"
 )
 
-// The state of SHA-256 has the bytes after its last whole block in clear text, up to 63 of them. From feature version 3 on, a trim
-// that removes some of these restarts the digest at the first retained byte. The state has all bytes from there on, so the rule
-// needs nothing but the stream's entry.
+// The SHA-256 state contains the bytes after its last whole block in clear text, up to 63 of them. From feature version
+// 3, a trim that removes some of these restarts the digest at the first retained byte. The hash state then contains all
+// retained bytes, so the rule needs only the stream's entry.
 
 // DigestRestartLevel is the feature version from which a trim removes trimmed bytes from a digest.
 const DigestRestartLevel = 3
 
-// clear returns the bytes that the state has in clear text, in their stored form.
+// clear returns the bytes that the hash state contains in clear text, in their stored form.
 func (d *Digest) clear(json bool) []byte {
 	hashed := d.state[sha256.Size:][:d.length()%sha256.BlockSize]
 	if json {
@@ -44,8 +44,9 @@ func (m *Machine) trimDigest(s *state) {
 	s.digest = newDigest(first).extend(m.hasher(), retained, s.media.json)
 }
 
-// EachTrimmedDigest calls visit, until it returns false, for each visible stream whose digest has bytes that were trimmed under earlier
-// rules. It passes the command that removes them: a trim that changes nothing else. It reads all entries. The error wraps ErrIndex.
+// EachTrimmedDigest finds the visible streams whose digest still contains bytes that were trimmed before
+// DigestRestartLevel. For each, it calls visit with a trim command that only restarts the digest, until visit returns
+// false. It reads all entries. The error wraps ErrIndex.
 func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	s.streams.Scan(func(name Name, st *state) bool {
 		if !st.isVisible() || !st.digestHasTrimmed() {
@@ -57,7 +58,8 @@ func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	return s.Err()
 }
 
-// DigestIsNeeded reports whether the state keeps all bytes that an entry's digest has in clear text. Check Err after a no.
+// DigestIsNeeded reports whether the state retains all bytes that the entry's digest contains in clear text. If it
+// returns false, check Err.
 func (s *Snapshot) DigestIsNeeded(e Entry) bool {
 	from := e.state.clearFrom()
 	return from == e.state.tail || s.Needs(e.state.name, e.state.id, from)

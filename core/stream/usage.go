@@ -7,7 +7,7 @@ import (
 
 // Usage is the amount of data in a group.
 type Usage struct {
-	Streams   int   // hidden ones included
+	Streams   int   // including soft-deleted streams and pending forks
 	Expired   int   // further streams, kept for their grace period
 	Memory    int64 // bytes of ring memory
 	Unflushed int64 // bytes that only rings hold
@@ -31,7 +31,8 @@ func (m *Machine) Usage() Usage {
 	return u
 }
 
-// Streams is how many streams the group has, hidden ones included.
+// Streams returns the number of streams in the group. It includes soft-deleted streams and pending forks, but not
+// expired or internal streams.
 func (m *Machine) Streams() int { return m.streams.Len() - m.local.expired - m.local.internal }
 
 // Expired is the number of expired streams that are kept for their grace period.
@@ -52,19 +53,19 @@ func (m *Machine) LastObject() uint64 { return m.lastObject }
 // Objects returns the numbers of the objects that reads may need, in order.
 func (m *Machine) Objects() []uint64 { return m.objects.Keys() }
 
-// Refers reports whether bytes of a stream lie in an object.
+// Refers reports whether the state references a cold object.
 func (m *Machine) Refers(id uint64) bool {
 	_, ok := m.objects.Get(id)
 	return ok
 }
 
-// KnowsObject reports whether the state refers to an object, be it as garbage.
+// KnowsObject reports whether an object is referenced or on the garbage list.
 func (m *Machine) KnowsObject(id uint64) bool {
 	return m.Refers(id) || slices.Contains(m.garbage, id)
 }
 
-// Garbage returns the objects that nothing in the state reaches any more. Those of other groups are
-// to be returned.
+// Garbage returns the objects that the state no longer references. Objects of other groups must be released with
+// OpReturn instead of being deleted.
 func (m *Machine) Garbage() []uint64 { return slices.Clone(m.garbage) }
 
 // FlushCandidate is a range that should move to the cold store. Parts and Ends
@@ -76,14 +77,13 @@ type FlushCandidate struct {
 	To    uint64
 	Parts [][]byte // the bytes of [From, To), in order
 	Ends  []uint64 // where appends ended, in (From, To]
-	JSON  bool     // Parts are messages, of which each is a record
+	JSON  bool     // Parts contain JSON messages, each of which is a record
 }
 
 // maxCandidates bounds the ranges of one flush, and so the size of its command.
 const maxCandidates = 1 << 15
 
-// FlushCandidates picks unflushed ranges of about limit bytes together, from
-// the streams that have waited longest.
+// FlushCandidates picks unflushed ranges with a total of about limit bytes, from the streams that have waited longest.
 func (m *Machine) FlushCandidates(limit int64) []FlushCandidate {
 	var picked []FlushCandidate
 	for _, d := range m.local.dirty.entries {
@@ -112,7 +112,7 @@ func (s *state) flushCandidate(from uint64, limit int64) FlushCandidate {
 
 func (c *FlushCandidate) size() int64 { return int64(c.To - c.From) }
 
-// Overhead is what a bucket stores besides its visible streams and their bytes. It counts toward the bucket's limits.
+// Overhead is a bucket's usage other than its visible streams and their bytes. It counts toward the bucket's limits.
 type Overhead struct {
 	DeletedStreams int64 `json:",omitempty"` // deleted or expired sources that are kept for their forks
 	Subscriptions  int64 `json:",omitempty"` // only the built-in bucket has any

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// The methods in this file only read. They may run concurrently with each other
-// but not with Apply. Their results stay valid afterwards. They read the index for streams that are not in
-// the cache. Those without an error result leave out what they cannot read: check Err.
+// The methods in this file do not modify the machine. They may run concurrently with each other, but not with Apply,
+// and their results stay valid afterwards. They read the index for streams that are not cached. A method without an
+// error result skips entries that it cannot read, so check Err.
 
 // Stat describes a stream as clients see it at now (Unix milliseconds), with its attributes. It
 // returns ErrNotFound or ErrGone, or an error that wraps ErrMoved.
@@ -32,7 +32,7 @@ func (m *Machine) Touched(name Name) int64 {
 	return 0
 }
 
-// Newest is the newest incarnation that the group has given to a stream.
+// Newest returns the highest incarnation that the group has allocated.
 func (m *Machine) Newest() uint64 { return m.lastStream }
 
 // NeedsExpire reports whether OpExpire would change the recorded expiry of a stream at now.
@@ -67,9 +67,9 @@ func (m *Machine) ReadPlan(name Name, now int64, from uint64, limit int) (Plan, 
 	return s.visible(from, limit)
 }
 
-// InheritedPlan plans a read of [from, to) of one incarnation of a stream, for a fork or a
-// holder. It also works if clients can no longer see the stream. It returns ErrNotFound, ErrTrimmed, or an
-// error that wraps ErrMoved.
+// InheritedPlan plans a read of [from, to) of one incarnation of a stream, for a fork or for a response that has pinned
+// the stream. It also works if clients can no longer see the stream. It returns ErrNotFound, ErrTrimmed, or an error
+// that wraps ErrMoved.
 func (m *Machine) InheritedPlan(name Name, id, from, to uint64) (Plan, error) {
 	s, err := m.readingRange(name, id, from, to)
 	if err != nil {
@@ -78,8 +78,8 @@ func (m *Machine) InheritedPlan(name Name, id, from, to uint64) (Plan, error) {
 	return s.plan(from, min(to, s.tail), int(to-from))
 }
 
-// ColdPlan is InheritedPlan for bytes in cold objects, also if they are still in memory. It ends before the first
-// byte that is in memory only.
+// ColdPlan is like InheritedPlan, but uses cold objects even for bytes that are still in memory. The plan ends at the
+// first unflushed byte.
 func (m *Machine) ColdPlan(name Name, id, from, to uint64) (Plan, error) {
 	s, err := m.readingRange(name, id, from, to)
 	if err != nil {
@@ -119,7 +119,7 @@ func (s *state) plan(from, to uint64, limit int) (Plan, error) {
 	return p, nil
 }
 
-// planInherited adds what a fork has from its source.
+// planInherited adds a span for the inherited bytes from p.To up to end.
 func (s *state) planInherited(p *Plan, end uint64) {
 	if end = min(end, s.base()); p.To < end {
 		p.add(Span{From: p.To, To: end, Inherited: s.fork})
@@ -160,8 +160,8 @@ func (m *Machine) RecordEnds(name Name, id, from, to uint64) []uint64 {
 	return s.hot.Ends(nil, from, to)
 }
 
-// Each calls fn with every stream that clients can see at now, in the order of names from first on, until fn returns false. For a
-// machine that nobody waits for; otherwise use List.
+// Each calls fn with every stream that clients can see at now, in name order starting at first, until fn returns false.
+// It can take long, so use List on a machine that serves requests.
 func (m *Machine) Each(first Name, now int64, fn func(Info) bool) {
 	m.streams.Ascend(first, func(_ Name, s *state) bool {
 		info, visible := s.listed(now)
@@ -169,8 +169,9 @@ func (m *Machine) Each(first Name, now int64, fn func(Info) bool) {
 	})
 }
 
-// List returns the streams that clients can see at now and whose names begin with prefix, in order from first on. It looks
-// at most streams only, and there may be many that clients cannot see. It returns where to go on, "" at the end.
+// List returns the streams that clients can see at now and whose names begin with prefix, in name order starting at
+// first. most limits the number of entries examined, including invisible ones, so the result may be shorter. next is
+// the name at which to continue, or "" at the end.
 func (m *Machine) List(prefix string, first Name, now int64, most int) (found []Info, next Name) {
 	m.streams.ascend(first, 0, func(s *state) bool {
 		switch {
@@ -199,7 +200,7 @@ func (s *state) listed(now int64) (info Info, visible bool) {
 	return info, true
 }
 
-// First is the earliest position that clients of a stream may read, also before it is visible.
+// First returns the first position of a stream that clients may read. It also works for a pending fork.
 func (m *Machine) First(name Name) Mark {
 	s, ok := m.streams.Get(name)
 	if !ok {
@@ -233,5 +234,5 @@ func (m *Machine) Releases() map[uint64]*Fork {
 // Unsettled reports whether a fork or a release is incomplete.
 func (m *Machine) Unsettled() bool { return m.pending.Len() > 0 || m.outbox.Len() > 0 }
 
-// Owes reports whether references must be released.
+// Owes reports whether the outbox has references to release.
 func (m *Machine) Owes() bool { return m.outbox.Len() > 0 }

@@ -4,8 +4,8 @@ import "sort"
 
 // chunk is one allocation of adjacent stream bytes.
 //
-// ends holds where its records end, relative to start. A chunk with exactly one
-// record leaves it nil: most streams of few appends then pay nothing for it.
+// ends holds the end of each record, relative to start. It is nil if the chunk has exactly one record, which saves an
+// allocation for streams with few appends.
 type chunk struct {
 	start uint64
 	data  []byte
@@ -21,7 +21,8 @@ func (c *chunk) end() uint64 { return c.start + uint64(len(c.data)) }
 // size is the memory that the chunk occupies, in bytes.
 func (c *chunk) size() int { return cap(c.data) + 4*cap(c.ends) }
 
-// sparse reports whether more than an eighth of the chunk's capacity is spare, or lies before an offset.
+// sparse reports whether more than an eighth of the chunk's capacity is unused. Bytes before position from count as
+// unused.
 func (c *chunk) sparse(from uint64) bool {
 	used := int(c.end() - max(from, c.start))
 	return cap(c.data)-used > cap(c.data)/8

@@ -5,9 +5,8 @@
 // out by Slice never change, because a chunk is only ever extended past its
 // published length; Start only grows.
 //
-// The package knows nothing of durability: what is in a Buffer is what its
-// owner put there. A Buffer is not safe for concurrent use; the byte slices
-// that it hands out are.
+// The package knows nothing of durability. A Buffer is not safe for concurrent use, but the byte slices that it returns
+// are.
 package ring
 
 // MaxChunk is the largest capacity, in bytes, that a chunk grows to by
@@ -38,13 +37,11 @@ func (b *Buffer) End() uint64 { return b.end }
 // Len is the number of stream bytes held.
 func (b *Buffer) Len() int { return int(b.end - b.start) }
 
-// Size is the memory, in bytes, that the chunks and their record ends occupy:
-// what budgets count.
+// Size returns the memory, in bytes, that the chunks and their record ends occupy. Memory budgets use this value.
 func (b *Buffer) Size() int { return b.size }
 
-// Append copies p to the end of the buffer as one record and returns the
-// buffer's own copy of it, which never changes. If p has several records, ends says where
-// all but the last of them end: ascending, and within p.
+// Append copies p to the end of the buffer, and returns the buffer's immutable copy. p is one record, unless ends lists
+// record boundaries inside p, in ascending order.
 func (b *Buffer) Append(p []byte, ends ...uint64) []byte {
 	last := b.last()
 	if last == nil || cap(last.data)-len(last.data) < len(p) {
@@ -71,8 +68,7 @@ func (b *Buffer) Slice(dst [][]byte, from, to uint64) [][]byte {
 	return dst
 }
 
-// Ends appends to dst the offsets at which the records that end in (from, to]
-// end, and returns the extended dst.
+// Ends appends to dst the end offsets of records that are in (from, to], and returns the extended dst.
 func (b *Buffer) Ends(dst []uint64, from, to uint64) []uint64 {
 	for i := b.find(from); i < len(b.chunks) && b.chunks[i].start < to; i++ {
 		dst = b.chunks[i].appendEnds(dst, from, to)
@@ -80,9 +76,8 @@ func (b *Buffer) Ends(dst []uint64, from, to uint64) []uint64 {
 	return dst
 }
 
-// Drop forgets the bytes before offset and returns by how much Size shrank.
-// Memory is given back chunk by chunk, so some of it may stay until a later
-// Drop passes the chunk's end.
+// Drop discards the bytes before the given offset, and returns the decrease of Size. Only whole chunks are freed, so
+// some memory may stay in use until a later Drop passes the chunk's end.
 func (b *Buffer) Drop(before uint64) int {
 	before = min(before, b.end)
 	if before <= b.start {
@@ -109,7 +104,7 @@ func (b *Buffer) Shrunk() Buffer {
 		if !c.sparse(b.start) {
 			continue
 		}
-		if shrunk.size == b.size { // the first one
+		if shrunk.size == b.size { // first sparse chunk: copy the list before changing it
 			shrunk = b.Clone()
 		}
 		shrunk.chunks[i] = c.copyFrom(b.start)

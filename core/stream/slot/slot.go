@@ -1,53 +1,51 @@
 // Package slot divides the names of a cluster into slots, and the slots into shares.
 //
-// A slot is the smallest part of a group that can move to another one: all names with one
-// hash. A group owns a Share of the slots. Each group that a cluster begins with has as many,
-// and a split gives half of a share away. This is part of the data format: the hash and the
-// number of slots never change after a cluster is created, or streams would no longer be found.
+// A slot is the set of names with the same hash value, and is the smallest unit that can move between groups. A group
+// owns a Share of the slots. The initial groups of a cluster have equal shares, and a split moves half of a share to a
+// new group. The hash and the number of slots are part of the data format: if they changed after a cluster was created,
+// its streams would no longer be found.
 //
-// The package knows neither streams nor groups' numbers, except those of the groups that the
-// cluster began with.
+// The package knows nothing of streams. The only group numbers that it knows are those of the initial groups.
 package slot
 
 import "github.com/cespare/xxhash/v2"
 
-// aboutSlots is how many slots a cluster has, at least.
+// aboutSlots is the minimum number of slots in a cluster.
 const aboutSlots = 1 << 16
 
-// Count is the number of slots of a cluster that began with so many groups: a multiple of
-// them, so that each begins with as many.
+// Count returns the number of slots in a cluster with the given number of initial groups. It is a multiple of groups,
+// so that all start with equal shares.
 func Count(groups uint32) uint32 { return (aboutSlots + groups - 1) / groups * groups }
 
-// Of returns the slot of a key in a cluster that began with so many groups.
+// Of returns the slot of a key in a cluster with the given number of initial groups.
 func Of(key string, groups uint32) uint32 {
 	return uint32(xxhash.Sum64String(key) % uint64(Count(groups)))
 }
 
-// Home returns the key for Of of metadata entries that belong together. It is none of a
-// stream.
+// Home returns the key to pass to Of for the metadata entries with this home. It never equals the key of a stream.
 func Home(home string) string { return "\x00record/" + home }
 
-// Share is the slots that a group owns: those of one of the first groups, or an equal part of
-// them. It is a value. The zero value has no slots.
+// Share is the set of slots that a group owns: all slots of one initial group, or one of several equal parts of them.
+// The zero value has no slots.
 type Share struct {
-	Groups uint32 `json:"groups"` // that the cluster began with
-	Root   uint32 `json:"root"`   // the one of them that all slots of the share were of
+	Groups uint32 `json:"groups"` // number of initial groups
+	Root   uint32 `json:"root"`   // the initial group that the slots come from
 	Parts  uint32 `json:"parts"`  // number of equal parts that the root's slots are divided into, a power of two; 0: no slots
-	Part   uint32 `json:"part"`   // the part that the share is, below Parts
+	Part   uint32 `json:"part"`   // index of this share's part, below Parts
 }
 
-// First returns the share of a group that the cluster began with.
+// First returns the share of an initial group.
 func First(groups, group uint32) Share { return Share{Groups: groups, Root: group, Parts: 1} }
 
 // All returns the share of the only group of a cluster.
 func All() Share { return First(1, 0) }
 
-// Has reports whether a slot is one of the share.
+// Has reports whether the share contains a slot.
 func (s Share) Has(slot uint32) bool {
 	return s.Parts != 0 && slot%s.Groups == s.Root && slot/s.Groups&(s.Parts-1) == s.Part
 }
 
-// HasKey reports whether the slot of a key is one of the share.
+// HasKey reports whether the share contains the slot of a key.
 func (s Share) HasKey(key string) bool { return s.Parts != 0 && s.Has(Of(key, s.Groups)) }
 
 // Empty reports whether the share has no slots.
@@ -64,7 +62,7 @@ func (s Share) Halve() (kept, given Share, ok bool) {
 	return kept, given, true
 }
 
-// Sound reports whether a share that was read from somewhere can be one.
+// Sound reports whether a decoded share is valid.
 func (s Share) Sound() bool {
 	if s.Parts == 0 {
 		return s == Share{}
@@ -78,7 +76,7 @@ func (s Share) Slots() int {
 	if s.Parts == 0 {
 		return 0
 	}
-	each := Count(s.Groups) / s.Groups // of a group that the cluster began with
+	each := Count(s.Groups) / s.Groups // slots per initial group
 	return int((each - s.Part + s.Parts - 1) / s.Parts)
 }
 
