@@ -115,7 +115,7 @@ type layout struct {
 }
 
 // add appends a stream's unflushed bytes, storing each object that fills up, and returns their locations.
-func (l *layout) add(ctx context.Context, s *stream.Changed) (places []stream.Place, err error) {
+func (l *layout) add(ctx context.Context, s *stream.Changed) (places []stream.Extent, err error) {
 	most := l.uploads.objectBytes
 	for from := uint64(0); ; {
 		c := s.Unflushed(from, most-int64(l.size))
@@ -123,7 +123,7 @@ func (l *layout) add(ctx context.Context, s *stream.Changed) (places []stream.Pl
 			return places, nil
 		}
 		object, offset := l.append(c)
-		places = append(places, stream.Place{To: c.To, Object: object, Offset: offset})
+		places = append(places, stream.Extent{To: c.To, Object: object, Offset: offset})
 		if from = c.To; int64(l.size) >= most {
 			if err := l.store(ctx); err != nil {
 				return nil, err
@@ -205,16 +205,16 @@ const childRootPoll = time.Second
 // to readers.
 func (cp *checkpointer) mayPublish(ctx context.Context, r *replica, cut *stream.Cut) bool {
 	c, root := cp.claim.Load(), &r.published.root
-	if len(cut.Given()) == 0 || c.store.ShareOf(r.ID(), cut.Claim()) == c.store.ShareOf(r.ID(), root.Share) {
+	if len(cut.MovedSlots()) == 0 || c.store.ShareOf(r.ID(), cut.Claim()) == c.store.ShareOf(r.ID(), root.Share) {
 		return true
 	}
 	if r.isFinal() { // no heartbeat may follow, and a restore only needs the roots
-		return !slices.ContainsFunc(cut.Given(), func(g stream.Given) bool {
+		return !slices.ContainsFunc(cut.MovedSlots(), func(g stream.MovedSlots) bool {
 			child, err := manifest.ReadRoot(ctx, c.roots, g.Group)
 			return err != nil || child.Epoch != c.store.Epoch || child.Applied == 0
 		})
 	}
 	h, _, err := manifest.ReadHeartbeat(ctx, c.roots)
 	return err == nil && h.Store == c.store.Store && h.Epoch == c.store.Epoch &&
-		!slices.ContainsFunc(cut.Given(), func(g stream.Given) bool { return !h.Lists(g.Group) })
+		!slices.ContainsFunc(cut.MovedSlots(), func(g stream.MovedSlots) bool { return !h.Lists(g.Group) })
 }

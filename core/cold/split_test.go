@@ -52,7 +52,7 @@ func (w *world) split(g *machineGroup, all bool) {
 	other := newMachineGroup(w.budget)
 	g.view(func(m *stream.Machine) {
 		var err error
-		if other.machine, err = m.Half().Machine(); err != nil {
+		if other.machine, err = m.Child().Machine(); err != nil {
 			panic(err)
 		}
 		other.made = g.newest

@@ -67,7 +67,7 @@ func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cu
 	}
 	var entry []byte
 	readErr := cut.Each(func(s stream.Changed) bool {
-		var places []stream.Place
+		var places []stream.Extent
 		switch copyOld(s.Name, false); {
 		case err != nil:
 		case s.Gone:

@@ -227,7 +227,7 @@ func (h *Host) openEngine(r *opening) (err error) {
 	o.Clock, o.Logger, o.Tracer, o.OnFatal = h.proposer.now, h.o.Logger, h.o.Tracer, h.o.OnFatal
 	o.Observer, o.Committed = r.observer, r.observer.committed
 	o.LeaderChanged = func() { h.notifier.rerouted.Mark(g.ID) }
-	o.Split = func(*stream.Half) { h.splitter.Wake(g.ID) }
+	o.Split = func(*stream.Child) { h.splitter.Wake(g.ID) }
 	if int(g.ID) < h.id.Groups {
 		o.Share = slot.First(uint32(h.id.Groups), g.ID)
 	}

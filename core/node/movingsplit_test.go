@@ -94,7 +94,7 @@ func TestASplitEndsWhereTheNewGroupIsElsewhere(t *testing.T) {
 		}
 		m.move(made, c.id, e.id)
 		time.Sleep(10 * time.Second)
-		if _, into := d.Splitter().Slots(); into[0] != 0 || d.groups.Get(0).Engine.Replica().Half() != nil {
+		if _, into := d.Splitter().Slots(); into[0] != 0 || d.groups.Get(0).Engine.Replica().Child() != nil {
 			t.Error("the split does not end")
 		}
 	})
@@ -169,7 +169,7 @@ func TestANewGroupWithoutABeginningIsFilledBesideItsParent(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		c, d := m.peers[2], m.peers[3]
 		made, name := m.loseFirstState(c, d)
-		m.await("the end of the split", func() bool { return m.leader(0).groups.Get(0).Engine.Replica().Half() == nil })
+		m.await("the end of the split", func() bool { return m.leader(0).groups.Get(0).Engine.Replica().Child() == nil })
 		if err := m.leader(0).Host().Replica(0).Compact(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -112,7 +112,7 @@ func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group) error {
 	if err := g.Engine.Confirm(committing); err != nil {
 		return err
 	}
-	index, splitting := g.Raft.Applied(), g.Engine.Replica().Half() != nil
+	index, splitting := g.Raft.Applied(), g.Engine.Replica().Child() != nil
 	rewritten := s.indexer.spill(g, true)
 	if err := errors.Join(digests, rewritten, g.Raft.DiscardLog(ctx, index)); err != nil || !splitting {
 		return err

@@ -33,7 +33,7 @@ func (r *reader) newSource(g *replica.Group, info stream.Info, history, records 
 	p.history, p.reading = history, info.ID
 	if g.Remote == nil {
 		s.held = g
-		g.Hold(info.ID)
+		g.Pin(info.ID)
 	} else if info.Expiry.TTL < 0 && !records { // otherwise each piece needs a call, which renews the TTL
 		p.kept = make(keptPlans)
 	}
@@ -45,7 +45,7 @@ func (r *reader) newSource(g *replica.Group, info stream.Info, history, records 
 // Close implements store.Source.
 func (s *source) Close() {
 	if s.held != nil {
-		s.held.LetGo(s.info.ID)
+		s.held.Unpin(s.info.ID)
 	}
 }
 

@@ -167,7 +167,7 @@ func TestALongReadSurvivesASplitAndADeletion(t *testing.T) {
 		time.Sleep(2 * replica.LeaseTime)
 		for _, p := range m.peers[:3] {
 			p.groups.Get(1).View(func(m *stream.Machine) {
-				if held := m.Held(); len(held) > 0 {
+				if held := m.Pinned(); len(held) > 0 {
 					t.Errorf("node %s keeps %v, which nobody reads any more", p.id, held)
 				}
 			})

@@ -96,7 +96,7 @@ func halves() (names [2]stream.Name) {
 // hasSplit reports whether the first group has split, and forgotten the state of the new one.
 func (m *moving) hasSplit() bool {
 	return slices.ContainsFunc(m.peers, func(p *peer) bool {
-		return p.Node != nil && p.groups.Leads(0) && p.host.slots.HasSplit(0, 1) && p.groups.Get(0).Engine.Replica().Half() == nil
+		return p.Node != nil && p.groups.Leads(0) && p.host.slots.HasSplit(0, 1) && p.groups.Get(0).Engine.Replica().Child() == nil
 	})
 }
 

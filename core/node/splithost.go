@@ -20,7 +20,7 @@ func (h splitHost) SplitState(id uint32) (p routing.Parent, ok bool) {
 	g := h.groups.Get(id)
 	if g != nil {
 		g.View(func(m *stream.Machine) {
-			p = routing.Parent{Child: m.Half(), Children: replica.Children(m), Leads: g.Leads() && m.Err() == nil}
+			p = routing.Parent{Child: m.Child(), Children: replica.Children(m), Leads: g.Leads() && m.Err() == nil}
 		})
 	}
 	return p, g != nil
@@ -41,7 +41,7 @@ func (h splitHost) EndSplit(ctx context.Context, parent, child uint32) error {
 }
 
 // OpenChild implements routing.Host.
-func (h splitHost) OpenChild(ctx context.Context, parent uint32, child *stream.Half) error {
+func (h splitHost) OpenChild(ctx context.Context, parent uint32, child *stream.Child) error {
 	if !slices.Contains(child.Voters, h.id.NodeID) {
 		return nil
 	}
@@ -102,7 +102,7 @@ func (h splitHost) electChildren(ctx context.Context) {
 	defer h.workers.Wait()
 	defer cancel()
 	for _, g := range h.groups.All() {
-		half := g.Engine.Replica().Half()
+		half := g.Engine.Replica().Child()
 		if half == nil || !g.Leads() || h.OpenChild(ctx, g.ID, half) != nil {
 			continue
 		}

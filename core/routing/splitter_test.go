@@ -32,11 +32,11 @@ func (l *lone) SplitState(uint32) (Parent, bool)         { return l.parent, true
 func (l *lone) StoredByAll(context.Context, uint32) bool { return l.stored }
 
 func (l *lone) BeginSplit(_ context.Context, _, child uint32, _ bool) error {
-	l.parent.Child, l.parent.Children = &stream.Half{Group: child}, append(l.parent.Children, child)
+	l.parent.Child, l.parent.Children = &stream.Child{Group: child}, append(l.parent.Children, child)
 	return nil
 }
 
-func (l *lone) OpenChild(context.Context, uint32, *stream.Half) error {
+func (l *lone) OpenChild(context.Context, uint32, *stream.Child) error {
 	l.opened = true
 	return nil
 }

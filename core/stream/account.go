@@ -40,8 +40,8 @@ type account struct {
 	stored     [2]uint64 // integral of bytes over milliseconds, as 128 bits with the high word first
 }
 
-// settle advances the integral of stored bytes to now.
-func (a *account) settle(now int64) {
+// advance advances the integral of stored bytes to now.
+func (a *account) advance(now int64) {
 	if now <= a.time {
 		return // a clock may go back
 	}
@@ -55,7 +55,7 @@ func (a *account) settle(now int64) {
 const hour = 3600 * 1000 // milliseconds
 
 func (a account) usage(now int64) BucketUsage {
-	a.settle(now)
+	a.advance(now)
 	hours, _ := bits.Div64(a.stored[0]%hour, a.stored[1], hour)
 	return BucketUsage{
 		Streams: a.streams, Bytes: a.bytes, Appends: int64(a.appends), Written: int64(a.written), ByteHours: int64(hours),
@@ -64,13 +64,13 @@ func (a account) usage(now int64) BucketUsage {
 
 // accountOf returns a modifiable account for a stream's bucket, advanced to the time of the current command.
 func (m *Machine) accountOf(name Name) *account {
-	a := m.unsettled(name)
-	a.settle(m.now)
+	a := m.mutableAccount(name)
+	a.advance(m.now)
 	return a
 }
 
-// unsettled returns a modifiable account for a stream's bucket, without advancing its time.
-func (m *Machine) unsettled(name Name) *account {
+// mutableAccount returns a modifiable account for a stream's bucket, without advancing its time.
+func (m *Machine) mutableAccount(name Name) *account {
 	bucket := name.Bucket()
 	a, ok := m.accounts.Get(bucket)
 	if !ok || a.generation != m.generation {
@@ -104,10 +104,10 @@ func (m *Machine) countWritten(s *state, n int) {
 }
 
 // isVisible reports whether the stream is neither deleted nor recorded as expired. A pending fork counts as visible.
-func (s *state) isVisible() bool { return !s.deleted && s.lapsed == 0 }
+func (s *state) isVisible() bool { return !s.deleted && s.expiredAt == 0 }
 
 // stored returns the number of the stream's own bytes that are retained.
-func (s *state) stored() int64 { return int64(s.tail - max(s.base(), s.few().start.Position)) }
+func (s *state) stored() int64 { return int64(s.tail - max(s.base(), s.readExtra().start.Position)) }
 
 // closeAccount resets the totals of a deleted bucket. It keeps the count of the bytes that forks still read.
 func (m *Machine) closeAccount(bucket string) {
@@ -194,14 +194,14 @@ func (m *Machine) Added(c *Command) int64 {
 // trims can at most double the stream. Trimming frees nothing while forks read the stream.
 func (s *state) addedBySnapshot(next *Published) int64 {
 	var old Published
-	if p := s.few().snapshot; p != nil {
+	if p := s.readExtra().snapshot; p != nil {
 		old = *p
 	}
 	added := int64(next.Size) - int64(old.Size)
 	coveredFrom := func(from uint64) int64 { return int64(min(next.At, s.tail)) - int64(from) }
 	first := s.begin().Position
 	if s.fork != nil && s.fork.Source.isForkCopy() { // trimming frees the copy, too
-		first = s.few().start.Position
+		first = s.readExtra().start.Position
 	}
 	if len(s.refs()) == 0 && (int64(next.Size) <= coveredFrom(first) || added <= coveredFrom(max(first, old.At))) {
 		return 0
@@ -234,7 +234,7 @@ func (m *Machine) Grows(c *Command) bool {
 	case c.Op == OpAttributes:
 		return len(c.Attributes) > len(s.attributes())
 	case c.Op == OpPublish:
-		old := s.few().snapshot
+		old := s.readExtra().snapshot
 		return old == nil || c.Snapshot.Size > old.Size
 	case c.Producer.ID == "" || s.writers == nil:
 		return true

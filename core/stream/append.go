@@ -17,7 +17,7 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	if err != nil {
 		return Result{Err: err}, events
 	}
-	s.remembers(c)
+	s.ensureWriters(c)
 	var p *producer // nil if the append has no producer, or the stream does not know the producer
 	if c.Producer.ID != "" {
 		p = s.producers.find(c.Producer.ID)
@@ -40,9 +40,9 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 		s.seq = strings.Clone(c.Seq)
 	}
 	s.closed = s.closed || c.Close
-	r = Result{Next: s.at(s.tail), Closed: s.closed, Records: s.since(first)}
+	r = Result{Next: s.at(s.tail), Closed: s.closed, Records: s.recordsSince(first)}
 	if c.Producer.ID != "" {
-		r.Producer = s.producers.accept(p, c.Producer, s.tail, c.Now, p.answersBefore(c).and(r.Records))
+		r.Producer = s.producers.accept(p, c.Producer, s.tail, c.Now, p.rangesBefore(c).with(r.Records))
 	}
 	if s.writers != nil && m.level >= temporaryLevel {
 		s.producers.expire(c.Now)
@@ -56,14 +56,14 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 // only the stream's producers: a duplicate renews the producer's last use, and a new producer may evict an idle one.
 func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool) {
 	refuse := func(err error) (Result, bool) {
-		return Result{Err: err, Next: s.at(s.tail), Closed: s.closed, Records: s.since(s.records)}, true
+		return Result{Err: err, Next: s.at(s.tail), Closed: s.closed, Records: s.recordsSince(s.records)}, true
 	}
 	if c.Producer.ID != "" {
 		switch verdict, err := p.checkAppend(c); {
 		case verdict == duplicate:
 			invariants.Mark("stream: a producer repeats an accepted append")
-			s.producers.accept(p, p.tuple(), p.next, c.Now, p.answers)
-			return s.repeated(p, c.Producer.Seq), true
+			s.producers.accept(p, p.tuple(), p.next, c.Now, p.ranges)
+			return s.duplicateResult(p, c.Producer.Seq), true
 		case verdict == stale:
 			return refuse(err)
 		case s.closed:
@@ -80,7 +80,7 @@ func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool)
 		if unmet != nil {
 			return s.conditionFailed(c, unmet), true
 		}
-		return Result{Next: s.at(s.tail), Closed: true, Records: s.since(s.records)}, true
+		return Result{Next: s.at(s.tail), Closed: true, Records: s.recordsSince(s.records)}, true
 	case s.closed:
 		return refuse(ErrClosed)
 	case len(c.Data) > 0 && !sameMedia(s.media.contentType, c.ContentType):
@@ -103,13 +103,13 @@ func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool)
 	return Result{}, false
 }
 
-// repeated returns the result for a duplicate: the producer's highest accepted sequence number and its offset. That
+// duplicateResult returns the result for a duplicate: the producer's highest accepted sequence number and its offset. That
 // equals the original result unless the producer has appended since. The record range is the original one if the append
-// is among the producer's last maxAnswers.
-func (s *state) repeated(p *producer, seq uint64) Result {
+// is among the producer's last maxRecordRanges.
+func (s *state) duplicateResult(p *producer, seq uint64) Result {
 	return Result{
 		Duplicate: true,
-		Records:   p.answers.at(p.seq - seq),
+		Records:   p.ranges.at(p.seq - seq),
 		Next:      s.at(p.next),
 		Closed:    s.closed,
 		Producer:  p.tuple(),

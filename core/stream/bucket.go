@@ -39,8 +39,8 @@ const Gates = "gate/"
 // settings. That bucket has no creation fence. The key uses the prefix so that a split copies the entry.
 const BuiltInConfigured = Gates + DefaultBucket
 
-// gate returns the epoch of a bucket's creation fence, and whether the fence is open.
-func (m *Machine) gate(bucket string) (epoch uint64, open bool) {
+// fence returns the epoch of a bucket's creation fence, and whether the fence is open.
+func (m *Machine) fence(bucket string) (epoch uint64, open bool) {
 	e, ok := m.metadata.Get(Gates + bucket)
 	if !ok {
 		e, _ = m.metadata.Get(Gates)
@@ -52,7 +52,7 @@ func (m *Machine) gate(bucket string) (epoch uint64, open bool) {
 	return epoch, Gate(e.value[0]) == GateOpen
 }
 
-func (m *Machine) setGate(bucket string, epoch uint64, gate Gate) {
+func (m *Machine) setFence(bucket string, epoch uint64, gate Gate) {
 	m.lastVersion++
 	value := binary.AppendUvarint([]byte{byte(gate)}, epoch)
 	m.metadata.Set(Gates+bucket, metadataEntry{version: m.lastVersion, value: value})
@@ -60,28 +60,28 @@ func (m *Machine) setGate(bucket string, epoch uint64, gate Gate) {
 
 // changeBucket applies OpBucket. It is idempotent. With ErrStaleBucket, Next.Position is the fence's current epoch.
 func (m *Machine) changeBucket(c *Command) Result {
-	epoch, open := m.gate(c.Bucket)
+	epoch, open := m.fence(c.Bucket)
 	switch {
 	case c.Bucket == "", c.Bucket == DefaultBucket, c.Gate < GateOpen, c.Gate > GateGone:
 		return Result{Err: errIncomplete}
 	case c.Gate == GateGone:
-		m.forgetGate(c.Bucket, epoch, c.BucketEpoch)
+		m.removeFence(c.Bucket, epoch, c.BucketEpoch)
 		return Result{}
 	case c.BucketEpoch < epoch, c.BucketEpoch == epoch && open != (c.Gate == GateOpen):
 		return Result{Err: ErrStaleBucket, Next: Offset{Position: epoch}}
-	case c.Gate == GateShut && m.inhabited(c.Bucket, c.Now):
+	case c.Gate == GateShut && m.bucketHasStreams(c.Bucket, c.Now):
 		invariants.Mark("stream: a stream prevents the deletion of its bucket")
 		return Result{Err: ErrBucketNotEmpty}
 	}
-	m.setGate(c.Bucket, c.BucketEpoch, c.Gate)
+	m.setFence(c.Bucket, c.BucketEpoch, c.Gate)
 	return Result{}
 }
 
-// examined is the number of streams after which inhabited stops searching, and assumes that the bucket is not empty.
-const examined = 1024
+// maxExamined is the number of streams after which inhabited stops searching, and assumes that the bucket is not empty.
+const maxExamined = 1024
 
-// inhabited reports whether a bucket has visible streams or pending forks at now.
-func (m *Machine) inhabited(bucket string, now int64) (found bool) {
+// bucketHasStreams reports whether a bucket has visible streams or pending forks at now.
+func (m *Machine) bucketHasStreams(bucket string, now int64) (found bool) {
 	if a, ok := m.accounts.Get(bucket); !ok || a.streams == 0 {
 		return false
 	}
@@ -91,29 +91,29 @@ func (m *Machine) inhabited(bucket string, now int64) (found bool) {
 			return false
 		}
 		seen++
-		found = s.pending || s.readable(now) == nil && !name.IsSnapshot() || seen == examined
+		found = s.pending || s.readable(now) == nil && !name.IsSnapshot() || seen == maxExamined
 		return !found
 	})
 	return found
 }
 
-// forgetGate removes the creation fence of a deleted bucket, unless the fence belongs to a newer bucket of that name.
-func (m *Machine) forgetGate(bucket string, epoch, deleted uint64) {
+// removeFence removes the creation fence of a deleted bucket, unless the fence belongs to a newer bucket of that name.
+func (m *Machine) removeFence(bucket string, epoch, deleted uint64) {
 	if epoch > deleted {
 		return
 	}
 	m.metadata.Delete(Gates + bucket)
-	if forgotten, _ := m.gate(""); forgotten < deleted {
-		m.setGate("", deleted, GateShut)
+	if forgotten, _ := m.fence(""); forgotten < deleted {
+		m.setFence("", deleted, GateShut)
 	}
 	m.closeAccount(bucket)
 }
 
-// admits reports whether a stream may be created in a bucket.
-func (m *Machine) admits(bucket string) bool {
+// allowsCreate reports whether a stream may be created in a bucket.
+func (m *Machine) allowsCreate(bucket string) bool {
 	if bucket == DefaultBucket {
 		return true
 	}
-	_, open := m.gate(bucket)
+	_, open := m.fence(bucket)
 	return open
 }

@@ -38,7 +38,7 @@ type Command struct {
 
 	// Create only.
 	Expiry  Expiry
-	Past    *Past // incarnations in offsets up to the fork's divergence
+	Past    *OffsetHistory // incarnations in offsets up to the fork's divergence
 	Fork    *Fork
 	Before  *uint64 // if records are counted: their number before a fork's own bytes, or before the Position of OpTrim
 	Confirm bool    // the stream limit is reached, so the command succeeds only if the stream already exists

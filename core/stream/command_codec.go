@@ -78,16 +78,16 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	if c.Op == OpCreate || c.Op == OpImport {
 		dst = appendExpiry(append(dst, tagExpiry), c.Expiry)
 	}
-	return append(appendRare(dst, c), tagEnd)
+	return append(appendOptional(dst, c), tagEnd)
 }
 
-// appendRare encodes the fields that an ordinary append does not use.
-func appendRare(dst []byte, c *Command) []byte {
+// appendOptional encodes the fields that an ordinary append does not use.
+func appendOptional(dst []byte, c *Command) []byte {
 	if c.Fork != nil {
 		dst = appendFork(append(dst, tagFork), c.Fork)
 	}
 	if c.Past != nil {
-		dst = appendPast(append(dst, tagPast), c.Past)
+		dst = appendOffsetHistory(append(dst, tagPast), c.Past)
 	}
 	if c.Confirm {
 		dst = append(dst, tagConfirm)
@@ -211,16 +211,16 @@ func (c *Command) decodeField(tag uint64, d *Decoder) {
 	case tagExpiry:
 		c.Expiry = d.expiry()
 	default:
-		c.decodeRare(tag, d)
+		c.decodeOptional(tag, d)
 	}
 }
 
-func (c *Command) decodeRare(tag uint64, d *Decoder) {
+func (c *Command) decodeOptional(tag uint64, d *Decoder) {
 	switch tag {
 	case tagFork:
 		c.Fork = d.fork()
 	case tagPast:
-		c.Past = d.past()
+		c.Past = d.offsetHistory()
 	case tagConfirm:
 		c.Confirm = true
 	case tagRef:

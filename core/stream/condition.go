@@ -80,8 +80,8 @@ func (r *Result) Version() (v Version, ok bool) {
 // always gets an Info, so that its result can be distinguished from one of release 0.2, whose Next may have the wrong
 // incarnation.
 func (s *state) versioned(r Result, grew bool) Result {
-	if !grew || s.past != nil && r.Next.Incarnation != s.present() {
-		r.Info = s.described()
+	if !grew || s.history != nil && r.Next.Incarnation != s.present() {
+		r.Info = s.infoPointer()
 	}
 	return r
 }
@@ -100,7 +100,7 @@ func (s *state) checkCondition(c *Command) error {
 // conditionFailed returns the result of a command that checkCondition has refused. Its Info has
 // everything that the current tag depends on.
 func (s *state) conditionFailed(c *Command, err error) Result {
-	r := Result{Err: err, Next: s.at(s.tail), Closed: s.closed, Records: s.since(s.records), Info: s.described()}
+	r := Result{Err: err, Next: s.at(s.tail), Closed: s.closed, Records: s.recordsSince(s.records), Info: s.infoPointer()}
 	if c.Op == OpAttributes {
 		r.Info.Attributes = s.attributes()
 	}

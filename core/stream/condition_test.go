@@ -99,7 +99,7 @@ func TestAFailedConditionChangesNothing(t *testing.T) {
 }
 
 func TestResultsHaveTheVersionWhereOffsetsDoNot(t *testing.T) {
-	for kind, past := range map[string]*Past{"plain": nil, "migrated": LegacyPast(), "inherited": {To: 1, Incarnation: 5}} {
+	for kind, past := range map[string]*OffsetHistory{"plain": nil, "migrated": LegacyHistory(), "inherited": {To: 1, Incarnation: 5}} {
 		m := NewMachine(0)
 		for _, c := range []Command{
 			{Op: OpCreate, Name: "v1/a", ContentType: "text/plain", Expiry: Forever(), Past: past},

@@ -15,13 +15,13 @@ const DefaultContentType = "application/octet-stream"
 // pending. It becomes visible once its source, which may be in another group, has granted the reference.
 func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 	s, taken := m.streams.Get(c.Name)
-	if taken && s.lapsed != 0 {
-		s, events = m.judge(s, c.Now, events) // a clock correction may have undone the expiry
+	if taken && s.expiredAt != 0 {
+		s, events = m.recordExpiry(s, c.Now, events) // a clock correction may have undone the expiry
 	}
 	if taken && !s.replaceable(c.Now) {
-		return confirm(s, c), events
+		return matchExisting(s, c), events
 	}
-	if !m.admits(c.Name.Bucket()) {
+	if !m.allowsCreate(c.Name.Bucket()) {
 		return Result{Err: ErrNoBucket}, events
 	}
 	if c.Confirm {
@@ -54,9 +54,9 @@ func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 		m.pending.Set(s.name, struct{}{})
 		r.Pending = s.fork
 	} else {
-		events = append(events, bornEvent(s, stored))
+		events = append(events, createdEvent(s, stored))
 	}
-	r.Info = s.described()
+	r.Info = s.infoPointer()
 	return r, events
 }
 
@@ -70,15 +70,15 @@ func (m *Machine) newState(c *Command) *state {
 		created:    c.Now,
 		touched:    c.Now,
 		expiry:     c.Expiry,
-		past:       c.Past,
+		history:    c.Past,
 		fork:       c.Fork.clone(),
 	}
 	if c.First.Position > 0 {
-		s.change().first, s.rare.start = c.First, c.First
+		s.editExtra().first, s.extra.start = c.First, c.First
 	}
 	s.tail = s.base()
 	s.hot.Reset(s.tail)
-	m.beginHistory(s, c)
+	m.startCountAndDigest(s, c)
 	s.keepAttributes(c.Attributes)
 	m.assignIdentity(s, c)
 	return s
@@ -86,16 +86,16 @@ func (m *Machine) newState(c *Command) *state {
 
 // replaceable reports whether a new stream may take the name.
 func (s *state) replaceable(now int64) bool {
-	return len(s.refs()) == 0 && !s.deleted && (s.lapsed != 0 || s.expired(now))
+	return len(s.refs()) == 0 && !s.deleted && (s.expiredAt != 0 || s.expired(now))
 }
 
-// confirm returns the result of a create whose name is taken. It succeeds if the configurations match.
-func confirm(s *state, c *Command) Result {
+// matchExisting returns the result of a create whose name is taken. It succeeds if the configurations match.
+func matchExisting(s *state, c *Command) Result {
 	switch {
 	case s.pending:
 		invariants.Mark("stream: a create finds a pending fork under its name")
 		return Result{Err: ErrPending, Pending: s.fork}
-	case s.deleted, s.lapsed != 0, s.expired(c.Now):
+	case s.deleted, s.expiredAt != 0, s.expired(c.Now):
 		return Result{Err: ErrExists}
 	case s.checkIdentity(c) != nil:
 		return Result{Err: fmt.Errorf("%w: its identity is %s, not %s", ErrExists, s.identity(), c.Identity)}
@@ -104,7 +104,7 @@ func confirm(s *state, c *Command) Result {
 	case !sameConfiguration(s, c):
 		return Result{Err: ErrExists}
 	}
-	return Result{Next: s.at(s.tail), Closed: s.closed, Info: s.described()}
+	return Result{Next: s.at(s.tail), Closed: s.closed, Info: s.infoPointer()}
 }
 
 func sameConfiguration(s *state, c *Command) bool {
@@ -145,7 +145,7 @@ func (s *state) requested() Offset {
 
 // store appends the command's data to the ring and moves the tail.
 func (m *Machine) store(s *state, c *Command) []byte {
-	m.extendHistory(s, c)
+	m.extendCountAndDigest(s, c)
 	return m.keepData(s, c.Data, c.Ends)
 }
 
@@ -158,9 +158,9 @@ func (m *Machine) keepData(s *state, data []byte, ends []uint64) []byte {
 	return stored
 }
 
-// bornEvent returns the event for a new stream. data is its initial content, or nil if readers must read that from the
+// createdEvent returns the event for a new stream. data is its initial content, or nil if readers must read that from the
 // stream.
-func bornEvent(s *state, data []byte) Event {
+func createdEvent(s *state, data []byte) Event {
 	return Event{Name: s.name, ID: s.present(), From: s.base(), To: s.tail, Data: data, Closed: s.closed}
 }
 

@@ -33,7 +33,7 @@ type Base struct {
 // base are unknown. The caller must release it.
 func (m *Machine) Cut(base Base) *Cut {
 	return &Cut{
-		Full: base.Index == 0 || base.Index < m.streams.forgotten || base.Index > m.clock, Pending: m.pending.Len() > 0,
+		Full: base.Index == 0 || base.Index < m.streams.stampFloor || base.Index > m.clock, Pending: m.pending.Len() > 0,
 		snapshot: m.Freeze(), base: base, unflushed: m.local.unflushed > 0,
 	}
 }
@@ -51,7 +51,7 @@ func (b Base) differs(changed, placed uint64, unflushed bool) bool {
 // snapshot does not record when each stream last changed. At has no effect on other machines.
 func (m *Machine) At(index uint64) {
 	if m.clock == 0 {
-		m.clock, m.streams.forgotten = index, index
+		m.clock, m.streams.stampFloor = index, index
 	}
 }
 
@@ -63,8 +63,8 @@ type Changed struct {
 	state *state
 }
 
-// Place locates a range of a stream in a cold object. The range starts at the end of the previous one, and ends at To.
-type Place struct {
+// Extent locates a range of a stream in a cold object. The range starts at the end of the previous one, and ends at To.
+type Extent struct {
 	To     uint64
 	Object uint64
 	Offset uint64 // of the first byte in the object
@@ -79,7 +79,7 @@ func (c *Cut) Each(visit func(Changed) bool) error {
 		return t.err()
 	}
 	t.ascend("", c.base.Index+1, func(s *state) bool {
-		return !c.base.differs(s.changed, s.placed, s.unflushed() > 0) || visit(Changed{Name: s.name, Gone: s.absent, state: s})
+		return !c.base.differs(s.changed, s.flushStamp, s.unflushed() > 0) || visit(Changed{Name: s.name, Gone: s.absent, state: s})
 	})
 	return t.err()
 }
@@ -90,7 +90,7 @@ func (s *Changed) Unflushed(from uint64, limit int64) FlushCandidate {
 }
 
 // Entry appends the stream's encoded entry to dst. places must cover all of its unflushed bytes.
-func (s *Changed) Entry(dst []byte, places []Place) []byte {
+func (s *Changed) Entry(dst []byte, places []Extent) []byte {
 	flushed := *s.state
 	flushed.cold = slices.Clip(flushed.cold)
 	for _, p := range places {
@@ -102,7 +102,7 @@ func (s *Changed) Entry(dst []byte, places []Place) []byte {
 // Empty reports whether nothing changed since the base.
 func (c *Cut) Empty() bool {
 	t := c.snapshot.streams
-	return !c.Full && !c.base.differs(t.changed, t.placed, c.unflushed)
+	return !c.Full && !c.base.differs(t.changed, t.flushStamp, c.unflushed)
 }
 
 // Streams is how many streams the group has.
@@ -125,12 +125,12 @@ func (c *Cut) Claim() *slot.Share {
 	return new(c.snapshot.slots.share)
 }
 
-// Given returns the slots that splits have moved to other groups, oldest first. The caller must not modify the result.
-func (c *Cut) Given() []Given {
+// MovedSlots returns the slots that splits have moved to other groups, oldest first. The caller must not modify the result.
+func (c *Cut) MovedSlots() []MovedSlots {
 	if c.snapshot.slots == nil {
 		return nil
 	}
-	return c.snapshot.slots.given
+	return c.snapshot.slots.movedSlots
 }
 
 // Refers reports whether the state references a cold object.

@@ -32,11 +32,11 @@ func (x *experiment) cut(t *rapid.T) {
 			delete(x.entries, s.Name)
 			return true
 		}
-		var places []Place
+		var places []Extent
 		for u := s.Unflushed(0, 25); u.To > u.From; u = s.Unflushed(u.To, 25) {
 			r := FlushedRange{Name: u.Name, ID: u.ID, From: u.From, To: u.To, Offset: uint64(len(data))}
 			f.Ranges = append(f.Ranges, r)
-			places = append(places, Place{To: r.To, Object: f.Object, Offset: r.Offset})
+			places = append(places, Extent{To: r.To, Object: f.Object, Offset: r.Offset})
 			data = append(data, bytes.Join(u.Parts, nil)...)
 		}
 		x.entries[s.Name] = s.Entry(nil, places)
@@ -58,8 +58,8 @@ func (x *experiment) checkRebuilt(t *rapid.T, c *Cut) {
 	}
 	m := r.Machine(func(object uint64) int64 { return int64(len(x.cold[x.machine.key(object)])) })
 	m.garbage, m.time, m.lastObject = x.machine.garbage, x.machine.time, x.machine.lastObject // not those of the cut
-	m.half, m.loans = x.machine.half, x.machine.loans
-	for _, l := range m.loans {
+	m.child, m.shared = x.machine.child, x.machine.shared
+	for _, l := range m.shared {
 		for _, id := range l.objects {
 			if !m.Refers(id) {
 				m.objects.Set(id, object{size: int64(len(x.cold[x.machine.key(id)]))})

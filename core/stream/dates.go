@@ -23,24 +23,24 @@ func (m *Machine) date(c *Command) Result {
 	case s.id != c.ID:
 		return Result{Err: ErrForeignOffset}
 	}
-	dates, now := s.few().dates, Dated{c.Now, s.tail}
+	dates, now := s.readExtra().dates, Dated{c.Now, s.tail}
 	if last := len(dates) - 1; last >= 0 {
 		if dates[last].Tail == s.tail {
 			return Result{}
 		}
 		now.Time = max(now.Time, dates[last].Time) // a clock may go back
 	}
-	s.change().dates = append(slices.Clone(dates[max(0, len(dates)-maxDates+1):]), now)
+	s.editExtra().dates = append(slices.Clone(dates[max(0, len(dates)-maxDates+1):]), now)
 	return Result{}
 }
 
 // forgetDates drops the dates of trimmed bytes.
-func (r *rare) forgetDates() {
+func (r *extraFields) forgetDates() {
 	r.dates = slices.DeleteFunc(slices.Clone(r.dates), func(d Dated) bool { return d.Tail <= r.first.Position })
 }
 
 func (s *state) appendDates(dst []byte) []byte {
-	dates := s.few().dates
+	dates := s.readExtra().dates
 	if len(dates) == 0 {
 		return dst
 	}
@@ -53,6 +53,6 @@ func (s *state) appendDates(dst []byte) []byte {
 
 func (s *state) decodeDates(d *Decoder) {
 	for range d.Count(2) {
-		s.change().dates = append(s.rare.dates, Dated{Time: d.Varint(), Tail: d.Uvarint()})
+		s.editExtra().dates = append(s.extra.dates, Dated{Time: d.Varint(), Tail: d.Uvarint()})
 	}
 }

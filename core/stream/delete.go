@@ -28,13 +28,13 @@ func (m *Machine) retire(s *state) {
 		m.remove(s)
 	case !s.deleted:
 		m.dropSnapshot(s)
-		s.change().snapshot = nil
+		s.editExtra().snapshot = nil
 		if s.isVisible() {
 			m.countStream(s, -1)
 		}
-		m.local.unlapse(s)
+		m.local.uncountExpired(s)
 		m.local.overheads.countStream(s, -1)
-		s.deleted, s.lapsed = true, 0
+		s.deleted, s.expiredAt = true, 0
 		m.local.overheads.countStream(s, 1)
 		m.local.deadlines.unwatch(m, s)
 	}

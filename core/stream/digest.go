@@ -119,9 +119,9 @@ func (d *Decoder) fill(dst []byte) {
 	d.buf = d.buf[copy(dst, d.buf):]
 }
 
-// longData is the size from which a command's data is hashed before Apply, so that readers of the machine do not wait
+// hashAheadBytes is the size from which a command's data is hashed before Apply, so that readers of the machine do not wait
 // for the hashing.
-const longData = 256 << 10
+const hashAheadBytes = 256 << 10
 
 // Hashed holds the digests of a stream before and after an append. HashAhead computes it before the append is applied.
 type Hashed struct{ before, after *Digest }
@@ -130,12 +130,12 @@ type Hashed struct{ before, after *Digest }
 // in the entry, and is nil if there are none. digest returns a stream's current digest, or nil. If the stream has a
 // different digest when the command is applied, Apply hashes the data again.
 func HashAhead(entry []byte, digest func(Name) *Digest) (ahead map[int]*Hashed) {
-	if len(entry) < longData {
+	if len(entry) < hashAheadBytes {
 		return nil
 	}
 	i := 0
 	_ = EachInBatch(entry, func(c *Command) { // the error is reported when the entry is applied
-		if len(c.Data) >= longData {
+		if len(c.Data) >= hashAheadBytes {
 			if before := c.digestBefore(digest); before != nil {
 				if ahead == nil {
 					ahead = make(map[int]*Hashed)

@@ -26,7 +26,7 @@ func TestADigestGoesOnFromItsEncoding(t *testing.T) {
 
 // What is hashed before a command is applied gives the same digest, and nothing else counts.
 func TestDataIsHashedAhead(t *testing.T) {
-	long := bytes.Repeat([]byte("\"x\",\n"), longData/5+1)
+	long := bytes.Repeat([]byte("\"x\",\n"), hashAheadBytes/5+1)
 	add := func(name Name) *Command {
 		return &Command{Op: OpAppend, Name: name, ContentType: "application/json", Data: long}
 	}

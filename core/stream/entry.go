@@ -56,11 +56,11 @@ const (
 // EachRetained calls visit for each stream that keeps deleted, trimmed or expired bytes.
 func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
 	s.streams.eachRetained(func(st *state) bool {
-		switch few := st.few(); {
+		switch extra := st.readExtra(); {
 		case st.name.isForkCopy():
-		case st.deleted, len(few.refs) > 0 && few.start != few.first:
+		case st.deleted, len(extra.refs) > 0 && extra.start != extra.first:
 			visit(st.name, ForForks)
-		case st.lapsed != 0:
+		case st.expiredAt != 0:
 			visit(st.name, ForGrace)
 		}
 		return true
@@ -69,7 +69,7 @@ func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
 
 // Lent counts the references that other groups hold to objects of this state.
 func (s *Snapshot) Lent() (n int) {
-	for _, l := range s.loans {
+	for _, l := range s.shared {
 		n += len(l.objects)
 	}
 	return n

@@ -10,10 +10,10 @@ import (
 // An expired stream is invisible to clients, and its name can be reused. Its state is still kept for a grace period,
 // because the leader's clock may be wrong. If the clock is corrected in that time, the stream becomes visible again.
 
-// correction is the threshold, in milliseconds, above which a backward step of time counts as a clock correction.
+// clockCorrection is the threshold, in milliseconds, above which a backward step of time counts as a clock correction.
 // Smaller steps are normal: commands are timestamped before they are ordered in the log, and the clocks of leaders
 // differ.
-const correction = 60 * 1000
+const clockCorrection = 60 * 1000
 
 // expire applies OpExpire: it records whether a stream has expired, and removes it after its grace period. It does
 // nothing if the proposer was wrong and the stream is not due.
@@ -22,29 +22,29 @@ func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 	if !ok {
 		return Result{}, events
 	}
-	s, events = m.judge(s, c.Now, events)
-	if s.lapsed != 0 && c.Now-s.lapsed >= s.grace(c.Grace) {
-		m.retire(m.own(s))
+	s, events = m.recordExpiry(s, c.Now, events)
+	if s.expiredAt != 0 && c.Now-s.expiredAt >= s.grace(c.Grace) {
+		m.retire(m.mutable(s))
 	}
 	return Result{}, events
 }
 
-// judge records whether a stream has expired at now. An expired stream stays expired for later commands, even if their
+// recordExpiry records whether a stream has expired at now. An expired stream stays expired for later commands, even if their
 // times are slightly earlier. Only a clock correction undoes the expiry.
-func (m *Machine) judge(s *state, now int64, events []Event) (*state, []Event) {
-	if !s.unjudged(now) {
+func (m *Machine) recordExpiry(s *state, now int64, events []Event) (*state, []Event) {
+	if !s.expiryOutdated(now) {
 		return s, events
 	}
-	s = m.own(s)
-	known := s.lapsed != 0
-	m.local.unlapse(s)
+	s = m.mutable(s)
+	known := s.expiredAt != 0
+	m.local.uncountExpired(s)
 	m.local.deadlines.late = m.local.deadlines.late || known
-	if s.lapsed = 0; !s.expired(now) {
+	if s.expiredAt = 0; !s.expired(now) {
 		m.countStream(s, 1) // a clock correction has undone the expiry
-		return s, append(events, bornEvent(s, nil))
+		return s, append(events, createdEvent(s, nil))
 	}
-	s.lapsed = max(now, 1)
-	m.local.lapse(s.lapsed)
+	s.expiredAt = max(now, 1)
+	m.local.countExpired(s.expiredAt)
 	if !known {
 		m.countStream(s, -1)
 		events = append(events, goneEvent(s))
@@ -52,15 +52,15 @@ func (m *Machine) judge(s *state, now int64, events []Event) (*state, []Event) {
 	return s, events
 }
 
-// unjudged reports whether the recorded expiry of a stream is out of date at now.
-func (s *state) unjudged(now int64) bool {
+// expiryOutdated reports whether the recorded expiry of a stream is out of date at now.
+func (s *state) expiryOutdated(now int64) bool {
 	switch {
 	case s.deleted || s.pending:
 		return false
-	case s.lapsed == 0:
+	case s.expiredAt == 0:
 		return s.expired(now)
 	}
-	return s.lapsed-now > correction
+	return s.expiredAt-now > clockCorrection
 }
 
 // grace returns the stream's grace period in milliseconds: its TTL or its planned lifetime, capped at most. So expired
@@ -73,13 +73,13 @@ func (s *state) grace(most int64) int64 {
 	return min(max(own, 0), most)
 }
 
-// attention returns the next time at which OpExpire must check or remove the stream. most caps the grace period.
-func (s *state) attention(now, most int64) int64 {
+// nextCheck returns the next time at which OpExpire must check or remove the stream. most caps the grace period.
+func (s *state) nextCheck(now, most int64) int64 {
 	switch at, _ := s.deadline(); {
-	case s.unjudged(now):
+	case s.expiryOutdated(now):
 		return now
-	case s.lapsed != 0:
-		return s.lapsed + s.grace(most)
+	case s.expiredAt != 0:
+		return s.expiredAt + s.grace(most)
 	default:
 		return at
 	}
@@ -114,7 +114,7 @@ func (m *Machine) Renew(floor uint64, unsure map[Name]uint64) {
 		m.lastStream += MaxGroups
 		position, ok := unsure[s.name]
 		if position == AllOffsets {
-			s.past = &Past{To: MaxOffset, Incarnation: m.lastStream}
+			s.history = &OffsetHistory{To: MaxOffset, Incarnation: m.lastStream}
 			return
 		}
 		if !ok || position > s.tail {
@@ -149,16 +149,16 @@ func (d *deadlines) watch(s *state) {
 
 // renew rebuilds the heap if some entries may be too late.
 func (d *deadlines) renew(m *Machine, now, grace int64) {
-	if d.grace = max(d.grace, grace); !d.late && d.grace == grace && d.newest-now <= correction {
+	if d.grace = max(d.grace, grace); !d.late && d.grace == grace && d.newest-now <= clockCorrection {
 		return
 	}
 	*d = deadlines{grace: grace}
 	m.streams.eachCached(func(s *state) {
 		if _, ok := s.deadline(); ok && !s.deleted {
-			d.push(deadline{s.attention(now, grace), s.name, s.id})
+			d.push(deadline{s.nextCheck(now, grace), s.name, s.id})
 		}
-		if !s.unjudged(now) {
-			d.newest = max(d.newest, s.lapsed)
+		if !s.expiryOutdated(now) {
+			d.newest = max(d.newest, s.expiredAt)
 		}
 	})
 	heap.Init(d)

@@ -35,7 +35,7 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 			f.all = true
 		}
 		if c.Op == OpBucket && c.Gate == GateShut {
-			m.inhabited(c.Bucket, c.Now) // finds damage now, for Err: damage found during Apply cannot be repaired from a checkpoint
+			m.bucketHasStreams(c.Bucket, c.Now) // finds damage now, for Err: damage found during Apply cannot be repaired from a checkpoint
 		}
 		if c.Flush != nil {
 			for i := range c.Flush.Ranges {
@@ -79,7 +79,7 @@ func (f *Fetch) Release() {
 
 // companions returns the names of the internal streams that may change with a stream.
 func (s *state) companions() (names []Name) {
-	if s.rare != nil && s.rare.snapshot != nil {
+	if s.extra != nil && s.extra.snapshot != nil {
 		names = append(names, s.name.Snapshot())
 	}
 	if s.fork != nil {
@@ -171,8 +171,8 @@ func (d *dueScan) read(f *Fetch) error {
 		from, to, delay int64 // keys with times in [from, to] are due now; a later key is due at its time plus delay
 	}{
 		{keyDeadline, math.MinInt64, d.now, 0},
-		{keyLapsed, math.MinInt64, d.now - d.grace, d.grace},
-		{keyLapsed, d.now + correction + 1, math.MaxInt64, 0}, // found expired by a clock that was corrected since
+		{keyExpired, math.MinInt64, d.now - d.grace, d.grace},
+		{keyExpired, d.now + clockCorrection + 1, math.MaxInt64, 0}, // found expired by a clock that was corrected since
 	} {
 		span, from := &d.spans[i], secondaryKey(want.kind, want.from, "")
 		if bytes.Compare(from, span.from) < 0 || bytes.Compare(from, span.to) > 0 {

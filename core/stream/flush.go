@@ -44,9 +44,9 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 		return m.replaceRanges(s, object, r)
 	}
 	s = m.unshared(s) // not marked as changed: the last checkpoint has this extent, or a later append has marked the stream
-	s.placed, m.streams.placed = m.clock, m.clock
+	s.flushStamp, m.streams.flushStamp = m.clock, m.clock
 	s.cold = append(s.cold, coldRange{to: r.To, object: object, offset: r.Offset, records: s.recordsTo(r.To)})
-	if m.local.forgetful {
+	if m.local.dropFlushed {
 		m.local.memory -= int64(s.hot.Drop(s.flushed()))
 	}
 	m.local.flushed(m, s, int64(r.To-r.From))
@@ -61,7 +61,7 @@ func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	if first == len(s.cold) || last == len(s.cold) || start != r.From || s.cold[last].to != r.To {
 		return false
 	}
-	s = m.own(s)
+	s = m.mutable(s)
 	m.unlink(s, first, last+1)
 	cached := s.cachedRanges()
 	s.cold = slices.Concat(s.cold[:first], []coldRange{{r.To, object, r.Offset, s.cold[last].records}}, s.cold[last+1:])
@@ -85,10 +85,10 @@ func (m *Machine) sweep(objects []uint64) Result {
 type Flushed struct {
 	Name    Name
 	ID      uint64
-	From    uint64  // start of the first extent
-	Places  []Place // adjacent
-	Created int64   // Unix milliseconds
-	Touched int64   // approximate time of the last use by a client
+	From    uint64   // start of the first extent
+	Places  []Extent // adjacent
+	Created int64    // Unix milliseconds
+	Touched int64    // approximate time of the last use by a client
 }
 
 // ObjectSize returns the size of a cold object in bytes, or 0 if the state does not reference it.
@@ -104,7 +104,7 @@ func (s *Snapshot) Objects() []uint64 { return s.objects.Keys() }
 // position from. If it returns false, check Err.
 func (s *Snapshot) Needs(name Name, id, from uint64) bool {
 	st, ok := s.streams.Get(name)
-	return ok && st.id == id && st.few().start.Position <= from
+	return ok && st.id == id && st.readExtra().start.Position <= from
 }
 
 // Live describes the data in a cold object that streams still reference.
@@ -149,7 +149,7 @@ func (s *Snapshot) EachFragmented(visit func(*Flushed) bool) {
 func (f *Flushed) describe(s *state) *Flushed {
 	*f = Flushed{s.name, s.id, s.begin().Position, f.Places[:0], s.created, s.touched}
 	for _, r := range s.cold {
-		f.Places = append(f.Places, Place{To: r.to, Object: r.object, Offset: r.offset})
+		f.Places = append(f.Places, Extent{To: r.to, Object: r.object, Offset: r.offset})
 	}
 	return f
 }

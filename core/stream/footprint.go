@@ -33,7 +33,7 @@ func (m *Machine) Excess() Excess { return m.streams.excess }
 func (e *Excess) add(s *state, sign int64) {
 	switch bytes := int64(s.footprint() - ordinaryBytes); {
 	case bytes <= 0:
-	case s.isPinned():
+	case s.mustStayCached():
 		e.Pinned += sign * bytes
 	default:
 		e.Idle += sign * bytes
@@ -53,9 +53,9 @@ func (s *state) footprint() int {
 		n += int(unsafe.Sizeof(*w)) + len(w.seq) + w.producers.footprint()
 	}
 	if f := s.fork; f != nil {
-		n += int(unsafe.Sizeof(*f)) + len(f.Source) + len(f.Ref) + int(f.Depth)*int(unsafe.Sizeof(Past{}))
+		n += int(unsafe.Sizeof(*f)) + len(f.Source) + len(f.Ref) + int(f.Depth)*int(unsafe.Sizeof(OffsetHistory{}))
 	}
-	if r := s.rare; r != nil {
+	if r := s.extra; r != nil {
 		n += int(unsafe.Sizeof(*r)) + len(r.identity) + len(r.attributes) + len(r.refs)*refBytes + len(r.dates)*int(unsafe.Sizeof(Dated{}))
 		if p := r.snapshot; p != nil {
 			n += int(unsafe.Sizeof(*p)) + len(p.ContentType) + len(p.Digest)
@@ -86,10 +86,10 @@ func (p *producer) footprint() int {
 	switch {
 	case p == nil:
 		return 0
-	case p.answers == nil:
+	case p.ranges == nil:
 		return int(unsafe.Sizeof(*p)) + len(p.id)
 	}
-	return int(unsafe.Sizeof(*p)+unsafe.Sizeof(*p.answers)) + len(p.id)
+	return int(unsafe.Sizeof(*p)+unsafe.Sizeof(*p.ranges)) + len(p.id)
 }
 
 // set puts an entry into the cache, and returns the one that it replaces, or nil.

@@ -26,7 +26,7 @@ func (m *Machine) retain(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if ok && slices.Contains(s.refs(), c.Ref) {
 		invariants.Mark("stream: a fork asks again for a reference that it has")
-		return Result{Info: s.described()}
+		return Result{Info: s.infoPointer()}
 	}
 	s, err := m.writable(c.Name, c.Now)
 	switch {
@@ -38,12 +38,12 @@ func (m *Machine) retain(c *Command) Result {
 		return Result{Err: ErrNotFound}
 	case c.Position > s.tail:
 		return Result{Err: ErrBeyondTail}
-	case c.First.Position < s.few().start.Position:
+	case c.First.Position < s.readExtra().start.Position:
 		return Result{Err: ErrTrimmed}
 	}
-	few := s.change()
-	few.refs = append(few.refs, strings.Clone(c.Ref))
-	return Result{Info: s.described()}
+	extra := s.editExtra()
+	extra.refs = append(extra.refs, strings.Clone(c.Ref))
+	return Result{Info: s.infoPointer()}
 }
 
 // release applies OpRelease: it drops a fork's reference. Dropping the last reference of a soft-deleted stream removes
@@ -53,9 +53,9 @@ func (m *Machine) release(c *Command) Result {
 	if !ok {
 		return Result{}
 	}
-	s = m.own(s)
-	few := s.change()
-	few.refs = slices.DeleteFunc(few.refs, func(ref string) bool { return ref == c.Ref })
+	s = m.mutable(s)
+	extra := s.editExtra()
+	extra.refs = slices.DeleteFunc(extra.refs, func(ref string) bool { return ref == c.Ref })
 	if s.deleted {
 		invariants.Mark("stream: a fork releases a deleted source")
 		m.retire(s)
@@ -72,13 +72,13 @@ func (m *Machine) activate(c *Command, events []Event) (Result, []Event) {
 		return Result{Err: ErrNotFound}, events
 	}
 	if s.pending {
-		s = m.own(s)
+		s = m.mutable(s)
 		s.pending = false
 		s.touched = max(s.touched, c.Now)
 		m.pending.Delete(s.name)
-		events = append(events, bornEvent(s, nil))
+		events = append(events, createdEvent(s, nil))
 	}
-	return Result{Created: true, Next: s.at(s.tail), Closed: s.closed, Info: s.described()}, events
+	return Result{Created: true, Next: s.at(s.tail), Closed: s.closed, Info: s.infoPointer()}, events
 }
 
 // abandon removes a pending fork. Its reference is still released through the outbox, because an earlier retain may
@@ -151,7 +151,7 @@ func (d *detachment) keep(name Name) bool {
 	if s.tail == s.base() {
 		return false
 	}
-	m.detach(m.own(s))
+	m.detach(m.mutable(s))
 	if !s.deleted {
 		d.detached = append(d.detached, s.name)
 	}
@@ -160,7 +160,7 @@ func (d *detachment) keep(name Name) bool {
 
 // detach turns a fork into an ordinary stream by trimming its inherited bytes.
 func (m *Machine) detach(s *state) {
-	own, r := s.begin(), s.change()
+	own, r := s.begin(), s.editExtra()
 	s.fork, r.start, r.before = nil, own, 0
 	if r.first.Position < own.Position {
 		r.first = own

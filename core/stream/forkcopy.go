@@ -64,10 +64,10 @@ func (m *Machine) forkWith(name Name, ref string) (*state, bool) {
 // inheritedStart returns the first inherited byte that a fork retains, or the end of the inherited bytes if it retains
 // none.
 func (s *state) inheritedStart() Mark {
-	if start := s.few().start; start.Position < s.fork.At {
+	if start := s.readExtra().start; start.Position < s.fork.At {
 		return start
 	}
-	return Mark{s.fork.At, s.before()}
+	return Mark{s.fork.At, s.inheritedRecords()}
 }
 
 // copyChunk applies OpCopy. It ignores a chunk that does not continue the copy.
@@ -84,7 +84,7 @@ func (m *Machine) copyChunk(c *Command) Result {
 		return Result{Err: err}
 	}
 	if s.pending { // otherwise its TTL could end, and a repeated create would restart the copy
-		s = m.own(s)
+		s = m.mutable(s)
 		s.touched = max(s.touched, c.Now)
 	}
 	if dst.counted {
@@ -101,7 +101,7 @@ func (m *Machine) copyChunk(c *Command) Result {
 // copyOf returns the modifiable copy of a cross-bucket fork, and creates it if necessary.
 func (m *Machine) copyOf(s *state) (*state, error) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
-		return m.own(dst), nil
+		return m.mutable(dst), nil
 	}
 	if m.lastStream > MaxIncarnation-MaxGroups {
 		return nil, ErrIncarnations
@@ -111,7 +111,7 @@ func (m *Machine) copyOf(s *state) (*state, error) {
 	dst := &state{
 		generation: m.generation, name: s.name.forkCopy(), id: m.lastStream, media: s.media, closed: true,
 		counted: s.counted, tail: start.Position, records: start.Records, created: m.now, touched: m.now, expiry: Forever(),
-		rare: &rare{refs: []string{s.fork.detachedRef()}, first: start, start: start},
+		extra: &extraFields{refs: []string{s.fork.detachedRef()}, first: start, start: start},
 	}
 	dst.hot.Reset(dst.tail)
 	m.add(dst)
@@ -132,7 +132,7 @@ func (m *Machine) detachFork(c *Command, events []Event) (Result, []Event) {
 		if err != nil {
 			return Result{Err: err}, events
 		}
-		m.adoptCopy(m.own(s), dst)
+		m.adoptCopy(m.mutable(s), dst)
 	}
 	return m.activate(c, events)
 }
@@ -163,10 +163,10 @@ func (m *Machine) trimCopy(s *state) {
 		return
 	}
 	start := s.inheritedStart()
-	if dst, ok := m.streams.Get(s.fork.Source); ok && start.Position > dst.few().start.Position {
-		m.holdCopy(s, dst)
-		dst = m.own(dst)
-		dst.change().first = start
+	if dst, ok := m.streams.Get(s.fork.Source); ok && start.Position > dst.readExtra().start.Position {
+		m.pinCopy(s, dst)
+		dst = m.mutable(dst)
+		dst.editExtra().first = start
 		m.discardTrimmed(dst)
 	}
 }
@@ -174,7 +174,7 @@ func (m *Machine) trimCopy(s *state) {
 // leaveSource removes the copy of a fork that is being removed, and queues the release of any other source.
 func (m *Machine) leaveSource(s *state) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
-		m.holdCopy(s, dst)
+		m.pinCopy(s, dst)
 		m.remove(dst)
 	}
 	if !s.fork.Source.isForkCopy() {

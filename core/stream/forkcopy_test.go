@@ -79,7 +79,7 @@ func TestARestoreIgnoresTheCopyOfAnotherFork(t *testing.T) {
 	place := func(name Name) int { return map[string]int{"aaaa": 0, "v1": 1}[name.Bucket()] }
 	source, fork, _ := copyingFork(t, 10)
 	dst, _ := fork.streams.Get(Name("v1/fork").forkCopy())
-	dst.change().refs = []string{"other"}
+	dst.editExtra().refs = []string{"other"}
 	Reconcile([]*Machine{source, fork}, place, 0)
 	if info, err := fork.Stat("v1/fork", 0); err != nil || info.Fork.Source != "aaaa/doc" {
 		t.Errorf("the fork reads %+v, %v", info.Fork, err)
@@ -90,7 +90,7 @@ func TestAResponseInProgressKeepsTheCopy(t *testing.T) {
 	for _, ops := range [][]Op{{OpTrim}, {OpDelete}, {OpTrim, OpDelete}} {
 		_, m, apply := copyingFork(t, 10)
 		id := apply(m, Command{Op: OpDetach, Name: "v1/fork", Ref: "r"}).Info.ID
-		m.Hold(id)
+		m.Pin(id)
 		for _, op := range ops {
 			apply(m, Command{Op: op, Name: "v1/fork", ID: id, Position: 13, Automatic: true})
 		}
@@ -102,8 +102,8 @@ func TestAResponseInProgressKeepsTheCopy(t *testing.T) {
 		if plan, err = m.InheritedPlan(f.Source, f.SourceID, 2, 10); err != nil || string(bytes.Join(plan.Spans[0].Hot, nil)) != "23456789" {
 			t.Errorf("after operations %v the fork inherits %+v, %v", ops, plan.Spans, err)
 		}
-		if m.LetGo(id); m.Memory() != 0 || len(m.Held()) != 0 {
-			t.Errorf("after operations %v: %d bytes of memory, and %d are held", ops, m.Memory(), m.Held())
+		if m.Unpin(id); m.Memory() != 0 || len(m.Pinned()) != 0 {
+			t.Errorf("after operations %v: %d bytes of memory, and %d are held", ops, m.Memory(), m.Pinned())
 		}
 	}
 }

@@ -51,10 +51,10 @@ func (s *state) identity() string {
 }
 
 func (s *state) storedIdentity() string {
-	if s.rare == nil {
+	if s.extra == nil {
 		return ""
 	}
-	return s.rare.identity
+	return s.extra.identity
 }
 
 // deriveIdentity computes a stream's identity. The formula must never change: it is a rule of the state machine, and
@@ -71,9 +71,9 @@ func deriveIdentity(name Name, created int64, salt uint64) string {
 func (m *Machine) assignIdentity(s *state, c *Command) {
 	switch {
 	case c.Identity != "":
-		s.change().identity = strings.Clone(c.Identity)
+		s.editExtra().identity = strings.Clone(c.Identity)
 	case m.removed != 0 && s.created <= m.removed: // created in the same millisecond as a removed stream, or the clock was set back
-		s.change().identity = deriveIdentity(s.name, s.created, s.id)
+		s.editExtra().identity = deriveIdentity(s.name, s.created, s.id)
 	}
 }
 

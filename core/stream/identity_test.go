@@ -67,7 +67,7 @@ func TestIdentitiesSurviveEveryFormOfAState(t *testing.T) {
 		},
 		"split": func(m *Machine) *Machine {
 			m.Apply(&Command{Op: OpSplit, Group: 1, AllSlots: true}, nil)
-			return read(m.Half().Machine())
+			return read(m.Child().Machine())
 		},
 		"trim": func(m *Machine) *Machine {
 			info, _ := m.Stat("v1/given", 1000)

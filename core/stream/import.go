@@ -20,8 +20,8 @@ func (m *Machine) importProducer(c *Command) Result {
 	if !ok || c.Producer.ID == "" {
 		return Result{Err: ErrNotFound}
 	}
-	s = m.own(s)
-	s.remembers(c)
+	s = m.mutable(s)
+	s.ensureWriters(c)
 	known := s.producers.find(c.Producer.ID)
 	if known != nil && (c.Close || c.Now < known.used) { // accept never moves the time back
 		s.producers, known = s.producers.without(known.id), nil
@@ -35,7 +35,7 @@ func (m *Machine) importProducer(c *Command) Result {
 func (t *producers) without(id string) (rest producers) {
 	t.each(func(p *producer) {
 		if p.id != id {
-			rest.accept(nil, p.tuple(), p.next, p.used, p.answers)
+			rest.accept(nil, p.tuple(), p.next, p.used, p.ranges)
 		}
 	})
 	return rest

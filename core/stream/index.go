@@ -70,7 +70,7 @@ type Cursor interface {
 const (
 	keyDeadline   = 'd' // when the stream expires, or its own grace period ends
 	keyFragmented = 'f' // it has more than FewRanges ranges
-	keyLapsed     = 'l' // when it was found expired
+	keyExpired    = 'l' // when it was found expired
 	keyEntry      = 'n'
 	keyRetained   = 'r' // it is a fork, has forks, or is hidden from clients
 )
@@ -103,8 +103,8 @@ func (s *state) secondaryKeys() (keys [][]byte) {
 	}
 	switch at, expires := s.deadline(); {
 	case !expires || s.deleted:
-	case s.lapsed != 0:
-		keys = append(keys, secondaryKey(keyDeadline, s.lapsed+s.grace(math.MaxInt64), s.name), secondaryKey(keyLapsed, s.lapsed, s.name))
+	case s.expiredAt != 0:
+		keys = append(keys, secondaryKey(keyDeadline, s.expiredAt+s.grace(math.MaxInt64), s.name), secondaryKey(keyExpired, s.expiredAt, s.name))
 	default:
 		keys = append(keys, secondaryKey(keyDeadline, at, s.name))
 	}
@@ -124,7 +124,7 @@ func (s *state) isRetained() bool { return s.fork != nil || len(s.refs()) > 0 ||
 // appendRow encodes an entry's value: the log indexes of its last change and last flush, followed by the state unless
 // the entry is a tombstone.
 func (s *state) appendRow(dst []byte) []byte {
-	dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.changed), s.placed)
+	dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.changed), s.flushStamp)
 	if s.absent {
 		return dst
 	}
@@ -138,7 +138,7 @@ func (d *Decoder) row(name Name, types *mediaTypes) *state {
 		return &state{name: name, absent: true, changed: changed}
 	}
 	s := d.state(types)
-	if s.changed, s.placed = changed, placed; s.name != name {
+	if s.changed, s.flushStamp = changed, placed; s.name != name {
 		d.Fail()
 	}
 	return s
@@ -235,7 +235,7 @@ func (l *layers) get(name Name) (*state, error) {
 func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (*state, error) {
 	d := Decoder{buf: value}
 	s := d.row(name, types)
-	if d.err != nil || len(d.buf) > 0 || s.isPinned() {
+	if d.err != nil || len(d.buf) > 0 || s.mustStayCached() {
 		return nil, indexError(in.Fail(fmt.Errorf("entry of %q: %w", name, ErrCodec)))
 	}
 	if s.absent {

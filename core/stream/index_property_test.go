@@ -163,7 +163,7 @@ func checkTotals(t *rapid.T, m *Machine) {
 			o := live[r.object]
 			o.count(name, s.rangeBytes(i), 1)
 			live[r.object] = o
-			if known, _ := m.objects.Get(r.object); max(s.changed, s.placed) < known.since {
+			if known, _ := m.objects.Get(r.object); max(s.changed, s.flushStamp) < known.since {
 				t.Fatalf("%s is older than its object %+v", name, known)
 			}
 		}
@@ -293,8 +293,8 @@ func TestRestock(t *testing.T) {
 		}
 		return entries
 	}
-	restock := func(m *Machine, entries [][]byte) (*Restocked, error) {
-		return m.Freeze().Restock(func(add func([]byte) error) (err error) {
+	restock := func(m *Machine, entries [][]byte) (*RebuiltIndex, error) {
+		return m.Freeze().RebuildIndex(func(add func([]byte) error) (err error) {
 			for _, e := range entries {
 				err = errors.Join(err, add(e))
 			}
@@ -316,7 +316,7 @@ func TestRestock(t *testing.T) {
 		t.Fatalf("from a checkpoint that lacks a stream: %v", err)
 	}
 	r, err := restock(m, entries)
-	if err != nil || !m.UseRestocked(r) {
+	if err != nil || !m.UseRebuiltIndex(r) {
 		t.Fatal(err)
 	}
 	if _, err := m.Freeze().WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want.Bytes()) {
@@ -339,13 +339,13 @@ func TestRestockFindsDamageInNewerTables(t *testing.T) {
 	stack[0].Table.(*memoryTable).damaged = true
 	_ = oldestTable(m).Fail(errDamage)
 
-	r, err := m.Freeze().Restock(func(add func([]byte) error) (err error) {
+	r, err := m.Freeze().RebuildIndex(func(add func([]byte) error) (err error) {
 		for _, e := range entries {
 			err = errors.Join(err, add(e))
 		}
 		return err
 	})
-	if err != nil || !m.UseRestocked(r) {
+	if err != nil || !m.UseRebuiltIndex(r) {
 		t.Fatal(err)
 	}
 	if _, err := m.Freeze().WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want.Bytes()) {
@@ -362,8 +362,8 @@ func TestCompactionFindsRestockedStreams(t *testing.T) {
 	_ = m.Cut(Base{}).Each(func(s Changed) bool { entry = s.Entry(nil, nil); return true })
 	spillNow(t, m, SpillOptions{})
 	_ = oldestTable(m).Fail(errDamage)
-	restocked, err := m.Freeze().Restock(func(add func([]byte) error) error { return add(entry) })
-	if err != nil || !m.UseRestocked(restocked) {
+	restocked, err := m.Freeze().RebuildIndex(func(add func([]byte) error) error { return add(entry) })
+	if err != nil || !m.UseRebuiltIndex(restocked) {
 		t.Fatal(err)
 	}
 	found := 0

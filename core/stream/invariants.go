@@ -12,7 +12,7 @@ const maxRecounted = 256
 type observation struct {
 	rising [6]uint64 // counters that never decrease
 	stream progress  // of the command's stream
-	child  *Half
+	child  *Child
 
 	entries int  // in the cache
 	indexed bool // some streams may be in the index only
@@ -38,9 +38,9 @@ type remainder struct {
 
 func (m *Machine) observe(c *Command) (o observation) {
 	o.rising = [...]uint64{m.lastStream, m.lastOutbox, m.lastObject, m.lastVersion, m.level, uint64(m.removed)}
-	o.child = m.half
+	o.child = m.child
 	if s, ok := m.streams.cached(c.Name); ok {
-		o.stream = progress{s.id, s.tail, s.records, s.few().first.Position, s.flushed(), s.closed, s.deleted}
+		o.stream = progress{s.id, s.tail, s.records, s.readExtra().first.Position, s.flushed(), s.closed, s.deleted}
 	}
 	o.entries, o.indexed = m.streams.cache.Len(), m.HasTables()
 	if o.counted = max(o.entries, m.objects.Len(), m.accounts.Len()) <= maxRecounted; o.counted {
@@ -62,7 +62,7 @@ func (r *remainder) add(m *Machine) {
 	})
 	m.streams.eachCached(func(s *state) {
 		r.streams--
-		if s.lapsed != 0 {
+		if s.expiredAt != 0 {
 			r.expired--
 		}
 		if s.name.isInternal() {
@@ -90,8 +90,8 @@ func (m *Machine) checkCommand(c *Command, before observation) {
 		return
 	}
 	m.checkCache()
-	if m.half != nil && m.half != before.child { // a split: the two groups together have the former totals
-		child := m.half.live.Load()
+	if m.child != nil && m.child != before.child { // a split: the two groups together have the former totals
+		child := m.child.live.Load()
 		child.checkCache()
 		after.rest.add(child)
 		after.entries += child.streams.cache.Len()
@@ -116,7 +116,7 @@ func (p progress) checkNext(next progress) {
 
 // checkStream checks a stream in the cache.
 func (m *Machine) checkStream(s *state) {
-	invariants.Check(s.sound(), "the flushed ranges are in order between the first retained byte and the tail")
+	invariants.Check(s.valid(), "the flushed ranges are in order between the first retained byte and the tail")
 	invariants.Check(s.hot.Start() <= s.flushed() && s.hot.End() == s.tail, "the ring has all bytes after the flushed ranges")
 	invariants.Check(!s.counted || s.ascends(s.begin().Records), "the record counts of the flushed ranges never decrease")
 	invariants.Check((s.ticket != 0) == (s.unflushed() > 0), "a stream is queued for a flush exactly while it has unflushed bytes")
@@ -132,7 +132,7 @@ func (m *Machine) checkCache() {
 		m.checkStream(s)
 		memory, unflushed = memory+int64(s.hot.Size()), unflushed+s.unflushed()
 	})
-	for _, h := range m.local.held {
+	for _, h := range m.local.pins {
 		if h.removed != nil {
 			memory += int64(h.removed.hot.Size())
 		}

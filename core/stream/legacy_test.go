@@ -16,7 +16,7 @@ type migrated struct {
 
 func newMigrated(t *testing.T) migrated {
 	g := migrated{t, NewMachine(1)}
-	g.apply(&Command{Op: OpImport, Name: "v1/old", ID: 3, Past: LegacyPast(), Expiry: Forever(), Data: make([]byte, 42)})
+	g.apply(&Command{Op: OpImport, Name: "v1/old", ID: 3, Past: LegacyHistory(), Expiry: Forever(), Data: make([]byte, 42)})
 	return g
 }
 
@@ -31,7 +31,7 @@ func (g migrated) apply(c *Command) Result {
 
 func (g migrated) info(name Name) *Info {
 	s, _ := g.m.streams.Get(name)
-	return s.described()
+	return s.infoPointer()
 }
 
 func (g migrated) fork(name, source Name, at uint64) *Info {

@@ -6,21 +6,21 @@ import "strings"
 // work and caches. It may differ between replicas, is not in snapshots, and is rebuilt on
 // restore.
 type local struct {
-	memory     int64 // bytes of ring memory
-	unflushed  int64 // bytes that only rings hold
-	dirty      lazyQueue[dirtyStream]
-	cached     lazyQueue[cachedRange]
-	deadlines  deadlines
-	expired    int // expired streams in their grace period
-	internal   int // internal streams: the contents of stream snapshots, and copies of forks
-	overheads  overheads
-	held       map[uint64]*held
-	media      mediaTypes
-	lastTicket uint64
-	scanned    scanned
-	unspilled  int  // entries that the last spillBatch left in the cache
-	forgetful  bool // flushed bytes leave memory at once
-	hasher     *hasher
+	memory      int64 // bytes of ring memory
+	unflushed   int64 // bytes that only rings hold
+	dirty       lazyQueue[dirtyStream]
+	cached      lazyQueue[cachedRange]
+	deadlines   deadlines
+	expired     int // expired streams in their grace period
+	internal    int // internal streams: the contents of stream snapshots, and copies of forks
+	overheads   overheads
+	pins        map[uint64]*pin
+	media       mediaTypes
+	lastTicket  uint64
+	scanned     scanned
+	unspilled   int  // entries that the last spillBatch left in the cache
+	dropFlushed bool // flushed bytes leave memory at once
+	hasher      *hasher
 }
 
 // dirtyStream is a queue entry for a stream with unflushed bytes. It is live while the stream has the same ticket.
@@ -103,20 +103,20 @@ func (l *local) forget(m *Machine, s *state) {
 		l.cached.died(n, m.isCached)
 	}
 	if !s.deleted {
-		l.unlapse(s)
+		l.uncountExpired(s)
 		l.deadlines.unwatch(m, s)
 	}
 }
 
-// lapse accounts for a stream that expired.
-func (l *local) lapse(at int64) {
+// countExpired accounts for a stream that expired.
+func (l *local) countExpired(at int64) {
 	l.expired++
 	l.deadlines.newest = max(l.deadlines.newest, at)
 }
 
-// unlapse accounts for the end of a stream's grace period, if it was in one.
-func (l *local) unlapse(s *state) {
-	if s.lapsed != 0 {
+// uncountExpired accounts for the end of a stream's grace period, if it was in one.
+func (l *local) uncountExpired(s *state) {
+	if s.expiredAt != 0 {
 		l.expired--
 	}
 }
@@ -161,7 +161,7 @@ func (l *local) queue(m *Machine) {
 		}
 		if !s.deleted {
 			l.deadlines.watch(s)
-			l.deadlines.newest = max(l.deadlines.newest, s.lapsed)
+			l.deadlines.newest = max(l.deadlines.newest, s.expiredAt)
 		}
 	})
 }
@@ -170,7 +170,7 @@ func (l *local) queue(m *Machine) {
 func (m *Machine) recount() {
 	m.now = m.time
 	for _, bucket := range m.accounts.Keys() {
-		a := m.unsettled(Name(bucket))
+		a := m.mutableAccount(Name(bucket))
 		a.streams, a.bytes = 0, 0
 	}
 	live := make(map[uint64]object, m.objects.Len())
@@ -180,14 +180,14 @@ func (m *Machine) recount() {
 		if t.count++; s.generation == 0 {
 			t.sum += s.checksum()
 		}
-		a := m.unsettled(name)
+		a := m.mutableAccount(name)
 		a.bytes += s.stored()
 		if name.isInternal() {
 			l.internal++
 		} else if s.isVisible() {
 			a.streams++
 		}
-		if s.lapsed != 0 {
+		if s.expiredAt != 0 {
 			l.expired++
 		}
 		l.overheads.countStream(s, 1)

@@ -16,9 +16,9 @@ type Machine struct {
 	// with a snapshot and must be copied before it changes.
 	generation uint32
 
-	share slot.Share // the slots whose streams and metadata entries the group has
-	given []Given    // slots that splits have moved away; snapshots share a prefix of the slice
-	half  *Half      // initial state of the latest child, until the child has it on disk
+	share      slot.Share   // the slots whose streams and metadata entries the group has
+	movedSlots []MovedSlots // slots that splits have moved away; snapshots share a prefix of the slice
+	child      *Child       // initial state of the latest child, until the child has it on disk
 
 	streams    streamSet
 	pending    btree.Map[Name, struct{}] // forks that wait for their source
@@ -31,8 +31,8 @@ type Machine struct {
 	objects    btree.Map[uint64, object]
 	garbage    []uint64 // unreferenced objects, until OpSweep; snapshots share a prefix of the slice
 	lastObject uint64
-	loans      []loan // objects that child groups still reference; shared with snapshots
-	lender     uint32 // the parent group, or this group if no split created it
+	shared     []sharedObjects // objects that child groups still reference; shared with snapshots
+	parent     uint32          // the parent group, or this group if no split created it
 
 	metadata    btree.Map[string, metadataEntry]
 	lastVersion uint64
@@ -49,9 +49,9 @@ type Machine struct {
 
 // object is a cold object that the group's state references.
 type object struct {
-	ranges int // live ranges in it
-	lent   int // number of child groups that also reference it
-	size   int64
+	ranges  int // live ranges in it
+	sharers int // number of child groups that also reference it
+	size    int64
 
 	// Derived, for compaction.
 	bytes int64  // in the live ranges
@@ -79,7 +79,7 @@ const MaxGroups = 4096
 // cluster.
 func NewMachine(group uint32) *Machine {
 	group %= MaxGroups
-	return &Machine{generation: 1, share: slot.All(), lender: group, lastStream: uint64(group), level: Level}
+	return &Machine{generation: 1, share: slot.All(), parent: group, lastStream: uint64(group), level: Level}
 }
 
 // SkipIncarnations advances the incarnation counter beyond any value that an earlier process can have used. It is for a
@@ -112,7 +112,7 @@ func (m *Machine) applyUnchecked(c *Command, events []Event) (Result, []Event) {
 	if m.streams.disk != nil {
 		return m.applyIndexed(c, events)
 	}
-	return m.decide(c, events)
+	return m.validateAndApply(c, events)
 }
 
 // applyIndexed is Apply for a machine that may have to read its index.
@@ -131,10 +131,10 @@ func (m *Machine) applyIndexed(c *Command, events []Event) (r Result, extended [
 		}
 	}()
 	m.streams.applying = &m.local
-	return m.decide(c, events)
+	return m.validateAndApply(c, events)
 }
 
-func (m *Machine) decide(c *Command, events []Event) (Result, []Event) {
+func (m *Machine) validateAndApply(c *Command, events []Event) (Result, []Event) {
 	if err := c.validate(); err != nil {
 		return Result{Err: err}, events
 	}
@@ -146,7 +146,7 @@ func (m *Machine) decide(c *Command, events []Event) (Result, []Event) {
 	defer m.streams.endCommand()
 	r, events := m.apply(c, events)
 	if r.Err != nil {
-		r, events = m.reconsider(c, r, events)
+		r, events = m.retryIfUnexpired(c, r, events)
 	}
 	if r.Err == nil {
 		m.time = c.Now
@@ -154,14 +154,14 @@ func (m *Machine) decide(c *Command, events []Event) (Result, []Event) {
 	return r, events
 }
 
-// reconsider checks the expiry of a stream whose command was refused. If the stream has not
+// retryIfUnexpired checks the expiry of a stream whose command was refused. If the stream has not
 // expired after all, it applies the command again.
-func (m *Machine) reconsider(c *Command, r Result, events []Event) (Result, []Event) {
+func (m *Machine) retryIfUnexpired(c *Command, r Result, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
-	if !ok || !s.unjudged(c.Now) {
+	if !ok || !s.expiryOutdated(c.Now) {
 		return r, events
 	}
-	if s, events = m.judge(s, c.Now, events); s.lapsed != 0 {
+	if s, events = m.recordExpiry(s, c.Now, events); s.expiredAt != 0 {
 		invariants.Mark("stream: a refused command is the first to find its stream expired")
 		return r, events
 	}
@@ -219,7 +219,7 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	case OpSplitDone:
 		return m.splitDone(c), events
 	case OpReturn:
-		return m.takeBack(c), events
+		return m.releaseShared(c), events
 	case OpUpgrade:
 		return m.upgrade(c), events
 	case OpBucket:
@@ -230,14 +230,14 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	return Result{Err: fmt.Errorf("operation %d %w", c.Op, errNoRule)}, events
 }
 
-// own returns a modifiable s, and marks it as changed by the current command. It copies s if a snapshot shares it.
-func (m *Machine) own(s *state) *state {
+// mutable returns a modifiable s, and marks it as changed by the current command. It copies s if a snapshot shares it.
+func (m *Machine) mutable(s *state) *state {
 	s = m.unshared(s)
 	s.changed, m.streams.changed = m.clock, m.clock
 	return s
 }
 
-// unshared is like own, but does not mark s as changed for the next checkpoint.
+// unshared is like mutable, but does not mark s as changed for the next checkpoint.
 func (m *Machine) unshared(s *state) *state {
 	if s.generation != m.generation {
 		shared := s
@@ -257,7 +257,7 @@ func (m *Machine) writable(name Name, now int64) (*state, error) {
 	if err := s.readable(now); err != nil {
 		return nil, err
 	}
-	return m.own(s), nil
+	return m.mutable(s), nil
 }
 
 // incarnation returns one incarnation of a name, visible to clients or not.
@@ -314,7 +314,7 @@ func (m *Machine) unlink(s *state, first, last int) {
 
 // keepObject stores the updated record of an object, or moves the object to the garbage list if nothing references it.
 func (m *Machine) keepObject(id uint64, o object) {
-	if o.ranges > 0 || o.lent > 0 {
+	if o.ranges > 0 || o.sharers > 0 {
 		m.objects.Set(id, o)
 		return
 	}

@@ -182,7 +182,7 @@ func (x *experiment) checkSnapshot(t *rapid.T, side side, m *Machine, s *modelSt
 		return
 	}
 	info, _ := m.streams.Get(s.name)
-	kept := info.few().snapshot
+	kept := info.readExtra().snapshot
 	p, err := m.InheritedPlan(s.name.Snapshot(), kept.ID, 0, kept.Size)
 	if got := x.read(t, side, m, p); err != nil || !bytes.Equal(got, s.content) {
 		t.Fatalf("the snapshot of %s is %q, want %q, %v", s.name, got, s.content, err)
@@ -223,7 +223,7 @@ func checkAccounts(t *rapid.T, m *Machine) {
 		}
 		memory += int64(s.hot.Size())
 		unflushed += s.unflushed()
-		if s.name != name || !s.sound() || s.hot.End() != s.tail || s.hot.Start() > s.flushed() {
+		if s.name != name || !s.valid() || s.hot.End() != s.tail || s.hot.Start() > s.flushed() {
 			t.Fatalf("%s is unsound: %+v", name, s)
 		}
 		return true
@@ -293,15 +293,15 @@ func (x *experiment) checkObjects(t *rapid.T, m *Machine) {
 		return true
 	})
 	lent := map[uint64]int{}
-	for _, l := range m.loans {
+	for _, l := range m.shared {
 		for _, id := range l.objects {
 			lent[id]++
 		}
 	}
 	known := map[uint64]int{}
 	m.objects.Scan(func(id uint64, o object) bool {
-		known[id] = o.ranges + o.lent
-		if o.ranges != ranges[id] || o.lent != lent[id] || known[id] == 0 {
+		known[id] = o.ranges + o.sharers
+		if o.ranges != ranges[id] || o.sharers != lent[id] || known[id] == 0 {
 			t.Fatalf("object %d has %d ranges and is lent %d times, the state says %+v", id, ranges[id], lent[id], o)
 		}
 		return true

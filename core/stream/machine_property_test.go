@@ -384,7 +384,7 @@ func (x *experiment) touch(t *rapid.T) {
 
 // jump sets the clock far ahead, or further.
 func (x *experiment) jump(t *rapid.T) {
-	by := rapid.SampledFrom([]int64{correction / 2, 2 * correction, 1 << 40}).Draw(t, "by")
+	by := rapid.SampledFrom([]int64{clockCorrection / 2, 2 * clockCorrection, 1 << 40}).Draw(t, "by")
 	x.now, x.ahead = x.now+by, x.ahead+by
 }
 

@@ -22,7 +22,7 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 			d.dead--
 			continue
 		}
-		if top.at = s.attention(now, grace); top.at <= now {
+		if top.at = s.nextCheck(now, grace); top.at <= now {
 			due = append(due, top.name)
 			top.at = now + dueAgain
 		}
@@ -37,13 +37,13 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 // KeepFlushed sets whether flushed bytes stay in memory until Evict drops them. A new machine
 // keeps them. A replica that replays a log must not, because Evict does not run during
 // replay and the log may be much larger than the memory.
-func (m *Machine) KeepFlushed(keep bool) { m.local.forgetful = !keep }
+func (m *Machine) KeepFlushed(keep bool) { m.local.dropFlushed = !keep }
 
 // Evict frees about target bytes of ring memory by dropping flushed bytes, in the order of their flushes. It returns
 // the number of bytes freed. It first drops the trimmed bytes that are kept for responses in progress, so that slow
 // readers cannot block appends.
 func (m *Machine) Evict(target int64) (freed int64) {
-	for _, h := range m.local.held {
+	for _, h := range m.local.pins {
 		freed += h.evict()
 	}
 	q := &m.local.cached

@@ -76,7 +76,7 @@ func (s *modelStream) expired(now int64) bool {
 }
 
 func (s *modelStream) judge(now int64) {
-	if corrected := s.lapsed-now > correction; s.hidden || s.lapsed != 0 && !corrected {
+	if corrected := s.lapsed-now > clockCorrection; s.hidden || s.lapsed != 0 && !corrected {
 		return
 	}
 	if s.lapsed = 0; s.expired(now) {
@@ -92,7 +92,7 @@ func (s *modelStream) due(now, grace int64) bool {
 	case s.lapsed == 0:
 		return s.expired(now)
 	}
-	return s.lapsed-now > correction || now-s.lapsed >= min(grace, s.life.TTL*1000)
+	return s.lapsed-now > clockCorrection || now-s.lapsed >= min(grace, s.life.TTL*1000)
 }
 
 func (m *model) expire(s *modelStream, now, grace int64) {

@@ -54,7 +54,7 @@ func (t *ticketSet) has(ticket uint64) bool {
 // moveSlots moves everything that belongs to the slots in to.share from m to to.
 func (m *Machine) moveSlots(to *Machine) {
 	from, l := &m.local, &to.local
-	l.media, l.forgetful = mediaTypes{maps.Clone(from.media.known)}, from.forgetful
+	l.media, l.dropFlushed = mediaTypes{maps.Clone(from.media.known)}, from.dropFlushed
 	l.lastTicket, from.scanned = from.lastTicket, scanned{}
 	l.deadlines.late, l.deadlines.newest, l.deadlines.grace = from.deadlines.late, from.deadlines.newest, from.deadlines.grace
 	p := &slotMove{from: m, to: to, ranges: make(map[uint64]object), tickets: newTicketSet(from)}
@@ -67,7 +67,7 @@ func (m *Machine) moveSlots(to *Machine) {
 	p.metadata()
 	queues.Wait()
 	p.sweep()
-	m.lend(to, p.ranges)
+	m.shareObjects(to, p.ranges)
 }
 
 // streams divides the cache. Both groups keep all index tables, and each sees only its own rows in them. The rows that
@@ -100,7 +100,7 @@ func (p *slotMove) streams() {
 	to.excess = to.countExcess()
 	to.setDisk(from.disk.narrow(p.to.Group(), p.to.share))
 	from.setDisk(from.disk.narrow(p.from.Group(), p.from.share))
-	from.forgotten, to.forgotten = p.from.clock, p.from.clock // earlier checkpoints cover other slots, so the next ones must be full
+	from.stampFloor, to.stampFloor = p.from.clock, p.from.clock // earlier checkpoints cover other slots, so the next ones must be full
 }
 
 func (p *slotMove) moves(name Name) bool { return p.to.share.HasKey(name.Affinity()) }
@@ -120,12 +120,12 @@ func (p *slotMove) move(s *state) *state {
 		from.internal--
 		to.internal++
 	}
-	if s.lapsed != 0 {
-		from.unlapse(s)
-		to.lapse(s.lapsed)
+	if s.expiredAt != 0 {
+		from.uncountExpired(s)
+		to.countExpired(s.expiredAt)
 	}
-	if from.held[s.id] != nil {
-		p.to.Hold(s.id)
+	if from.pins[s.id] != nil {
+		p.to.Pin(s.id)
 	}
 	return p.moveCold(s)
 }

@@ -95,7 +95,7 @@ func digits(text string) (value uint64, ok bool) {
 // it, and their forks, keep these legacy tokens. A legacy token looks like today's token of
 // position 0, so only the stream can tell which one a client means: see Info.Resolve.
 
-// LegacyIncarnation marks the legacy token format in an Offset or a Past. It is never the ID of a stream.
+// LegacyIncarnation marks the legacy token format in an Offset or an OffsetHistory. It is never the ID of a stream.
 const LegacyIncarnation = 1 << 62
 
 // MigratedFloor is where the incarnations of new streams begin in a group with migrated streams. The second
@@ -106,8 +106,10 @@ const MigratedFloor = 1 << 48
 // may be a legacy one. Nodes of earlier releases forward these bits, and ignore them at position 0.
 const lastDigitShift = 56
 
-// LegacyPast returns the Past of a stream whose offsets are all legacy tokens.
-func LegacyPast() *Past { return &Past{To: MaxOffset, Incarnation: LegacyIncarnation} }
+// LegacyHistory returns the OffsetHistory of a stream whose offsets are all legacy tokens.
+func LegacyHistory() *OffsetHistory {
+	return &OffsetHistory{To: MaxOffset, Incarnation: LegacyIncarnation}
+}
 
 // Legacy reports whether the offset has a legacy token.
 func (o Offset) Legacy() bool { return o.Incarnation == LegacyIncarnation }
@@ -151,7 +153,7 @@ func (i *Info) Legacy() bool { return i.At(MaxOffset).Legacy() }
 
 // present returns the incarnation that distinguishes the stream's future bytes from those of other streams with the
 // same name. id is the stream's ID, which is used instead of LegacyIncarnation.
-func (p *Past) present(id uint64) uint64 {
+func (p *OffsetHistory) present(id uint64) uint64 {
 	if incarnation := p.incarnation(id, MaxOffset); incarnation != LegacyIncarnation {
 		return incarnation
 	}

@@ -73,7 +73,7 @@ func TestASplitDividesTheBuiltInBucketsUsage(t *testing.T) {
 	}
 	want := m.BucketUsage(DefaultBucket, 0)
 	applyAll(t, m, Command{Op: OpSplit, Group: 1})
-	child, err := m.Half().Machine()
+	child, err := m.Child().Machine()
 	if err != nil {
 		t.Fatal(err)
 	}

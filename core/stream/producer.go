@@ -16,7 +16,7 @@ type producer struct {
 	next  uint64 // tail after its last accepted append
 	used  int64  // Unix milliseconds of the last append that was accepted or repeated; never goes back
 
-	answers *answers // nil if the stream does not count records
+	ranges *recordRanges // nil if the stream does not count records
 }
 
 // check validates a tuple against the last accepted one (PROTOCOL.md 5.2.1). A nil
@@ -43,31 +43,31 @@ func (p *producer) check(t Producer) (verdict, error) {
 	return fresh, nil
 }
 
-func (p *producer) accept(t Producer, next uint64, now int64, a *answers) {
-	p.epoch, p.seq, p.next, p.used, p.answers = t.Epoch, t.Seq, next, max(p.used, now), a
+func (p *producer) accept(t Producer, next uint64, now int64, a *recordRanges) {
+	p.epoch, p.seq, p.next, p.used, p.ranges = t.Epoch, t.Seq, next, max(p.used, now), a
 }
 
-// maxAnswers is the number of a producer's latest appends whose record ranges are kept, so that a retry of one of them
+// maxRecordRanges is the number of a producer's latest appends whose record ranges are kept, so that a retry of one of them
 // gets its original range.
-const maxAnswers = 5
+const maxRecordRanges = 5
 
-// answers holds the record ranges of a producer's latest appends, newest first. It is immutable.
-type answers [maxAnswers]Records
+// recordRanges holds the record ranges of a producer's latest appends, newest first. It is immutable.
+type recordRanges [maxRecordRanges]Records
 
-// answered returns p.answers, or nil if p is nil.
-func (p *producer) answered() *answers {
+// rangesOrNil returns p.ranges, or nil if p is nil.
+func (p *producer) rangesOrNil() *recordRanges {
 	if p == nil {
 		return nil
 	}
-	return p.answers
+	return p.ranges
 }
 
-// and returns a copy of a with newest in front, or nil if the stream does not count records.
-func (a *answers) and(newest Records) *answers {
+// with returns a copy of a with newest in front, or nil if the stream does not count records.
+func (a *recordRanges) with(newest Records) *recordRanges {
 	if !newest.Counted {
 		return nil
 	}
-	next := &answers{newest}
+	next := &recordRanges{newest}
 	if a != nil {
 		copy(next[1:], a[:])
 	}
@@ -76,11 +76,11 @@ func (a *answers) and(newest Records) *answers {
 
 // at returns the record range of an earlier append. before is 0 for the latest append, 1 for the previous one, and so
 // on.
-func (a *answers) at(before uint64) Records {
+func (a *recordRanges) at(before uint64) Records {
 	switch {
 	case a == nil:
 		return Records{}
-	case before >= maxAnswers || !a[before].Counted:
+	case before >= maxRecordRanges || !a[before].Counted:
 		return UnknownRecords()
 	}
 	return a[before]
@@ -111,11 +111,11 @@ func (p *producer) checkAppend(c *Command) (verdict, error) {
 	return v, err
 }
 
-// answersBefore returns the earlier record ranges that stay valid when c is accepted. They are indexed by the distance
+// rangesBefore returns the earlier record ranges that stay valid when c is accepted. They are indexed by the distance
 // between sequence numbers, so an append that takes several numbers invalidates them all.
-func (p *producer) answersBefore(c *Command) *answers {
+func (p *producer) rangesBefore(c *Command) *recordRanges {
 	if c.SeqSpan > 0 {
 		return nil
 	}
-	return p.answered()
+	return p.rangesOrNil()
 }

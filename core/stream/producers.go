@@ -80,17 +80,17 @@ func (t *producers) each(fn func(*producer)) {
 }
 
 // accept calls accept on the producer's table, and creates that table if necessary.
-func (t *producers) accept(known *producer, last Producer, next uint64, now int64, a *answers) Producer {
+func (t *producers) accept(known *producer, last Producer, next uint64, now int64, a *recordRanges) Producer {
 	if t.tableOf(last.ID) == nil {
 		t.temporary = new(producerTable)
 	}
 	return t.tableOf(last.ID).accept(known, last, next, now, a)
 }
 
-// setAnswers sets the record ranges of a producer that is being decoded.
-func (t *producers) setAnswers(p *producer, a *answers) {
+// setRanges sets the record ranges of a producer that is being decoded.
+func (t *producers) setRanges(p *producer, a *recordRanges) {
 	before := p.footprint()
-	p.answers = a
+	p.ranges = a
 	if tree := t.tableOf(p.id).many; tree != nil {
 		tree.bytes += p.footprint() - before
 	}

@@ -51,7 +51,7 @@ func (t *producerTable) each(fn func(*producer)) {
 
 // accept records the last append of a producer, and returns the recorded tuple. known is the
 // result of find for the producer.
-func (t *producerTable) accept(known *producer, last Producer, next uint64, now int64, a *answers) Producer {
+func (t *producerTable) accept(known *producer, last Producer, next uint64, now int64, a *recordRanges) Producer {
 	if known != nil && t.many == nil {
 		known.accept(last, next, now, a)
 		return known.tuple()

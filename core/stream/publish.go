@@ -61,15 +61,15 @@ func (m *Machine) publish(c *Command) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	few, next := s.few(), s.tail
-	switch old := few.snapshot; {
+	extra, next := s.readExtra(), s.tail
+	switch old := extra.snapshot; {
 	case s.id != c.ID:
 		err = ErrForeignOffset
 	case old.same(c.Snapshot):
 	case c.Replaces != "" && (old == nil || old.Digest != c.Replaces):
 		err = ErrSnapshotMatch
-	case c.Snapshot.At < few.first.Position:
-		err, next = ErrTrimmed, few.first.Position
+	case c.Snapshot.At < extra.first.Position:
+		err, next = ErrTrimmed, extra.first.Position
 	case c.Snapshot.At > s.tail:
 		err = ErrSnapshotAhead
 	case old != nil && old.At >= c.Snapshot.At:
@@ -101,14 +101,14 @@ func (m *Machine) keepSnapshot(s *state, c *Command) {
 	if c.Snapshot.Size > 0 {
 		m.keepData(content, c.Data[:c.Snapshot.Size], nil)
 	}
-	few := s.change()
-	few.snapshot = c.Snapshot.clone()
-	few.snapshot.ID = content.id
+	extra := s.editExtra()
+	extra.snapshot = c.Snapshot.clone()
+	extra.snapshot.ID = content.id
 }
 
 // dropSnapshot removes the bytes of a stream's snapshot.
 func (m *Machine) dropSnapshot(s *state) {
-	if old := s.few().snapshot; old != nil {
+	if old := s.readExtra().snapshot; old != nil {
 		if content, ok := m.incarnation(s.name.Snapshot(), old.ID); ok {
 			m.remove(content)
 		}
@@ -135,22 +135,22 @@ func appendMark(dst []byte, m Mark) []byte {
 func (d *Decoder) mark() Mark { return Mark{d.Uvarint(), d.Uvarint()} }
 
 func (s *state) appendRetained(dst []byte) []byte {
-	few := s.few()
-	if few.first.Position > 0 {
-		dst = appendMark(appendMark(dst, few.first), few.start)
+	extra := s.readExtra()
+	if extra.first.Position > 0 {
+		dst = appendMark(appendMark(dst, extra.first), extra.start)
 	}
-	if few.snapshot != nil {
-		dst = appendPublished(dst, few.snapshot)
+	if extra.snapshot != nil {
+		dst = appendPublished(dst, extra.snapshot)
 	}
 	return dst
 }
 
 func (s *state) decodeRetained(d *Decoder, flags uint64) {
 	if flags&flagTrimmed != 0 {
-		s.change().first, s.rare.start = d.mark(), d.mark()
+		s.editExtra().first, s.extra.start = d.mark(), d.mark()
 	}
 	if flags&flagPublished != 0 {
-		s.change().snapshot = d.published().clone()
+		s.editExtra().snapshot = d.published().clone()
 	}
 }
 

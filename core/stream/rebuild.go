@@ -63,15 +63,15 @@ func (m *Machine) countObjects(size func(object uint64) int64) {
 // from, or the group itself.
 func EmptyGroup(group, parent uint32) *Machine {
 	m := NewMachine(group)
-	m.lender = parent
+	m.parent = parent
 	return m
 }
 
 // Settle sets the slots that a restored group owns, and those that it has moved to other groups. It drops the streams
 // and metadata entries of slots that it does not own. It also drops the garbage list, the shared object references and
 // the initial state of a split's child; Reconcile rebuilds the references.
-func (m *Machine) Settle(share slot.Share, given []Given) {
-	m.share, m.given = share, given
+func (m *Machine) Settle(share slot.Share, given []MovedSlots) {
+	m.share, m.movedSlots = share, given
 	for _, key := range m.metadata.Keys() {
 		if home := HomeOf(key); home != "" && !share.HasKey(slot.Home(home)) {
 			m.metadata.Delete(key)
@@ -81,7 +81,7 @@ func (m *Machine) Settle(share slot.Share, given []Given) {
 		m.streams.remove(s, m.generation, m.clock)
 		m.pending.Delete(s.name)
 	})
-	m.half, m.loans, m.garbage = nil, nil, nil
+	m.child, m.shared, m.garbage = nil, nil, nil
 	known := m.objects.Copy()
 	m.countObjects(func(id uint64) int64 {
 		o, _ := known.Get(id)

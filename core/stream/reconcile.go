@@ -22,13 +22,13 @@ func Reconcile(groups []*Machine, place func(Name) int, now int64) (lost Lost) {
 	for _, m := range groups {
 		m.updateRetained(func(s *state) bool { return s.pending }, m.drop) // no client has seen them
 		m.adoptCopies()
-		m.updateRetained(func(s *state) bool { return len(s.refs()) > 0 }, func(s *state) { s.change().refs = nil })
+		m.updateRetained(func(s *state) bool { return len(s.refs()) > 0 }, func(s *state) { s.editExtra().refs = nil })
 	}
 	for r.dropForks(&lost) && !slices.ContainsFunc(groups, func(m *Machine) bool { return m.Err() != nil }) {
 	}
 	r.addReferences()
 	r.dropHidden()
-	lendAgain(groups)
+	rebuildShared(groups)
 	for _, m := range groups {
 		m.touchAll(now)
 		m.outbox.Clear() // nothing is left to release: the references were rebuilt from the existing forks
@@ -46,7 +46,7 @@ type reconciliation struct {
 func (r *reconciliation) source(fork *state) *state {
 	f := fork.fork
 	s, ok := r.groups[r.place(f.Source)].incarnation(f.Source, f.SourceID)
-	if ok && s.tail >= f.At && s.few().start.Position <= fork.few().first.Position {
+	if ok && s.tail >= f.At && s.readExtra().start.Position <= fork.readExtra().first.Position {
 		return s
 	}
 	return nil
@@ -74,9 +74,9 @@ func (r *reconciliation) addReferences() {
 		for _, name := range slices.Sorted(maps.Keys(batch)) {
 			m := r.groups[r.place(name)]
 			if s, ok := m.streams.Get(name); ok {
-				few := m.own(s).change()
-				few.refs = slices.Concat(few.refs, batch[name])
-				slices.Sort(few.refs)
+				extra := m.mutable(s).editExtra()
+				extra.refs = slices.Concat(extra.refs, batch[name])
+				slices.Sort(extra.refs)
 			}
 			_ = m.spillBatch() // the caller checks Err
 		}
@@ -126,9 +126,9 @@ func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 	if !ok {
 		return nil, nil
 	}
-	s = m.own(s)
-	few := s.change()
-	few.refs = slices.DeleteFunc(few.refs, func(ref string) bool { return ref == f.Ref })
+	s = m.mutable(s)
+	extra := s.editExtra()
+	extra.refs = slices.DeleteFunc(extra.refs, func(ref string) bool { return ref == f.Ref })
 	return m, s
 }
 
@@ -167,9 +167,9 @@ func (m *Machine) Tombstone(name Name, incarnation uint64) bool {
 	if !ok || s.deleted || s.present() > incarnation {
 		return false
 	}
-	s = m.own(s)
+	s = m.mutable(s)
 	m.dropSnapshot(s)
-	s.change().snapshot = nil
-	s.deleted, s.lapsed = true, 0
+	s.editExtra().snapshot = nil
+	s.deleted, s.expiredAt = true, 0
 	return true
 }

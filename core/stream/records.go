@@ -22,8 +22,8 @@ func UnknownRecords() Records { return Records{From: 1, Counted: true} }
 // Known reports whether From and To are a valid range.
 func (r Records) Known() bool { return r.Counted && r.From <= r.To }
 
-// since returns the range of records from number first to the tail.
-func (s *state) since(first uint64) Records {
+// recordsSince returns the range of records from number first to the tail.
+func (s *state) recordsSince(first uint64) Records {
 	if !s.counted {
 		return Records{}
 	}
@@ -33,8 +33,8 @@ func (s *state) since(first uint64) Records {
 // CountRecords returns the number of records in bytes of a JSON stream.
 func CountRecords(stored []byte) uint64 { return uint64(bytes.Count(stored, []byte{'\n'})) }
 
-// beginHistory begins to count the records and to hash the bytes of a new stream.
-func (m *Machine) beginHistory(s *state, c *Command) {
+// startCountAndDigest begins to count the records and to hash the bytes of a new stream.
+func (m *Machine) startCountAndDigest(s *state, c *Command) {
 	if m.level == 0 {
 		return
 	}
@@ -42,12 +42,12 @@ func (m *Machine) beginHistory(s *state, c *Command) {
 	s.counted = s.media.json && (c.Fork == nil || c.Before != nil)
 	if s.counted && c.Before != nil {
 		s.records = *c.Before
-		s.change().before = *c.Before
+		s.editExtra().before = *c.Before
 	}
 }
 
-// extendHistory counts and hashes data that is about to be stored.
-func (m *Machine) extendHistory(s *state, c *Command) {
+// extendCountAndDigest counts and hashes data that is about to be stored.
+func (m *Machine) extendCountAndDigest(s *state, c *Command) {
 	if m.level == 0 {
 		return
 	}
@@ -71,12 +71,12 @@ func (m *Machine) hasher() *hasher {
 	return m.local.hasher
 }
 
-// before returns the number of records that a fork inherits.
-func (s *state) before() uint64 {
-	if s.rare == nil {
+// inheritedRecords returns the number of records that a fork inherits.
+func (s *state) inheritedRecords() uint64 {
+	if s.extra == nil {
 		return 0
 	}
-	return s.rare.before
+	return s.extra.before
 }
 
 // recordsTo returns the number of records that end at or before position to, which must be in the unflushed bytes. It
@@ -112,10 +112,10 @@ func (s *state) flushedMark() Mark {
 
 // begin returns the start of the retained bytes that the stream stores itself, as opposed to inherited bytes.
 func (s *state) begin() Mark {
-	if few := s.few(); few.start.Position > s.base() {
-		return few.start
+	if extra := s.readExtra(); extra.start.Position > s.base() {
+		return extra.start
 	}
-	return Mark{s.base(), s.before()}
+	return Mark{s.base(), s.inheritedRecords()}
 }
 
 // Seek is a query for the position at which a record begins or, with ByPosition, for the number of records before a
@@ -152,7 +152,7 @@ type Found struct {
 // that clients cannot see. It returns ErrBeyondTail if this replica does not have the record or position yet, and
 // ErrUncounted if the stream does not count records.
 func (m *Machine) Seek(name Name, id uint64, at Seek) (Found, error) {
-	s, err := m.readingOn(name, id, 0)
+	s, err := m.findForRead(name, id, 0)
 	if err != nil {
 		return Found{}, err
 	}
@@ -170,7 +170,7 @@ func (s *state) seek(at Seek) (Found, error) {
 		return Found{From: last, To: last}, nil
 	case at.Number == at.Key(first):
 		return Found{From: first, To: first}, nil
-	case at.Number < at.Key(s.few().start):
+	case at.Number < at.Key(s.readExtra().start):
 		return Found{}, ErrTrimmed
 	case at.Number < at.Key(first):
 		return Found{Source: s.fork}, nil
@@ -203,34 +203,34 @@ func (s *state) ascends(before uint64) bool {
 // Encoding of a stream's record counts in Raft snapshots and entries.
 
 func (s *state) appendRecords(dst []byte) []byte {
-	dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.records), s.before())
+	dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.records), s.inheritedRecords())
 	for _, r := range s.cold {
 		dst = binary.AppendUvarint(dst, r.records)
 	}
-	producers := s.written().producers
-	producers.each(func(p *producer) { dst = p.answers.append(dst) })
+	producers := s.readWriters().producers
+	producers.each(func(p *producer) { dst = p.ranges.append(dst) })
 	return dst
 }
 
 func (s *state) decodeRecords(d *Decoder) {
 	s.records = d.Uvarint()
 	if before := d.Uvarint(); before > 0 {
-		s.change().before = before
+		s.editExtra().before = before
 	}
 	for i := range s.cold {
 		s.cold[i].records = d.Uvarint()
 	}
-	producers := s.written().producers
-	producers.each(func(p *producer) { producers.setAnswers(p, d.answers()) })
+	producers := s.readWriters().producers
+	producers.each(func(p *producer) { producers.setRanges(p, d.recordRanges()) })
 	if !s.ascends(s.begin().Records) {
 		d.Fail()
 	}
 }
 
 // append encodes the number of record ranges, followed by the ranges.
-func (a *answers) append(dst []byte) []byte {
+func (a *recordRanges) append(dst []byte) []byte {
 	n := 0
-	for a != nil && n < maxAnswers && a[n].Counted {
+	for a != nil && n < maxRecordRanges && a[n].Counted {
 		n++
 	}
 	dst = append(dst, byte(n))
@@ -240,15 +240,15 @@ func (a *answers) append(dst []byte) []byte {
 	return dst
 }
 
-func (d *Decoder) answers() *answers {
+func (d *Decoder) recordRanges() *recordRanges {
 	n := d.byte()
-	if n > maxAnswers {
+	if n > maxRecordRanges {
 		d.Fail()
 	}
 	if n == 0 || d.err != nil {
 		return nil
 	}
-	a := new(answers)
+	a := new(recordRanges)
 	for i := range n {
 		a[i] = Records{From: d.Uvarint(), To: d.Uvarint(), Counted: true}
 	}

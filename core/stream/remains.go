@@ -99,7 +99,7 @@ type damagedIndex struct {
 // readDamaged reads all tables of a set, and returns nil if they are intact.
 func readDamaged(t *streamSet, correct bool) (*damagedIndex, error) {
 	stack := slices.Clone(t.disk.all())
-	d := &damagedIndex{remains: make([]*Remains, len(stack)), newest: t.forgotten}
+	d := &damagedIndex{remains: make([]*Remains, len(stack)), newest: t.stampFloor}
 	for i := range stack {
 		in := &stack[i]
 		if verify(in.Table) == nil {
@@ -115,7 +115,7 @@ func readDamaged(t *streamSet, correct bool) (*damagedIndex, error) {
 		}
 		d.remains[i], d.newest, in.Table = r, max(d.newest, in.newest), r.Table
 		if d.streams == nil {
-			d.streams = &streamSet{cache: *t.cache.Copy(), disk: &layers{t.disk.group, t.disk.share, stack}, forgotten: t.forgotten}
+			d.streams = &streamSet{cache: *t.cache.Copy(), disk: &layers{t.disk.group, t.disk.share, stack}, stampFloor: t.stampFloor}
 		}
 	}
 	if d.streams == nil {
@@ -209,9 +209,9 @@ func (d *damagedIndex) newerThan(f *Fallback, s *state) bool {
 	if s.absent {
 		return f.From != 0 && s.changed > f.From
 	}
-	stamp := max(s.changed, s.placed)
+	stamp := max(s.changed, s.flushStamp)
 	if stamp == 0 {
-		stamp = d.streams.forgotten
+		stamp = d.streams.stampFloor
 	}
 	return f.From == 0 || stamp > f.From
 }

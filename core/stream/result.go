@@ -44,18 +44,18 @@ type Info struct {
 	Closed      bool
 	Created     int64 // Unix milliseconds
 	Expiry      Expiry
-	Past        *Past      // not to be modified; nil for most streams
-	Fork        *Fork      // not to be modified; nil unless the stream is a fork
-	First       uint64     `json:",omitempty"` // earliest position that clients may read
-	FirstRecord uint64     `json:",omitempty"` // JSON streams: the number of the message at First
-	Snapshot    *Published `json:",omitempty"` // the current stream snapshot, or nil; not to be modified
-	Counted     bool       `json:",omitempty"` // Records is known
-	Records     uint64     `json:",omitempty"` // JSON streams: the number of messages, which is also the next message's number
-	Digest      *Digest    `json:"-"`          // up to Tail; nil for a stream of an earlier build that has not grown since
-	Attributes  string     `json:",omitempty"` // set only by Stat
-	Touched     int64      `json:",omitempty"` // Unix milliseconds of the last write, or renewal by a read; only in lists and from a node's Head
-	Dates       []Dated    `json:"-"`          // the tail at earlier times; not to be modified; set only in listings of a local replica
-	Age         int64      `json:"-"`          // seconds since this Info was known to be current; always 0 from a node
+	Past        *OffsetHistory // not to be modified; nil for most streams
+	Fork        *Fork          // not to be modified; nil unless the stream is a fork
+	First       uint64         `json:",omitempty"` // earliest position that clients may read
+	FirstRecord uint64         `json:",omitempty"` // JSON streams: the number of the message at First
+	Snapshot    *Published     `json:",omitempty"` // the current stream snapshot, or nil; not to be modified
+	Counted     bool           `json:",omitempty"` // Records is known
+	Records     uint64         `json:",omitempty"` // JSON streams: the number of messages, which is also the next message's number
+	Digest      *Digest        `json:"-"`          // up to Tail; nil for a stream of an earlier build that has not grown since
+	Attributes  string         `json:",omitempty"` // set only by Stat
+	Touched     int64          `json:",omitempty"` // Unix milliseconds of the last write, or renewal by a read; only in lists and from a node's Head
+	Dates       []Dated        `json:"-"`          // the tail at earlier times; not to be modified; set only in listings of a local replica
+	Age         int64          `json:"-"`          // seconds since this Info was known to be current; always 0 from a node
 
 	StoredIdentity string `json:",omitempty"` // empty for most streams: use Identity
 }

@@ -13,9 +13,9 @@ import (
 const resultVersion = 3
 
 const (
-	saysCreated = 1 << iota
-	saysDuplicate
-	saysClosed
+	isCreated = 1 << iota
+	isDuplicate
+	isClosed
 	hasInfo
 	hasPending
 	hasProducerError
@@ -59,7 +59,7 @@ func AppendResult(dst []byte, r *Result) []byte {
 	case errors.As(r.Err, &moved):
 		refusal = ErrMoved
 	}
-	flags := bit(r.Created, saysCreated) | bit(r.Duplicate, saysDuplicate) | bit(r.Closed, saysClosed) |
+	flags := bit(r.Created, isCreated) | bit(r.Duplicate, isDuplicate) | bit(r.Closed, isClosed) |
 		bit(r.Info != nil, hasInfo) | bit(r.Pending != nil, hasPending) | bit(refused != nil, hasProducerError) |
 		bit(moved != nil, hasMovedError) | bit(r.Records.Counted || r.Parts != nil, hasMore)
 	dst = append(dst, resultVersion, flags)
@@ -151,7 +151,7 @@ func DecodeResult(buf []byte) (r Result, err error) {
 		return r, fmt.Errorf("result: %w", ErrCodec)
 	}
 	flags, d := buf[1], Decoder{buf: buf[2:]}
-	r.Created, r.Duplicate, r.Closed = flags&saysCreated != 0, flags&saysDuplicate != 0, flags&saysClosed != 0
+	r.Created, r.Duplicate, r.Closed = flags&isCreated != 0, flags&isDuplicate != 0, flags&isClosed != 0
 	r.Err = d.refusal()
 	if flags&hasProducerError != 0 {
 		r.Err = &ProducerError{Epoch: d.Uvarint(), Expected: d.Uvarint(), Received: d.Uvarint(), Err: r.Err}
@@ -219,7 +219,7 @@ func appendInfo(dst []byte, i *Info) []byte {
 	dst = binary.AppendUvarint(dst, i.Tail)
 	dst = binary.AppendVarint(dst, i.Created)
 	dst = appendExpiry(dst, i.Expiry)
-	dst = appendPast(dst, i.Past)
+	dst = appendOffsetHistory(dst, i.Past)
 	dst = append(dst, bit(i.Fork != nil, infoFork)|bit(i.First > 0, infoFirst)|bit(i.Snapshot != nil, infoSnapshot)|
 		bit(i.Counted, infoRecords)|bit(i.Digest != nil, infoDigest)|bit(i.Attributes != "", infoAttributes)|
 		bit(i.StoredIdentity != "", infoIdentity)|bit(i.Touched != 0, infoTouched))
@@ -259,7 +259,7 @@ const (
 
 func (d *Decoder) info() *Info {
 	i := &Info{Name: Name(d.string()), ID: d.Uvarint(), ContentType: d.string(), JSON: d.bool(), Closed: d.bool(),
-		Base: d.Uvarint(), Tail: d.Uvarint(), Created: d.Varint(), Expiry: d.expiry(), Past: d.past()}
+		Base: d.Uvarint(), Tail: d.Uvarint(), Created: d.Varint(), Expiry: d.expiry(), Past: d.offsetHistory()}
 	flags := d.byte()
 	if flags&infoFork != 0 {
 		i.Fork = d.fork()

@@ -40,7 +40,7 @@ type Salvage struct {
 // NewSalvage verifies all index tables of m, and rebuilds the index if one is damaged. That requires an index whose
 // Tables is a Salvager. m must have just been read from a snapshot, or come from the split first. first and f may be
 // nil.
-func NewSalvage(m *Machine, first *Half, f *Fallback) (*Salvage, error) {
+func NewSalvage(m *Machine, first *Child, f *Fallback) (*Salvage, error) {
 	if first != nil && first.salvage != nil {
 		return first.salvage.clone(m), nil
 	}
@@ -107,11 +107,11 @@ func (v *Salvage) Apply(c *Command, events []Event) []Event {
 		v.skip(c, names)
 		return events
 	}
-	before, half := m.lastStream, m.half
+	before, half := m.lastStream, m.child
 	r, events := m.applyUnchecked(c, events) // the objects do not match the remaining streams until Settle
 	v.applied(c, r, doubtful, before)
-	if m.half != half && m.half != nil {
-		m.half.salvage = v.clone(nil)
+	if m.child != half && m.child != nil {
+		m.child.salvage = v.clone(nil)
 	}
 	return events
 }
@@ -312,9 +312,9 @@ func (m *Machine) dropUnpaired(lost func(Name)) {
 	m.update(func(s *state) bool {
 		if s.name.IsSnapshot() {
 			owner, ok := m.streams.Get(s.name[:len(s.name)-len(snapshotSuffix)])
-			return !ok || owner.few().snapshot == nil || owner.few().snapshot.ID != s.id
+			return !ok || owner.readExtra().snapshot == nil || owner.readExtra().snapshot.ID != s.id
 		}
-		if p := s.few().snapshot; p != nil {
+		if p := s.readExtra().snapshot; p != nil {
 			_, ok := m.incarnation(s.name.Snapshot(), p.ID)
 			return !ok
 		}
@@ -324,7 +324,7 @@ func (m *Machine) dropUnpaired(lost func(Name)) {
 			m.streams.remove(s, m.generation, m.clock)
 			return
 		}
-		s.change().snapshot = nil
+		s.editExtra().snapshot = nil
 		lost(s.name)
 	})
 }

@@ -94,7 +94,7 @@ func (h *history) step() {
 		other := h.append(historyName(h.random.IntN(historyNames)))
 		c = Command{Op: OpTransaction, Name: name, Data: slices.Concat(c.Data, other.Data), Appends: []Command{c, other}}
 	case n == 11:
-		c = Command{Op: []Op{OpRetain, OpRelease, OpRelease}[h.random.IntN(3)], Name: name, ID: s.id, Ref: "fork", First: s.few().first}
+		c = Command{Op: []Op{OpRetain, OpRelease, OpRelease}[h.random.IntN(3)], Name: name, ID: s.id, Ref: "fork", First: s.readExtra().first}
 	case n == 12:
 		c = Command{Op: OpAttributes, Name: name, Attributes: c.Data}
 	case n < 15:
@@ -141,7 +141,7 @@ func (h *history) read(m *Machine, name Name) (v visible, found bool) {
 	if !found {
 		return v, false
 	}
-	v = visible{Info: s.info(), Deleted: s.deleted, Seq: s.written().seq, Attributes: s.attributes()}
+	v = visible{Info: s.info(), Deleted: s.deleted, Seq: s.readWriters().seq, Attributes: s.attributes()}
 	plan, _ := s.plan(v.First, s.tail, 1<<20)
 	for _, span := range plan.Spans {
 		if v.Bytes += string(bytes.Join(span.Hot, nil)); span.Cold != nil {

@@ -23,7 +23,7 @@ func sampleCommands() []Command {
 			Op: OpCreate, Now: 1700000000003, Name: "v1/fork", ContentType: "application/json", Expiry: Expiry{TTL: 3600},
 			Data: []byte("4,\n"),
 			Fork: &Fork{Source: "v1/docs/one", SourceID: MaxGroups, At: 18, Depth: 2, Requested: Offset{9, MaxGroups}, Sub: 1, Inherits: true, Ref: "fork-token"},
-			Past: &Past{To: 18, Incarnation: MaxGroups, Before: &Past{To: 9, Incarnation: 12}},
+			Past: &OffsetHistory{To: 18, Incarnation: MaxGroups, Before: &OffsetHistory{To: 9, Incarnation: 12}},
 		},
 		{Op: OpRetain, Now: 1700000000004, Name: "v1/docs/one", Ref: "fork-token", ID: MaxGroups, Position: 18},
 		{Op: OpActivate, Now: 1700000000005, Name: "v1/fork", Ref: "fork-token"},
@@ -76,7 +76,7 @@ func extendedCommands() []Command {
 		{
 			Op: OpCreate, Now: 1700000003003, Name: "v1/records-fork", ContentType: "application/json", Data: []byte("4,\n"), Expiry: Forever(),
 			Fork: &Fork{Source: "v1/records", SourceID: MaxGroups, At: 6, Requested: Offset{6, MaxGroups}, Ref: "records-token"}, Before: new(uint64(2)),
-			Past: &Past{To: 6, Incarnation: MaxGroups},
+			Past: &OffsetHistory{To: 6, Incarnation: MaxGroups},
 		},
 		{Op: OpCreate, Now: 1700000003004, Name: "v1/frames", ContentType: "text/plain", Expiry: Forever()},
 		{Op: OpAppend, Now: 1700000003005, Name: "v1/frames", ContentType: "text/plain", Data: []byte("onetwothree"), Ends: []uint64{3, 6}},

@@ -10,7 +10,7 @@ var splitVerbs = map[string]func(*world, *args){
 		if r.Err != nil || w.machines[name] != nil {
 			return
 		}
-		other, err := w.m().Half().Machine()
+		other, err := w.m().Child().Machine()
 		a.check(err)
 		w.machines[name] = other
 	},

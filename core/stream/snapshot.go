@@ -27,17 +27,17 @@ type Snapshot struct {
 	outbox   *btree.Map[uint64, *Fork]
 	objects  *btree.Map[uint64, object]
 	garbage  []uint64
-	loans    []loan
+	shared   []sharedObjects
 	metadata *btree.Map[string, metadataEntry]
 	accounts *btree.Map[string, *account]
-	half     *Half
+	child    *Child
 }
 
 // slots holds a group's slots, its parent, and the slots that it has moved to children.
 type slots struct {
-	share  slot.Share
-	lender uint32
-	given  []Given
+	share      slot.Share
+	parent     uint32
+	movedSlots []MovedSlots
 }
 
 // Freeze takes a snapshot in constant time. The trees are copy-on-write, and Freeze starts a new generation, so that
@@ -54,13 +54,13 @@ func (m *Machine) Freeze() *Snapshot {
 		outbox:   m.outbox.Copy(),
 		objects:  m.objects.Copy(),
 		garbage:  m.garbage,
-		loans:    m.loans,
+		shared:   m.shared,
 		metadata: m.metadata.Copy(),
 		accounts: m.accounts.Copy(),
-		half:     m.half,
+		child:    m.child,
 	}
 	if m.divided() {
-		s.slots = &slots{m.share, m.lender, m.given}
+		s.slots = &slots{m.share, m.parent, m.movedSlots}
 	}
 	return s
 }
@@ -92,8 +92,8 @@ const (
 	itemMetadata
 	itemHot   // unflushed bytes of the preceding stream
 	itemSlots // this one and the following from version 4 on
-	itemLoan
-	itemHalf // replaces itemEnd; the snapshot of a split's child follows
+	itemShared
+	itemChild // replaces itemEnd; the snapshot of a split's child follows
 	itemAccount
 	itemIndex // this one and the following in version 8 only
 	itemUsage
@@ -116,8 +116,8 @@ func (s *Snapshot) write(w io.Writer, local bool) (int64, error) {
 	}
 	e.raw(append([]byte(snapshotMagic), version))
 	s.writeCounters(e)
-	for _, l := range s.loans {
-		e.item(itemLoan, l.append)
+	for _, l := range s.shared {
+		e.item(itemShared, l.append)
 	}
 	e.item(itemGarbage, func(b []byte) []byte { return appendUints(b, s.garbage) })
 	s.writeReleases(e)
@@ -138,8 +138,8 @@ func (s *Snapshot) write(w io.Writer, local bool) (int64, error) {
 	if e.err == nil {
 		e.err = s.Err()
 	}
-	if s.half != nil {
-		return s.writeHalf(e, local)
+	if s.child != nil {
+		return s.writeChild(e, local)
 	}
 	e.item(itemEnd, func(b []byte) []byte { return b })
 	return e.written, e.err
@@ -179,12 +179,12 @@ func (s *Snapshot) writeCounters(e *itemWriter) {
 	})
 }
 
-// writeHalf ends the snapshot with the initial state of the latest split's child.
-func (s *Snapshot) writeHalf(e *itemWriter, local bool) (int64, error) {
-	if !e.item(itemHalf, s.half.append) {
+// writeChild ends the snapshot with the initial state of the latest split's child.
+func (s *Snapshot) writeChild(e *itemWriter, local bool) (int64, error) {
+	if !e.item(itemChild, s.child.append) {
 		return e.written, e.err
 	}
-	n, err := s.half.state.write(e.w, local && s.half.state.isLocal())
+	n, err := s.child.state.write(e.w, local && s.child.state.isLocal())
 	return e.written + n, err
 }
 
@@ -211,10 +211,10 @@ func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnap
 // machine's Err reports that.
 func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	m, err := x.readSnapshot(r)
-	if err != nil || m.half == nil {
+	if err != nil || m.child == nil {
 		return m, err
 	}
-	return m, m.half.read(x, r)
+	return m, m.child.read(x, r)
 }
 
 // readSnapshot reads one group's state. It stops before the state of a split's child, if one follows.
@@ -231,7 +231,7 @@ func (x *Index) readSnapshot(r io.Reader) (_ *Machine, err error) {
 		}
 	}()
 	in := restorer{m: m, local: version == localVersion}
-	for kind := byte(itemCounters); kind != itemEnd && kind != itemHalf; {
+	for kind := byte(itemCounters); kind != itemEnd && kind != itemChild; {
 		var body []byte
 		if kind, body, err = readItem(r); err != nil {
 			return nil, fmt.Errorf("snapshot item: %w", err)
@@ -240,7 +240,7 @@ func (x *Index) readSnapshot(r io.Reader) (_ *Machine, err error) {
 			return nil, fmt.Errorf("snapshot item of kind %d: %w", kind, err)
 		}
 	}
-	m.countLent()
+	m.countShared()
 	if in.local {
 		m.now = m.time
 		m.local.queue(m)
@@ -329,11 +329,11 @@ func (in *restorer) stream(d *Decoder) {
 	}
 	s.generation = in.m.generation
 	in.m.streams.insert(s)
-	in.began(s)
+	in.register(s)
 }
 
-// began registers a decoded stream, whose hot items may follow.
-func (in *restorer) began(s *state) {
+// register registers a decoded stream, whose hot items may follow.
+func (in *restorer) register(s *state) {
 	if s.absent {
 		return
 	}
@@ -351,7 +351,7 @@ func (m *Machine) setCounters(d *Decoder) {
 		return
 	}
 	m.lastStream, m.lastOutbox, m.lastObject, m.lastVersion = c[0], c[1], c[2], c[3]
-	m.time, m.lender, m.level = int64(c[4]), m.Group(), 0
+	m.time, m.parent, m.level = int64(c[4]), m.Group(), 0
 	if len(c) >= 6 {
 		m.level = c[5]
 	}
@@ -366,11 +366,11 @@ func (m *Machine) restore(kind byte, d *Decoder) {
 		m.setCounters(d)
 	case itemSlots:
 		s := d.slots()
-		m.share, m.lender, m.given = s.share, s.lender, s.given
-	case itemLoan:
-		m.loans = append(m.loans, loan{uint32(d.Uvarint()), d.uints()})
-	case itemHalf:
-		m.half = d.half()
+		m.share, m.parent, m.movedSlots = s.share, s.parent, s.movedSlots
+	case itemShared:
+		m.shared = append(m.shared, sharedObjects{uint32(d.Uvarint()), d.uints()})
+	case itemChild:
+		m.child = d.child()
 	case itemAccount:
 		m.decodeAccount(d)
 	case itemGarbage:

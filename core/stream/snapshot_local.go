@@ -30,8 +30,8 @@ func (s *Snapshot) Tables() (tables []Table) {
 	for _, in := range s.streams.disk.all() {
 		tables = append(tables, in.Table)
 	}
-	if s.half != nil {
-		tables = append(tables, s.half.state.Tables()...)
+	if s.child != nil {
+		tables = append(tables, s.child.state.Tables()...)
 	}
 	return tables
 }
@@ -56,7 +56,7 @@ func (s *Snapshot) writeTotals(e *itemWriter) {
 	t := s.streams
 	e.item(itemIndex, func(b []byte) []byte {
 		b = appendUints(b, []uint64{
-			s.clock, t.changed, t.placed, t.forgotten, t.sum, uint64(t.count), uint64(s.totals.expired), uint64(s.totals.internal),
+			s.clock, t.changed, t.flushStamp, t.stampFloor, t.sum, uint64(t.count), uint64(s.totals.expired), uint64(s.totals.internal),
 		})
 		return t.disk.append(b)
 	})
@@ -115,7 +115,7 @@ func (in *restorer) localItem(kind byte, d *Decoder) {
 	case itemIndex:
 		m.decodeIndex(d)
 	case itemUsage:
-		a := m.unsettled(Name(d.Bytes()))
+		a := m.mutableAccount(Name(d.Bytes()))
 		a.streams, a.bytes = d.Varint(), d.Varint()
 	case itemOverhead:
 		m.local.overheads.count(d.string(), Overhead{d.Varint(), d.Varint(), d.Varint()}, 1)
@@ -133,7 +133,7 @@ func (in *restorer) localItem(kind byte, d *Decoder) {
 		}
 		s.generation = m.generation
 		m.streams.cache.Set(s.name, s)
-		in.began(s)
+		in.register(s)
 	default:
 		d.Fail()
 	}
@@ -145,7 +145,7 @@ func (m *Machine) decodeIndex(d *Decoder) {
 		d.Fail()
 		return
 	}
-	m.clock, t.changed, t.placed, t.forgotten, t.sum = c[0], c[1], c[2], c[3], c[4]
+	m.clock, t.changed, t.flushStamp, t.stampFloor, t.sum = c[0], c[1], c[2], c[3], c[4]
 	t.count, m.local.expired, m.local.internal = int(c[5]), int(c[6]), int(c[7])
 	disk := &layers{group: m.Group(), share: m.share}
 	for range d.Count(6) {

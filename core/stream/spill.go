@@ -16,11 +16,11 @@ type Spill struct {
 	from  *streamSet
 	group uint32
 
-	idle      []idleEntry // by name
-	written   bool
-	next      *layers
-	made      tableRefs // to the new table
-	forgotten uint64
+	idle       []idleEntry // by name
+	written    bool
+	next       *layers
+	made       tableRefs // to the new table
+	stampFloor uint64
 }
 
 // SpillOptions configure a Spill.
@@ -40,8 +40,8 @@ type idleEntry struct {
 	sum uint64 // the checksum to add to streamSet.sum
 }
 
-// isPinned reports whether a stream must stay in the cache.
-func (s *state) isPinned() bool { return !s.absent && (s.pending || s.unflushed() > 0) }
+// mustStayCached reports whether a stream must stay in the cache.
+func (s *state) mustStayCached() bool { return !s.absent && (s.pending || s.unflushed() > 0) }
 
 // UseIndex gives a machine without streams an index. index may be nil.
 func (m *Machine) UseIndex(index *Index) { m.streams.index = index }
@@ -125,7 +125,7 @@ func (p *Spill) changes() (rows []row, err error) {
 		case s.generation == 0:
 			p.idle = append(p.idle, idleEntry{s, 0})
 			return true
-		case !s.isPinned():
+		case !s.mustStayCached():
 			p.idle = append(p.idle, idleEntry{s, s.checksum()})
 		case p.Rewrite:
 			next = &state{name: s.name, absent: true} // drop the outdated row; the current version stays in the cache
@@ -170,7 +170,7 @@ func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged
 			switch {
 			case err != nil:
 			case absent && oldest && stamp <= p.Published:
-				p.forgotten = max(p.forgotten, stamp)
+				p.stampFloor = max(p.stampFloor, stamp)
 			default:
 				merged.rows, merged.newest, err = merged.rows+1, max(merged.newest, stamp), add(key, value)
 			}
@@ -210,7 +210,7 @@ func (m *Machine) EndSpill(p *Spill) bool {
 	defer p.from.refs.release()
 	defer p.made.release()
 	t, l := &m.streams, &m.local
-	if m != p.owner || t.disk != p.from.disk || t.forgotten != p.from.forgotten { // the state was replaced, split or repaired
+	if m != p.owner || t.disk != p.from.disk || t.stampFloor != p.from.stampFloor { // the state was replaced, split or repaired
 		return false
 	}
 	idle := p.idle
@@ -230,7 +230,7 @@ func (m *Machine) EndSpill(p *Spill) bool {
 	})
 	if p.written {
 		t.setDisk(p.next)
-		t.forgotten = max(t.forgotten, p.forgotten)
+		t.stampFloor = max(t.stampFloor, p.stampFloor)
 	} else if t.disk != nil {
 		t.disk = new(*t.disk) // a new pointer invalidates a FetchDue in progress, which relies on the dropped entries
 	}
@@ -248,7 +248,7 @@ func (m *Machine) DropTombstones(published uint64) {
 		t.keepCached(func(s *state) bool {
 			dropped := s.absent && s.changed <= published
 			if dropped {
-				t.forgotten = max(t.forgotten, s.changed)
+				t.stampFloor = max(t.stampFloor, s.changed)
 			}
 			return !dropped
 		})
@@ -285,7 +285,7 @@ func (m *Machine) update(selects func(*state) bool, change func(*state)) {
 			return true
 		}
 		if present, ok := m.streams.Get(s.name); ok { // it may have been spilled since
-			change(m.own(present))
+			change(m.mutable(present))
 		}
 		return m.spillBatch() == nil
 	})

@@ -30,9 +30,9 @@ var (
 	ErrIndivisible = errors.New("group has too few slots to split, or the new group's number is taken")
 )
 
-// Half is the immutable initial state of a split's child group. It is shared without reference counting, so its index
+// Child is the immutable initial state of a split's child group. It is shared without reference counting, so its index
 // tables stay until it is garbage collected.
-type Half struct {
+type Child struct {
 	Group  uint32   // the child's number
 	Index  uint64   // log index of the parent's OpSplit; the child's log continues from there
 	Term   uint64   // term of that entry
@@ -46,7 +46,7 @@ type Half struct {
 
 // Machine returns a machine with the child's initial state, which the caller owns. The first call is fast; later calls
 // make a copy.
-func (h *Half) Machine() (*Machine, error) {
+func (h *Child) Machine() (*Machine, error) {
 	if live := h.live.Swap(nil); live != nil {
 		return live, nil
 	}
@@ -63,19 +63,19 @@ func (h *Half) Machine() (*Machine, error) {
 
 // WithoutState returns a copy with only the exported fields. Unlike h, it keeps no stream in memory and no table on
 // disk.
-func (h *Half) WithoutState() *Half {
-	return &Half{Group: h.Group, Index: h.Index, Term: h.Term, Voters: h.Voters}
+func (h *Child) WithoutState() *Child {
+	return &Child{Group: h.Group, Index: h.Index, Term: h.Term, Voters: h.Voters}
 }
 
 // Snapshot returns the new group's state.
-func (h *Half) Snapshot() *Snapshot { return h.state }
+func (h *Child) Snapshot() *Snapshot { return h.state }
 
-// Half returns the initial state of the latest split's child, or nil after OpSplitDone.
-func (m *Machine) Half() *Half { return m.half }
+// Child returns the initial state of the latest split's child, or nil after OpSplitDone.
+func (m *Machine) Child() *Child { return m.child }
 
 // split applies OpSplit. Repeating it for the same child has no effect.
 func (m *Machine) split(c *Command) Result {
-	if slices.ContainsFunc(m.given, func(g Given) bool { return g.Group == c.Group }) {
+	if slices.ContainsFunc(m.movedSlots, func(g MovedSlots) bool { return g.Group == c.Group }) {
 		return Result{}
 	}
 	kept, given, ok := m.share.Halve()
@@ -83,21 +83,21 @@ func (m *Machine) split(c *Command) Result {
 		kept, given, ok = slot.Share{}, m.share, !m.share.Empty()
 	}
 	switch {
-	case m.half != nil:
+	case m.child != nil:
 		return Result{Err: ErrSplitting}
 	case !ok, c.Group == m.Group(), c.Group >= MaxGroups, m.lastObject>>ownerShift != 0:
 		return Result{Err: ErrIndivisible}
 	}
 	other := m.newGroup(c.Group)
 	other.share, m.share = given, kept
-	m.given = append(slices.Clip(m.given), Given{given, other.Group()})
+	m.movedSlots = append(slices.Clip(m.movedSlots), MovedSlots{given, other.Group()})
 	m.moveSlots(other)
-	m.half = newHalf(c, other)
+	m.child = newChild(c, other)
 	return Result{}
 }
 
-func newHalf(c *Command, m *Machine) *Half {
-	h := &Half{Group: c.Group, Index: c.Index, Term: c.Term, Voters: slices.Clone(c.Voters), state: m.Freeze()}
+func newChild(c *Command, m *Machine) *Child {
+	h := &Child{Group: c.Group, Index: c.Index, Term: c.Term, Voters: slices.Clone(c.Voters), state: m.Freeze()}
 	h.live.Store(m)
 	return h
 }
@@ -107,7 +107,7 @@ func newHalf(c *Command, m *Machine) *Half {
 func (m *Machine) newGroup(group uint32) *Machine {
 	return &Machine{
 		generation:  m.generation,
-		lender:      m.Group(),
+		parent:      m.Group(),
 		lastStream:  m.lastStream - uint64(m.Group()) + uint64(group),
 		lastVersion: m.lastVersion,
 		time:        m.time,
@@ -121,8 +121,8 @@ func (m *Machine) newGroup(group uint32) *Machine {
 
 // splitDone applies OpSplitDone.
 func (m *Machine) splitDone(c *Command) Result {
-	if m.half != nil && m.half.Group == c.Group {
-		m.half = nil
+	if m.child != nil && m.child.Group == c.Group {
+		m.child = nil
 	}
 	return Result{}
 }
@@ -139,8 +139,8 @@ func (e *MovedError) Error() string { return fmt.Sprintf("%v: it went to group %
 // Unwrap returns ErrMoved.
 func (e *MovedError) Unwrap() error { return ErrMoved }
 
-// Given records the slots that a split has moved to a child group.
-type Given struct {
+// MovedSlots records the slots that a split has moved to a child group.
+type MovedSlots struct {
 	Share slot.Share
 	Group uint32
 }
@@ -154,7 +154,7 @@ func (m *Machine) Own(share slot.Share) {
 }
 
 // divided reports whether the group is the parent or the child of a split.
-func (m *Machine) divided() bool { return m.lender != m.Group() || len(m.given) > 0 }
+func (m *Machine) divided() bool { return m.parent != m.Group() || len(m.movedSlots) > 0 }
 
 // Share returns the slots that the group owns. Its listings cover only these slots.
 func (m *Machine) Share() slot.Share { return m.share }
@@ -167,8 +167,8 @@ func (m *Machine) Claim() *slot.Share {
 	return new(m.share)
 }
 
-// Given returns the slots that splits have moved to other groups, oldest first. The caller must not modify the result.
-func (m *Machine) Given() []Given { return m.given }
+// MovedSlots returns the slots that splits have moved to other groups, oldest first. The caller must not modify the result.
+func (m *Machine) MovedSlots() []MovedSlots { return m.movedSlots }
 
 // CheckName returns an error that wraps ErrMoved if another group has the slot of a stream.
 func (m *Machine) CheckName(name Name) error { return m.checkKey(name.Affinity()) }
@@ -197,7 +197,7 @@ func (m *Machine) checkKey(key string) error {
 	if m.share.HasKey(key) {
 		return nil
 	}
-	for _, g := range m.given {
+	for _, g := range m.movedSlots {
 		if g.Share.HasKey(key) {
 			return &MovedError{g.Group}
 		}
@@ -247,43 +247,43 @@ func (d *Decoder) uint32() uint32 {
 }
 
 func (s *slots) append(dst []byte) []byte {
-	dst = binary.AppendUvarint(appendShare(dst, s.share), uint64(s.lender))
-	dst = binary.AppendUvarint(dst, uint64(len(s.given)))
-	for _, g := range s.given {
+	dst = binary.AppendUvarint(appendShare(dst, s.share), uint64(s.parent))
+	dst = binary.AppendUvarint(dst, uint64(len(s.movedSlots)))
+	for _, g := range s.movedSlots {
 		dst = binary.AppendUvarint(appendShare(dst, g.Share), uint64(g.Group))
 	}
 	return dst
 }
 
 func (d *Decoder) slots() slots {
-	s := slots{share: d.share(), lender: d.uint32()}
+	s := slots{share: d.share(), parent: d.uint32()}
 	for range d.Count(5) {
-		s.given = append(s.given, Given{d.share(), d.uint32()})
+		s.movedSlots = append(s.movedSlots, MovedSlots{d.share(), d.uint32()})
 	}
 	return s
 }
 
-func (l *loan) append(dst []byte) []byte {
+func (l *sharedObjects) append(dst []byte) []byte {
 	return appendUints(binary.AppendUvarint(dst, uint64(l.group)), l.objects)
 }
 
-func (h *Half) append(dst []byte) []byte {
+func (h *Child) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(h.Group))
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, h.Index), h.Term)
 	return appendStrings(dst, h.Voters)
 }
 
-func (d *Decoder) half() *Half {
-	return &Half{Group: d.uint32(), Index: d.Uvarint(), Term: d.Uvarint(), Voters: d.strings()}
+func (d *Decoder) child() *Child {
+	return &Child{Group: d.uint32(), Index: d.Uvarint(), Term: d.Uvarint(), Voters: d.strings()}
 }
 
 // read decodes the child's initial state, which must not contain a child of its own.
-func (h *Half) read(x *Index, r io.Reader) error {
+func (h *Child) read(x *Index, r io.Reader) error {
 	m, err := x.readSnapshot(r)
 	if err != nil {
 		return err
 	}
-	if m.half != nil {
+	if m.child != nil {
 		return fmt.Errorf("snapshot of a half: %w", ErrCodec)
 	}
 	m.At(h.Index)

@@ -37,7 +37,7 @@ func (x *experiment) split(t *rapid.T) {
 	if len(x.groups) == 6 {
 		return
 	}
-	busy := x.machine.half != nil
+	busy := x.machine.child != nil
 	if r := x.apply(t, c)[0]; r.Err != nil {
 		if !busy && !x.machine.share.Empty() {
 			t.Fatal(r.Err)
@@ -51,28 +51,28 @@ func (x *experiment) split(t *rapid.T) {
 		x.snapshot(t) // the twin takes its half from there
 	}
 	x.groups = append(x.groups, &replicas{machine: half(t, x.machine), twin: half(t, x.twin)})
-	if _, err := x.machine.half.Machine(); err != nil {
+	if _, err := x.machine.child.Machine(); err != nil {
 		t.Fatalf("a half cannot be had twice: %v", err)
 	}
 }
 
 func half(t *rapid.T, m *Machine) *Machine {
-	other, err := m.Half().Machine()
+	other, err := m.Child().Machine()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(write(t, other.Freeze()), write(t, m.Half().Snapshot())) {
+	if !bytes.Equal(write(t, other.Freeze()), write(t, m.Child().Snapshot())) {
 		t.Fatal("the half is not what its group keeps of it")
 	}
 	return other
 }
 
 func (x *experiment) splitDone(t *rapid.T) {
-	if h := x.machine.half; h != nil {
+	if h := x.machine.child; h != nil {
 		done := &Command{Op: OpSplitDone, Group: h.Group}
 		x.apply(t, done, done)
 	}
-	if x.machine.half != nil {
+	if x.machine.child != nil {
 		t.Fatal("the half is still there")
 	}
 }
@@ -100,7 +100,7 @@ func (x *experiment) giveBack(t *rapid.T) {
 func (x *experiment) end(t *rapid.T) {
 	x.now = max(x.now, x.last) // or a stream that expired by a wrong clock is neither kept nor back
 	for range x.groups {       // forks of forks
-		x.now += 2 * correction
+		x.now += 2 * clockCorrection
 		for _, name := range x.model.names() {
 			x.apply(t, &Command{Op: OpDelete, Name: name}, &Command{Op: OpExpire, Name: name})
 		}
@@ -123,8 +123,8 @@ func (x *experiment) end(t *rapid.T) {
 		}
 	}
 	for _, x.replicas = range x.groups {
-		if x.machine.Streams() != 0 || x.machine.objects.Len() != 0 || len(x.machine.loans) != 0 || x.machine.Memory() != 0 {
-			t.Fatalf("group %d: %+v, loans %v", x.machine.Group(), x.machine.Usage(), x.machine.loans)
+		if x.machine.Streams() != 0 || x.machine.objects.Len() != 0 || len(x.machine.shared) != 0 || x.machine.Memory() != 0 {
+			t.Fatalf("group %d: %+v, loans %v", x.machine.Group(), x.machine.Usage(), x.machine.shared)
 		}
 	}
 }

@@ -14,15 +14,15 @@ func TestAHeldStreamMoves(t *testing.T) {
 	m := NewMachine(0)
 	r, _ := m.Apply(&Command{Op: OpCreate, Name: "v1/g", Data: []byte("before"), Expiry: Forever()}, nil)
 	id := r.Info.ID
-	m.Hold(id)
+	m.Pin(id)
 	m.Apply(&Command{Op: OpSplit, Group: 1}, nil)
 	if _, err := m.InheritedPlan("v1/g", id, 0, 6); !errors.Is(err, ErrMoved) {
 		t.Errorf("the old group answers with %v", err)
 	}
-	if m.LetGo(id); m.Memory() != 0 {
+	if m.Unpin(id); m.Memory() != 0 {
 		t.Errorf("the old group has %d bytes of memory", m.Memory())
 	}
-	other, err := m.Half().Machine()
+	other, err := m.Child().Machine()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,10 +30,10 @@ func TestAHeldStreamMoves(t *testing.T) {
 	if p, err := other.InheritedPlan("v1/g", id, 0, 6); err != nil || string(bytes.Join(p.Spans[0].Hot, nil)) != "before" {
 		t.Errorf("the response gets %+v, %v", p, err)
 	}
-	if held := other.Held(); !slices.Equal(held, []uint64{id}) {
+	if held := other.Pinned(); !slices.Equal(held, []uint64{id}) {
 		t.Errorf("the new group holds %v", held)
 	}
-	if other.LetGo(id); other.Memory() != 0 {
+	if other.Unpin(id); other.Memory() != 0 {
 		t.Errorf("the new group has %d bytes of memory", other.Memory())
 	}
 }
@@ -60,7 +60,7 @@ func TestAQueueWithFewTicketsIsDivided(t *testing.T) {
 	if r, _ := m.Apply(&Command{Op: OpSplit, Group: 1}, nil); r.Err != nil {
 		t.Fatal(r.Err)
 	}
-	other, err := m.Half().Machine()
+	other, err := m.Child().Machine()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 // state is the state of one stream.
 //
 // States are copy-on-write. Apply may change a state in place only if it has the machine's current generation. A state
-// of an older generation is shared with a snapshot, and one of generation 0 mirrors an entry in the index. Machine.own
+// of an older generation is shared with a snapshot, and one of generation 0 mirrors an entry in the index. Machine.mutable
 // copies both kinds first.
 type state struct {
 	generation uint32 // placed next to the flags to avoid padding
@@ -26,26 +26,26 @@ type state struct {
 	id    uint64
 	media *media
 
-	tail    uint64
-	records uint64
-	digest  *Digest // nil for a stream of an earlier build that has not grown since the upgrade
-	hot     ring.Buffer
-	cold    []coldRange // [base, flushed), adjacent and ascending
-	created int64
-	touched int64
-	lapsed  int64 // when the stream was found expired, by the leader's clock; 0: not expired
-	expiry  Expiry
+	tail      uint64
+	records   uint64
+	digest    *Digest // nil for a stream of an earlier build that has not grown since the upgrade
+	hot       ring.Buffer
+	cold      []coldRange // [base, flushed), adjacent and ascending
+	created   int64
+	touched   int64
+	expiredAt int64 // when the stream was found expired, by the leader's clock; 0: not expired
+	expiry    Expiry
 
 	*writers // nil until an append has a producer or a Stream-Seq
 
-	past *Past // offsets that carry other incarnations; nil for most streams
-	fork *Fork
-	rare *rare // nil for most streams
+	history *OffsetHistory // offsets that carry other incarnations; nil for most streams
+	fork    *Fork
+	extra   *extraFields // nil for most streams
 
 	// The rest is never replicated.
-	changed uint64 // log index of the last change, not counting flushes of new bytes
-	placed  uint64 // log index of the last flush
-	ticket  uint64 // identifies the stream's entry in local.dirty; 0 if it has none
+	changed    uint64 // log index of the last change, not counting flushes of new bytes
+	flushStamp uint64 // log index of the last flush
+	ticket     uint64 // identifies the stream's entry in local.dirty; 0 if it has none
 }
 
 // writers holds a stream's last Stream-Seq and its producers. It is allocated separately to save memory, because most
@@ -55,15 +55,15 @@ type writers struct {
 	producers producers
 }
 
-// remembers allocates s.writers if c has a producer or a Stream-Seq.
-func (s *state) remembers(c *Command) {
+// ensureWriters allocates s.writers if c has a producer or a Stream-Seq.
+func (s *state) ensureWriters(c *Command) {
 	if s.writers == nil && (c.Producer.ID != "" || c.Seq != "") {
 		s.writers = new(writers)
 	}
 }
 
-// written returns s.writers, or the zero value if that is nil. The caller must not modify it.
-func (s *state) written() writers {
+// readWriters returns s.writers, or the zero value if that is nil. The caller must not modify it.
+func (s *state) readWriters() writers {
 	if s.writers == nil {
 		return writers{}
 	}
@@ -87,7 +87,7 @@ func (s *state) clone(generation uint32) *state {
 	if s.writers != nil {
 		c.writers = &writers{seq: s.seq, producers: s.producers.clone()}
 	}
-	c.rare = s.rare.clone()
+	c.extra = s.extra.clone()
 	c.cold = slices.Clip(s.cold)
 	return &c
 }
@@ -148,7 +148,7 @@ func (s *state) readable(now int64) error {
 		return ErrGone
 	case s.pending:
 		return ErrIncompleteFork
-	case s.lapsed != 0 || s.expired(now):
+	case s.expiredAt != 0 || s.expired(now):
 		if len(s.refs()) > 0 {
 			return ErrGone
 		}
@@ -157,26 +157,26 @@ func (s *state) readable(now int64) error {
 	return nil
 }
 
-// described returns info as a pointer, for a Result.
-func (s *state) described() *Info {
+// infoPointer returns info as a pointer, for a Result.
+func (s *state) infoPointer() *Info {
 	info := s.info()
 	return &info
 }
 
 func (s *state) info() Info {
-	few := s.few()
+	extra := s.readExtra()
 	return Info{
 		Name: s.name, ID: s.id, ContentType: s.media.contentType, JSON: s.media.json,
 		Base: s.base(), Tail: s.tail, Closed: s.closed, Created: s.created,
-		Expiry: s.expiry, Past: s.past, Fork: s.fork,
+		Expiry: s.expiry, Past: s.history, Fork: s.fork,
 		Counted: s.counted, Records: s.records, Digest: s.digest,
-		First: few.first.Position, FirstRecord: few.first.Records, Snapshot: few.snapshot,
-		StoredIdentity: few.identity,
+		First: extra.first.Position, FirstRecord: extra.first.Records, Snapshot: extra.snapshot,
+		StoredIdentity: extra.identity,
 	}
 }
 
-// rare holds the optional fields of a stream. It is nil for most streams, to save memory.
-type rare struct {
+// extraFields holds the optional fields of a stream. It is nil for most streams, to save memory.
+type extraFields struct {
 	refs     []string   // forks that read this stream, by reference token
 	before   uint64     // number of records that a fork inherits
 	first    Mark       // the first byte that clients may read
@@ -188,7 +188,7 @@ type rare struct {
 	dates      []Dated // ascending; only in buckets with retention by age
 }
 
-func (r *rare) clone() *rare {
+func (r *extraFields) clone() *extraFields {
 	if r == nil {
 		return nil
 	}
@@ -197,25 +197,25 @@ func (r *rare) clone() *rare {
 	return &c
 }
 
-// change returns the optional fields for modification, and allocates them if necessary. s must be modifiable (see
-// Machine.own).
-func (s *state) change() *rare {
-	if s.rare == nil {
-		s.rare = new(rare)
+// editExtra returns the optional fields for modification, and allocates them if necessary. s must be modifiable (see
+// Machine.mutable).
+func (s *state) editExtra() *extraFields {
+	if s.extra == nil {
+		s.extra = new(extraFields)
 	}
-	return s.rare
+	return s.extra
 }
 
-// few returns the optional fields for reading, or the zero value if the stream has none.
-func (s *state) few() rare {
-	if s.rare == nil {
-		return rare{}
+// readExtra returns the optional fields for reading, or the zero value if the stream has none.
+func (s *state) readExtra() extraFields {
+	if s.extra == nil {
+		return extraFields{}
 	}
-	return *s.rare
+	return *s.extra
 }
 
 // refs returns the references of forks, not to be modified.
-func (s *state) refs() []string { return s.few().refs }
+func (s *state) refs() []string { return s.readExtra().refs }
 
 // Attributes are a small JSON object that applications store with a stream, such as a title. The machine does not parse
 // them. They are normalized, so that equal objects have equal bytes. The empty string means no attributes.
@@ -238,19 +238,19 @@ func (m *Machine) setAttributes(c *Command, events []Event) (Result, []Event) {
 	m.local.overheads.countStream(s, -1)
 	s.keepAttributes(c.Attributes)
 	m.local.overheads.countStream(s, 1)
-	return Result{Next: s.at(s.tail), Closed: s.closed, Info: s.described()}, events
+	return Result{Next: s.at(s.tail), Closed: s.closed, Info: s.infoPointer()}, events
 }
 
 // attributes returns the stream's attributes.
 func (s *state) attributes() string {
-	if s.rare == nil {
+	if s.extra == nil {
 		return ""
 	}
-	return s.rare.attributes
+	return s.extra.attributes
 }
 
 func (s *state) keepAttributes(attributes []byte) {
-	if len(attributes) > 0 || s.rare != nil {
-		s.change().attributes = string(attributes)
+	if len(attributes) > 0 || s.extra != nil {
+		s.editExtra().attributes = string(attributes)
 	}
 }

@@ -23,11 +23,11 @@ const (
 
 func (s *state) flags() (f uint64) {
 	f = flagIf(s.closed, flagClosed) | flagIf(s.deleted, flagDeleted)
-	f |= flagIf(s.lapsed != 0, flagExpired) | flagIf(s.attributes() != "", flagAttributes)
+	f |= flagIf(s.expiredAt != 0, flagExpired) | flagIf(s.attributes() != "", flagAttributes)
 	f |= flagIf(s.counted, flagCounted) | flagIf(s.digest != nil, flagDigest)
-	few := s.few()
-	f |= flagIf(few.first.Position > 0, flagTrimmed) | flagIf(few.snapshot != nil, flagPublished)
-	f |= flagIf(len(few.dates) > 0, flagDates) | flagIf(few.identity != "", flagIdentity)
+	extra := s.readExtra()
+	f |= flagIf(extra.first.Position > 0, flagTrimmed) | flagIf(extra.snapshot != nil, flagPublished)
+	f |= flagIf(len(extra.dates) > 0, flagDates) | flagIf(extra.identity != "", flagIdentity)
 	return f | flagIf(s.pending, flagPending) | flagIf(s.fork != nil, flagFork)
 }
 
@@ -47,12 +47,12 @@ func (s *state) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.tail)
 	dst = binary.AppendVarint(dst, s.created)
 	dst = binary.AppendVarint(dst, s.touched)
-	if s.lapsed != 0 {
-		dst = binary.AppendVarint(dst, s.lapsed)
+	if s.expiredAt != 0 {
+		dst = binary.AppendVarint(dst, s.expiredAt)
 	}
 	dst = appendExpiry(dst, s.expiry)
-	dst = appendBytes(dst, s.written().seq)
-	dst = appendPast(dst, s.past)
+	dst = appendBytes(dst, s.readWriters().seq)
+	dst = appendOffsetHistory(dst, s.history)
 	if s.fork != nil {
 		dst = appendFork(dst, s.fork)
 	}
@@ -71,7 +71,7 @@ func (s *state) append(dst []byte) []byte {
 }
 
 func (s *state) appendLists(dst []byte) []byte {
-	producers := s.written().producers
+	producers := s.readWriters().producers
 	dst = binary.AppendUvarint(dst, uint64(producers.len()))
 	producers.each(func(p *producer) {
 		dst = appendProducer(dst, p.tuple())
@@ -108,11 +108,11 @@ func (s *state) decodeRefs(d *Decoder, flags uint64) {
 			d.Fail()
 			return
 		}
-		s.change().identity = string(d.Bytes())
+		s.editExtra().identity = string(d.Bytes())
 		n--
 	}
 	for range n {
-		s.change().refs = append(s.refs(), string(d.Bytes()))
+		s.editExtra().refs = append(s.refs(), string(d.Bytes()))
 	}
 }
 
@@ -157,11 +157,11 @@ func (d *Decoder) state(types *mediaTypes) *state {
 	s.tail = d.Uvarint()
 	s.created, s.touched = d.Varint(), d.Varint()
 	if flags&flagExpired != 0 {
-		s.lapsed = d.Varint()
+		s.expiredAt = d.Varint()
 	}
 	s.expiry = d.expiry()
 	seq := string(d.Bytes())
-	s.past = d.past()
+	s.history = d.offsetHistory()
 	if flags&flagFork != 0 {
 		s.fork = d.fork().clone()
 	}
@@ -181,7 +181,7 @@ func (d *Decoder) state(types *mediaTypes) *state {
 	if flags&flagDates != 0 {
 		s.decodeDates(d)
 	}
-	if !s.sound() {
+	if !s.valid() {
 		d.Fail()
 	}
 	s.hot.Reset(s.flushed())
@@ -203,9 +203,9 @@ func (d *Decoder) writers(seq string) *writers {
 	return &writers{seq, t}
 }
 
-// sound reports whether the stream's positions are consistent, as the rules assume. It detects bugs; damage is detected
+// valid reports whether the stream's positions are consistent, as the rules assume. It detects bugs; damage is detected
 // by the checksum of the file that holds the snapshot.
-func (s *state) sound() bool {
+func (s *state) valid() bool {
 	at := s.begin().Position
 	for _, r := range s.cold {
 		if r.to <= at {
@@ -213,9 +213,9 @@ func (s *state) sound() bool {
 		}
 		at = r.to
 	}
-	few := s.few()
+	extra := s.readExtra()
 	return at <= s.tail && s.tail <= MaxOffset && (s.fork != nil || !s.pending) &&
-		few.start.Position <= few.first.Position && few.first.Position <= s.tail
+		extra.start.Position <= extra.first.Position && extra.first.Position <= s.tail
 }
 
 func (s *state) decodeCold(d *Decoder) {
@@ -275,8 +275,8 @@ func (d *Decoder) offset() Offset {
 	return Offset{Position: d.Uvarint(), Incarnation: d.Uvarint()}
 }
 
-// appendPast encodes the length of the list, and then its elements from newest to oldest.
-func appendPast(dst []byte, p *Past) []byte {
+// appendOffsetHistory encodes the length of the list, and then its elements from newest to oldest.
+func appendOffsetHistory(dst []byte, p *OffsetHistory) []byte {
 	n := uint64(0)
 	for q := p; q != nil; q = q.Before {
 		n++
@@ -288,7 +288,7 @@ func appendPast(dst []byte, p *Past) []byte {
 	return dst
 }
 
-func (d *Decoder) past() (newest *Past) {
+func (d *Decoder) offsetHistory() (newest *OffsetHistory) {
 	next, limit := &newest, uint64(MaxOffset)+1
 	for range d.Count(2) {
 		o := d.offset()
@@ -296,7 +296,7 @@ func (d *Decoder) past() (newest *Past) {
 			d.Fail()
 			return nil
 		}
-		*next = &Past{To: o.Position, Incarnation: o.Incarnation}
+		*next = &OffsetHistory{To: o.Position, Incarnation: o.Incarnation}
 		next, limit = &(*next).Before, o.Position
 	}
 	return newest

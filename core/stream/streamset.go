@@ -25,9 +25,9 @@ type streamSet struct {
 	sum   uint64 // sum of the checksums of the streams that have not changed since they were spilled
 
 	// The following are log indexes, also called stamps.
-	changed   uint64 // of the newest change of an entry
-	placed    uint64 // of the newest flush
-	forgotten uint64 // changes up to this index may have lost their stamps and tombstones
+	changed    uint64 // of the newest change of an entry
+	flushStamp uint64 // of the newest flush
+	stampFloor uint64 // changes up to this index may have lost their stamps and tombstones
 
 	excess    Excess   // of the entries in the cache, except those that are changing
 	changing  []*state // see beginChange
@@ -98,7 +98,7 @@ func (t *streamSet) admit(l *local, s *state) {
 	s.media = l.media.of(s.media.contentType)
 	if !s.deleted {
 		l.deadlines.watch(s)
-		l.deadlines.newest = max(l.deadlines.newest, s.lapsed)
+		l.deadlines.newest = max(l.deadlines.newest, s.expiredAt)
 	}
 }
 
@@ -126,7 +126,7 @@ func (t *streamSet) remove(s *state, generation uint32, stamp uint64) {
 	t.count, t.changed = t.count-1, stamp
 	if t.index == nil && t.cache.Len() > 2*t.count+maxTombstones {
 		t.keepCached(func(s *state) bool { return !s.absent })
-		t.forgotten = stamp
+		t.stampFloor = stamp
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 	for i := range c.Appends {
 		if s, ok := m.streams.Get(c.Appends[i].Name); ok {
-			_, events = m.judge(s, c.Now, events)
+			_, events = m.recordExpiry(s, c.Now, events)
 		}
 	}
 	trial := m.trial(c)

@@ -10,11 +10,11 @@ func (m *Machine) trim(c *Command) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	to, few := Mark{Position: c.Position}, s.few()
+	to, extra := Mark{Position: c.Position}, s.readExtra()
 	if c.Before != nil {
 		to.Records = *c.Before
 	}
-	if covered := few.snapshot; c.Automatic && covered != nil && covered.At < to.Position {
+	if covered := extra.snapshot; c.Automatic && covered != nil && covered.At < to.Position {
 		to = Mark{covered.At, covered.Records}
 	}
 	switch at := to.Position; {
@@ -24,24 +24,24 @@ func (m *Machine) trim(c *Command) Result {
 		err = errIncomplete
 	case at > s.tail:
 		err = ErrBeyondTail
-	case !c.Automatic && (few.snapshot == nil || at > few.snapshot.At):
+	case !c.Automatic && (extra.snapshot == nil || at > extra.snapshot.At):
 		err = ErrNoSnapshot
-	case !c.Automatic && at < few.first.Position:
+	case !c.Automatic && at < extra.first.Position:
 		err = ErrRetention
-	case at > few.first.Position:
-		s.change().first = to
-		s.rare.forgetDates()
+	case at > extra.first.Position:
+		s.editExtra().first = to
+		s.extra.forgetDates()
 		m.discard(s)
 	}
 	if err == nil {
 		m.trimDigest(s)
 	}
-	return Result{Err: err, Next: s.at(s.few().first.Position), Closed: s.closed}
+	return Result{Err: err, Next: s.at(s.readExtra().first.Position), Closed: s.closed}
 }
 
 // discard frees the trimmed bytes of a stream, unless it has forks.
 func (m *Machine) discard(s *state) {
-	if few := s.few(); len(few.refs) > 0 || few.start == few.first {
+	if extra := s.readExtra(); len(extra.refs) > 0 || extra.start == extra.first {
 		return
 	}
 	m.discardTrimmed(s)
@@ -51,11 +51,11 @@ func (m *Machine) discard(s *state) {
 // discardTrimmed frees the bytes before the first one that clients can read.
 func (m *Machine) discardTrimmed(s *state) {
 	var forHolders *state
-	if m.local.held[s.id] != nil {
+	if m.local.pins[s.id] != nil {
 		forHolders = s.clone(s.generation)
 	}
 	before := s.stored()
-	to, unflushed, cached := max(s.base(), s.rare.first.Position), s.unflushed(), s.cachedRanges()
+	to, unflushed, cached := max(s.base(), s.extra.first.Position), s.unflushed(), s.cachedRanges()
 	i, from := s.coldFrom(to)
 	m.unlink(s, 0, i)
 	if s.cold = slices.Clone(s.cold[i:]); len(s.cold) > 0 && from < to {
@@ -65,7 +65,7 @@ func (m *Machine) discardTrimmed(s *state) {
 			m.objects.Set(s.cold[0].object, o)
 		}
 	}
-	s.rare.start = s.rare.first
+	s.extra.start = s.extra.first
 	m.countStored(s, s.stored()-before)
 	freed := int64(s.hot.Drop(to))
 	m.local.memory -= freed

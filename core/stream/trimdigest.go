@@ -31,7 +31,7 @@ func (s *state) clearFrom() uint64 {
 
 // digestHasTrimmed reports whether the digest has trimmed bytes in clear text.
 func (s *state) digestHasTrimmed() bool {
-	return s.rare != nil && s.clearFrom() < s.rare.first.Position
+	return s.extra != nil && s.clearFrom() < s.extra.first.Position
 }
 
 // trimDigest restarts the digest of a stream if it has trimmed bytes.
@@ -39,7 +39,7 @@ func (m *Machine) trimDigest(s *state) {
 	if m.level < DigestRestartLevel || !s.digestHasTrimmed() {
 		return
 	}
-	first, stored := s.rare.first.Position, s.digest.clear(s.media.json)
+	first, stored := s.extra.first.Position, s.digest.clear(s.media.json)
 	retained := stored[uint64(len(stored))-(s.tail-first):]
 	s.digest = newDigest(first).extend(m.hasher(), retained, s.media.json)
 }
@@ -52,7 +52,7 @@ func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 		if !st.isVisible() || !st.digestHasTrimmed() {
 			return true
 		}
-		first := st.rare.first
+		first := st.extra.first
 		return visit(&Command{Op: OpTrim, Name: name, ID: st.id, Position: first.Position, Before: &first.Records, Automatic: true})
 	})
 	return s.Err()

@@ -40,7 +40,7 @@ func (m *Machine) Newest() uint64 { return m.lastStream }
 // a slightly earlier time would still find it.
 func (m *Machine) NeedsExpire(name Name, now int64) bool {
 	s, ok := m.streams.Get(name)
-	return ok && s.unjudged(now)
+	return ok && s.expiryOutdated(now)
 }
 
 // NeedsTouch reports whether a read at now should renew the stream's sliding TTL.
@@ -71,7 +71,7 @@ func (m *Machine) ReadPlan(name Name, now int64, from uint64, limit int) (Plan, 
 // the stream. It also works if clients can no longer see the stream. It returns ErrNotFound, ErrTrimmed, or an error
 // that wraps ErrMoved.
 func (m *Machine) InheritedPlan(name Name, id, from, to uint64) (Plan, error) {
-	s, err := m.readingRange(name, id, from, to)
+	s, err := m.findForRange(name, id, from, to)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -81,7 +81,7 @@ func (m *Machine) InheritedPlan(name Name, id, from, to uint64) (Plan, error) {
 // ColdPlan is like InheritedPlan, but uses cold objects even for bytes that are still in memory. The plan ends at the
 // first unflushed byte.
 func (m *Machine) ColdPlan(name Name, id, from, to uint64) (Plan, error) {
-	s, err := m.readingRange(name, id, from, to)
+	s, err := m.findForRange(name, id, from, to)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -96,7 +96,7 @@ func (m *Machine) ColdPlan(name Name, id, from, to uint64) (Plan, error) {
 
 // visible plans a read by a client.
 func (s *state) visible(from uint64, limit int) (Plan, error) {
-	if from < s.few().first.Position {
+	if from < s.readExtra().first.Position {
 		return Plan{Info: s.info()}, ErrTrimmed
 	}
 	return s.plan(from, s.tail, limit)
@@ -107,7 +107,7 @@ func (s *state) plan(from, to uint64, limit int) (Plan, error) {
 	if from > s.tail {
 		return p, ErrBeyondTail
 	}
-	if from < s.few().start.Position {
+	if from < s.readExtra().start.Position {
 		return p, ErrTrimmed
 	}
 	to = min(to, from+uint64(limit))
@@ -153,7 +153,7 @@ func (p *Plan) add(s Span) {
 // RecordEnds returns the offsets in (from, to] at which appends ended, as far
 // as the ring still holds them. It finds the streams that InheritedPlan finds.
 func (m *Machine) RecordEnds(name Name, id, from, to uint64) []uint64 {
-	s, err := m.readingRange(name, id, from, to)
+	s, err := m.findForRange(name, id, from, to)
 	if err != nil {
 		return nil
 	}
@@ -196,7 +196,7 @@ func (s *state) listed(now int64) (info Info, visible bool) {
 		return info, false
 	}
 	info = s.info()
-	info.Touched, info.Dates = s.touched, s.few().dates
+	info.Touched, info.Dates = s.touched, s.readExtra().dates
 	return info, true
 }
 
@@ -206,7 +206,7 @@ func (m *Machine) First(name Name) Mark {
 	if !ok {
 		return Mark{}
 	}
-	return s.few().first
+	return s.readExtra().first
 }
 
 // PendingForks returns the forks that wait for their source, by name.

@@ -38,7 +38,7 @@ type Copy struct {
 	Name   stream.Name
 	ID     uint64
 	From   uint64
-	Places []stream.Place
+	Places []stream.Extent
 }
 
 // To is where the range ends.
@@ -86,7 +86,7 @@ func (p *plan) add(s *stream.Flushed, first, last int) bool {
 	}
 	p.bytes += size
 	p.places += placeSize(s)
-	p.copies = append(p.copies, Copy{s.Name, s.ID, from, append([]stream.Place(nil), s.Places[first:last]...)})
+	p.copies = append(p.copies, Copy{s.Name, s.ID, from, append([]stream.Extent(nil), s.Places[first:last]...)})
 	return p.bytes < maxBytes && p.places < maxPlaces
 }
 

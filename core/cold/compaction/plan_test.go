@@ -64,7 +64,7 @@ func (g *group) eachWithMore(places int, visit func(*stream.Flushed) bool) {
 // flush puts size more bytes of a stream into the newest object.
 func (g *group) flush(s *stream.Flushed, size uint64) {
 	s.Touched = g.now
-	s.Places = append(s.Places, stream.Place{To: tail(s) + size, Object: g.objects})
+	s.Places = append(s.Places, stream.Extent{To: tail(s) + size, Object: g.objects})
 	g.data += size
 	g.uploaded += size
 }
@@ -91,7 +91,7 @@ func (g *group) compact(t *testing.T) {
 			if !slices.Equal(c.Places, s.Places[i:][:len(c.Places)]) {
 				t.Fatalf("%+v is no part of %+v", c, s)
 			}
-			s.Places = slices.Replace(s.Places, i, i+len(c.Places), stream.Place{To: c.To(), Object: g.objects})
+			s.Places = slices.Replace(s.Places, i, i+len(c.Places), stream.Extent{To: c.To(), Object: g.objects})
 			g.uploaded += c.To() - c.From
 		}
 	}

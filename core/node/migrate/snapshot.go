@@ -128,7 +128,7 @@ func (m *oldState) convertStream(d *decoder) []byte {
 	for _, time := range []int64{created, s.touched, s.expiry.TTL, s.expiry.ExpiresAt} {
 		body = binary.AppendVarint(body, time)
 	}
-	past := stream.LegacyPast()
+	past := stream.LegacyHistory()
 	body = appendUvarints(appendBytes(body, s.seq), 1, past.To, past.Incarnation)
 	if flags&flagFork != 0 {
 		s.fork = d.fork()

@@ -223,17 +223,17 @@ func (g *Group) Streams(prefix string, first stream.Name, limit int) (listed for
 
 // Children returns the groups that a group has given slots to.
 func Children(m *stream.Machine) (groups []uint32) {
-	for _, to := range m.Given() {
+	for _, to := range m.MovedSlots() {
 		groups = append(groups, to.Group)
 	}
 	return groups
 }
 
-// Hold keeps an incarnation readable until LetGo, even if it is deleted.
-func (g *Group) Hold(id uint64) { g.Maintain(func(m *stream.Machine) { m.Hold(id) }) }
+// Pin keeps an incarnation readable until Unpin, even if it is deleted.
+func (g *Group) Pin(id uint64) { g.Maintain(func(m *stream.Machine) { m.Pin(id) }) }
 
-// LetGo ends a Hold.
-func (g *Group) LetGo(id uint64) { g.Maintain(func(m *stream.Machine) { m.LetGo(id) }) }
+// Unpin ends a Pin.
+func (g *Group) Unpin(id uint64) { g.Maintain(func(m *stream.Machine) { m.Unpin(id) }) }
 
 // LeaseTime is how long a stream is held for a reader on another node after its last call.
 const LeaseTime = time.Minute
@@ -246,7 +246,7 @@ func (g *Group) Lease(id uint64) {
 		t.Reset(LeaseTime)
 		return
 	}
-	g.Hold(id)
+	g.Pin(id)
 	g.startLease(id)
 }
 
@@ -255,7 +255,7 @@ func (g *Group) InheritLeases() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.View(func(m *stream.Machine) {
-		for _, id := range m.Held() {
+		for _, id := range m.Pinned() {
 			g.startLease(id)
 		}
 	})
@@ -267,7 +267,7 @@ func (g *Group) startLease(id uint64) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		delete(g.leases, id)
-		g.LetGo(id)
+		g.Unpin(id)
 	})
 }
 

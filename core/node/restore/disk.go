@@ -68,7 +68,7 @@ func (d *disk) read(files vfs.FS, scratch *scratch, fallbacks map[uint32]*stream
 	}
 	defer logs.Close()
 	index := scratch.over(files, d.Dir)
-	children := make(map[uint32]*stream.Half) // a child's number is greater than its parent's
+	children := make(map[uint32]*stream.Child) // a child's number is greater than its parent's
 	for group := range uint32(stream.MaxGroups) {
 		stored, first := slices.Contains(folders, group), children[group]
 		if !stored && first == nil && int(group) >= d.Identity.Groups {

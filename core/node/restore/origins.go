@@ -122,10 +122,10 @@ func (p *Plan) noteEmptied(g uint32, o origin, m *stream.Machine) {
 }
 
 // given returns the shares that the group has split off.
-func (o *origin) given() ([]stream.Given, error) {
+func (o *origin) given() ([]stream.MovedSlots, error) {
 	switch {
 	case o.replica != nil:
-		return o.replica.Machine.Given(), nil
+		return o.replica.Machine.MovedSlots(), nil
 	case o.root == nil || o.root.Group != o.parent:
 		return nil, nil
 	}
@@ -133,7 +133,7 @@ func (o *origin) given() ([]stream.Given, error) {
 	if err != nil {
 		return nil, err
 	}
-	return counters.Given(), nil
+	return counters.MovedSlots(), nil
 }
 
 // contains reports whether a share has all slots of another one.
@@ -198,7 +198,7 @@ func splitOff(parent *stream.Machine, child uint32, share slot.Share) (*stream.M
 	if r, _ := parent.Apply(&stream.Command{Op: stream.OpSplit, Group: child, AllSlots: true, Now: parent.Time()}, nil); r.Err != nil {
 		return nil, r.Err
 	}
-	return parent.Half().Machine()
+	return parent.Child().Machine()
 }
 
 // errApart says that roots are not those of all slots.
@@ -251,10 +251,10 @@ func left(share slot.Share, group uint32, owners []uint32) slot.Share {
 
 // given returns the shares that one of the first groups had in the beginning and others have now. A reader that knows no splits
 // asks the first groups.
-func (s *source) given(group uint32) (given []stream.Given) {
+func (s *source) given(group uint32) (given []stream.MovedSlots) {
 	for g := s.id.Groups; g < s.slots.Groups() && int(group) < s.id.Groups; g++ {
 		if share := s.slots.At(uint32(g)).Share; !share.Empty() && share.Root == group {
-			given = append(given, stream.Given{Share: share, Group: uint32(g)})
+			given = append(given, stream.MovedSlots{Share: share, Group: uint32(g)})
 		}
 	}
 	return given

@@ -36,10 +36,10 @@ type Replica struct {
 	size       cachedSize
 	backlog    Backlog
 	cacheShare cacheShare
-	streams    atomic.Int64                // copy of the machine's count, readable without the lock
-	expired    atomic.Int64                // likewise
-	half       atomic.Pointer[stream.Half] // likewise
-	level      atomic.Int64                // likewise
+	streams    atomic.Int64                 // copy of the machine's count, readable without the lock
+	expired    atomic.Int64                 // likewise
+	half       atomic.Pointer[stream.Child] // likewise
+	level      atomic.Int64                 // likewise
 
 	// events is reused from entry to entry by the goroutine that applies.
 	events []stream.Event
@@ -81,8 +81,8 @@ func (r *Replica) View(read func(*stream.Machine)) {
 // never waits.
 func (r *Replica) Streams() (streams, expired int64) { return r.streams.Load(), r.expired.Load() }
 
-// Half returns the child state of the latest split, or nil if the group no longer keeps it. It never blocks.
-func (r *Replica) Half() *stream.Half { return r.half.Load() }
+// Child returns the child state of the latest split, or nil if the group no longer keeps it. It never blocks.
+func (r *Replica) Child() *stream.Child { return r.half.Load() }
 
 // Level returns the group's feature version. It never blocks.
 func (r *Replica) Level() uint64 { return uint64(r.level.Load()) }
@@ -93,7 +93,7 @@ func (r *Replica) count() {
 	publish(&r.expired, r.machine.Expired())
 	r.cacheShare.count(r.machine)
 	publish(&r.level, int(r.machine.Level()))
-	if half := r.machine.Half(); half != r.half.Load() {
+	if half := r.machine.Child(); half != r.half.Load() {
 		r.half.Store(half)
 	}
 }

@@ -54,8 +54,8 @@ type Engine struct {
 	// proposalSlot is a semaphore of size one. It is held while an entry is in flight, and during a leadership
 	// transfer.
 	proposalSlot   chan struct{}
-	lastChild      *stream.Half // the last value passed to Options.Split; used only by the goroutine that applies entries
-	stored         atomic.Bool  // the group can be restored from its own snapshots
+	lastChild      *stream.Child // the last value passed to Options.Split; used only by the goroutine that applies entries
+	stored         atomic.Bool   // the group can be restored from its own snapshots
 	snapshotTables snapshotTables
 	repairPause    repairPause
 	repaired       atomic.Bool // the index was repaired since the last Save

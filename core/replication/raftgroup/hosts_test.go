@@ -104,7 +104,7 @@ func (n *host) requireEnds(known map[uint32]raftgroup.End) {
 func isSnapshot(name string) bool { return strings.HasSuffix(name, ".snap") }
 
 // open opens a group, once.
-func (n *host) open(group uint32, half *stream.Half) *raftgroup.Engine {
+func (n *host) open(group uint32, half *stream.Child) *raftgroup.Engine {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if e := n.groups[group]; e != nil || n.down {
@@ -120,7 +120,7 @@ func (n *host) open(group uint32, half *stream.Half) *raftgroup.Engine {
 	o.Group, o.NodeID, o.TrailingLogs = group, n.id, 8
 	o.Logs, o.Stable, o.Snapshots, o.Observer = log, log, raftgroup.NewSnapshots(snaps), &grouptest.Recorder{}
 	o.Timers, o.Transport, o.Verify = raftgroup.TimersFor(1), n.all.net.Transport(n.id, group), n.all.verify(n.id, group)
-	o.Split, o.Half = func(half *stream.Half) { n.split(group, half) }, half
+	o.Split, o.Half = func(half *stream.Child) { n.split(group, half) }, half
 	o.Committed = func() { n.opening.Go(func() { n.committed(group) }) }
 	if group == 0 {
 		o.Bootstrap = n.all.ids
@@ -135,7 +135,7 @@ func (n *host) open(group uint32, half *stream.Half) *raftgroup.Engine {
 }
 
 // split opens the new group. The node that leads the old one leads the new one, too.
-func (n *host) split(from uint32, half *stream.Half) {
+func (n *host) split(from uint32, half *stream.Child) {
 	n.opening.Go(func() {
 		if e := n.open(half.Group, half); e != nil && n.leads(from) {
 			_ = e.LeadFirst(context.Background())

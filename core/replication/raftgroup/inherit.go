@@ -17,7 +17,7 @@ import (
 // and durable only as part of the parent group.
 type childSnapshots struct {
 	raft.SnapshotStore
-	half *stream.Half // describes the split; has no state
+	half *stream.Child // describes the split; has no state
 }
 
 // firstID is the id under which the initial state is listed until it is stored.
@@ -186,7 +186,7 @@ func (e *Engine) LeadFirst(ctx context.Context) error {
 
 // reportSplit calls Options.Split if the replica has a new child state.
 func (e *Engine) reportSplit() {
-	half := e.replica.Half()
+	half := e.replica.Child()
 	if half == e.lastChild {
 		return
 	}

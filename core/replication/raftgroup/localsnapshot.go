@@ -110,7 +110,7 @@ func (e *Engine) Replaced() (bytes int64) {
 	replaced := slices.Clone(e.snapshotTables.newest)
 	e.snapshotTables.mu.Unlock()
 	e.replica.View(func(m *stream.Machine) {
-		if m.Half() != nil || m.Err() != nil { // the next snapshot would refer to them too, or fail
+		if m.Child() != nil || m.Err() != nil { // the next snapshot would refer to them too, or fail
 			replaced = nil
 		}
 		m.EachTable(func(used stream.Table, _ int) {

@@ -39,11 +39,11 @@ type Options struct {
 	Share slot.Share
 	// Half is the initial state of a child of a split. It is used if the group has no snapshot yet, and the log
 	// continues after it.
-	Half *stream.Half
+	Half *stream.Child
 	// Split is called with the child's state after each split of this group, and again after a restart if the group
 	// still keeps that state. It runs on the goroutine that applies entries and must not block. It may be nil if
 	// groups are never split.
-	Split func(*stream.Half)
+	Split func(*stream.Child)
 	// Cache moves the entries of idle streams to the stream index. It requires a snapshot store with ascending ids.
 	// If nil, all entries stay in memory.
 	Cache  *group.Cache

@@ -209,11 +209,11 @@ func (m *machine) rebuildIndex() error {
 	e := m.engine
 	frozen := e.replica.Freeze()
 	defer frozen.Release()
-	restocked, err := frozen.Restock(func(add func([]byte) error) error { return e.options.Repair.Checkpoint(e.closing, add) })
+	restocked, err := frozen.RebuildIndex(func(add func([]byte) error) error { return e.options.Repair.Checkpoint(e.closing, add) })
 	if err != nil {
 		return err
 	}
-	e.replica.Maintain(func(state *stream.Machine) { state.UseRestocked(restocked) })
+	e.replica.Maintain(func(state *stream.Machine) { state.UseRebuiltIndex(restocked) })
 	return e.replica.Err()
 }
 

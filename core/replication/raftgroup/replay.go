@@ -29,7 +29,7 @@ type Replayed struct {
 	// Committed is the index of the last command that is known to be committed.
 	Committed uint64
 	// Children holds the initial states of the groups that were split from this one.
-	Children []*stream.Half
+	Children []*stream.Child
 	// Salvaged describes the losses from damaged index tables.
 	Salvaged *stream.Salvaged
 
@@ -51,7 +51,7 @@ func IsDamage(err error) bool {
 // that is nil, from an empty state with the given share. If only the log is damaged, Replay returns the state before
 // the damage along with the error. index holds the tables that the snapshot refers to.
 func Replay(
-	group uint32, share slot.Share, first *stream.Half, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
+	group uint32, share slot.Share, first *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
 ) (*Replayed, error) {
 	return ReplayWith(nil, group, share, first, logs, snapshots, index)
 }
@@ -59,7 +59,7 @@ func Replay(
 // ReplayWith is Replay with a source for the entries that damaged tables have lost. fallback may be nil.
 func ReplayWith(
 	fallback *stream.Fallback,
-	group uint32, share slot.Share, first *stream.Half, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
+	group uint32, share slot.Share, first *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
 ) (*Replayed, error) {
 	r, first, err := replayBase(group, first, snapshots, index)
 	if err != nil {
@@ -109,8 +109,8 @@ func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, e
 
 // replayBase returns the state from which the replay starts. The second result is first if that was used, else nil.
 func replayBase(
-	group uint32, first *stream.Half, snapshots raft.SnapshotStore, index *stream.Index,
-) (r *Replayed, _ *stream.Half, err error) {
+	group uint32, first *stream.Child, snapshots raft.SnapshotStore, index *stream.Index,
+) (r *Replayed, _ *stream.Child, err error) {
 	newest, err := snapshots.List()
 	switch {
 	case err != nil:
@@ -155,7 +155,7 @@ func (r *Replayed) apply(entry *raft.Log) error {
 }
 
 func (r *Replayed) recordChild() {
-	if half := r.Machine.Half(); half != nil && (len(r.Children) == 0 || r.Children[len(r.Children)-1] != half) {
+	if half := r.Machine.Child(); half != nil && (len(r.Children) == 0 || r.Children[len(r.Children)-1] != half) {
 		r.Children = append(r.Children, half)
 	}
 }

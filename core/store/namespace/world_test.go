@@ -133,7 +133,7 @@ func (w *world) split(group int, all bool) {
 	if w.apply(group, c).Err != nil {
 		return
 	}
-	m, err := w.groups[group].Half().Machine()
+	m, err := w.groups[group].Child().Machine()
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -190,8 +190,8 @@ func (t *task) tellWithSplits(group int, c stream.Command) (epoch uint64, err er
 	if err = t.call(func() { r = t.apply(group, c) }); err != nil || r.Err != nil {
 		return r.Next.Position, errors.Join(err, r.Err)
 	}
-	var given []stream.Given
-	if err = t.call(func() { given = t.groups[group].Given() }); err != nil {
+	var given []stream.MovedSlots
+	if err = t.call(func() { given = t.groups[group].MovedSlots() }); err != nil {
 		return 0, err
 	}
 	for _, g := range given {

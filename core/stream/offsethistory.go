@@ -1,17 +1,17 @@
 package stream
 
-// Past is an immutable list of the position ranges in which a stream's offsets carry an incarnation other than its ID.
+// OffsetHistory is an immutable list of the position ranges in which a stream's offsets carry an incarnation other than its ID.
 // An element gives Incarnation to the positions up to and including To, except those that Before covers. This keeps a
 // source's offsets valid in its forks, and keeps offsets of bytes lost in a restore from matching new bytes at the same
 // positions. Most streams have none.
-type Past struct {
+type OffsetHistory struct {
 	To          uint64
 	Incarnation uint64
-	Before      *Past
+	Before      *OffsetHistory
 }
 
 // incarnation returns the incarnation in the offset of a position. id is the stream's ID.
-func (p *Past) incarnation(id, position uint64) uint64 {
+func (p *OffsetHistory) incarnation(id, position uint64) uint64 {
 	for ; p != nil && position <= p.To; p = p.Before {
 		id = p.Incarnation
 	}
@@ -47,7 +47,7 @@ func (i *Info) Resume(o Offset) Offset {
 }
 
 // MaxForkDepth bounds the length of a fork's chain of sources. A read of inherited bytes may visit every source, and
-// the fork's Past grows with the chain.
+// the fork's OffsetHistory grows with the chain.
 const MaxForkDepth = 256
 
 // Diverge fills in the fields of c that create a fork of source at position at. It returns ErrForkDepth if the chain of
@@ -65,40 +65,40 @@ func (c *Command) Diverge(source *Info, at uint64) error {
 	if c.Fork.Depth > MaxForkDepth {
 		return ErrForkDepth
 	}
-	c.Past = source.pastAt(at)
+	c.Past = source.historyAt(at)
 	return nil
 }
 
-// pastAt returns the Past for a fork that diverges from this stream at a position.
-func (i *Info) pastAt(position uint64) *Past {
+// historyAt returns the OffsetHistory for a fork that diverges from this stream at a position.
+func (i *Info) historyAt(position uint64) *OffsetHistory {
 	if i.Legacy() {
-		return LegacyPast()
+		return LegacyHistory()
 	}
 	before := i.Past
 	for before != nil && before.To >= position {
 		before = before.Before
 	}
-	return &Past{To: position, Incarnation: i.At(position).Incarnation, Before: before}
+	return &OffsetHistory{To: position, Incarnation: i.At(position).Incarnation, Before: before}
 }
 
 // at returns the offset of a position, like Info.At.
 func (s *state) at(position uint64) Offset {
-	return Offset{Position: position, Incarnation: s.past.incarnation(s.id, position)}
+	return Offset{Position: position, Incarnation: s.history.incarnation(s.id, position)}
 }
 
-func (s *state) present() uint64 { return s.past.present(s.id) }
+func (s *state) present() uint64 { return s.history.present(s.id) }
 
 // renew gives a new incarnation to the offsets of all bytes after position. position must not be less than in an
 // earlier call.
 func (s *state) renew(position, incarnation uint64) {
-	before := s.past
+	before := s.history
 	if before != nil && before.To == MaxOffset { // renewed earlier
-		before = &Past{To: position, Incarnation: before.Incarnation, Before: before.Before}
+		before = &OffsetHistory{To: position, Incarnation: before.Incarnation, Before: before.Before}
 	} else {
-		before = &Past{To: position, Incarnation: s.id, Before: before}
+		before = &OffsetHistory{To: position, Incarnation: s.id, Before: before}
 	}
 	if before.Before != nil && before.Before.To == position { // nothing was added since
 		before = before.Before
 	}
-	s.past = &Past{To: MaxOffset, Incarnation: incarnation, Before: before}
+	s.history = &OffsetHistory{To: MaxOffset, Incarnation: incarnation, Before: before}
 }

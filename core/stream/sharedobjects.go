@@ -9,37 +9,37 @@ import (
 // with its own parent. The parent keeps these objects until the child releases them, and the child may share them with
 // its own children meanwhile. Only the group that created an object deletes it, once no group needs it.
 
-// loan lists the cold objects that a child group still references. It is immutable.
-type loan struct {
+// sharedObjects lists the cold objects that a child group still references. It is immutable.
+type sharedObjects struct {
 	group   uint32
 	objects []uint64 // sorted
 }
 
-// lend shares objects with a child group. ranges holds, for each object, the live data that moves to the child.
-func (m *Machine) lend(to *Machine, ranges map[uint64]object) {
+// shareObjects shares objects with a child group. ranges holds, for each object, the live data that moves to the child.
+func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 	if len(ranges) == 0 {
 		return
 	}
-	l := loan{to.Group(), slices.Sorted(maps.Keys(ranges))}
+	l := sharedObjects{to.Group(), slices.Sorted(maps.Keys(ranges))}
 	for _, id := range l.objects {
 		o, _ := m.objects.Get(id)
 		moved := ranges[id]
 		moved.size, moved.since = o.size, o.since
 		to.objects.Set(translate(m.Group(), to.Group(), id), moved)
-		o.ranges, o.bytes, o.names, o.lent = o.ranges-moved.ranges, o.bytes-moved.bytes, o.names-moved.names, o.lent+1
+		o.ranges, o.bytes, o.names, o.sharers = o.ranges-moved.ranges, o.bytes-moved.bytes, o.names-moved.names, o.sharers+1
 		m.objects.Set(id, o)
 	}
-	m.loans = append(slices.Clip(m.loans), l)
+	m.shared = append(slices.Clip(m.shared), l)
 }
 
-// takeBack applies OpReturn: a child releases shared objects. The command uses the child's object numbers. Objects that
+// releaseShared applies OpReturn: a child releases shared objects. The command uses the child's object numbers. Objects that
 // were already released are ignored.
-func (m *Machine) takeBack(c *Command) Result {
+func (m *Machine) releaseShared(c *Command) Result {
 	back := make([]uint64, len(c.Objects))
 	for i, id := range c.Objects {
 		back[i] = translate(c.Group, m.Group(), id)
 	}
-	loans := slices.Clone(m.loans)
+	loans := slices.Clone(m.shared)
 	for i, l := range loans {
 		if l.group != c.Group {
 			continue
@@ -51,36 +51,36 @@ func (m *Machine) takeBack(c *Command) Result {
 				continue
 			}
 			o, _ := m.objects.Get(id)
-			o.lent--
+			o.sharers--
 			m.keepObject(id, o)
 		}
 		loans[i].objects = left
 	}
-	m.loans = slices.DeleteFunc(loans, func(l loan) bool { return len(l.objects) == 0 })
+	m.shared = slices.DeleteFunc(loans, func(l sharedObjects) bool { return len(l.objects) == 0 })
 	return Result{}
 }
 
-// countLent sets each object's count of child groups that share it. Snapshots store the lists, but not the counts.
-func (m *Machine) countLent() {
-	for _, l := range m.loans {
+// countShared sets each object's count of child groups that share it. Snapshots store the lists, but not the counts.
+func (m *Machine) countShared() {
+	for _, l := range m.shared {
 		for _, id := range l.objects {
 			o, _ := m.objects.Get(id)
-			o.lent++
+			o.sharers++
 			m.objects.Set(id, o)
 		}
 	}
 }
 
-// lendAgain rebuilds the shared object references of restored groups, which have none. groups is indexed by group
+// rebuildShared rebuilds the shared object references of restored groups, which have none. groups is indexed by group
 // number. A child has a higher number than its parent, so iterating backward handles children first.
-func lendAgain(groups []*Machine) {
+func rebuildShared(groups []*Machine) {
 	for _, m := range slices.Backward(groups) {
 		borrowed, _ := m.Borrowed(m.objects.Keys())
 		if len(borrowed) == 0 {
 			continue
 		}
-		lender := groups[m.lender]
-		l := loan{group: m.Group()}
+		lender := groups[m.parent]
+		l := sharedObjects{group: m.Group()}
 		for _, id := range borrowed {
 			lent := translate(m.Group(), lender.Group(), id)
 			o, ok := lender.objects.Get(lent)
@@ -88,12 +88,12 @@ func lendAgain(groups []*Machine) {
 				from, _ := m.objects.Get(id)
 				o.size = from.size
 			}
-			o.lent++
+			o.sharers++
 			lender.objects.Set(lent, o)
 			l.objects = append(l.objects, lent)
 		}
 		slices.Sort(l.objects)
-		lender.loans = append(lender.loans, l)
+		lender.shared = append(lender.shared, l)
 	}
 }
 
@@ -105,5 +105,5 @@ func (m *Machine) Borrowed(objects []uint64) (borrowed []uint64, lender uint32) 
 			borrowed = append(borrowed, id)
 		}
 	}
-	return borrowed, m.lender
+	return borrowed, m.parent
 }

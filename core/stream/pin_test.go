@@ -11,9 +11,9 @@ func TestADeletedStreamIsReadToItsEnd(t *testing.T) {
 	m := NewMachine(0)
 	created, _ := m.Apply(&Command{Op: OpCreate, Name: "v1/s", Data: []byte("whole"), Expiry: Expiry{TTL: -1}}, nil)
 	id := created.Info.ID
-	m.Hold(id)
-	m.Hold(id)
-	m.LetGo(id)
+	m.Pin(id)
+	m.Pin(id)
+	m.Unpin(id)
 	memory := m.Memory()
 	if r, _ := m.Apply(&Command{Op: OpDelete, Name: "v1/s"}, nil); r.Err != nil || m.Memory() != memory {
 		t.Fatalf("%v, %d bytes of memory, want %d", r.Err, m.Memory(), memory)
@@ -25,8 +25,8 @@ func TestADeletedStreamIsReadToItsEnd(t *testing.T) {
 	if err != nil || len(plan.Spans) != 1 || string(plan.Spans[0].Hot[0]) != "hole" {
 		t.Errorf("the rest is %+v, %v", plan, err)
 	}
-	m.LetGo(id)
-	if _, err := m.InheritedPlan("v1/s", id, 1, 5); !errors.Is(err, ErrNotFound) || len(m.local.held) > 0 || m.Memory() != 0 {
-		t.Errorf("after the answer: %v, %d are held, %d bytes of memory", err, len(m.local.held), m.Memory())
+	m.Unpin(id)
+	if _, err := m.InheritedPlan("v1/s", id, 1, 5); !errors.Is(err, ErrNotFound) || len(m.local.pins) > 0 || m.Memory() != 0 {
+		t.Errorf("after the answer: %v, %d are held, %d bytes of memory", err, len(m.local.pins), m.Memory())
 	}
 }

@@ -9,16 +9,16 @@ import (
 // ErrOtherEntries says that a checkpoint does not have exactly the entries that a damaged index has lost.
 var ErrOtherEntries = errors.New("the checkpoint is not of the same moment as the damaged tables")
 
-// Restocked is an index that was rebuilt from a checkpoint.
-type Restocked struct {
+// RebuiltIndex is an index that was rebuilt from a checkpoint.
+type RebuiltIndex struct {
 	from, disk *layers
 	refs       tableRefs // to disk
 }
 
-// Restock rebuilds a damaged index from the entries of a checkpoint, and from the tables that are newer than the
-// damaged ones. each must call add for every entry of the checkpoint. Restock succeeds only if the result matches the
+// RebuildIndex rebuilds a damaged index from the entries of a checkpoint, and from the tables that are newer than the
+// damaged ones. each must call add for every entry of the checkpoint. It succeeds only if the result matches the
 // checksum of the original index, so it never guesses.
-func (s *Snapshot) Restock(each func(add func(entry []byte) error) error) (*Restocked, error) {
+func (s *Snapshot) RebuildIndex(each func(add func(entry []byte) error) error) (*RebuiltIndex, error) {
 	t := s.streams
 	if t.broken != nil || t.disk == nil {
 		return nil, errors.Join(errors.New("the state has a part of a log entry"), t.broken)
@@ -58,7 +58,7 @@ func (s *Snapshot) Restock(each func(add func(entry []byte) error) error) (*Rest
 	if m.streams.sum != t.sum {
 		return nil, fmt.Errorf("%w (group %d)", ErrOtherEntries, t.disk.group)
 	}
-	return &Restocked{t.disk, m.streams.disk, m.streams.disk.retain()}, nil
+	return &RebuiltIndex{t.disk, m.streams.disk, m.streams.disk.retain()}, nil
 }
 
 // intact returns the layers that are newer than all damaged ones. It reads their entries, because damage is only
@@ -74,15 +74,15 @@ func (l *layers) intact() *layers {
 	}
 }
 
-// UseRestocked replaces the damaged index, and reports whether it did. The machine must have applied and spilled nothing since the
+// UseRebuiltIndex replaces the damaged index, and reports whether it did. The machine must have applied and spilled nothing since the
 // snapshot was taken.
-func (m *Machine) UseRestocked(r *Restocked) bool {
+func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	defer r.refs.release()
 	if !slices.Equal(m.streams.disk.all(), r.from.stack) || m.streams.broken != nil {
 		return false
 	}
 	m.streams.setDisk(r.disk)
-	m.streams.forgotten, m.local.scanned = m.clock, scanned{}
+	m.streams.stampFloor, m.local.scanned = m.clock, scanned{}
 	for _, id := range m.objects.Keys() { // the checkpoint's entries do not record when they last changed
 		o, _ := m.objects.Get(id)
 		o.since = 0

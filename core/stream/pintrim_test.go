@@ -14,7 +14,7 @@ func heldStream(t *testing.T, messages int) (m *Machine, id uint64, trim func(at
 		m.Apply(&Command{Op: OpAppend, Name: "v1/s", ContentType: DefaultContentType, Data: []byte{'a' + byte(i)}}, nil)
 	}
 	id = created.Info.ID
-	m.Hold(id)
+	m.Pin(id)
 	return m, id, func(at uint64) {
 		t.Helper()
 		if r, _ := m.Apply(&Command{Op: OpTrim, Name: "v1/s", ID: id, Position: at, Automatic: true}, nil); r.Err != nil {
@@ -38,7 +38,7 @@ func TestAResponseInProgressSurvivesTrims(t *testing.T) {
 	if _, err := m.ReadPlan("v1/s", 0, 1, 3); !errors.Is(err, ErrTrimmed) {
 		t.Errorf("a new read: %v", err)
 	}
-	m.LetGo(id)
+	m.Unpin(id)
 	if _, err := m.InheritedPlan("v1/s", id, 1, 4); !errors.Is(err, ErrTrimmed) || m.Memory() != 0 {
 		t.Errorf("after the response: %v, %d bytes of memory", err, m.Memory())
 	}
@@ -59,7 +59,7 @@ func TestTrimmedBytesOfHoldersAreBounded(t *testing.T) {
 	if _, err := m.InheritedPlan("v1/s", id, 1, messages); !errors.Is(err, ErrTrimmed) || m.Memory() != 0 {
 		t.Errorf("under memory pressure: %v, %d bytes of memory", err, m.Memory())
 	}
-	if m.LetGo(id); m.Memory() != 0 {
+	if m.Unpin(id); m.Memory() != 0 {
 		t.Errorf("%d bytes of memory at the end", m.Memory())
 	}
 }
