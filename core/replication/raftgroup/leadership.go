@@ -38,11 +38,20 @@ func newLeadership(changed func(bool)) *leadership {
 }
 
 // follow updates the leadership from Raft's notifications until the engine is closed.
+//
+// Notifications have no term and may be handled late. Those that arrive while Raft still leads in the last served
+// term are about earlier terms. follow ignores them, so that the node never starts to serve twice in one term.
 func (l *leadership) follow(notify <-chan bool, e *Engine) {
+	var served uint64
 	for {
 		select {
 		case elected := <-notify:
-			l.set(e.servingTerm(elected))
+			if e.raft.State() == raft.Leader && e.raft.CurrentTerm() == served {
+				continue
+			}
+			term := e.servingTerm(elected)
+			served = max(served, term)
+			l.set(term)
 		case <-l.closed:
 			return
 		}
