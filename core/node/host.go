@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/base/keyed"
 	"ursula/core/base/trace"
 	"ursula/core/node/replica"
@@ -255,6 +257,7 @@ func (h *Host) enter(all ...*opening) {
 	var groups []*replica.Group
 	for _, r := range all {
 		g := r.g
+		invariants.Check(h.groups.Get(g.ID) == nil, "a node has one replica of a group")
 		if h.o.between != nil {
 			g.Engine = h.o.between(g.Engine)
 		}
@@ -306,6 +309,7 @@ func (h *Host) Open(id uint32) error {
 	if err != nil {
 		return err
 	}
+	buggify.Delay("node: between opening a replica and adding it to the set")
 	h.enter(r)
 	h.notifier.rerouted.Mark(id)
 	return nil
@@ -342,15 +346,18 @@ func (h *Host) Drop(ctx context.Context, id uint32) error {
 	if err := h.release(ctx, g); err != nil {
 		return fmt.Errorf("group %d: %w", id, err)
 	}
+	buggify.Delay("node: between releasing a replica and removing it from the set")
 	h.groups.Remove(g)
 	h.notifier.rerouted.Mark(id)
 	h.store.flusher.Remove(id)
+	buggify.Delay("node: between removing a replica and closing it")
 	closed := g.Engine.Close()
 	g.StopLeases()
 	h.store.replicas[id].Swap(nil).release()
 	h.journal.track(id, nil)
 	err := errors.Join(closed, raftgroup.Clear(g.Log))
 	if err == nil {
+		buggify.Delay("node: between deleting the log and the snapshots of a replica")
 		err = errors.Join(g.Snapshots.Remove(), h.directory.SyncGroups())
 	}
 	h.journal.compact()
@@ -375,6 +382,7 @@ func (h *Host) release(ctx context.Context, g *replica.Group) error {
 	g.Leaving.Store(true)
 	at, err := h.groups.Route(g.ID).Remote.Release(ctx)
 	if err == nil {
+		buggify.Delay("node: between the leader's consent and recording a release")
 		err = g.Raft.Release(raftgroup.End{Term: at.Term, Index: at.Commit})
 	}
 	if err != nil {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/cold"
 	"ursula/core/node/buckets"
 	"ursula/core/node/replica"
@@ -73,7 +75,10 @@ func (m *memory) Reserve(bytes int64) error {
 }
 
 // Release ends a reservation.
-func (m *memory) Release(bytes int64) { m.arriving.Add(-bytes) }
+func (m *memory) Release(bytes int64) {
+	arriving := m.arriving.Add(-bytes)
+	invariants.Check(arriving >= 0, "no more memory is released than was reserved")
+}
 
 // Scarce implements fork.Memory.
 func (m *memory) Scarce() bool {
@@ -147,6 +152,7 @@ func (p *proposer) proposeTo(ctx context.Context, g *replica.Group, e engine, c 
 	}
 	p.stamp(c)
 	defer p.stamped(c.Op)
+	buggify.Delay("node: between stamping a command and proposing it")
 	r, err := e.Propose(ctx, c)
 	if err == nil && r.Err != nil {
 		c.Expiry = asked // the command may be proposed again, when the bucket has other settings
@@ -195,7 +201,8 @@ func (p *proposer) stamp(c *stream.Command) {
 
 func (p *proposer) stamped(op stream.Op) {
 	if op.AddsStream() {
-		p.creating.Add(-1)
+		creating := p.creating.Add(-1)
+		invariants.Check(creating >= 0, "each creation in progress is counted once")
 	}
 }
 

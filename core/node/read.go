@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/buggify"
 	"ursula/core/cold"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
@@ -38,6 +39,7 @@ func (r *reader) head(ctx context.Context, g *replica.Group, name stream.Name) (
 	if err := g.Confirm(ctx); err != nil {
 		return info, replica.Unavailable(err)
 	}
+	buggify.Delay("node: between confirming and reading the metadata of a stream")
 	err = r.lasting(ctx, g, name, func() error {
 		if err := g.Fetch(name); err != nil {
 			return err
@@ -75,6 +77,7 @@ func (r *reader) expire(ctx context.Context, g *replica.Group, name stream.Name)
 			return err
 		}
 	}
+	buggify.Delay("node: between finding a stream expired and proposing that")
 	return r.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpExpire, Name: name})
 }
 
@@ -121,10 +124,12 @@ func (r *reader) history(ctx context.Context, g *replica.Group, name stream.Name
 // readPage plans a page. The page already has its bytes that are in memory; it reads the
 // others when Advance asks for them.
 func (r *reader) readPage(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest, history bool) (*store.Page, error) {
+	buggify.Delay("node: between confirming and planning a read")
 	plan, err := r.begin(ctx, g, name, q, history)
 	if err != nil {
 		return nil, err
 	}
+	buggify.Delay("node: between planning a read and pinning its stream")
 	held := false
 	answer, err := page.New(ctx, &plan, q, func() store.Source {
 		held = g.Remote == nil
@@ -229,6 +234,7 @@ func (r *reader) planFor(ctx context.Context, g *replica.Group, q *forward.Query
 	}
 	plan, err = r.begin(ctx, g, q.Name, store.ReadRequest{From: q.From, Now: q.Now, Max: q.Max}, false)
 	if err == nil && !page.InMemory(&plan) { // the other node will come back for more
+		buggify.Delay("node: between planning a remote read and leasing its stream")
 		g.Lease(plan.Info.ID)
 		err = checkHeld(g, &plan)
 	}

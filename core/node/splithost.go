@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"ursula/core/base/buggify"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/raftgroup"
@@ -65,6 +66,7 @@ func (h splitHost) OpenChild(ctx context.Context, parent uint32, child *stream.C
 	if err := h.openEngine(r); err != nil {
 		return err
 	}
+	buggify.Delay("node: between opening a child and adding it to the set")
 	r.g.InheritLeases()
 	h.enter(r)
 	h.notifier.rerouted.Mark(parent)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"ursula/core/base/buffer"
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/base/rpc"
 	"ursula/core/base/trace"
 	"ursula/core/replication/group"
@@ -39,6 +41,10 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 	var waited retries
 	for uncertain := false; ; {
 		leader, changed := e.leader()
+		if uncertain {
+			invariants.Mark("forward: a command is resent after an unknown outcome")
+		}
+		buggify.Delay("forward: between choosing the leader and proposing")
 		r, err := e.propose(ctx, leader, c)
 		if err == nil && uncertain {
 			return r, retryOutcome(&r)

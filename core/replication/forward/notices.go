@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/base/buggify"
 	"ursula/core/base/rpc"
 )
 
@@ -43,6 +44,7 @@ func (n *Notices) Committed(group uint32) {
 
 func (n *Notices) send() {
 	for node, payload := range n.encode(n.take()) {
+		buggify.Delay("forward: between reading a commit position and sending its notice")
 		n.calls.Tell(node, rpc.Advance, payload)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/base/rpc"
 
 	"ursula/core/base/trace"
@@ -136,6 +138,7 @@ func (q *planQueue) join(query []byte, size uint64, since time.Time) (b *planBat
 		q.next = &planBatch{indexOf: make(map[string]int), done: make(chan struct{})}
 	}
 	b = q.next
+	invariants.Check(b.began.IsZero(), "no query joins a call that has begun")
 	place = b.add(query, size)
 	if b.bytes >= planBytes || len(b.queries) == maxQueries {
 		q.next = nil
@@ -173,7 +176,9 @@ func (q *planQueue) send(b *planBatch) {
 func (q *planQueue) execute(b *planBatch) {
 	ctx, cancel := context.WithTimeout(context.Background(), planTimeout)
 	defer cancel()
+	buggify.Delay("forward: between closing a batch of queries and sending it")
 	b.answers, b.err = q.call(ctx, q.peer, b.queries)
+	buggify.Delay("forward: between the response to queries and waking their readers")
 	close(b.done)
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/replication/group"
 )
 
@@ -71,6 +73,7 @@ func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
 	if !a.leads {
 		return fmt.Errorf("%w: node %s does not lead, or does not answer", group.ErrNoLeader, leader)
 	}
+	buggify.Delay("forward: between a read index and catching up")
 	e.recordSkew(skew{leader, a.at.Term, a.clock - e.clock()})
 	e.Local.Advance(leader, a.at)
 	if e.Local.Applied() >= a.at.ReadIndex {
@@ -222,6 +225,7 @@ func verifyQueue(others []string, turn int) queueKey {
 
 // verifyAll is the slow path of Verify, which asks all other voters.
 func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, others []string, need int) error {
+	invariants.Mark("forward: a leader asks all voters to confirm its term")
 	agreed := make(chan bool, len(others))
 	for i := range others {
 		t := r.ask(verifyQueue(others, i), id)

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/base/rpc"
 
 	"ursula/core/replication/group"
@@ -68,6 +70,7 @@ func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]
 		return nil, errWire
 	}
 	answers, open := s.answerLocally(from, payload)
+	buggify.Delay("forward: between the local answers and asking further voters")
 	var asked sync.WaitGroup
 	for _, i := range open {
 		asked.Go(func() { s.answerWithQuorum(ctx, from, payload[i*requestBytes:], answers[i*responseBytes:]) })
@@ -219,6 +222,7 @@ func (b *requestQueue) ask(id uint32) pending {
 		}
 	}
 	c := b.next
+	invariants.Check(c != b.current, "no request joins a batch in flight")
 	place, asked := c.indexOf[id]
 	if !asked {
 		place = len(c.groups)
@@ -242,7 +246,10 @@ func (b *requestQueue) run() {
 			return
 		}
 		b.called.Add(1)
-		response, err := b.calls.Call(ctx, b.peer, rpc.ReadIndex, b.encode(c))
+		buggify.Delay("forward: between closing a batch and reading its terms")
+		payload := b.encode(c)
+		buggify.Delay("forward: between reading the terms of a batch and sending it")
+		response, err := b.calls.Call(ctx, b.peer, rpc.ReadIndex, payload)
 		if err == nil && len(response) == len(c.groups)*responseBytes {
 			c.answer = response
 		}
@@ -254,6 +261,7 @@ func (b *requestQueue) run() {
 func (b *requestQueue) begin() (*batch, context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	invariants.Check(b.current == nil, "a queue has one call in flight")
 	c := b.next
 	b.next, b.busy = nil, c != nil
 	if c == nil {

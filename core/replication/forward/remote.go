@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/base/rpc"
 
 	"golang.org/x/sync/singleflight"
@@ -101,12 +103,14 @@ func askLeader[T any](ctx context.Context, r *Remote, again func(error) bool, as
 	for {
 		var leader string
 		if leader, err = r.lastLeader(ctx); err == nil {
+			buggify.Delay("forward: between looking up a remote leader and asking it")
 			answer, err = ask(leader)
 		}
 		if err == nil {
 			return answer, nil
 		}
 		if known := r.leader.Load(); known != nil && *known == leader && unanswered(err) {
+			invariants.Mark("forward: the cached leader of a remote group fails")
 			r.leader.CompareAndSwap(known, nil) // unless another request has already found a new leader
 		}
 		if !again(err) {
@@ -213,6 +217,7 @@ func (r *Remote) find(refused string) (leader string, err error) {
 	if leader == "" {
 		return "", fmt.Errorf("%w: no replica of group %d knows one", group.ErrNoLeader, r.id)
 	}
+	buggify.Delay("forward: between finding a leader and caching it")
 	r.leader.Store(&leader)
 	return leader, nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"ursula/core/base/buggify"
 	"ursula/core/base/rpc"
 
 	"ursula/core/base/trace"
@@ -46,6 +47,7 @@ func (s *Server) propose(ctx context.Context, p *proposal) (stream.Result, error
 		return stream.Result{}, err
 	}
 	defer cancel()
+	buggify.Delay("forward: before a forwarded command is proposed")
 	return s.node.ProposeHere(ctx, p.group, &p.command)
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/base/trace"
 	"ursula/core/stream"
 )
@@ -73,6 +75,7 @@ func (b *Batcher) Propose(ctx context.Context, c *stream.Command) (stream.Result
 		return stream.Result{}, err
 	}
 	if first {
+		buggify.Delay("group: between queueing a command and processing its batch")
 		b.runOnce()
 	}
 	if !p.wait(ctx) {
@@ -147,6 +150,7 @@ func (b *Batcher) pending() bool {
 	if len(b.queue) > 0 {
 		return true
 	}
+	invariants.Check(b.bytes == 0, "an empty queue counts no bytes")
 	b.busy = false
 	if b.closed {
 		close(b.idle)
@@ -158,6 +162,7 @@ func (b *Batcher) pending() bool {
 func (b *Batcher) take() []*proposal {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	invariants.Check(b.busy && len(b.queue) > 0, "only the busy goroutine takes a batch, and never an empty one")
 	n, size := 0, 0
 	for n < len(b.queue) && n < maxBatchCommands {
 		c := b.queue[n].command

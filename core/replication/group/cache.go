@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"ursula/core/base/dirty"
+	"ursula/core/base/invariants"
 	"ursula/core/stream"
 )
 
@@ -96,6 +97,7 @@ func (s *cacheShare) count(m *stream.Machine) {
 }
 
 func (s *cacheShare) set(entries, pinned int, excess stream.Excess) {
+	invariants.Check(0 <= pinned && pinned <= entries, "the pinned entries are among those in memory")
 	many := s.cache.entries.add(int64(entries-pinned-(s.entries-s.pinned)), int64(pinned-s.pinned))
 	large := s.cache.excess.add(excess.Idle-s.excess.Idle, excess.Pinned-s.excess.Pinned)
 	if s.entries, s.pinned, s.excess = entries, pinned, excess; many || large {

@@ -20,6 +20,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/base/trace"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
@@ -83,6 +85,7 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 	if err := e.reserve(c); err != nil {
 		return stream.Result{}, err
 	}
+	buggify.Delay("raftgroup: between the leadership check and queueing a command")
 	return e.batcher.Propose(ctx, c)
 }
 
@@ -111,15 +114,24 @@ func (e *Engine) reserve(c *stream.Command) error {
 // submit replicates one entry. An error is group.ErrNoLeader only if Raft rejected the entry before accepting it.
 // After any other error the outcome is unknown.
 func (e *Engine) submit(entry []byte) ([]stream.Result, error) {
+	buggify.Delay("raftgroup: between forming an entry and proposing it")
 	e.proposalSlot <- struct{}{}
 	defer func() { <-e.proposalSlot }()
+	if buggify.Fail("raftgroup: Raft rejects an entry") {
+		return nil, fmt.Errorf("%w: %w", group.ErrNoLeader, raft.ErrLeadershipTransferInProgress)
+	}
 	f := e.raft.Apply(entry, 0)
 	switch err := f.Error(); {
 	case err == nil:
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return nil, fmt.Errorf("%w: %w", group.ErrNoLeader, err)
 	default:
+		invariants.Mark("raftgroup: an entry in flight gets an unknown outcome")
 		return nil, fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
+	}
+	buggify.Delay("raftgroup: between applying an entry and answering its proposers")
+	if buggify.Fail("raftgroup: an entry is committed, but its outcome is unknown") {
+		return nil, fmt.Errorf("%w: %w", group.ErrUnknownOutcome, raft.ErrLeadershipLost)
 	}
 	switch response := f.Response().(type) {
 	case []stream.Result:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
 	"ursula/core/stream"
 )
 
@@ -151,6 +152,7 @@ func (e *Engine) storeFirst(first *childSnapshots, state *stream.Snapshot) {
 			return
 		case <-time.After(pause):
 		}
+		buggify.Delay("raftgroup: before a child's first snapshot is stored")
 		err := first.store(state, e.options.Transport, &e.snapshotTables)
 		if err == nil {
 			e.stored.Store(true)
@@ -171,6 +173,7 @@ func (e *Engine) LeadFirst(ctx context.Context) error {
 	for h := e.options.Half; h != nil && e.raft.CurrentTerm() <= h.Term; {
 		others, need := e.quorum()
 		if need <= 0 || e.options.Verify(ctx, e.raft.CurrentTerm(), others, need) == nil {
+			buggify.Delay("raftgroup: before a child's first campaign")
 			e.Campaign()
 		}
 		select {

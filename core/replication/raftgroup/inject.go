@@ -3,6 +3,7 @@ package raftgroup
 import (
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
 	"ursula/core/replication/group"
 )
 
@@ -22,6 +23,9 @@ func newRPCInjector(t Transport) rpcInjector {
 
 // inject reports whether the RPC was queued for Raft.
 func (f rpcInjector) inject(message any, answer chan raft.RPCResponse) bool {
+	if buggify.Fail("raftgroup: the queue has no room for an injected RPC") {
+		return false
+	}
 	return f.transport != nil && f.transport.Inject(raft.RPC{Command: message, RespChan: answer})
 }
 

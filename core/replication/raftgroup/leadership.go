@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
@@ -46,11 +48,14 @@ func (l *leadership) follow(notify <-chan bool, e *Engine) {
 	for {
 		select {
 		case elected := <-notify:
+			buggify.Delay("raftgroup: before a change of leadership is handled")
 			if e.raft.State() == raft.Leader && e.raft.CurrentTerm() == served {
 				continue
 			}
 			term := e.servingTerm(elected)
+			invariants.Check(term == 0 || term > served, "each leadership of a process has a later term than the last")
 			served = max(served, term)
+			buggify.Delay("raftgroup: between preparing a leadership and publishing it")
 			l.set(term)
 		case <-l.closed:
 			return
@@ -149,6 +154,7 @@ func (e *Engine) commitFirst(term uint64) error {
 		return nil
 	}
 	for {
+		buggify.Delay("raftgroup: between the barrier and the first command of a term")
 		err := e.tryFirst(term)
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
 	"ursula/core/base/iolock"
 	"ursula/core/stream"
 )
@@ -203,6 +204,7 @@ func refuseLocal(r *bufio.Reader) error {
 func (t *checkedTransport) InstallSnapshot(
 	id raft.ServerID, to raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
+	buggify.Delay("raftgroup: between opening a snapshot and sending it")
 	content := bufio.NewReaderSize(data, decoderBuffer)
 	if !isLocal(content) {
 		return t.Transport.InstallSnapshot(id, to, request, response, content)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
 	"ursula/core/base/dirty"
 	"ursula/core/replication/group"
 )
@@ -40,6 +41,7 @@ type aheadLog struct {
 func (l aheadLog) StoreLogs(entries []*raft.Log) error {
 	if term := l.engine.leadership.term(); term != 0 && allCommands(entries, term) {
 		l.to.SendAhead(entries, l.engine.raft.CommitIndex())
+		buggify.Delay("raftgroup: between sending an entry ahead and storing it")
 	}
 	return l.monotonicLog.StoreLogs(entries)
 }
@@ -175,6 +177,7 @@ func (l progressLog) StoreLogs(entries []*raft.Log) error {
 			break
 		}
 	}
+	buggify.Delay("raftgroup: before entries are stored")
 	return l.monotonicLog.StoreLogs(entries)
 }
 

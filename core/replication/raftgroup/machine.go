@@ -15,6 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
@@ -57,6 +59,7 @@ func (m *machine) Apply(log *raft.Log) any {
 	if e.options.Committed != nil {
 		e.options.Committed()
 	}
+	buggify.Delay("raftgroup: between committing an entry and applying it")
 	m.seen = log.Index
 	results, err := m.apply(log, timings)
 	for errors.Is(err, stream.ErrIndex) && m.repair(err, log.Index) {
@@ -74,6 +77,7 @@ func (m *machine) Apply(log *raft.Log) any {
 		e.options.OnFatal(m.broken)
 		return m.broken
 	}
+	buggify.Delay("raftgroup: after an entry is applied")
 	e.reportSplit()
 	return results
 }
@@ -87,6 +91,9 @@ func (m *machine) apply(log *raft.Log, timings *group.Timings) (results []stream
 	}
 	if m.dropped != 0 {
 		return nil, errDropped
+	}
+	if invariants.Enabled {
+		invariants.Check(log.Index > e.progress.get(), "no entry is applied twice")
 	}
 	e.progress.begun.Store(log.Index)
 	e.stateLock.change(log.Index, func() bool {
@@ -129,6 +136,7 @@ func (m *machine) Restore(content io.ReadCloser) error {
 		m.broken = fmt.Errorf("restore snapshot: %w", err)
 		return m.broken
 	}
+	buggify.Delay("raftgroup: between storing a snapshot and restoring it")
 	if m.seen, m.broken = applied, nil; applied >= m.ahead { // never replace a repaired state with an older one
 		m.replace(applied, restored)
 	} else {
@@ -165,7 +173,9 @@ const appliedBytes = 8
 
 // Persist implements raft.FSMSnapshot. Raft itself closes or cancels the sink.
 func (f stateSnapshot) Persist(sink raft.SnapshotSink) error {
+	buggify.Delay("raftgroup: between freezing the state and writing its snapshot")
 	if s, ok := sink.(*incomingSnapshot); ok {
+		invariants.Check(f.applied <= s.last.Index, "a snapshot has no command after its last entry")
 		s.own, s.tables = true, f.state.Tables()
 	}
 	return f.writeLocal(sink)

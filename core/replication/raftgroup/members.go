@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
 	"ursula/core/replication/group"
 )
 
@@ -86,6 +87,7 @@ func (e *Engine) Transfer(ctx context.Context, id string) error {
 	if term == 0 {
 		return group.ErrNoLeader
 	}
+	buggify.Delay("raftgroup: between the checks of a transfer and its start")
 	select { // wait for the entry in flight: a transfer would leave its outcome unknown
 	case e.proposalSlot <- struct{}{}:
 	case <-ctx.Done():
@@ -258,9 +260,11 @@ func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Cont
 	if err != nil {
 		return err
 	}
+	buggify.Delay("raftgroup: between adding a learner and asking it to vote")
 	if err := agree(ctx); err != nil {
 		return fmt.Errorf("node %s does not agree to vote: %w", id, err)
 	}
+	buggify.Delay("raftgroup: between the consent of a learner and its promotion")
 	return e.change(ctx, func() raft.IndexFuture {
 		return e.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), learner.Index(), 0)
 	})
@@ -273,6 +277,7 @@ func (e *Engine) MayRelease(ctx context.Context, id string) (at End, err error) 
 	if err := e.Confirm(ctx); err != nil {
 		return at, err
 	}
+	buggify.Delay("raftgroup: between confirming the leadership and reading the members")
 	v := e.View()
 	switch {
 	case !v.Settled:
@@ -280,6 +285,7 @@ func (e *Engine) MayRelease(ctx context.Context, id string) (at End, err error) 
 	case slices.Contains(v.Voters, id), slices.Contains(v.Learners, id):
 		return at, fmt.Errorf("node %s is a member of the group", id)
 	}
+	buggify.Delay("raftgroup: between reading the members and the release position")
 	p, leads := e.Position()
 	if !leads || p.Term != v.Term {
 		return at, group.ErrNoLeader

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/stream"
 )
 
@@ -59,12 +61,20 @@ func (t *checkedTransport) check(request *raft.AppendEntriesRequest) error {
 	if len(request.Entries) == 0 {
 		return nil
 	}
+	buggify.Delay("raftgroup: between reading the entries of a request and checking them")
 	if slices.ContainsFunc(request.Entries, func(e *raft.Log) bool { return e.Type == logPlaceholder }) {
 		return errCompacted
 	}
 	// Only a later leader overwrites entries, and Raft adopts its term before that.
 	if r := t.sender.Load(); r != nil && r.CurrentTerm() != request.Term {
 		return errDeposed
+	}
+	if invariants.Enabled {
+		term := request.PrevLogTerm
+		for _, e := range request.Entries {
+			invariants.Check(term <= e.Term && e.Term <= request.Term, "the terms of a request's entries ascend, up to the sender's")
+			term = e.Term
+		}
 	}
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/replication/group"
 )
 
@@ -25,6 +27,7 @@ func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (grou
 	if !leads || term > p.Term {
 		return p, group.ErrNoLeader
 	}
+	buggify.Delay("raftgroup: between taking a read index and confirming it")
 	if e.alone.Load() {
 		return p, nil
 	}
@@ -55,6 +58,7 @@ func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok b
 func (e *Engine) Position() (p group.Position, leads bool) {
 	p.Term = e.leadership.term()
 	applied, stored := e.progress.appliedAndStored()
+	buggify.Delay("raftgroup: between reading the applied index and the commit index")
 	p.ReadIndex, p.Commit = applied, e.raft.CommitIndex()
 	if stored.Term == p.Term && stored.Index <= p.Commit {
 		p.ReadIndex = max(applied, stored.Index)
@@ -113,6 +117,7 @@ type progress struct {
 // set records that index was applied, and wakes the waiters.
 func (p *progress) set(index uint64) {
 	p.mu.Lock()
+	invariants.Check(index >= p.index, "the applied index only rises")
 	p.index = index
 	if p.moved != nil {
 		close(p.moved)
@@ -187,6 +192,7 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	if !leads {
 		return group.ErrNoLeader
 	}
+	buggify.Delay("raftgroup: between a leader's read index and its confirmation")
 	others, need := e.quorum()
 	if err := e.confirm(ctx, p.Term, others, need); err != nil || e.Applied() >= p.ReadIndex {
 		return err
@@ -203,6 +209,7 @@ func (e *Engine) confirm(ctx context.Context, term uint64, others []string, need
 			return fmt.Errorf("%w: leadership is not confirmed: %w", group.ErrNoLeader, err)
 		}
 	}
+	buggify.Delay("raftgroup: after a majority has confirmed the term")
 	if !e.leadsIn(term) {
 		return group.ErrNoLeader
 	}
@@ -235,6 +242,7 @@ func (e *Engine) Advance(leader string, p group.Position) {
 	if e.injectCommit(leader, p) {
 		return
 	}
+	invariants.Mark("raftgroup: a commit position cannot be passed to Raft at once")
 	f := &e.pending
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"ursula/core/base/invariants"
 )
 
 // End identifies the last entry of a log.
@@ -37,6 +39,7 @@ func (e *Engine) Release(at End) error {
 	if err != nil {
 		return err
 	}
+	invariants.Mark("raftgroup: a replica is released")
 	return setReleased(e.options.Stable, at.max(End{last.Term, last.Index}))
 }
 

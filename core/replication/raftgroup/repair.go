@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
@@ -231,6 +232,7 @@ func (m *machine) copyState(peer string) error {
 		err = fmt.Errorf("it sent group %d at index %d", state.Group(), applied)
 	}
 	if err == nil {
+		buggify.Delay("raftgroup: between reading a peer's state and adopting it")
 		m.ahead = applied
 		m.replace(applied, state)
 	}

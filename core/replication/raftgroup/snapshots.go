@@ -9,9 +9,12 @@ import (
 	"io/fs"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/storage/raftsnap"
 	"ursula/core/stream"
 )
@@ -246,11 +249,16 @@ func (s *incomingSnapshot) Close() error {
 	if err := s.received.finish(io.EOF); err != nil {
 		return errors.Join(fmt.Errorf("read snapshot: %w", err), s.SnapshotSink.Cancel())
 	}
+	if buggify.Fail("raftgroup: a received snapshot cannot be stored") {
+		return errors.Join(syscall.ENOSPC, s.SnapshotSink.Cancel())
+	}
 	frozen := stateSnapshot{s.received.applied, s.received.state.Freeze()}
 	defer frozen.Release()
 	if err := s.store.snapshotTables.store(frozen, s.SnapshotSink); err != nil {
 		return err
 	}
+	invariants.Mark("raftgroup: a follower installs a leader's snapshot")
+	buggify.Delay("raftgroup: between storing a snapshot and replacing the log")
 	s.store.arrived.Store(s.received)
 	return s.store.tail.replace(s.last)
 }
@@ -276,6 +284,7 @@ func (e *Engine) DiscardLog(ctx context.Context, index uint64) error {
 	if len(newest) == 0 || newest[0].ID == firstID || newest[0].Index < index {
 		return errors.New("the newest snapshot does not reach the entries to discard")
 	}
+	buggify.Delay("raftgroup: between a snapshot and discarding the log")
 	// Bypass tailLog, which could mistake the call for part of a snapshot installation. Committed entries that a
 	// durable snapshot covers may be deleted at any time.
 	if err := e.options.Logs.DeleteRange(0, max(index, 1)-1); err != nil {

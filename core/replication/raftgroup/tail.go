@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/core/replication/group"
 )
 
@@ -117,6 +119,7 @@ func (l *tailLog) DeleteRange(from, to uint64) error {
 	defer l.mu.Unlock()
 	l.replacing, l.obsolete = false, replaced
 	if end.Index < to && (replaced || failed == nil) {
+		invariants.Mark("raftgroup: the end of a log is truncated")
 		l.truncatedAt = end.Index + 1
 	}
 	return failed
@@ -246,6 +249,7 @@ func (e *Engine) correctOnce() error {
 	if err != nil {
 		return err
 	}
+	buggify.Delay("raftgroup: between reading the end of the log and correcting Raft")
 	answer := make(chan raft.RPCResponse, 1)
 	if !e.injector.logEnd(e.raft, end, answer) {
 		return errInboxFull

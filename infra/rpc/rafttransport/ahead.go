@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/wire"
 )
@@ -49,6 +50,7 @@ func (p *pipeline) sendAhead(entries []*raft.Log, commit uint64) {
 		<-p.slots
 		return
 	}
+	buggify.Delay("rafttransport: between queueing a request ahead and sending it")
 	if err := send(p.c, f.header(), transport.Ordered, f.args, nil); err != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()

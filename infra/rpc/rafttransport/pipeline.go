@@ -6,6 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 	"ursula/infra/rpc/rafttransport/message"
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/wire"
@@ -47,6 +49,7 @@ func newPipeline(g *Group, c *transport.Conn) *pipeline {
 // answer. Like Group.AppendEntries it may shorten args.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	limit(args)
+	buggify.Delay("rafttransport: before Raft adopts a request ahead")
 	if f := p.adopt(args); f != nil {
 		return f, nil
 	}
@@ -67,6 +70,7 @@ func (p *pipeline) send(f *future) (err error) {
 	if err := p.push(f); err != nil {
 		return err
 	}
+	buggify.Delay("rafttransport: between queueing a request and sending it")
 	err = send(p.c, f.header(), transport.Ordered|transport.Wait, f.args, p.ended)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,6 +91,7 @@ func (p *pipeline) push(f *future) (err error) {
 func (p *pipeline) enqueue(f *future) (err error) {
 	if f.id, err = p.c.Expect(f, p.g.t.options.Timeout); err == nil {
 		p.queue = append(p.queue, f)
+		invariants.Check(len(p.queue) <= len(p.slots), "each queued request holds a slot")
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
 	"ursula/infra/rpc/rafttransport/message"
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/wire"
@@ -26,7 +27,7 @@ func (t *Transport) receive(c *transport.Conn, m transport.Message) error {
 	if err := message.Decode(m.Own(), []byte(c.Peer().Node), command); err != nil {
 		return err
 	}
-	if !g.give(given{conn: c, header: m.Header}, command) {
+	if buggify.Fail("rafttransport: the queue has no room for a request") || !g.give(given{conn: c, header: m.Header}, command) {
 		return c.Refuse(m.Header, wire.Busy, "")
 	}
 	return nil
@@ -127,6 +128,7 @@ func (g *Group) answer() {
 		case r := <-g.given:
 			select {
 			case a := <-r.answer:
+				buggify.Delay("rafttransport: between Raft's response and sending it")
 				g.respond(r, g.checked(a))
 			case <-g.done:
 				g.respond(r, raft.RPCResponse{Error: raft.ErrRaftShutdown})

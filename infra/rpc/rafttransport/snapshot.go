@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/buggify"
 	"ursula/core/base/rpc"
 	"ursula/infra/rpc/rafttransport/message"
 	"ursula/infra/rpc/transport"
@@ -121,6 +122,7 @@ func (t *Transport) receiveSnapshot(s idleLimited) {
 		_ = message.WriteRecord(s, append([]byte{snapshotFailed}, err.Error()...))
 		return
 	}
+	buggify.Delay("rafttransport: between receiving a snapshot request and passing it to Raft")
 	answered := make(chan raft.RPCResponse, 1)
 	content := &content{from: s, left: request.Size}
 	if !g.Inject(raft.RPC{Command: request, Reader: content, RespChan: answered}) {
