@@ -108,7 +108,7 @@ func (m *Monitor) Health() placement.Health {
 		h.MissingObjects = placement.Damage{Count: int64(len(lost)), First: lost[0].Key}
 	}
 	if s.Peers != nil && !s.Peers.Shares() {
-		h.MissingObjects.Count = max(h.MissingObjects.Count, s.Peers.Mirror().Stats().Lost)
+		h.MissingObjects.Count = max(h.MissingObjects.Count, int64(s.Peers.Mirror().Stats().Lost))
 	}
 	if groups := s.Auditor.Roots(); len(groups) > 0 {
 		h.DamagedRoots = placement.Damage{Count: int64(len(groups)), First: coldobject.Prefix(groups[0]) + "root.json"}

@@ -225,9 +225,9 @@ func (p *Peers) Report() (cold placement.Cold) {
 		p.Mirror().KickAll()
 	}
 	if s := p.Mirror().Stats(); !p.Shares() {
-		cold = placement.Cold{Unseen: s.Unseen, Missing: s.Missing, Lost: s.Lost}
+		cold = placement.Cold{Unseen: int64(s.Unseen), Missing: int64(s.Missing), Lost: int64(s.Lost)}
 		if p.joining() {
-			cold.Unseen = max(s.Unseen, s.Due)
+			cold.Unseen = int64(max(s.Unseen, s.Due))
 		}
 	}
 	if p.location.Shared() {

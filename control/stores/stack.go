@@ -42,7 +42,7 @@ type Options struct {
 	// Open opens a store outside the data directory.
 	Open    func(context.Context, objstore.Location) (objstore.Opened, error)
 	Observe observed.Options
-	Fail    func(error)      // stops the server
+	Fail    func(error) // stops the server
 	Log     *slog.Logger
 }
 
@@ -71,8 +71,8 @@ func (s *Stack) Bill() placement.Bill {
 
 func billOf(c observed.Stats) placement.Bill {
 	return placement.Bill{
-		Gets: c[observed.Get].Count, Stats: c[observed.Stat].Count, Puts: c[observed.Put].Count,
-		Deletes: c[observed.Delete].Count, Lists: c[observed.List].Count, Dollars: c.Dollars(),
+		Gets: int64(c[observed.Get].Count), Stats: int64(c[observed.Stat].Count), Puts: int64(c[observed.Put].Count),
+		Deletes: int64(c[observed.Delete].Count), Lists: int64(c[observed.List].Count), Dollars: c.Dollars(),
 	}
 }
 

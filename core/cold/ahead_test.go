@@ -53,7 +53,7 @@ func TestRangesAreReadAheadInBothVersions(t *testing.T) {
 				if err != nil || !bytes.Equal(bytes.Join(got.Parts, nil), data[offset:][:length]) {
 					t.Fatalf("compressed %v, at %d: %v, or other bytes", compress, offset, err)
 				}
-				if after := cache.Stats(); before.Requests != requests || after.Requests != requests {
+				if after := cache.Stats(); int64(before.Requests) != requests || int64(after.Requests) != requests {
 					t.Errorf("compressed %v, at %d: %d requests before the read and %d after it, want %d",
 						compress, offset, before.Requests, after.Requests, requests)
 				}

@@ -24,10 +24,10 @@ type checkpointer struct {
 	uploads  *uploader
 	roots    *rootClaimer
 	trace    traceFunc
-	count    *flushCounters
+	count    *FlushStats
 }
 
-func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, count *flushCounters) *checkpointer {
+func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, count *FlushStats) *checkpointer {
 	return &checkpointer{
 		store: o.Store, manifest: o.Manifest, claim: c, uploads: uploads, trace: o.Trace, count: count,
 		roots: &rootClaimer{claim: c, puts: &uploads.puts, outdated: o.Manifest.Outdated},
@@ -101,7 +101,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	p.advance(next, cut, time.Now().Add(cp.manifest.Grace))
 	r.Published(p.term, next.Applied)
 	r.rewriteTables = false
-	cp.count.checkpoints.Add(1)
+	cp.count.Checkpoints.Add(1)
 	return true
 }
 

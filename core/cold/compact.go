@@ -51,7 +51,7 @@ type compactor struct {
 	tasks       *taskRunner
 	movable     func(group uint32) int // see Options.Movable
 	log         *slog.Logger
-	count       *flushCounters
+	count       *FlushStats
 	kick        func()
 }
 
@@ -226,8 +226,8 @@ func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream
 		return
 	}
 	r.backoff.Succeed()
-	c.count.compactions.Add(1)
-	c.count.compacted.Add(payload(command))
+	c.count.Compactions.Add(1)
+	c.count.CompactedBytes.Add(payload(command))
 	if !r.Refers(command.Object) { // all its streams were deleted, so the next compaction can wait
 		r.compaction.due = time.Now().Add(c.settings.Interval)
 	}

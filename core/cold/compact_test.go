@@ -74,7 +74,7 @@ func TestFlushesWaitForTheirTurn(t *testing.T) {
 		w.pause.Store(0)
 		time.Sleep(3 * time.Hour)
 		synctest.Wait()
-		if s := w.flusher.Stats(); s.Compactions == 0 || s.StreamBytes != int64(len(w.written["v1/a"].data)) {
+		if s := w.flusher.Stats(); s.Compactions == 0 || int(s.StreamBytes) != len(w.written["v1/a"].data) {
 			t.Errorf("%d bytes were flushed more than once, or nothing was compacted: %+v", len(w.written["v1/a"].data), s)
 		}
 		w.checkPublished(t)

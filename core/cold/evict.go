@@ -15,7 +15,7 @@ const evictPause = 10 * time.Millisecond
 type evictor struct {
 	budget *Budget
 	groups func() []Group // sorted by ID
-	count  *flushCounters
+	count  *FlushStats
 	next   atomic.Uint64 // index of the group at which the next round starts
 }
 
@@ -49,7 +49,7 @@ func (e *evictor) free(method func(Group, int64) int64) (some bool) {
 	target := watermarks.Flush + (watermarks.Evict-watermarks.Flush)/2
 	for excess := e.budget.Hot() - target; excess > 0; some = true {
 		freed := e.freeRound(groups, method, excess)
-		e.count.evict.Add(freed)
+		e.count.EvictedBytes.Add(freed)
 		if freed == 0 {
 			break
 		}

@@ -66,7 +66,7 @@ func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 // It creates its own checkpointer, because groups finish concurrently and a checkpointer is not safe for concurrent
 // use.
 func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
-	o, count := f.options, new(flushCounters)
+	o, count := f.options, new(FlushStats)
 	o.Trace = noTrace
 	own := newCheckpointer(&o, &f.claim, newUploader(&o, &f.claim, count), count)
 	group := &stoppedGroup{Group: r.Group, term: term}

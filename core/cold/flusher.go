@@ -25,6 +25,7 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/dirty"
+	"ursula/core/base/stats"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -86,7 +87,7 @@ type Flusher struct {
 	claim    atomic.Pointer[claim] // nil until the object store is verified to belong to this cluster
 	kick     chan struct{}
 	retry    chan struct{}
-	count    flushCounters
+	count    FlushStats
 	scrubs   scrubs
 	replicas *replicaSet
 	evictor  *evictor
@@ -252,36 +253,17 @@ func (f *Flusher) pauses() []*backoff.Gate {
 
 // FlushStats holds a Flusher's cumulative counters.
 type FlushStats struct {
-	Objects        int64 // objects put and committed
-	ObjectBytes    int64 // their sizes
-	StreamBytes    int64 // stream bytes in them
-	EvictedBytes   int64 // memory freed
-	CommitFailures int64 // flushes and sweeps with an unknown or bad outcome
-	Checkpoints    int64 // written to the manifest
-	Compactions    int64 // objects written by compaction
-	CompactedBytes int64 // stream bytes in them
-	Deleted        int64 // objects deleted as garbage
-	Orphans        int64 // objects deleted as orphans
+	Objects        stats.Counter // objects put and committed
+	ObjectBytes    stats.Counter // their sizes
+	StreamBytes    stats.Counter // stream bytes in them
+	EvictedBytes   stats.Counter // memory freed
+	CommitFailures stats.Counter // flushes and sweeps with an unknown or bad outcome
+	Checkpoints    stats.Counter // written to the manifest
+	Compactions    stats.Counter // objects written by compaction
+	CompactedBytes stats.Counter // stream bytes in them
+	Deleted        stats.Counter // objects deleted as garbage
+	Orphans        stats.Counter // objects deleted as orphans
 }
 
 // Stats returns the counts so far.
-func (f *Flusher) Stats() FlushStats {
-	return FlushStats{
-		Objects:        f.count.objects.Load(),
-		ObjectBytes:    f.count.objectBytes.Load(),
-		StreamBytes:    f.count.streamBytes.Load(),
-		EvictedBytes:   f.count.evict.Load(),
-		CommitFailures: f.count.commitFailures.Load(),
-		Checkpoints:    f.count.checkpoints.Load(),
-		Compactions:    f.count.compactions.Load(),
-		CompactedBytes: f.count.compacted.Load(),
-		Deleted:        f.count.deleted.Load(),
-		Orphans:        f.count.orphans.Load(),
-	}
-}
-
-type flushCounters struct {
-	objects, objectBytes, streamBytes, evict atomic.Int64
-	commitFailures, deleted, orphans         atomic.Int64
-	checkpoints, compactions, compacted      atomic.Int64
-}
+func (f *Flusher) Stats() FlushStats { return stats.Snapshot(&f.count) }

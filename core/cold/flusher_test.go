@@ -36,7 +36,7 @@ func TestMarksHoldWhileBytesArrive(t *testing.T) {
 		stop()
 		n.checkAll(t, g)
 		stats := n.flusher.Stats()
-		if stats.StreamBytes < 1_700_000 || stats.Objects != int64(len(n.objects(t))) || stats.EvictedBytes == 0 {
+		if stats.StreamBytes < 1_700_000 || int(stats.Objects) != len(n.objects(t)) || stats.EvictedBytes == 0 {
 			t.Fatalf("stats are %+v", stats)
 		}
 		if average := stats.StreamBytes / stats.Objects; average < 90_000 {

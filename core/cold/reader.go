@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"iter"
 	"sync"
-	"sync/atomic"
 
 	"ursula/core/base/buffer"
 	"ursula/core/base/buggify"
 	"ursula/core/base/invariants"
 	"ursula/core/base/lru"
+	"ursula/core/base/stats"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -32,7 +32,7 @@ type Reader struct {
 	buffers buffer.Pool
 	pins    *pins
 	damage  damageLog
-	count   readCounters
+	count   ReadStats
 }
 
 // NewReader returns a Reader that keeps object indexes in up to indexMemory
@@ -237,35 +237,30 @@ func newEra() *era { return &era{drained: make(chan struct{})} }
 
 // ReadStats holds a Reader's cumulative counters.
 type ReadStats struct {
-	Reads    int64 // ranges
-	Bytes    int64 // stream bytes in them
-	Indexes  int64 // loaded from the object store
-	Failures int64 // failed reads of ranges or indexes
+	Reads    stats.Counter // ranges
+	Bytes    stats.Counter // stream bytes in them
+	Indexes  stats.Counter // loaded from the object store
+	Failures stats.Counter // failed reads of ranges or indexes
 }
 
 // Stats returns the counts so far.
-func (r *Reader) Stats() ReadStats {
-	c := &r.count
-	return ReadStats{Reads: c.reads.Load(), Bytes: c.bytes.Load(), Indexes: c.indexes.Load(), Failures: c.failures.Load()}
-}
+func (r *Reader) Stats() ReadStats { return stats.Snapshot(&r.count) }
 
-type readCounters struct{ reads, bytes, indexes, failures atomic.Int64 }
-
-func (c *readCounters) read(length int, err error) {
+func (c *ReadStats) read(length int, err error) {
 	if err != nil {
-		c.failures.Add(1)
+		c.Failures.Add(1)
 		return
 	}
-	c.reads.Add(1)
-	c.bytes.Add(int64(length))
+	c.Reads.Add(1)
+	c.Bytes.Add(int64(length))
 }
 
-func (c *readCounters) index(err error) {
+func (c *ReadStats) index(err error) {
 	if err != nil {
-		c.failures.Add(1)
+		c.Failures.Add(1)
 		return
 	}
-	c.indexes.Add(1)
+	c.Indexes.Add(1)
 }
 
 // Damage identifies a cold object that could not be read and, unless the object is missing, the read that failed.

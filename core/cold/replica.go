@@ -19,7 +19,7 @@ import (
 type replica struct {
 	Group
 	log   *slog.Logger
-	count *flushCounters
+	count *FlushStats
 
 	backoff           backoff.Gate // closed after a failed proposal
 	published         *published   // nil while this node may not write the manifest
@@ -32,7 +32,7 @@ type replica struct {
 	scrubbed   uint64 // ticket of the last completed scrub
 }
 
-func newReplica(g Group, log *slog.Logger, count *flushCounters) *replica {
+func newReplica(g Group, log *slog.Logger, count *FlushStats) *replica {
 	return &replica{Group: g, log: log, count: count, sweep: sweepState{moved: make(map[uint64]time.Time)}}
 }
 
@@ -54,7 +54,7 @@ func (r *replica) commitObject(ctx context.Context, command stream.Flush) error 
 
 // commitFailed counts a failure and starts or extends the group's backoff.
 func (r *replica) commitFailed(err error) {
-	r.count.commitFailures.Add(1)
+	r.count.CommitFailures.Add(1)
 	if r.backoff.Fail(time.Now()) {
 		r.log.Warn("group does not take part in flushing for now", "group", r.ID(), "err", err)
 	}
@@ -68,7 +68,7 @@ func (r *replica) canPublish(now time.Time) bool {
 // replicaSet holds the groups of a Flusher. add, remove and known are safe for concurrent use.
 type replicaSet struct {
 	log   *slog.Logger
-	count *flushCounters
+	count *FlushStats
 
 	mu     sync.Mutex
 	groups map[uint32]Group

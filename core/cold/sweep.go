@@ -25,7 +25,7 @@ type sweeper struct {
 	reader    *Reader
 	replicas  *replicaSet
 	scanEvery time.Duration
-	count     *flushCounters
+	count     *FlushStats
 	reclaim   func(context.Context)
 	kick      func()
 
@@ -128,7 +128,7 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 		if !s.remove(ctx, key) {
 			return true
 		}
-		s.count.deleted.Add(1)
+		s.count.Deleted.Add(1)
 		s.reclaim(ctx)
 	}
 	s.forget(ctx, r)
@@ -219,7 +219,7 @@ func (s *sweeper) scan(ctx context.Context, r *replica) {
 		case !s.remove(ctx, key):
 			return
 		default:
-			s.count.orphans.Add(1)
+			s.count.Orphans.Add(1)
 			s.reclaim(ctx)
 		}
 	}

@@ -21,11 +21,11 @@ type uploader struct {
 	claim       *atomic.Pointer[claim] // nil without a manifest: puts need no claim then
 	objectBytes int64                  // target payload of an object
 	compress    func(group uint32) bool
-	count       *flushCounters
+	count       *FlushStats
 	puts        storeGate
 }
 
-func newUploader(o *Options, c *atomic.Pointer[claim], count *flushCounters) *uploader {
+func newUploader(o *Options, c *atomic.Pointer[claim], count *FlushStats) *uploader {
 	u := &uploader{store: o.Store, objectBytes: o.ObjectBytes, compress: o.Compress, count: count, puts: storeGate{log: o.Logger}}
 	if o.Manifest != nil {
 		u.claim = c
@@ -77,9 +77,9 @@ func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush)
 		return err
 	}
 	r.backoff.Succeed()
-	u.count.objects.Add(1)
-	u.count.objectBytes.Add(command.Size)
-	u.count.streamBytes.Add(payload(command))
+	u.count.Objects.Add(1)
+	u.count.ObjectBytes.Add(command.Size)
+	u.count.StreamBytes.Add(payload(command))
 	return nil
 }
 

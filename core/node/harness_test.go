@@ -55,7 +55,9 @@ type countedObjects struct {
 
 func (o countedObjects) Close() { o.of.Close() }
 
-func coldReads(n *Node) int64 { return n.store.objects.(countedObjects).Stats()[observed.Get].Count }
+func coldReads(n *Node) int64 {
+	return int64(n.store.objects.(countedObjects).Stats()[observed.Get].Count)
+}
 
 func open(t *testing.T, o Options) *Node {
 	t.Helper()

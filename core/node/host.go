@@ -41,6 +41,7 @@ type Host struct {
 	notifier  *notifier
 	readIndex *forward.ReadIndex // nil on a standalone node
 	workers   *sync.WaitGroup
+	counts    *ClusterStats
 
 	changing  keyed.Mutex[uint32] // held while a group's replica opens or is dropped
 	undeleted sync.Map            // dropped replicas whose snapshot may remain, so that its tables do, too
@@ -228,6 +229,7 @@ func (h *Host) openEngine(r *opening) (err error) {
 	o.BatchBytes = int(h.o.SegmentBytes / 4) // an entry is one record of the journal, and must fit into a segment
 	o.Clock, o.Logger, o.Tracer, o.OnFatal = h.proposer.now, h.o.Logger, h.o.Tracer, h.o.OnFatal
 	o.Observer, o.Committed = r.observer, r.observer.committed
+	o.Elections = &h.counts.Elections
 	o.LeaderChanged = func() { h.notifier.rerouted.Mark(g.ID) }
 	o.Split = func(*stream.Child) { h.splitter.Wake(g.ID) }
 	if int(g.ID) < h.id.Groups {
@@ -246,6 +248,7 @@ func (h *Host) openEngine(r *opening) (err error) {
 	if c != nil {
 		engine := forward.New(g.ID, h.id.NodeID, g.Raft, c.Calls, h.readIndex, h.proposer.now)
 		engine.Trace(h.o.Tracer)
+		engine.CountIn(&h.counts.Forward)
 		engine.Leave(func() bool { return h.groups.At(g.ID) != g })
 		g.Engine = engine
 	}

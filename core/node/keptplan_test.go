@@ -31,7 +31,7 @@ func TestAColdReadElsewhereTakesFewCalls(t *testing.T) {
 			t.Errorf("%d of %d bytes, %v", len(got), len(want), err)
 		}
 		pieces := uint64(smallWatermarks.Evict) / reader.options.PieceBytes
-		if asked := reader.plans.Stats().Queries - before; asked > pieces+4 {
+		if asked := reader.plans.Stats().Queries - before; uint64(asked) > pieces+4 {
 			t.Errorf("%d queries for %d pieces in memory", asked, pieces)
 		}
 	})

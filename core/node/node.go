@@ -44,6 +44,7 @@ type Node struct {
 	directory *datadir.Directory // nil at an edge
 	groups    *replica.Set
 	plans     *forward.Plans // nil on a standalone node
+	counts    ClusterStats   // live counters that all groups share, so that they outlast a dropped replica
 	journal   *journals
 	store     *objectStore
 	indexer   *indexer
@@ -162,6 +163,7 @@ func (n *Node) wire(id datadir.Identity) error {
 	set := replica.Options{NodeID: id.NodeID, Slots: slots, Now: func() int64 { return o.Now().UnixMilli() }, Tracer: o.Tracer}
 	if c := o.Cluster; c != nil {
 		n.plans = forward.NewPlans(c.Calls)
+		set.Forwarded = &n.counts.Forward
 		set.Plans, set.Peers, set.Replicas, set.Level = n.plans, c.Peers, c.Replicas, c.Level
 	} else {
 		set.Level = func() uint64 { return max(n.directory.FeatureVersion(), unrecordedLevel) }
@@ -248,7 +250,7 @@ func (n *Node) wireHost(id datadir.Identity, slots *routing.Table) {
 	events := &notifier{o: o, groups: n.groups, flusher: n.store.flusher, forks: n.forks, expiry: n.expiry, rerouted: dirty.NewSet[uint32]()}
 	n.host = &Host{
 		o: o, directory: n.directory, id: id, groups: n.groups, slots: slots, journal: n.journal, store: n.store,
-		proposer: n.proposer, indexer: n.indexer, notifier: events, workers: &n.workers,
+		proposer: n.proposer, indexer: n.indexer, notifier: events, workers: &n.workers, counts: &n.counts,
 	}
 	n.splitter = routing.NewSplitter(routing.SplitterOptions{
 		Table: slots, Record: n.ClusterMetadata(routing.RecordKey), Host: splitHost{n.host},

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"ursula/core/base/stats"
 	"ursula/core/cold"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/raftgroup"
@@ -79,21 +80,15 @@ type ClusterStats struct {
 	Plans      forward.PlanStats // of groups of which it has no replica
 }
 
-// ClusterStats sums the statistics of all replicas and routes. It does not block.
-func (n *Node) ClusterStats() (s ClusterStats) {
-	for _, g := range n.groups.Routes() {
-		s.Forward = s.Forward.Add(g.Remote.Stats())
-	}
+// ClusterStats returns the statistics of all groups. It does not block.
+func (n *Node) ClusterStats() ClusterStats {
+	s := stats.Snapshot(&n.counts)
 	for _, g := range n.groups.All() {
 		if g.Raft == nil {
 			continue
 		}
 		if id, _ := g.Raft.Leader(); id == "" {
 			s.Leaderless++
-		}
-		s.Elections = s.Elections.Add(g.Raft.Elections())
-		if e, ok := g.Engine.(*forward.Engine); ok {
-			s.Forward = s.Forward.Add(e.Stats())
 		}
 	}
 	if n.host.readIndex != nil {

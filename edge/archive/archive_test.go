@@ -145,7 +145,7 @@ func TestTheFirstByteIsNear(t *testing.T) {
 			if err := page.Advance(t.Context()); err != nil || len(page.Parts) == 0 {
 				t.Fatal(err)
 			}
-			if got := counted.Stats()[observed.Get].Count - before; got != want {
+			if got := counted.Stats()[observed.Get].Count - before; int64(got) != want {
 				t.Errorf("%d requests, want %d", got, want)
 			}
 		}

@@ -335,7 +335,7 @@ func TestAnIdleNodeWritesHeartbeatsOnly(t *testing.T) {
 			t.Errorf("%d PUTs in ten minutes", puts)
 		}
 		for op, want := range map[observed.Operation]int64{observed.Get: 60, observed.Stat: 0, observed.List: 0} { // GET: identity.json
-			if asked := after[op].Count - before[op].Count; asked != want {
+			if asked := after[op].Count - before[op].Count; int64(asked) != want {
 				t.Errorf("%d times %v in ten minutes", asked, op)
 			}
 		}

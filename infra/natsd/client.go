@@ -28,7 +28,7 @@ type client struct {
 	holds   atomic.Int64              // subscriptions on it
 	changed *dirty.Set[string]        // subjects whose subscription may have to begin or end
 
-	received, refused atomic.Uint64
+	count Stats // a Node counts here too
 
 	mu     sync.Mutex
 	wanted map[string]func([]byte) // by subject; the function is nil for tail events
@@ -151,7 +151,7 @@ func (c *client) Connected() bool {
 }
 
 // Received returns the number of events that were delivered.
-func (c *client) Received() uint64 { return c.received.Load() }
+func (c *client) Received() uint64 { return uint64(c.count.Received.Load()) }
 
 // receive delivers messages until ctx ends.
 func (c *client) receive(ctx context.Context) {
@@ -178,11 +178,11 @@ func (c *client) dispatch(m *nats.Msg) {
 	}
 	from, e, err := decodeMessage(m.Data)
 	if err != nil {
-		c.refused.Add(1)
+		c.count.Refused.Add(1)
 		c.log.Debug("event refused", "error", err)
 		return
 	}
-	c.received.Add(from.count())
+	c.count.Received.Add(from.count())
 	c.deliver(&e)
 }
 

@@ -59,7 +59,7 @@ type origin struct {
 }
 
 // count returns 1 for the event of a stream, and 0 for a nudge, which has no term and is no tail event.
-func (o origin) count() uint64 { return min(o.term, 1) }
+func (o origin) count() int64 { return int64(min(o.term, 1)) }
 
 // appendMessage encodes an event, with its data unless that is missing or longer
 // than limit.

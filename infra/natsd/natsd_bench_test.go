@@ -64,7 +64,7 @@ func BenchmarkPublish(b *testing.B) {
 			})
 			delivered := func() bool {
 				s := leader.Stats()
-				return follower.Stats().Received+s.NoInterest+s.Dropped == count
+				return uint64(follower.Stats().Received+s.NoInterest+s.Dropped) == count
 			}
 			b.ReportAllocs()
 			for b.Loop() {

@@ -35,7 +35,6 @@ import (
 	"log/slog"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -122,8 +121,6 @@ type Node struct {
 	proxy *proxy
 	edges *edges
 	queue chan outgoing
-
-	published, dropped, noInterest atomic.Uint64
 
 	done    chan struct{}
 	closing sync.Once

@@ -1,6 +1,10 @@
 package natsd
 
-import "ursula/core/stream"
+import (
+	"ursula/core/stream"
+
+	"ursula/core/base/stats"
+)
 
 // outgoing is an event that waits to be published.
 type outgoing struct {
@@ -15,7 +19,7 @@ type outgoing struct {
 // until it is sent.
 func (n *Node) Publish(group uint32, term uint64, events []stream.Event) {
 	if n.account.TotalSubs() <= int(n.holds.Load()) {
-		n.noInterest.Add(uint64(len(events))) // other nodes want nothing at all
+		n.count.NoInterest.Add(int64(len(events))) // other nodes want nothing at all
 		return
 	}
 	for i := range events {
@@ -26,7 +30,7 @@ func (n *Node) Publish(group uint32, term uint64, events []stream.Event) {
 func (n *Node) offer(o origin, e *stream.Event) {
 	subject := subjectOf(e.Name)
 	if !n.HasSubscribers(subject) {
-		n.noInterest.Add(1)
+		n.count.NoInterest.Add(1)
 		return
 	}
 	out := outgoing{subject, o, *e}
@@ -36,7 +40,7 @@ func (n *Node) offer(o origin, e *stream.Event) {
 	select {
 	case n.queue <- out:
 	default:
-		n.dropped.Add(o.count())
+		n.count.Dropped.Add(o.count())
 	}
 }
 
@@ -64,9 +68,9 @@ func (n *Node) publishQueued() {
 		case o := <-n.queue:
 			message = appendMessage(message[:0], o.origin, &o.event, n.opts.MaxData)
 			if n.send(o.subject, message) {
-				n.published.Add(o.origin.count())
+				n.count.Published.Add(o.origin.count())
 			} else {
-				n.dropped.Add(o.origin.count())
+				n.count.Dropped.Add(o.origin.count())
 			}
 		case <-n.done:
 			return
@@ -76,22 +80,21 @@ func (n *Node) publishQueued() {
 
 // Stats count events since the start.
 type Stats struct {
-	Published  uint64 // sent to processes with interest
-	Received   uint64 // delivered
-	Dropped    uint64 // to be published, but there was no room or no connection
-	NoInterest uint64 // not published: no other process watches the stream
-	Refused    uint64 // arrived damaged or in an unknown version
+	Published  stats.Counter // sent to processes with interest
+	Received   stats.Counter // delivered
+	Dropped    stats.Counter // to be published, but there was no room or no connection
+	NoInterest stats.Counter // not published: no other process watches the stream
+	Refused    stats.Counter // arrived damaged or in an unknown version
 
 	Routes int // servers of other nodes that this one is connected to now
 }
 
 // Stats returns the node's statistics.
 func (n *Node) Stats() Stats {
-	return Stats{
-		Published: n.published.Load(), Received: n.received.Load(), Dropped: n.Dropped(),
-		NoInterest: n.noInterest.Load(), Refused: n.refused.Load(), Routes: n.server.NumRemotes(),
-	}
+	s := stats.Snapshot(&n.count)
+	s.Routes = n.server.NumRemotes()
+	return s
 }
 
 // Dropped returns Stats.Dropped.
-func (n *Node) Dropped() uint64 { return n.dropped.Load() }
+func (n *Node) Dropped() uint64 { return uint64(n.count.Dropped.Load()) }

@@ -153,7 +153,7 @@ func (f *tailed) count() (all tally) {
 	for _, s := range f.servers {
 		bus := s.cluster.bus.Load().Stats()
 		all.hints += s.feed.Hints()
-		all.received += bus.Received
+		all.received += uint64(bus.Received)
 		all.routes += bus.Routes
 	}
 	return all

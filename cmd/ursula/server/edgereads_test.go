@@ -26,7 +26,7 @@ func (r *edgeReader) read(name, options string, want []byte) (asked uint64) {
 	if err != nil || reply.Status != http.StatusOK || !bytes.Equal(reply.Body, want) {
 		r.t.Fatalf("%s%s: %d of %d bytes, %v, %v", name, options, len(reply.Body), len(want), reply.Status, err)
 	}
-	return r.edge.node.ClusterStats().Plans.Queries - before
+	return uint64(r.edge.node.ClusterStats().Plans.Queries - before)
 }
 
 // untilDirect reads until the nodes are not asked. Before, the store may not have the stream, and the edge

@@ -8,11 +8,11 @@ import (
 	"math"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/fair"
+	"ursula/core/base/stats"
 )
 
 // Options configure a Listener.
@@ -45,8 +45,7 @@ type Listener struct {
 	closing sync.Once
 	closed  chan struct{}
 
-	evictions atomic.Int64
-	refusals  atomic.Int64
+	count Stats
 
 	mu     sync.Mutex
 	conns  []*Conn
@@ -157,16 +156,18 @@ func (l *Listener) remove(c *Conn) {
 
 // Stats are counts of a listener.
 type Stats struct {
-	Open    int   // connections
-	Evicted int64 // connections that others have replaced since the start
-	Refused int64 // connections above the limit since the start
+	Open    int           // connections
+	Evicted stats.Counter // connections that others have replaced since the start
+	Refused stats.Counter // connections above the limit since the start
 }
 
 // Stats returns the current counts.
 func (l *Listener) Stats() Stats {
+	s := stats.Snapshot(&l.count)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Stats{len(l.conns), l.evictions.Load(), l.refusals.Load()}
+	s.Open = len(l.conns)
+	return s
 }
 
 // searchLimit limits how many connections one search examines. With more connections, a search finds one that has been
@@ -185,7 +186,7 @@ func (l *Listener) evict() bool {
 			return false
 		}
 		if c.CloseIdle() {
-			l.evictions.Add(1)
+			l.count.Evicted.Add(1)
 			return true
 		}
 	}
@@ -228,7 +229,7 @@ func (l *Listener) refuse(c *net.TCPConn) {
 }
 
 func (l *Listener) countRefusal() int64 {
-	n := l.refusals.Add(1)
+	n := l.count.Refused.Add(1)
 	if n == 1 {
 		l.options.Log.Warn("refusing connections: the limit is reached", "max", l.options.Max())
 	}

@@ -42,12 +42,12 @@ func (l *Listener) evictForSpare() {
 			return
 		}
 		if c.CloseIdle() {
-			l.evictions.Add(1)
+			l.count.Evicted.Add(1)
 			return
 		}
 	}
 	if i := slices.IndexFunc(order, func(c *Conn) bool { return c.spare.Load() }); i >= 0 {
-		l.evictions.Add(1)
+		l.count.Evicted.Add(1)
 		_ = order[i].CloseNow()
 	}
 }
@@ -60,7 +60,7 @@ func (l *Listener) evictExpendable() bool {
 	l.mu.Unlock()
 	for _, c := range s.expendable(0) {
 		if c.CloseIdle() {
-			l.evictions.Add(1)
+			l.count.Evicted.Add(1)
 			return true
 		}
 	}
@@ -113,7 +113,7 @@ func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 		return false
 	}
 	l.swap(c, other)
-	l.evictions.Add(1)
+	l.count.Evicted.Add(1)
 	other.displace()
 	return true
 }

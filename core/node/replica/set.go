@@ -26,10 +26,11 @@ type Options struct {
 	Tracer trace.Tracer // optional
 
 	// The other fields are nil on a standalone node.
-	Plans    *forward.Plans
-	Peers    func() []string             // the other members
-	Replicas func(group uint32) []string // the members that the placement gives a group; nil if it has not decided
-	Level    func() uint64               // the highest feature version that all members support; optional
+	Plans     *forward.Plans
+	Forwarded *forward.Stats              // where all routes count their commands
+	Peers     func() []string             // the other members
+	Replicas  func(group uint32) []string // the members that the placement gives a group; nil if it has not decided
+	Level     func() uint64               // the highest feature version that all members support; optional
 }
 
 // Set has a node's open replicas and its routes to other nodes, and finds the group of a request. Its methods may be
@@ -115,6 +116,7 @@ func (s *Set) Route(id uint32) *Group {
 	for len(routes) <= int(id) {
 		g := &Group{ID: uint32(len(routes)), set: s}
 		g.Remote = forward.NewRemote(g.ID, s.Others, s.o.Plans)
+		g.Remote.CountIn(s.o.Forwarded)
 		g.Remote.Trace(s.o.Tracer)
 		g.Remote.Leave(func() bool { return s.At(g.ID) != g })
 		routes = append(routes, g)

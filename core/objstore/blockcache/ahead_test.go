@@ -57,7 +57,7 @@ func TestSequentialReadsTakeLargeRequests(t *testing.T) {
 				if n := len(s.sent()); n > row.requests {
 					t.Errorf("%d requests for %d MiB, want %d", n, size>>20, row.requests)
 				}
-				if n := c.Stats().LoadedBytes; n > size+int64(row.objects*index) {
+				if n := int64(c.Stats().LoadedBytes); n > size+int64(row.objects*index) {
 					t.Errorf("%d bytes were loaded for %d", n, size)
 				}
 			})

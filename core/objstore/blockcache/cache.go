@@ -27,10 +27,10 @@ import (
 	"iter"
 	"path"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/stats"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs"
 )
@@ -72,7 +72,7 @@ type Cache struct {
 	buffers buffers
 	disk    *disk // nil without one
 	hedges  hedges
-	count   counters
+	count   Stats
 	tasks   sync.WaitGroup
 
 	mu      sync.Mutex
@@ -215,31 +215,26 @@ func remember[K comparable, V any](m map[K]V, limit int, k K, v V) {
 
 // Stats are a Cache's counts since it was opened, and what it holds.
 type Stats struct {
-	Memory Reads // answered from memory
-	Disk   Reads // answered from the disk
-	Waits  Reads // that had to wait for a request
-	Alone  int64 // reads that asked the store by themselves, because memory was full
+	Memory Reads         // answered from memory
+	Disk   Reads         // answered from the disk
+	Waits  Reads         // that had to wait for a request
+	Alone  stats.Counter // reads that asked the store by themselves, because memory was full
 
-	Requests    int64 // for windows, hedges included
-	Hedges      int64
-	LoadedBytes int64
+	Requests    stats.Counter // for windows, hedges included
+	Hedges      stats.Counter
+	LoadedBytes stats.Counter
 
-	DiskFailures int64
+	DiskFailures stats.Counter
 	MemoryBytes  int64 // that are held
 	DiskBytes    int64
 }
 
 // Reads are those of one kind. A read that crosses a chunk may count more than once.
-type Reads struct{ Count, Bytes int64 }
+type Reads struct{ Count, Bytes stats.Counter }
 
 // Stats returns the counts. It may be called concurrently with everything.
 func (c *Cache) Stats() Stats {
-	n := &c.count
-	s := Stats{
-		Memory: n.memory.reads(), Disk: n.disk.reads(), Waits: n.waits.reads(), Alone: n.alone.Load(),
-		Requests: n.requests.Load(), Hedges: n.hedges.Load(), LoadedBytes: n.loaded.Load(),
-		DiskFailures: n.diskFailures.Load(),
-	}
+	s := stats.Snapshot(&c.count)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.MemoryBytes = c.used
@@ -249,21 +244,10 @@ func (c *Cache) Stats() Stats {
 	return s
 }
 
-type counters struct {
-	memory, disk, waits      tally
-	alone                    atomic.Int64
-	requests, hedges, loaded atomic.Int64
-	diskFailures             atomic.Int64
+func (r *Reads) add(bytes int) {
+	r.Count.Add(1)
+	r.Bytes.Add(int64(bytes))
 }
-
-type tally struct{ count, bytes atomic.Int64 }
-
-func (t *tally) add(bytes int) {
-	t.count.Add(1)
-	t.bytes.Add(int64(bytes))
-}
-
-func (t *tally) reads() Reads { return Reads{Count: t.count.Load(), Bytes: t.bytes.Load()} }
 
 // clearEvery bounds how long the cache keeps a copy. Other nodes delete objects without telling this one.
 const clearEvery = 12 * time.Hour
@@ -279,7 +263,7 @@ func (c *Cache) Clear() error {
 		return nil
 	}
 	if err := errors.Join(c.disk.file.Truncate(0), c.disk.file.Sync()); err != nil {
-		c.count.diskFailures.Add(1)
+		c.count.DiskFailures.Add(1)
 		return fmt.Errorf("empty the block cache: %w", err)
 	}
 	return nil

@@ -208,7 +208,7 @@ func (c *Cache) slotFor(w *window, grow bool) (number int64, ok bool) {
 
 func (c *Cache) failed(err error) {
 	if err != nil {
-		c.count.diskFailures.Add(1)
+		c.count.DiskFailures.Add(1)
 	}
 }
 
@@ -230,7 +230,7 @@ func (c *Cache) load(s *slot, dst []byte, offset int64) int {
 		c.disk.use(s)
 	}
 	s.read = max(s.read, offset+int64(n))
-	c.count.disk.add(n)
+	c.count.Disk.add(n)
 	return n
 }
 

@@ -41,7 +41,7 @@ func (c *Cache) part(ctx context.Context, key string, dst []byte, offset int64) 
 	case s != nil:
 		return c.load(s, dst, offset%chunkBytes), nil
 	}
-	c.count.alone.Add(1)
+	c.count.Alone.Add(1)
 	return c.store.Get(ctx, key, dst, offset)
 }
 
@@ -70,7 +70,7 @@ func (c *Cache) find(ctx context.Context, key string, offset int64, length int) 
 
 // await reads from a window once it is loaded.
 func (c *Cache) await(ctx context.Context, w *window, dst []byte, at int64) (n int, err error) {
-	count := &c.count.memory
+	count := &c.count.Memory
 	defer func() {
 		c.leave(w, at, n)
 		count.add(n)
@@ -78,7 +78,7 @@ func (c *Cache) await(ctx context.Context, w *window, dst []byte, at int64) (n i
 	select {
 	case <-w.loaded:
 	default:
-		count = &c.count.waits
+		count = &c.count.Waits
 		select {
 		case <-w.loaded:
 		case <-ctx.Done():
@@ -107,7 +107,7 @@ func (c *Cache) fetch(ctx context.Context, w *window) ([]byte, error) {
 	defer cancel() // of the slower request, if there were two
 	answers, began := make(chan answer, 2), time.Now()
 	ask := func() {
-		c.count.requests.Add(1)
+		c.count.Requests.Add(1)
 		c.tasks.Go(func() { answers <- c.ask(ctx, w) })
 	}
 	slow := time.NewTimer(c.hedges.delay(w.length))
@@ -121,7 +121,7 @@ func (c *Cache) fetch(ctx context.Context, w *window) ([]byte, error) {
 	}
 	if a.err == nil {
 		c.hedges.took(w.length, time.Since(began))
-		c.count.loaded.Add(int64(len(a.data)))
+		c.count.LoadedBytes.Add(int64(len(a.data)))
 	}
 	return a.data, a.err
 }
@@ -133,7 +133,7 @@ func (c *Cache) hedge(length int64, ask func(), answers <-chan answer) answer {
 		return <-answers
 	}
 	defer c.release(space)
-	c.count.hedges.Add(1)
+	c.count.Hedges.Add(1)
 	ask()
 	first := <-answers
 	if first.err != nil {

@@ -72,10 +72,10 @@ func TestHedgesAreFew(t *testing.T) {
 			}
 		}
 		hedges := c.Stats().Hedges
-		if most := int64((100 + reads) / 20); hedges > most || hedges < most/2 {
+		if most := int64((100 + reads) / 20); int64(hedges) > most || int64(hedges) < most/2 {
 			t.Errorf("%d hedges for %d reads", hedges, reads)
 		}
-		if sent := int64(len(s.sent())); sent != 100+reads+hedges {
+		if sent := int64(len(s.sent())); sent != 100+reads+int64(hedges) {
 			t.Errorf("%d requests with %d hedges", sent, hedges)
 		}
 	})

@@ -41,7 +41,7 @@ type Options struct {
 type Store struct {
 	inner   objstore.Store
 	options Options
-	count   [operations]counters
+	count   Stats
 	health  health
 	breaker *breaker // nil unless Options.Breaker is set
 }

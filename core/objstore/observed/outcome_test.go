@@ -43,7 +43,7 @@ func TestEachConsumerSeesTheOutcome(t *testing.T) {
 			_ = get(t.Context(), s)
 			calls := s.Stats()[observed.Get]
 			got.counted, got.failing, got.opened = calls.Failures > 0, s.Status().Failure != nil, inner.requests.Load() < 4
-			if got != row.want || calls.Count != inner.requests.Load() {
+			if got != row.want || int64(calls.Count) != inner.requests.Load() {
 				t.Errorf("%v: %+v, want %+v; counted %d of %d requests", row.err, got, row.want, calls.Count, inner.requests.Load())
 			}
 		})

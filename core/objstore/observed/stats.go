@@ -1,6 +1,6 @@
 package observed
 
-import "sync/atomic"
+import "ursula/core/base/stats"
 
 // Operation is a kind of call.
 type Operation int
@@ -25,9 +25,9 @@ type Stats [operations]Calls
 
 // Calls counts the calls of one operation.
 type Calls struct {
-	Count    int64
-	Bytes    int64 // object bytes transferred by the calls that did not fail
-	Failures int64 // calls that the store did not carry out
+	Count    stats.Counter
+	Bytes    stats.Counter // object bytes transferred by the calls that did not fail
+	Failures stats.Counter // calls that the store did not carry out
 }
 
 // Failures returns the number of failed calls of all operations.
@@ -51,21 +51,13 @@ func (s Stats) Dollars() float64 {
 }
 
 // Stats returns the counts so far.
-func (s *Store) Stats() (all Stats) {
-	for op := range all {
-		c := &s.count[op]
-		all[op] = Calls{Count: c.count.Load(), Bytes: c.bytes.Load(), Failures: c.failures.Load()}
-	}
-	return all
-}
+func (s *Store) Stats() Stats { return stats.Snapshot(&s.count) }
 
-type counters struct{ count, bytes, failures atomic.Int64 }
-
-func (c *counters) add(size int, done bool) {
-	c.count.Add(1)
+func (c *Calls) add(size int, done bool) {
+	c.Count.Add(1)
 	if done {
-		c.bytes.Add(int64(size))
+		c.Bytes.Add(int64(size))
 	} else {
-		c.failures.Add(1)
+		c.Failures.Add(1)
 	}
 }

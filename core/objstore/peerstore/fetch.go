@@ -53,7 +53,7 @@ func (m *Mirror) look(ctx context.Context) {
 			m.log.Warn("cannot look through the local objects; trying again", "prefix", prefix, "err", err)
 			m.mark(list, prefix)
 		}
-		m.count.due.Add(-1)
+		m.count.Due.Add(-1)
 	}
 }
 
@@ -81,10 +81,10 @@ func (m *Mirror) lookAtGroup(ctx context.Context, prefix string, list bool) erro
 // keep remembers a look that is complete.
 func (m *Mirror) keep(prefix string, old, fresh *holding) {
 	delete(m.unseen, prefix)
-	m.count.unseen.Store(int64(len(m.unseen)))
+	m.count.Unseen.Store(int64(len(m.unseen)))
 	m.groups[prefix] = fresh
-	m.count.missing.Add(int64(len(fresh.missing) - len(old.missing)))
-	m.count.lost.Add(fresh.lost() - old.lost())
+	m.count.Missing.Add(int64(len(fresh.missing) - len(old.missing)))
+	m.count.Lost.Add(fresh.lost() - old.lost())
 	for key := range fresh.missing {
 		if old.missing[key] == 0 {
 			m.queue.add(want{prefix, key})
@@ -146,7 +146,7 @@ func (m *Mirror) part(ctx context.Context, old, fresh *holding) error {
 		} else if err := m.options.Local.Delete(ctx, key); err != nil {
 			fresh.here[key], failed = true, err
 		} else {
-			m.count.removed.Add(1)
+			m.count.Removed.Add(1)
 		}
 	}
 	return failed
@@ -185,7 +185,7 @@ func (m *Mirror) land(l landing) {
 	h := m.holding(l.prefix)
 	wanted := h.missing[l.key] != 0
 	if l.err != nil {
-		m.count.failures.Add(1)
+		m.count.Failures.Add(1)
 		if wanted {
 			m.failed(h, l)
 		}
@@ -204,9 +204,9 @@ func (m *Mirror) land(l landing) {
 // found ends that an object is missing.
 func (m *Mirror) found(h *holding, key string) {
 	if h.missing[key] == lost {
-		m.count.lost.Add(-1)
+		m.count.Lost.Add(-1)
 	}
-	m.count.missing.Add(-1)
+	m.count.Missing.Add(-1)
 	delete(h.missing, key)
 }
 
@@ -218,7 +218,7 @@ func (m *Mirror) failed(h *holding, l landing) {
 		m.found(h, l.key) // deleted since the last look
 	case l.nowhere && h.missing[l.key] == sought:
 		h.missing[l.key] = lost
-		m.count.lost.Add(1)
+		m.count.Lost.Add(1)
 		m.queue.add(l.want)
 		m.log.Error("no member has a good copy of an object; reads that need it fail", "key", l.key, "err", l.err)
 	case m.queue.failed(l.want, time.Now()):

@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/stats"
 	"ursula/core/objstore"
 )
 
@@ -55,7 +55,7 @@ type Mirror struct {
 	kick    chan struct{}
 	retry   chan struct{}
 	landed  chan landing
-	count   mirrorCounters
+	count   MirrorStats
 	initial []string // the prefixes that existed at the start
 
 	mu    sync.Mutex
@@ -87,7 +87,7 @@ func NewMirror(o MirrorOptions) *Mirror {
 	for _, prefix := range m.initial {
 		m.unseen[prefix] = true
 	}
-	m.count.unseen.Store(int64(len(m.unseen)))
+	m.count.Unseen.Store(int64(len(m.unseen)))
 	return m
 }
 
@@ -105,7 +105,7 @@ func (m *Mirror) mark(list bool, prefixes ...string) {
 	for _, prefix := range prefixes {
 		before, marked := m.dirty[prefix]
 		if !marked {
-			m.count.due.Add(1)
+			m.count.Due.Add(1)
 		}
 		m.dirty[prefix] = before || list
 	}
@@ -213,38 +213,24 @@ type Catalog interface {
 
 // MirrorStats say how far the local store is in line with the state.
 type MirrorStats struct {
-	Unseen  int64 // groups that were not looked at since the mirror was made
-	Due     int64 // groups that have changed since they were looked at last
-	Missing int64 // objects that the state named at the last look and that are not here
-	Lost    int64 // those of them of which every peer said that it has no good copy either
+	Unseen  stats.Counter // groups that were not looked at since the mirror was made
+	Due     stats.Counter // groups that have changed since they were looked at last
+	Missing stats.Counter // objects that the state named at the last look and that are not here
+	Lost    stats.Counter // those of them of which every peer said that it has no good copy either
 
-	Fetched      uint64 // objects, since the mirror was made
-	FetchedBytes uint64
-	Failures     uint64 // fetches that failed
-	Removed      uint64 // objects that the state had forgotten
+	Fetched      stats.Counter // objects, since the mirror was made
+	FetchedBytes stats.Counter
+	Failures     stats.Counter // fetches that failed
+	Removed      stats.Counter // objects that the state had forgotten
 }
 
 // Stats returns the counts. It may be called concurrently with everything.
-func (m *Mirror) Stats() MirrorStats {
-	c := &m.count
-	return MirrorStats{
-		Unseen: c.unseen.Load(), Due: c.due.Load(), Missing: c.missing.Load(), Lost: c.lost.Load(),
-		Fetched: c.fetched.Load(), FetchedBytes: c.fetchedBytes.Load(),
-		Failures: c.failures.Load(), Removed: c.removed.Load(),
-	}
-}
+func (m *Mirror) Stats() MirrorStats { return stats.Snapshot(&m.count) }
 
-type mirrorCounters struct {
-	unseen, due           atomic.Int64
-	missing, lost         atomic.Int64
-	fetched, fetchedBytes atomic.Uint64
-	failures, removed     atomic.Uint64
-}
-
-func (c *mirrorCounters) fetch(bytes int64) {
+func (c *MirrorStats) fetch(bytes int64) {
 	if bytes > 0 {
-		c.fetched.Add(1)
-		c.fetchedBytes.Add(uint64(bytes))
+		c.Fetched.Add(1)
+		c.FetchedBytes.Add(bytes)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"ursula/core/base/buggify"
 	"ursula/core/base/invariants"
 	"ursula/core/base/rpc"
+	"ursula/core/base/stats"
 	"ursula/core/base/trace"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
@@ -29,7 +30,7 @@ type Engine struct {
 
 // New returns the engine of group id on node self.
 func New(id uint32, self string, local Local, calls rpc.Caller, readIndex *ReadIndex, clock func() int64) *Engine {
-	return &Engine{Local: local, sender: sender{id: id, calls: calls}, self: self, readIndex: readIndex, clock: clock}
+	return &Engine{Local: local, sender: sender{id: id, calls: calls, counts: new(Stats)}, self: self, readIndex: readIndex, clock: clock}
 }
 
 // retryDelay is the wait before a request is resent, for example to a node that was unreachable or did not know yet
@@ -56,7 +57,7 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 		if err := e.checkRoute(); err != nil {
 			return r, err
 		}
-		e.counts.repeated.Add(1)
+		e.counts.Repeated.Add(1)
 	}
 }
 
@@ -152,7 +153,7 @@ func (e *Engine) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 type sender struct {
 	id      uint32
 	calls   rpc.Caller
-	counts  counts
+	counts  *Stats
 	buffers buffer.Pool  // for encoded commands
 	tracer  trace.Tracer // nil disables tracing
 	left    func() bool  // set by Leave; may be nil
@@ -293,56 +294,40 @@ func (c *batch) markLate() {
 	}
 }
 
-// Stats counts the commands of a group that this node has forwarded since it started, by outcome.
+// Stats counts the commands that this node has forwarded since it started, by outcome.
 type Stats struct {
-	Done     uint64 // the leader applied the command, even if the state machine refused it
-	NoLeader uint64 // the target was unreachable or not the leader
-	Unknown  uint64 // the outcome is unknown
-	Refused  uint64 // the leader rejected it for another reason, such as overload or shutdown
-	Repeated uint64 // retries, on this node or another
+	Done     stats.Counter // the leader applied the command, even if the state machine refused it
+	NoLeader stats.Counter // the target was unreachable or not the leader
+	Unknown  stats.Counter // the outcome is unknown
+	Refused  stats.Counter // the leader rejected it for another reason, such as overload or shutdown
+	Repeated stats.Counter // retries, on this node or another
 }
-
-// Add returns the sum.
-func (s Stats) Add(o Stats) Stats {
-	return Stats{
-		Done: s.Done + o.Done, NoLeader: s.NoLeader + o.NoLeader, Unknown: s.Unknown + o.Unknown,
-		Refused: s.Refused + o.Refused, Repeated: s.Repeated + o.Repeated,
-	}
-}
-
-// counts holds the live counters behind Stats.
-type counts struct{ done, noLeader, unknown, refused, repeated atomic.Uint64 }
 
 // sent counts a forwarded command by its outcome.
-func (c *counts) sent(err error) {
+func (c *Stats) sent(err error) {
 	switch {
 	case err == nil:
-		c.done.Add(1)
+		c.Done.Add(1)
 	case errors.Is(err, group.ErrUnknownOutcome):
-		c.unknown.Add(1)
+		c.Unknown.Add(1)
 	case errors.Is(err, group.ErrNoLeader):
-		c.noLeader.Add(1)
+		c.NoLeader.Add(1)
 	default:
-		c.refused.Add(1)
+		c.Refused.Add(1)
 	}
 }
 
 // Stats returns the current counts. It may be called at any time.
-func (s *sender) Stats() Stats {
-	c := &s.counts
-	return Stats{
-		Done: c.done.Load(), NoLeader: c.noLeader.Load(), Unknown: c.unknown.Load(),
-		Refused: c.refused.Load(), Repeated: c.repeated.Load(),
-	}
-}
+func (s *sender) Stats() Stats { return stats.Snapshot(s.counts) }
+
+// CountIn makes the sender count its commands in total, which other senders may share. Call it before the first request.
+func (s *sender) CountIn(total *Stats) { s.counts = total }
 
 // ReadIndexStats counts the read-index requests that a node has sent since it started.
 type ReadIndexStats struct {
-	Requests uint64
-	Calls    uint64 // calls that carried the requests; one call carries many
+	Requests stats.Counter
+	Calls    stats.Counter // calls that carried the requests; one call carries many
 }
 
 // Stats returns the current counts. It may be called at any time.
-func (r *ReadIndex) Stats() ReadIndexStats {
-	return ReadIndexStats{Requests: r.requests.Load(), Calls: r.called.Load()}
-}
+func (r *ReadIndex) Stats() ReadIndexStats { return stats.Snapshot(&r.count) }

@@ -4,12 +4,12 @@ import (
 	"context"
 	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ursula/core/base/buggify"
 	"ursula/core/base/invariants"
 	"ursula/core/base/rpc"
+	"ursula/core/base/stats"
 
 	"ursula/core/base/trace"
 	"ursula/core/stream"
@@ -23,7 +23,7 @@ type Plans struct {
 	method rpc.Method // rpc.Plan, or rpc.List
 	lists  *Plans     // the sender for rpc.List; nil in that sender itself
 
-	queries, called atomic.Uint64
+	count PlanStats
 
 	mu    sync.Mutex
 	peers map[string]*planQueue
@@ -39,7 +39,7 @@ func NewPlans(calls rpc.Caller) *Plans {
 // may share the returned slice. If since is not zero, ask may reuse the response to an identical query sent after
 // that time.
 func (p *Plans) ask(ctx context.Context, peer string, query []byte, size uint64, since time.Time) ([]byte, error) {
-	p.queries.Add(1)
+	p.count.Queries.Add(1)
 	q := p.queueFor(peer)
 	b, place := q.join(query, size, since)
 	answer, err := b.wait(ctx, place)
@@ -62,7 +62,7 @@ func (p *Plans) queueFor(peer string) *planQueue {
 
 // call sends queries in one call. It returns one response for each query, even with an error.
 func (p *Plans) call(ctx context.Context, peer string, queries [][]byte) ([][]byte, error) {
-	p.called.Add(1)
+	p.count.Calls.Add(1)
 	answer, err := p.calls.Call(ctx, peer, p.method, joinParts(queries))
 	if err == nil {
 		var answers [][]byte
@@ -76,14 +76,12 @@ func (p *Plans) call(ctx context.Context, peer string, queries [][]byte) ([][]by
 
 // PlanStats counts the queries that a node has sent since it started.
 type PlanStats struct {
-	Queries uint64
-	Calls   uint64 // calls that carried the queries
+	Queries stats.Counter
+	Calls   stats.Counter // calls that carried the queries
 }
 
 // Stats returns the current counts. It may be called at any time.
-func (p *Plans) Stats() PlanStats {
-	return PlanStats{Queries: p.queries.Load(), Calls: p.called.Load()}
-}
+func (p *Plans) Stats() PlanStats { return stats.Snapshot(&p.count) }
 
 const (
 	// planOverlapDelay is how long the next call to a node waits for the response to the previous call.

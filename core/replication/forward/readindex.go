@@ -25,7 +25,7 @@ type ReadIndex struct {
 	node  Node
 	calls rpc.Caller
 
-	requests, called atomic.Uint64 // requests, and the calls that carried them
+	count ReadIndexStats
 
 	mu    sync.RWMutex
 	peers map[queueKey]*requestQueue
@@ -209,7 +209,7 @@ func newRequestQueue(r *ReadIndex, peer string) *requestQueue {
 }
 
 func (b *requestQueue) ask(id uint32) pending {
-	b.requests.Add(1)
+	b.count.Requests.Add(1)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.next == nil {
@@ -245,7 +245,7 @@ func (b *requestQueue) run() {
 		if c == nil {
 			return
 		}
-		b.called.Add(1)
+		b.count.Calls.Add(1)
 		buggify.Delay("forward: between closing a batch and reading its terms")
 		payload := b.encode(c)
 		buggify.Delay("forward: between reading the terms of a batch and sending it")

@@ -32,7 +32,7 @@ type Remote struct {
 
 // NewRemote returns the Remote for group id. Its queries are batched with those of other groups that use plans.
 func NewRemote(id uint32, replicas func(group uint32) []string, plans *Plans) *Remote {
-	return &Remote{sender: sender{id: id, calls: plans.calls}, plans: plans, replicas: replicas}
+	return &Remote{sender: sender{id: id, calls: plans.calls, counts: new(Stats)}, plans: plans, replicas: replicas}
 }
 
 // Propose forwards a command to the leader. It has the contract of group.Engine.Propose.

@@ -30,9 +30,6 @@ func TestSentCommandsAreCounted(t *testing.T) {
 		if got := e.Stats(); got != want {
 			t.Errorf("%+v, want %+v", got, want)
 		}
-		if sum := want.Add(want); sum != (forward.Stats{Done: 4, NoLeader: 2, Unknown: 2, Refused: 2, Repeated: 2}) {
-			t.Errorf("twice that is %+v", sum)
-		}
 	})
 }
 

@@ -6,40 +6,30 @@ import (
 	"sync/atomic"
 
 	"ursula/core/base/iolock"
+	"ursula/core/base/stats"
 
 	"github.com/hashicorp/raft"
 )
 
 // Elections counts the elections and leader changes of a group that this node has seen since it started.
 type Elections struct {
-	Begun   uint64 // times that this node campaigned
-	Won     uint64 // times that it was elected
-	Changes uint64 // times that the known leader changed to another node
+	Begun   stats.Counter // times that this node campaigned
+	Won     stats.Counter // times that it was elected
+	Changes stats.Counter // times that the known leader changed to another node
 }
-
-// Add returns the sum.
-func (e Elections) Add(o Elections) Elections {
-	return Elections{Begun: e.Begun + o.Begun, Won: e.Won + o.Won, Changes: e.Changes + o.Changes}
-}
-
-// electionCounters holds the live counters behind Elections.
-type electionCounters struct{ begun, won, changes atomic.Uint64 }
 
 // record counts a change of Raft's state on this node.
-func (c *electionCounters) record(state raft.RaftState) {
+func (c *Elections) record(state raft.RaftState) {
 	switch state {
 	case raft.Candidate:
-		c.begun.Add(1)
+		c.Begun.Add(1)
 	case raft.Leader:
-		c.won.Add(1)
+		c.Won.Add(1)
 	}
 }
 
 // Elections returns the current counts. It may be called at any time.
-func (e *Engine) Elections() Elections {
-	c := &e.elections
-	return Elections{Begun: c.begun.Load(), Won: c.won.Load(), Changes: c.changes.Load()}
-}
+func (e *Engine) Elections() Elections { return stats.Snapshot(e.options.Elections) }
 
 // Compete makes this node campaign as soon as it gets a vote request from a candidate whose log is behind its own.
 // In a failover with two survivors, that candidate cannot win. The mode lasts until end is called.

@@ -39,7 +39,6 @@ type Engine struct {
 	stateLock  stateLock
 	pending    pendingCommit
 	injector   rpcInjector
-	elections  electionCounters
 	tail       *tailLog
 	votes      *voteStore
 	released   atomic.Pointer[End]     // see releasedEnd
@@ -227,6 +226,9 @@ func (e *Engine) stopTransport() {
 // once. Damaged data is reported as a *raftsnap.CorruptionError, or as the log store's error.
 func Open(o Options) (*Engine, error) {
 	o = o.withDefaults()
+	if o.Elections == nil {
+		o.Elections = new(Elections)
+	}
 	e := &Engine{
 		options: o, replica: group.NewReplica(o.Group, o.Share, o.Observer), leader: newLeaderTracker(),
 		injector: newRPCInjector(o.Transport), proposalSlot: make(chan struct{}, 1), snapshotting: make(chan struct{}, 1), started: make(chan struct{}),

@@ -257,7 +257,7 @@ func (e *Engine) followLeader() {
 		case raft.LeaderObservation:
 			e.refreshLeader()
 		case raft.RaftState:
-			e.elections.record(news)
+			e.options.Elections.record(news)
 			e.reportSilentLeader(news)
 		case raft.RequestVoteRequest:
 			e.observeCandidate(&news)
@@ -281,7 +281,7 @@ func (e *Engine) reportSilentLeader(state raft.RaftState) {
 
 func (e *Engine) refreshLeader() {
 	if e.leader.refresh(e.raft) {
-		e.elections.changes.Add(1)
+		e.options.Elections.Changes.Add(1)
 		if e.options.LeaderChanged != nil {
 			e.options.LeaderChanged()
 		}

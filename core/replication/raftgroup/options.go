@@ -50,6 +50,8 @@ type Options struct {
 	Repair Repair
 	// Timers defaults to values for a group with a single voter.
 	Timers Timers
+	// Elections holds the engine's election counters. Several engines may share it. Optional.
+	Elections *Elections
 	// Verify is required if the group may have other voters.
 	Verify Verify
 	// BatchBytes limits the size of an entry with several commands. 0 selects the batcher's default.

@@ -22,6 +22,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
+	"ursula/core/base/stats"
 	"ursula/core/storage/vfs"
 	"ursula/core/stream"
 )
@@ -55,7 +56,7 @@ type Options struct {
 type Store struct {
 	o       Options
 	handles *vfs.Handles // nil if each table keeps its file open
-	reads   atomic.Int64
+	count   Stats
 	durable atomic.Bool // the directory is
 
 	mu      sync.Mutex
@@ -306,17 +307,18 @@ func (s *Store) OpenFiles() (n int) {
 // Stats describes a store.
 type Stats struct {
 	Tables int
-	Bytes  int64 // of their files
-	Reads  int64 // lookups of a key in a table, since New
+	Bytes  int64         // of their files
+	Reads  stats.Counter // lookups of a key in a table, since New
 }
 
 // Stats returns the present figures.
 func (s *Store) Stats() Stats {
+	snapshot := stats.Snapshot(&s.count)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	stats := Stats{Tables: len(s.files), Reads: s.reads.Load()}
+	snapshot.Tables = len(s.files)
 	for _, f := range s.files {
-		stats.Bytes += f.size
+		snapshot.Bytes += f.size
 	}
-	return stats
+	return snapshot
 }

@@ -140,7 +140,7 @@ func (t *table) Fail(cause error) error {
 
 // Get implements stream.Table.
 func (t *table) Get(key []byte) (value []byte, found bool, err error) {
-	t.store.reads.Add(1)
+	t.store.count.Reads.Add(1)
 	c := t.cursor(nil)
 	if c.rows != nil {
 		if row := c.rows.SeekPrefixGE(key, key, 0); row != nil && bytes.Equal(row.K.UserKey, key) {

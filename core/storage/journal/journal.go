@@ -65,7 +65,7 @@ type Journal struct {
 	failure atomic.Pointer[error]
 	fatal   sync.Once
 
-	frames, records, bytes atomic.Uint64
+	count Stats
 }
 
 // Open locks the directory, replays what it holds and prepares a fresh segment

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"slices"
 	"time"
+
+	"ursula/core/base/stats"
 )
 
 // SegmentInfo describes one segment, for the choice of groups to snapshot or to move.
@@ -103,21 +105,19 @@ func (j *Journal) ReadAt(p Position, dst []byte) (Record, error) {
 
 // Stats counts what the journal did since Open.
 type Stats struct {
-	Frames   uint64 // each is one write and one sync
-	Records  uint64
-	Bytes    uint64 // of frames
-	Segments int    // on disk now
+	Frames   stats.Counter // each is one write and one sync
+	Records  stats.Counter
+	Bytes    stats.Counter // of frames
+	Segments int           // on disk now
 }
 
 // Stats returns the counts so far.
 func (j *Journal) Stats() Stats {
+	s := stats.Snapshot(&j.count)
 	j.registry.mu.Lock()
-	segments := len(j.registry.segments)
-	j.registry.mu.Unlock()
-	return Stats{
-		Frames: j.frames.Load(), Records: j.records.Load(),
-		Bytes: j.bytes.Load(), Segments: segments,
-	}
+	defer j.registry.mu.Unlock()
+	s.Segments = len(j.registry.segments)
+	return s
 }
 
 // room describes the space ahead of a writer. The writer's mutex guards it.

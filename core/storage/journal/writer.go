@@ -242,9 +242,9 @@ func (w *Writer) account(size int64, took time.Duration) {
 	w.sequence++
 	j := w.journal
 	j.registry.grew(w.current, records, size)
-	j.frames.Add(1)
-	j.records.Add(uint64(records))
-	j.bytes.Add(uint64(len(w.buffer)))
+	j.count.Frames.Add(1)
+	j.count.Records.Add(int64(records))
+	j.count.Bytes.Add(int64(len(w.buffer)))
 	if j.options.OnSync != nil {
 		j.options.OnSync(len(w.buffer), took)
 	}

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"ursula/core/base/buggify"
 	"ursula/core/base/rpc"
+	"ursula/core/base/stats"
 	"ursula/infra/rpc/rafttransport/message"
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/wire"
@@ -27,14 +27,10 @@ const (
 )
 
 // SnapshotStats count the snapshots that were transferred since New.
-type SnapshotStats struct{ Sent, Received uint64 }
-
-type snapshotCounts struct{ sent, received atomic.Uint64 }
+type SnapshotStats struct{ Sent, Received stats.Counter }
 
 // Snapshots returns the counts.
-func (t *Transport) Snapshots() SnapshotStats {
-	return SnapshotStats{Sent: t.counts.sent.Load(), Received: t.counts.received.Load()}
-}
+func (t *Transport) Snapshots() SnapshotStats { return stats.Snapshot(&t.counts) }
 
 // idleLimited is a stream that fails if it makes no progress for a time.
 type idleLimited struct {
@@ -82,7 +78,7 @@ func (t *Transport) sendSnapshot(peer string, group uint32, args *raft.InstallSn
 	if err != nil {
 		return err
 	}
-	t.counts.sent.Add(1)
+	t.counts.Sent.Add(1)
 	return message.Decode(body, []byte(peer), resp)
 }
 
@@ -173,7 +169,7 @@ func (t *Transport) answerSnapshot(w io.Writer, r raft.RPCResponse) {
 	r = heldIsSuccess(r)
 	b, err := []byte{snapshotOK}, r.Error
 	if err == nil {
-		t.counts.received.Add(1)
+		t.counts.Received.Add(1)
 	}
 	if err == nil && r.Response != nil {
 		b, err = message.Append(b, r.Response)

@@ -52,7 +52,7 @@ type Transport struct {
 	links        *transport.Transport
 	options      Options
 	acknowledged acknowledged
-	counts       snapshotCounts
+	counts       SnapshotStats
 	snapshots    net.Listener
 	done         sync.WaitGroup // goroutines of the transport
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"ursula/core/base/stats"
 )
 
 // SetPeers sets the ids of the peers and the addresses to dial. It skips this node itself.
@@ -91,7 +93,7 @@ type peer struct {
 	log     *link[*Conn]
 	call    *link[*Conn]
 	bulk    *link[*session]
-	calls   callCounts
+	calls   CallStatus
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -178,16 +180,16 @@ type LinkStatus struct {
 
 // CallStatus counts the calls to a peer since SetPeers has named it.
 type CallStatus struct {
-	Ended   uint64
-	Failed  uint64 // of these: there was no answer, or the answer was an error
-	Pending int64  // under way now
+	Ended   stats.Counter
+	Failed  stats.Counter // of these: there was no answer, or the answer was an error
+	Pending stats.Counter // under way now
 }
 
 // Peers returns the state of all peers, sorted by id.
 func (t *Transport) Peers() []PeerStatus {
 	var list []PeerStatus
 	for _, p := range t.allPeers() {
-		list = append(list, PeerStatus{ID: p.id, Address: p.address, Calls: p.calls.status(), Links: []LinkStatus{
+		list = append(list, PeerStatus{ID: p.id, Address: p.address, Calls: stats.Snapshot(&p.calls), Links: []LinkStatus{
 			p.log.status(ClassLog), p.call.status(ClassCall), p.bulk.status(ClassBulk),
 		}})
 	}
@@ -212,23 +214,14 @@ func (l *link[C]) status(class Class) LinkStatus {
 	}
 }
 
-type callCounts struct {
-	ended, failed atomic.Uint64
-	pending       atomic.Int64
-}
+func (c *CallStatus) begin() { c.Pending.Add(1) }
 
-func (c *callCounts) begin() { c.pending.Add(1) }
-
-func (c *callCounts) end(err error) {
-	c.pending.Add(-1)
-	c.ended.Add(1)
+func (c *CallStatus) end(err error) {
+	c.Pending.Add(-1)
+	c.Ended.Add(1)
 	if err != nil {
-		c.failed.Add(1)
+		c.Failed.Add(1)
 	}
-}
-
-func (c *callCounts) status() CallStatus {
-	return CallStatus{Ended: c.ended.Load(), Failed: c.failed.Load(), Pending: c.pending.Load()}
 }
 
 // traffic counts the bytes between two nodes in one class, over all its connections.
