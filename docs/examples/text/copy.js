@@ -83,9 +83,10 @@ export class Copy {
     withIndex((index) => index.setItem(this.#key, JSON.stringify(entry)));
   }
 
-  async erase() {
+  /** @param {{ everything?: boolean }} [options] */
+  async erase(options) {
     this.#erasing = true; // the provider first uploads what it can, but takes no new edits
-    await this.provider.erase();
+    await this.provider.erase(options);
     withIndex((index) => index.removeItem(this.#key));
   }
 }

@@ -85,10 +85,11 @@ export class Library {
   /**
    * Erases the copy on this device.
    * @param {string} name
+   * @param {{ everything?: boolean }} [options]
    */
-  async discard(name) {
+  async discard(name, options) {
     try {
-      await this.copies.get(name)?.erase();
+      await this.copies.get(name)?.erase(options);
     } finally {
       this.#close(name);
     }

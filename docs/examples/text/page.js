@@ -99,7 +99,7 @@ command("erase", "erase the copies", async () => {
   const loss = `The server lacks text of ${only.map(({ name }) => `“${library.title(name)}”`).join(", ")}. That text will be lost.`;
   if (await ask("Erase the copies on this device?", only.length > 0 ? loss : "The documents stay on the server.", "Erase")) {
     show("");
-    await Promise.all([...library.copies.keys()].map((name) => library.discard(name)));
+    await Promise.all([...library.copies.keys()].map((name) => library.discard(name, { everything: true })));
   }
 });
 

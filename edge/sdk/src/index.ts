@@ -9,6 +9,6 @@ export type { ProviderOptions, Status } from "./provider/options.js";
 export type { Provider } from "./provider/provider.js";
 export { signToken, signUrl } from "./sign.js";
 export type { Permission } from "./sign.js";
-export type { Pending, Storage } from "./storage.js";
+export type { Pending, Storage, Stored } from "./storage.js";
 export { Stream } from "./stream.js";
 export type { AppendOptions, Appended, Attrs, CreateOptions, DocumentEvent, Head, Origin, Snapshot } from "./stream.js";

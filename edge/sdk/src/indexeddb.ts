@@ -1,5 +1,5 @@
 import { documentLength } from "./provider/mirror.js";
-import type { Pending, Storage } from "./storage.js";
+import type { Pending, Storage, Stored } from "./storage.js";
 
 // The keys in the store "state". The generation counts the calls of `clear`, and each call leaves a fence for the writes of other tabs.
 const [stateKey, generationKey] = [0, 1];
@@ -11,6 +11,12 @@ const narrow = (state: Uint8Array): Uint8Array => new Uint8Array(state).subarray
 function widen(view: Uint8Array): Uint8Array {
   const whole = new Uint8Array(view.buffer);
   return view.byteOffset === 0 && documentLength(whole) === view.length ? whole : view;
+}
+
+/** Starts to read both stores. The result can be called once later requests of the transaction have succeeded. */
+function read(state: IDBObjectStore, pending: IDBObjectStore): () => Stored {
+  const [view, updates] = [state.get(stateKey) as IDBRequest<Uint8Array | undefined>, pending.getAll() as IDBRequest<Pending[]>];
+  return () => ({ state: view.result && widen(view.result), pending: updates.result });
 }
 
 /** Returns a storage in the browser's IndexedDB database of this name. Use one name for each document and user. */
@@ -44,8 +50,8 @@ export function indexedDbStorage(name: string): Required<Storage> {
     };
   });
 
-  /** Runs a transaction. Unless it `erases`, it fails if the storage was erased after this object last used it. */
-  async function transact<T>(mode: IDBTransactionMode, work: (state: IDBObjectStore, pending: IDBObjectStore) => T, erases = false): Promise<T> {
+  /** Runs a transaction, and then erases the storage if `erases` says so. Without `erases`, it fails if the storage was erased after this object last used it. */
+  async function transact<T>(mode: IDBTransactionMode, work: (state: IDBObjectStore, pending: IDBObjectStore) => T, erases?: (requests: T) => boolean): Promise<T> {
     const expected = seen;
     let transaction: IDBTransaction;
     try {
@@ -54,13 +60,13 @@ export function indexedDbStorage(name: string): Required<Storage> {
       opening = undefined;
       throw error;
     }
-    const state = transaction.objectStore("state");
-    const check = state.get(generationKey) as IDBRequest<number | undefined>;
+    const [state, pending] = [transaction.objectStore("state"), transaction.objectStore("pending")];
     // The database itself checks the fence, so a write commits even if the page is unloaded before it hears of it again.
     const fence = mode === "readwrite" && !erases && expected.generation !== undefined ? fenceKey(expected.generation) : undefined;
     if (fence) state.add(0, fence);
     if (fence) state.delete(fence);
-    const requests = work(state, transaction.objectStore("pending"));
+    const requests = work(state, pending);
+    const check = state.get(generationKey) as IDBRequest<number | undefined>;
     if (fence) transaction.commit();
     return new Promise((resolve, reject) => {
       const erased = (generation?: number): void => {
@@ -69,7 +75,9 @@ export function indexedDbStorage(name: string): Required<Storage> {
       };
       check.onsuccess = () => {
         const generation = check.result ?? 0;
-        if (erases) {
+        if (erases?.(requests)) {
+          state.delete(stateKey);
+          pending.clear();
           state.put(0, fenceKey(generation));
           state.put((expected.generation = generation + 1), generationKey);
         } else if ((expected.generation ??= generation) !== generation) {
@@ -87,9 +95,7 @@ export function indexedDbStorage(name: string): Required<Storage> {
 
   return {
     async load() {
-      const found = await transact("readonly", (state, pending) => ({ state: state.get(stateKey), pending: pending.getAll() }));
-      const state = found.state.result as Uint8Array | undefined;
-      return { state: state && widen(state), pending: found.pending.result as Pending[] };
+      return (await transact("readonly", read))();
     },
     async add(update) {
       await transact("readwrite", (_, pending) => pending.put(update));
@@ -102,7 +108,15 @@ export function indexedDbStorage(name: string): Required<Storage> {
     },
     async clear() {
       cleared();
-      await transact("readwrite", (state, pending) => [state.delete(stateKey), pending.clear()], true);
+      await transact("readwrite", () => undefined, () => true);
+    },
+    async clearIf(test) {
+      // Providers that start after this call use the storage as it is afterwards, so only the earlier ones are told.
+      const [earlier, before, after] = [[...listeners], seen, (seen = {}) as typeof seen];
+      const outcome = { erased: false };
+      await transact("readwrite", read, (stored) => (outcome.erased = test(stored())));
+      if (outcome.erased || (before.generation ?? after.generation) !== after.generation) for (const listener of earlier) if (listeners.has(listener)) listener();
+      return outcome.erased;
     },
     onCleared(listener) {
       listeners.add(listener);

@@ -227,6 +227,24 @@ test("edits do not count as saved in a storage that has another document", async
   assert.deepEqual([provider.status.unsaved, provider.status.storageError.message], [2, "the storage has the copy of another document"]);
 });
 
+test("erase() of a replaced document spares its successor in a storage without clear", async (t) => {
+  const [stream, storage, kind] = [bucket.stream(fresh()), memoryStorage(), kinds.yjs];
+  const old = openDocument(t, kind, stream, { storage });
+  kind.type(old.doc, "old");
+  await old.provider.flush();
+  await stream.handle().delete();
+  await stream.create({ contentType: "application/json" });
+  await until(() => old.provider.status.gone === "replaced");
+  await storage.save(new Uint8Array(), (await storage.load()).pending); // as another tab's erase() does
+  const next = openDocument(t, kind, stream, { storage, intercept: (_, init) => (init.method === "POST" ? offline() : undefined) });
+  await next.provider.loaded;
+  kind.type(next.doc, "new");
+  await next.provider.destroy();
+  await old.provider.erase();
+  await openDocument(t, kind, stream, { storage }).provider.flush();
+  assert.equal(await readAnew(t, kind, stream), "new");
+});
+
 test("the deletion of a closed document shows without a flush", async (t) => {
   const stream = bucket.stream(fresh());
   const { provider } = openDocument(t, kinds.yjs, stream);

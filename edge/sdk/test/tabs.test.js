@@ -155,6 +155,28 @@ test("a document that is opened right after erase() has a new local copy", async
   await shows(await laptop.tab("yjs", document), "new");
 });
 
+test("erase() of a replaced document spares the successor that another tab has opened, unless it signs out", async (t) => {
+  const [laptop, document] = [await device(t), fresh()];
+  const tabs = [];
+  for (let n = 0; n < 4; n++) await flush((tabs[n] = await laptop.tab("yjs", document, { initial: "old" })));
+  await bucket.stream(document).handle().delete();
+  await create(document, json);
+  for (const page of tabs) await has(page, { gone: "replaced" });
+  const [first, early, late, leaving] = tabs;
+  const reopen = (page) => page.evaluate((db) => Promise.all([window.doc.provider.erase(), void window.open("yjs", db)]), document);
+  laptop.disconnect();
+  await reopen(first);
+  await has(first, { localLoaded: true });
+  await early.evaluate(() => window.doc.provider.erase()); // the first tab keeps its storage, which is still empty
+  await type(first, "new");
+  await first.close();
+  await reopen(late);
+  await has(late, { localLoaded: true });
+  assert.equal(await late.evaluate(() => window.doc.read()), "new");
+  await leaving.evaluate(() => window.doc.provider.erase({ everything: true }));
+  assert.deepEqual(await leaving.evaluate((db) => window.indexedDbStorage(db).load(), document), { state: undefined, pending: [] });
+});
+
 test("an open tab of release 0.3 blocks neither opening nor erasing", async (t) => {
   const [laptop, document] = [await device(t), fresh()];
   await (await laptop.tab()).evaluate((db) => new Promise((resolve) => {

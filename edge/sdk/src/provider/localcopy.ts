@@ -245,8 +245,3 @@ export class LocalCopy {
     this.syncSoon();
   }
 }
-
-/** Erases a storage, also one without `clear`. */
-export async function erase(storage: Storage): Promise<void> {
-  await (storage.clear ? storage.clear() : storage.save(new Uint8Array(), (await storage.load()).pending));
-}

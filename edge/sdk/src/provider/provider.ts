@@ -2,9 +2,10 @@ import type { Cancel } from "../connection.js";
 import type { Stream } from "../stream.js";
 import { Scope } from "../wait.js";
 import type { Local } from "./crdt.js";
+import { eraseAll, eraseOwn } from "./erase.js";
 import { Faults } from "./faults.js";
 import { Ledger } from "./ledger.js";
-import { erase, LocalCopy } from "./localcopy.js";
+import { LocalCopy } from "./localcopy.js";
 import type { ProviderOptions, Status } from "./options.js";
 import { Outbox } from "./outbox.js";
 import type { Ranges } from "./ranges.js";
@@ -115,11 +116,15 @@ export class Provider {
     return (this.#destroying ??= this.#shutDown());
   }
 
-  /** Erases the local copy at once, and destroys the provider. Edits that it cannot upload meanwhile are lost. */
-  async erase(): Promise<void> {
+  /**
+   * Erases the local copy at once, and destroys the provider. Edits that it cannot upload meanwhile are lost. If the document is `gone`,
+   * another tab may have put a new one in the storage. That one stays, unless `everything` is set, as it should be to sign out.
+   */
+  async erase({ everything = false }: { everything?: boolean } = {}): Promise<void> {
+    const { storage } = this.#options;
     this.#erasing = true;
     this.#copy?.close();
-    await Promise.all([this.destroy(), this.#options.storage && erase(this.#options.storage)]);
+    await Promise.all([this.destroy(), storage && (this.#session.gone && !everything ? eraseOwn(storage, this.#ledger) : eraseAll(storage))]);
   }
 
   async #shutDown(): Promise<void> {

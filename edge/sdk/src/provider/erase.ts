@@ -1,0 +1,35 @@
+// Erases local copies. Tabs share a storage, so the copy in it may no longer be that of the provider which erases it.
+import type { Pending, Storage, Stored } from "../storage.js";
+import type { Ledger } from "./ledger.js";
+import { type Checkpoint, decodeState, sameIncarnation } from "./mirror.js";
+import { identityOf, keyOf } from "./outbox.js";
+
+/** Erases a storage, also one without `clear`. */
+export async function eraseAll(storage: Storage): Promise<void> {
+  await (storage.clear ? storage.clear() : storage.save(new Uint8Array(), (await storage.load()).pending));
+}
+
+/** Erases a storage if it has the ledger's document. Otherwise it deletes only that document's pending updates. */
+export async function eraseOwn(storage: Storage, ledger: Ledger): Promise<void> {
+  const known = new Set(ledger.outbox.entries.map(keyOf));
+  const isOwn = (update: Pending): boolean => known.has(keyOf(update)) || (ledger.identity !== undefined && identityOf(update) === ledger.identity);
+  // A new document has no state until it has been online. An empty storage may be in use by one, and erasing would end that.
+  const test = ({ state, pending }: Stored): boolean => (state?.length ? isOwnState(state, ledger) : pending.length > 0 && pending.every(isOwn));
+  if (await storage.clearIf?.(test)) return;
+  const stored = await storage.load();
+  if (!storage.clearIf && test(stored)) return eraseAll(storage);
+  const own = stored.pending.filter(isOwn);
+  if (own.length > 0) await storage.save(stored.state ?? new Uint8Array(), own);
+}
+
+/** A state that names no stream, as one of release 0.3 or a damaged one, counts as the ledger's own. */
+function isOwnState(state: Uint8Array, { identity, mirror }: Ledger): boolean {
+  let checkpoint: Checkpoint | undefined;
+  try {
+    ({ checkpoint } = decodeState(state));
+  } catch {
+    return true;
+  }
+  if (checkpoint?.identity !== undefined) return checkpoint.identity === identity;
+  return !checkpoint || !mirror || identity !== undefined || sameIncarnation(checkpoint.offset, mirror.offset);
+}
