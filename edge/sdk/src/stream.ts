@@ -56,6 +56,8 @@ export interface Head extends Origin {
   closed: boolean;
   snapshotOffset?: string;
   snapshotDigest?: string;
+  /** The earliest offset that the stream retains. */
+  retainedOffset?: string;
 }
 
 export interface AppendOptions {
@@ -80,6 +82,9 @@ export interface Appended {
 }
 
 const originOf = ({ headers }: Response): Origin => ({ identity: headers.get("Stream-Identity") ?? undefined, createdAt: headers.get("Stream-Created-At") ?? undefined });
+
+/** @internal Reports whether an offset is the one before a stream's first byte. */
+export const isStart = (offset: string): boolean => /^0+_/.test(offset);
 
 /** Returns JSON in ASCII, which a header can carry. */
 const asciiJson = (value: unknown): string => JSON.stringify(value).replace(/[\u007f-\uffff]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
@@ -167,6 +172,7 @@ export class Stream<T = unknown> {
       closed: response.headers.has("Stream-Closed"),
       snapshotOffset: response.headers.get("Stream-Snapshot-Offset") ?? undefined,
       snapshotDigest: response.headers.get("Stream-Snapshot-Digest") ?? undefined,
+      retainedOffset: response.headers.get("Stream-Retained-Offset") ?? undefined,
       ...originOf(response),
     };
   }
@@ -192,7 +198,7 @@ export class Stream<T = unknown> {
   }
 
   /** Reads the snapshot and everything after it in one request. `parts` are the appends of a stream that is not JSON. */
-  async bootstrap({ signal }: Cancel = {}): Promise<Batch<T> & Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean }> {
+  async bootstrap({ signal }: Cancel = {}): Promise<Batch<T> & Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean; retainedOffset?: string }> {
     const response = await this.#connection.request(extensionUrl(this.url, "bootstrap"), { signal });
     const [first, ...rest] = parseMultipart(header(response, "Content-Type"), new Uint8Array(await response.arrayBuffer()));
     const at = header(response, "Stream-Snapshot-Offset");
@@ -202,7 +208,8 @@ export class Stream<T = unknown> {
       snapshot: first && at !== "-1" ? { ...first, offset: at, digest: header(response, "Stream-Snapshot-Digest") } : undefined,
       messages: hasMessages ? rest.map((part) => JSON.parse(decodeText(part.data)) as T) : [],
       parts,
-      truncated: at === "-1" && !/^0+_/.test(header(response, "Stream-Retained-Offset")),
+      truncated: at === "-1" && !isStart(header(response, "Stream-Retained-Offset")),
+      retainedOffset: response.headers.get("Stream-Retained-Offset") ?? undefined,
       bytes: concat(parts),
       offset: header(response, "Stream-Next-Offset"),
       upToDate: response.headers.get("Stream-Up-To-Date") === "true",

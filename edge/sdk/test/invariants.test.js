@@ -122,6 +122,44 @@ for (const [name, kind] of Object.entries(kinds)) {
     }
   });
 
+  test(`${name}: updates that retention deletes before any snapshot are an error until there is one`, async (t) => {
+    const stream = bucket.stream(fresh());
+    // Retention runs too rarely for a test. So the stream is trimmed at a snapshot, which the providers do not get to see.
+    let hidden;
+    const intercept = async (url, init) => {
+      if (init.method !== "HEAD" && !url.includes("bootstrap")) return undefined;
+      const real = await fetch(url, init);
+      const response = new Response(real.body, real);
+      if (response.headers.get("Stream-Snapshot-Digest") !== hidden) return response;
+      for (const header of ["Stream-Snapshot-Digest", "Stream-Snapshot-Offset"]) response.headers.delete(header);
+      if (init.method !== "HEAD") response.headers.set("Stream-Snapshot-Offset", "-1");
+      return response;
+    };
+    const retain = async () => {
+      const { offset } = await stream.head();
+      hidden = await stream.publishSnapshot(offset, "hidden");
+      await stream.trim(offset);
+    };
+    const writer = open(t, stream, { intercept, snapshotEvery: Infinity });
+    kind.type(writer.doc, "a");
+    await writer.provider.flush();
+    await retain();
+    const reader = open(t, stream, { intercept });
+    await reader.provider.loaded;
+    assert.deepEqual([read(reader.doc), reader.provider.status.synced], ["", false]);
+    await assert.rejects(writer.provider.flush(), /retention/);
+    for (const { provider, errors } of [writer, reader]) assert.deepEqual([provider.status.synced, errors], [false, [provider.status.readError]]);
+    await reader.provider.destroy();
+
+    await retain();
+    const late = open(t, stream, { intercept }); // its snapshot lacks the writer's text
+    await late.provider.loaded;
+    kind.type(late.doc, "b");
+    await until(() => late.provider.status.synced);
+    await writer.provider.flush();
+    assert.deepEqual([writer.provider.status.readError, [...(await readAnew(t, kind, stream))].sort()], [undefined, ["a", "b"]]);
+  });
+
   test(`${name}: a document of the other kind is left alone`, async (t) => {
     const [stream, other] = [bucket.stream(fresh()), kinds[name === "yjs" ? "loro" : "yjs"]];
     const owner = openDocument(t, other, stream);

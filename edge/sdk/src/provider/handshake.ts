@@ -34,8 +34,8 @@ export async function download(stream: Stream, ledger: Ledger, faults: Faults, s
   const start = await stream.bootstrap({ signal });
   checkIdentity(ledger, start);
   const { snapshot, messages, offset, createdAt } = start;
-  if (start.truncated) faults.report(new Error("retention has deleted the document's first updates, and it has no snapshot"));
   let mirror = new Mirror(ledger.local.replica(), offset, createdAt);
+  if (start.truncated) mirror.snapshot.truncatedAt = start.retainedOffset;
   try {
     if (snapshot) mirror.apply(snapshot.data);
   } catch (cause) {

@@ -22,6 +22,8 @@ export interface SnapshotAge {
   size: number;
   updates: number;
   bytes: number;
+  /** There is no snapshot, and retention has deleted the updates before this offset. */
+  truncatedAt?: string;
 }
 
 /** The second half of an offset changes when a stream is created again, and after the point to which it was restored. */

@@ -21,7 +21,7 @@ export interface Status {
   gone?: "missing" | "replaced";
   /** `readError`, or else `writeError`. */
   error?: unknown;
-  /** The refusal because of which the updates of others do not arrive. */
+  /** Why updates of others do not arrive: a refusal, or retention that has deleted them before any snapshot. */
   readError?: unknown;
   /** Why local edits are not uploaded: a refusal, or content that cannot be uploaded. */
   writeError?: unknown;

@@ -24,6 +24,7 @@ export class Provider {
   readonly #copy: LocalCopy | undefined;
   readonly #session: Session;
   readonly #listeners = new Scope();
+  readonly #truncated = new Error("retention has deleted the document's first updates, and it has no snapshot");
   #loading: Promise<void> | undefined;
   #destroying: Promise<void> | undefined;
   #erasing = false;
@@ -60,7 +61,7 @@ export class Provider {
     const { outbox, behind, unapplied } = this.#ledger;
     const { read, write, storage, connection } = this.#faults.current;
     const [unsent, unseen] = [outbox.unsent, behind ? 1 : 0];
-    const [readError, writeError] = [read ?? unapplied, write ?? this.#obstacle()];
+    const [readError, writeError] = [read ?? unapplied ?? this.#truncation(), write ?? this.#obstacle()];
     return {
       connection: phase === "online" ? "online" : phase === "loading" || phase === "connecting" ? "connecting" : "offline",
       localLoaded: this.#copy?.loaded ?? true,
@@ -106,6 +107,8 @@ export class Provider {
       if (session.phase === "online" && !probed && !probing) void probe();
       return probed && wanted !== undefined && uploaded() && !this.#obstacle(wanted) && !this.#ledger.unaudited;
     }, () => (faults.permanent === earlier ? wanted && this.#obstacle(wanted) : faults.permanent?.error), signal);
+    // The deleted updates have been uploaded again, but without a snapshot retention deletes those too.
+    if (this.#options.snapshotEvery === Infinity && this.#truncation()) throw this.#truncated;
   }
 
   /**
@@ -155,6 +158,11 @@ export class Provider {
     return stuck?.refusal ?? stuck?.flaw ?? (detached ? undefined : local.flaw?.());
   }
 
+  /** Returns why new clients may lack content, if retention is the reason. It lasts until the stream has a snapshot. */
+  #truncation(): Error | undefined {
+    return this.#ledger.mirror?.snapshot.truncatedAt === undefined ? undefined : this.#truncated;
+  }
+
   async #until(done: () => boolean, failure: () => Error | undefined, signal?: AbortSignal): Promise<void> {
     while (!done()) {
       signal?.throwIfAborted();
@@ -170,6 +178,7 @@ export class Provider {
     for (let last: Status | undefined; !this.#destroying; ) {
       const changed = this.#faults.changed.wait(this.#listeners.signal);
       this.#faults.set("content", this.#obstacle());
+      this.#faults.set("history", this.#truncation());
       const { status } = this;
       try {
         if (Object.entries(status).some(([key, value]) => last?.[key as keyof Status] !== value)) this.#options.onStatus?.({ ...status });

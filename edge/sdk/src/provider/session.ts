@@ -1,7 +1,7 @@
 import { pauseAfter } from "../connection.js";
 import { hasCode, hasStatus, isErrorPage } from "../errors.js";
 import type { Batch } from "../live.js";
-import type { Head, Stream } from "../stream.js";
+import { type Head, isStart, type Stream } from "../stream.js";
 import { abortable, Condition, Scope, sleep } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import { checkIdentity, download, find, replaced } from "./handshake.js";
@@ -168,7 +168,7 @@ export class Session {
 
   #receive(mirror: Mirror, { messages, offset, upToDate, closed }: Batch): void {
     // The offset before the first byte is valid in every stream, so a read from there may have found another one.
-    if (mirror.received.empty && !sameIncarnation(offset, mirror.offset) && /^0+_/.test(mirror.offset) && !mirror.stale) {
+    if (mirror.received.empty && !sameIncarnation(offset, mirror.offset) && isStart(mirror.offset) && !mirror.stale) {
       mirror.stale = true;
       throw new Reconnect();
     }

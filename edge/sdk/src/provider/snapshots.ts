@@ -1,7 +1,7 @@
 import { toBase64 } from "../bytes.js";
 import { hasStatus } from "../errors.js";
 import { json } from "../media.js";
-import type { Head, Stream } from "../stream.js";
+import { type Head, isStart, type Stream } from "../stream.js";
 import { extensionUrl } from "../urls.js";
 import { sleep, unref } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
@@ -42,9 +42,13 @@ export class Snapshots {
 
   /**
    * Takes note of the stream's snapshot, and reports whether it was known. New clients start from it, so one of unknown origin makes
-   * the mirror stale: the next download shows what it lacks.
+   * the mirror stale: the next download shows what it lacks. So does retention that has deleted updates while there is no snapshot.
    */
-  async note(mirror: Mirror, { snapshotOffset, snapshotDigest: digest }: Head, signal: AbortSignal): Promise<boolean> {
+  async note(mirror: Mirror, { snapshotOffset, snapshotDigest: digest, retainedOffset }: Head, signal: AbortSignal): Promise<boolean> {
+    if (snapshotOffset === undefined && retainedOffset !== undefined && !isStart(retainedOffset) && retainedOffset > (mirror.snapshot.truncatedAt ?? "")) {
+      mirror.stale = true;
+      return false;
+    }
     if (snapshotOffset === undefined || digest === undefined || digest === mirror.snapshot.digest) return true;
     const url = extensionUrl(this.stream.url, "snapshot", snapshotOffset);
     const response = await this.stream.client.connection.once(url, { method: "HEAD", signal, cache: "no-store" }).catch((error: unknown) => {
@@ -84,14 +88,15 @@ export class Snapshots {
 
   async #publish(mirror: Mirror, identityMatch: string | undefined, signal: AbortSignal): Promise<void> {
     this.#wrote = false;
-    if (!(await this.note(mirror, await this.stream.head({ signal }), signal))) { // another client was first
+    if (!(await this.note(mirror, await this.stream.head({ signal }), signal))) { // another client was first, or retention
       if (mirror.stale) this.onStale();
       return;
     }
     const [offset, before, state, waiting] = [mirror.offset, { ...mirror.snapshot }, mirror.replica.encode(), mirror.replica.waiting().map(toBase64)];
     // The state lacks these updates, so they must follow it in the stream.
     if (waiting.length > 0) await this.stream.append(JSON.stringify(waiting), { contentType: json, identityMatch, signal });
-    const digest = await this.stream.publishSnapshot(offset, state, { contentType, signal });
+    // Without the mark, clients that have the deleted updates download this snapshot, and upload what it lacks.
+    const digest = await this.stream.publishSnapshot(offset, state, { contentType: before.truncatedAt === undefined ? contentType : undefined, signal });
     const size = state.length + 2 * waiting.join("").length;
     const { updates, bytes } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
     mirror.snapshot = { digest, size, updates: updates - before.updates, bytes: bytes - before.bytes };
