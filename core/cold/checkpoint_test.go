@@ -46,6 +46,7 @@ type world struct {
 	splitting sync.Mutex      // protects splitOff from the heartbeat
 	splitOff  []*machineGroup // that came of splits
 
+	writing sync.Mutex // held while written changes, because a store's hook may write from the flusher's goroutine
 	written map[stream.Name]*written
 }
 
@@ -110,6 +111,8 @@ func (w *world) restart(t tester) {
 }
 
 func (w *world) create(name stream.Name, data string) {
+	w.writing.Lock()
+	defer w.writing.Unlock()
 	r := w.of(name).do(stream.Command{Op: stream.OpCreate, Name: name, Data: []byte(data), Expiry: stream.Forever()})
 	if r.Created {
 		w.written[name] = &written{}
@@ -118,6 +121,8 @@ func (w *world) create(name stream.Name, data string) {
 }
 
 func (w *world) append(name stream.Name, data []byte) {
+	w.writing.Lock()
+	defer w.writing.Unlock()
 	r := w.of(name).do(stream.Command{Op: stream.OpAppend, Name: name, Data: data, ContentType: stream.DefaultContentType})
 	if r.Err == nil {
 		w.written[name].add(data)
@@ -125,6 +130,8 @@ func (w *world) append(name stream.Name, data []byte) {
 }
 
 func (w *world) delete(name stream.Name) {
+	w.writing.Lock()
+	defer w.writing.Unlock()
 	w.of(name).do(stream.Command{Op: stream.OpDelete, Name: name})
 	delete(w.written, name)
 }
