@@ -216,7 +216,10 @@ func TestLimits(t *testing.T) {
 		w.delivery().Answer(true, nil)
 		synctest.Wait()
 		w.wantLinks("s", "a explicit 0\nevents/1 glob 1")
-		w.check(w.RemoveStream(ctx, "s", "a"))
+		w.check(w.RemoveStream(ctx, "s", "a")) // makes room for the oldest stream that waits
+		w.delivery().Answer(true, nil)
+		synctest.Wait()
+		w.wantLinks("s", "events/1 glob 1\nevents/2 glob 1")
 		w.streams.Write("events/2", "x")
 		w.delivery().Answer(true, nil)
 		synctest.Wait()
