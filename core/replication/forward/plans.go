@@ -38,10 +38,10 @@ func NewPlans(calls rpc.Caller) *Plans {
 // ask sends a query for size bytes to peer, and returns the response, which begins with a status byte. Other callers
 // may share the returned slice. If since is not zero, ask may reuse the response to an identical query sent after
 // that time.
-func (p *Plans) ask(ctx context.Context, peer string, query []byte, size uint64, since time.Time) ([]byte, error) {
+func (p *Plans) ask(ctx context.Context, peer string, query []byte, size uint64, sentAfter time.Time) ([]byte, error) {
 	p.count.Queries.Add(1)
 	q := p.queueFor(peer)
-	b, place := q.join(query, size, since)
+	b, place := q.join(query, size, sentAfter)
 	answer, err := b.wait(ctx, place)
 	if err == nil && len(answer) == 0 {
 		return q.retryAlone(b, place).wait(ctx, 0)
@@ -124,10 +124,10 @@ type planBatch struct {
 
 // join adds a query to the next batch, and returns the batch and the query's index in it. It reuses the last batch
 // instead if that has the same query and was sent after since.
-func (q *planQueue) join(query []byte, size uint64, since time.Time) (b *planBatch, place int) {
+func (q *planQueue) join(query []byte, size uint64, sentAfter time.Time) (b *planBatch, place int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !since.IsZero() && q.last != nil && q.last.began.After(since) {
+	if !sentAfter.IsZero() && q.last != nil && q.last.began.After(sentAfter) {
 		if place, asked := q.last.indexOf[string(query)]; asked {
 			return q.last, place
 		}

@@ -156,7 +156,7 @@ var errLeaderChanged = fmt.Errorf("%w: another node leads", group.ErrNoLeader)
 
 // wait returns the response, or an error when over is closed or ctx ends. It checks these two only once the response
 // is late, because a select on them costs more than the rest of the call.
-func (p pending) wait(ctx context.Context, over <-chan struct{}) (a response, err error) {
+func (p pending) wait(ctx context.Context, leaderReplaced <-chan struct{}) (a response, err error) {
 	<-p.doneOrLate
 	select {
 	case <-p.done:
@@ -166,7 +166,7 @@ func (p pending) wait(ctx context.Context, over <-chan struct{}) (a response, er
 	select {
 	case <-p.done:
 		return p.read(), nil
-	case <-over:
+	case <-leaderReplaced:
 		return a, errLeaderChanged
 	case <-ctx.Done():
 		return a, fmt.Errorf("%w: %w", group.ErrNoLeader, context.Cause(ctx))

@@ -91,7 +91,7 @@ func (s *Server) ReadIndexPromptly(from string, payload []byte) (answers []byte,
 
 // answerLocally answers the requests from local state. open lists the indexes of the requests that also need a
 // confirmation from further voters.
-func (s *Server) answerLocally(from string, payload []byte) (answers []byte, open []int) {
+func (s *Server) answerLocally(from string, payload []byte) (answers []byte, needQuorum []int) {
 	answers = make([]byte, len(payload)/requestBytes*responseBytes)
 	for i := range len(payload) / requestBytes {
 		q := decodeRequest(payload[i*requestBytes:])
@@ -103,23 +103,23 @@ func (s *Server) answerLocally(from string, payload []byte) (answers []byte, ope
 		if p, ok := g.TryReadIndex(from, q.term); ok {
 			a.leads, a.at, a.clock = true, p, s.node.Clock()
 		} else if g.Leads() {
-			open = append(open, i)
+			needQuorum = append(needQuorum, i)
 		}
 		a.encode(answers[i*responseBytes:])
 	}
-	return answers, open
+	return answers, needQuorum
 }
 
 // answerWithQuorum confirms this node's leadership with further voters, and completes the encoded response in said.
-func (s *Server) answerWithQuorum(ctx context.Context, from string, asked, said []byte) {
-	q, a := decodeRequest(asked), decodeResponse(said)
+func (s *Server) answerWithQuorum(ctx context.Context, from string, encodedRequest, encodedResponse []byte) {
+	q, a := decodeRequest(encodedRequest), decodeResponse(encodedResponse)
 	g := s.node.Local(q.group)
 	if g == nil {
 		return
 	}
 	if p, err := g.ReadIndex(ctx, from, q.term); err == nil {
 		a.leads, a.at, a.clock = true, p, s.node.Clock()
-		a.encode(said)
+		a.encode(encodedResponse)
 	}
 }
 

@@ -98,7 +98,7 @@ func unanswered(err error) bool {
 // askLeader calls ask with the group's leader, and retries errors for which again returns true. If a node rejects
 // the request because it has transferred its leadership, the new leader is asked without a delay. The retry timeout
 // starts before the first attempt, because that attempt may itself wait long for an election.
-func askLeader[T any](ctx context.Context, r *Remote, again func(error) bool, ask func(leader string) (T, error)) (answer T, err error) {
+func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bool, ask func(leader string) (T, error)) (answer T, err error) {
 	waited, redirected := retries{end: time.Now().Add(retryTimeout)}, false
 	for {
 		var leader string
@@ -113,7 +113,7 @@ func askLeader[T any](ctx context.Context, r *Remote, again func(error) bool, as
 			invariants.Mark("forward: the cached leader of a remote group fails")
 			r.leader.CompareAndSwap(known, nil) // unless another request has already found a new leader
 		}
-		if !again(err) {
+		if !shouldRetry(err) {
 			return answer, err
 		}
 		redirected = !redirected && r.leaderReplaced(ctx, leader, err) // not twice in a row: two nodes may each name the other as leader
@@ -164,24 +164,24 @@ func (r *Remote) lastLeader(ctx context.Context) (string, error) {
 
 // leaderReplaced reports whether the node refused rejected a request with err because it is not the leader, and
 // another node is known to be.
-func (r *Remote) leaderReplaced(ctx context.Context, refused string, err error) bool {
+func (r *Remote) leaderReplaced(ctx context.Context, refusedBy string, err error) bool {
 	var remote *remoteError
 	if !errors.As(err, &remote) || !errors.Is(err, group.ErrNoLeader) {
 		return false
 	}
 	leader := r.Known()
 	if leader == "" {
-		leader, err = r.ask(ctx, refused)
+		leader, err = r.ask(ctx, refusedBy)
 	}
-	return err == nil && leader != refused
+	return err == nil && leader != refusedBy
 }
 
 // Leader asks the replicas which node leads the group. Concurrent callers share one lookup.
 func (r *Remote) Leader(ctx context.Context) (string, error) { return r.ask(ctx, "") }
 
 // ask implements Leader. refused is the node that has just rejected a request, or "".
-func (r *Remote) ask(ctx context.Context, refused string) (string, error) {
-	found := r.lookup.DoChan("", func() (any, error) { return r.find(refused) })
+func (r *Remote) ask(ctx context.Context, refusedBy string) (string, error) {
+	found := r.lookup.DoChan("", func() (any, error) { return r.find(refusedBy) })
 	select {
 	case answer := <-found:
 		return answer.Val.(string), answer.Err
@@ -193,12 +193,12 @@ func (r *Remote) ask(ctx context.Context, refused string) (string, error) {
 // find asks all replicas for the leader in parallel, because a partitioned or removed replica may have missed an
 // election. refused is the node that has just rejected a request, or "". find prefers a response that names another
 // node, because some replicas may still believe that refused leads.
-func (r *Remote) find(refused string) (leader string, err error) {
+func (r *Remote) find(refusedBy string) (leader string, err error) {
 	asking, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
 	nodes := slices.Clone(r.replicas(r.id))
-	if refused != "" && !slices.Contains(nodes, refused) {
-		nodes = append(nodes, refused)
+	if refusedBy != "" && !slices.Contains(nodes, refusedBy) {
+		nodes = append(nodes, refusedBy)
 	}
 	answers := make(chan string, len(nodes))
 	for _, node := range nodes {
@@ -209,7 +209,7 @@ func (r *Remote) find(refused string) (leader string, err error) {
 	}
 	for range nodes {
 		if answer := <-answers; answer != "" {
-			if leader = answer; leader != refused {
+			if leader = answer; leader != refusedBy {
 				break
 			}
 		}

@@ -139,7 +139,7 @@ func (e *Engine) Save(ctx context.Context) error {
 }
 
 // snapshot takes a snapshot, and keeps the last trailing entries of the log.
-func (e *Engine) snapshot(ctx context.Context, trailing uint64) error {
+func (e *Engine) snapshot(ctx context.Context, keepEntries uint64) error {
 	select {
 	case e.snapshotting <- struct{}{}:
 		defer func() { <-e.snapshotting }()
@@ -151,8 +151,8 @@ func (e *Engine) snapshot(ctx context.Context, trailing uint64) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if usual := e.raft.ReloadableConfig(); trailing != usual.TrailingLogs {
-		if err := e.setTrailing(trailing); err != nil {
+	if usual := e.raft.ReloadableConfig(); keepEntries != usual.TrailingLogs {
+		if err := e.setTrailing(keepEntries); err != nil {
 			return err
 		}
 		defer func() { _ = e.setTrailing(usual.TrailingLogs) }() // cannot fail: it restores a valid configuration

@@ -294,8 +294,8 @@ type Digest struct {
 // Digest hashes the state as of the first command whose index is at least from. If the context waiting ends before
 // that command is applied, it hashes the current state. So replicas that are asked for the same future index hash
 // the same state, while writes continue. It does not block proposals. If ctx ends, it returns ctx's cause.
-func (e *Engine) Digest(ctx, waiting context.Context, from uint64) (Digest, error) {
-	f := e.stateLock.await(waiting, from, e.freeze)
+func (e *Engine) Digest(ctx, waitCtx context.Context, minIndex uint64) (Digest, error) {
+	f := e.stateLock.await(waitCtx, minIndex, e.freeze)
 	defer f.Release()
 	d := Digest{Applied: f.applied}
 	sum := interruptible{ctx, sha256.New()}
@@ -356,15 +356,15 @@ func (i *stateLock) change(index uint64, change func() bool, freeze func() state
 
 // await returns the first state whose index is at least from, or the current state if ctx ends first. The caller
 // releases it.
-func (i *stateLock) await(ctx context.Context, from uint64, freeze func() stateSnapshot) stateSnapshot {
+func (i *stateLock) await(ctx context.Context, minIndex uint64, freeze func() stateSnapshot) stateSnapshot {
 	i.mu.Lock()
 	now := freeze()
-	if now.applied >= from || ctx.Err() != nil {
+	if now.applied >= minIndex || ctx.Err() != nil {
 		i.mu.Unlock()
 		return now
 	}
 	now.Release()
-	a := &indexWaiter{from: from, got: make(chan stateSnapshot, 1)}
+	a := &indexWaiter{from: minIndex, got: make(chan stateSnapshot, 1)}
 	if i.waiters == nil {
 		i.waiters = map[*indexWaiter]struct{}{}
 	}

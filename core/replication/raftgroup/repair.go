@@ -74,13 +74,13 @@ const stateWait = 5 * time.Second
 
 // WriteState writes this replica's state for the repair of another member, once it has applied at least the index
 // from. The format is a portable snapshot followed by its CRC32C.
-func (e *Engine) WriteState(ctx context.Context, from uint64, w io.Writer) error {
+func (e *Engine) WriteState(ctx context.Context, minIndex uint64, w io.Writer) error {
 	waiting, cancel := context.WithTimeout(ctx, stateWait)
 	defer cancel()
-	f := e.stateLock.await(waiting, from, e.freeze)
+	f := e.stateLock.await(waiting, minIndex, e.freeze)
 	defer f.Release()
-	if f.applied < from {
-		return fmt.Errorf("this replica has applied index %d, not %d", f.applied, from)
+	if f.applied < minIndex {
+		return fmt.Errorf("this replica has applied index %d, not %d", f.applied, minIndex)
 	}
 	sum, buffered := crc32.New(crc32.MakeTable(crc32.Castagnoli)), bufio.NewWriterSize(w, decoderBuffer)
 	if _, err := f.WriteTo(io.MultiWriter(buffered, sum)); err != nil {

@@ -51,23 +51,23 @@ func IsDamage(err error) bool {
 // that is nil, from an empty state with the given share. If only the log is damaged, Replay returns the state before
 // the damage along with the error. index holds the tables that the snapshot refers to.
 func Replay(
-	group uint32, share slot.Share, first *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
+	group uint32, share slot.Share, child *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
 ) (*Replayed, error) {
-	return ReplayWith(nil, group, share, first, logs, snapshots, index)
+	return ReplayWith(nil, group, share, child, logs, snapshots, index)
 }
 
 // ReplayWith is Replay with a source for the entries that damaged tables have lost. fallback may be nil.
 func ReplayWith(
 	fallback *stream.Fallback,
-	group uint32, share slot.Share, first *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
+	group uint32, share slot.Share, child *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
 ) (*Replayed, error) {
-	r, first, err := replayBase(group, first, snapshots, index)
+	r, child, err := replayBase(group, child, snapshots, index)
 	if err != nil {
 		return nil, err
 	}
 	r.Committed = r.Applied
 	r.Machine.Own(share)
-	if r.salvage, err = stream.NewSalvage(r.Machine, first, fallback); err != nil {
+	if r.salvage, err = stream.NewSalvage(r.Machine, child, fallback); err != nil {
 		return nil, err
 	}
 	r.Machine.KeepFlushed(true)
@@ -109,20 +109,20 @@ func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, e
 
 // replayBase returns the state from which the replay starts. The second result is first if that was used, else nil.
 func replayBase(
-	group uint32, first *stream.Child, snapshots raft.SnapshotStore, index *stream.Index,
+	group uint32, child *stream.Child, snapshots raft.SnapshotStore, index *stream.Index,
 ) (r *Replayed, _ *stream.Child, err error) {
 	newest, err := snapshots.List()
 	switch {
 	case err != nil:
 		return nil, nil, err
-	case len(newest) == 0 && first == nil:
+	case len(newest) == 0 && child == nil:
 		r = &Replayed{Machine: stream.OldestMachine(group)}
 		r.Machine.UseIndex(index)
 		return r, nil, nil
 	case len(newest) == 0:
-		r = &Replayed{End: End{first.Term, first.Index}, Applied: first.Index}
-		r.Machine, err = first.Machine()
-		return r, first, err
+		r = &Replayed{End: End{child.Term, child.Index}, Applied: child.Index}
+		r.Machine, err = child.Machine()
+		return r, child, err
 	}
 	meta, content, err := snapshots.Open(newest[0].ID)
 	if err != nil {

@@ -57,10 +57,10 @@ func (n *Network) Delay(slowest time.Duration) {
 
 // Cut drops all messages on the links for which lost returns true, and restores all other links. lost is called
 // under a lock, separately for each direction.
-func (n *Network) Cut(lost func(from, to string) bool) {
+func (n *Network) Cut(isCut func(from, to string) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.lost = lost
+	n.lost = isCut
 }
 
 // Bulk sets a function that wraps the content of each snapshot in transit, or removes it if change is nil. The
