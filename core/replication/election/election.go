@@ -1,11 +1,11 @@
-// Package election runs failover elections. It replaces a group's leader as soon as that is known to have failed,
+// Package election runs failover elections. It replaces a group's leader as soon as the leader is known to have failed,
 // instead of waiting for Raft's long election timeout.
 //
 // Three events start a failover election:
 //   - A member's process has exited (Ended). This needs no further check.
-//   - A member is silent (Suspect), according to the failure detector or to the first group whose timer expired.
-//     Other members are asked first, because this node may be the one that was paused or partitioned, and must not
-//     depose a leader that all others follow.
+//   - A member is silent (Suspect), as reported by the failure detector, or by the first group whose heartbeat timer
+//     expired. Other members must confirm the silence first, because this node may be the one that was paused or
+//     partitioned, and must not depose a leader that all others follow.
 //   - This node has started, and knows no leader of some groups. Other members are asked in the same way.
 //
 // An election is safe at any time. A needless one causes a short pause, but never loses an acknowledged write.
@@ -25,16 +25,16 @@ import (
 // Replica is this node's replica of a group.
 type Replica interface {
 	Group() uint32
-	// Leader returns the leader that the replica knows, "" for none, and a channel that is
-	// closed when that has changed.
+	// Leader returns the id of the leader that the replica knows, or "" for none, and a channel that is closed when the
+	// leader changes.
 	Leader() (id string, changed <-chan struct{})
-	// Silence is the time since the last message of a leader.
+	// Silence returns the time since the replica last received a message from a leader.
 	Silence() time.Duration
 	Voters() []string
 	// Campaign makes a follower a candidate at once.
 	Campaign()
 	// Compete makes the replica campaign as soon as it gets a vote request from a candidate whose log is behind its
-	// own, until end is called.
+	// own. Calling the returned function turns this off.
 	Compete() (end func())
 }
 
@@ -42,8 +42,8 @@ type Replica interface {
 type Options struct {
 	Self     string           // id of this node
 	Replicas func() []Replica // returns this node's replicas
-	// Hears asks peer, for each of the groups, whether it leads the group or has heard from its leader within the
-	// given duration.
+	// Hears asks the given peer, for each of the groups, whether the peer is the leader or has heard from the leader
+	// within the given duration.
 	Hears func(ctx context.Context, peer string, within time.Duration, groups []uint32) ([]bool, error)
 	// Timeout is how long a leader must be silent before Raft starts an election. Contact is the longest normal
 	// interval between two messages from a leader.
@@ -72,7 +72,8 @@ func (e *Elections) Run(ctx context.Context) {
 			e.Suspect(ctx, "", e.Timeout)
 		case <-e.silent.Kicked():
 			for id := range e.silent.Take() {
-				// Other groups may have heard from this leader up to Contact later than the reporting group.
+				// Heartbeats of different groups are up to Contact apart, so other groups may have heard from this
+				// leader that much later than the group that reported it. Require a correspondingly shorter silence.
 				e.Suspect(ctx, id, e.Timeout-e.Contact)
 			}
 		case <-ctx.Done():
@@ -81,8 +82,9 @@ func (e *Elections) Run(ctx context.Context) {
 	}
 }
 
-// Silent reports that a group has not heard from its leader for Timeout, so that Run replaces that leader in all
-// groups. Raft's randomized timers would take up to three times as long. Silent never blocks.
+// Silent reports that one group has not heard from the given leader for Timeout. Run then replaces that node in all
+// groups that it leads, without waiting for each group's randomized Raft timer, which can take up to three times as
+// long. Silent never blocks.
 func (e *Elections) Silent(leader string) { e.silent.Mark(leader) }
 
 // Ended elects new leaders for the groups of a member whose process has exited.
@@ -90,22 +92,23 @@ func (e *Elections) Ended(ctx context.Context, id string) {
 	Failure{Leader: id}.Elect(ctx, e.Self, e.Replicas())
 }
 
-// Suspect elects new leaders for the groups led by member id in which a majority of voters has heard from no leader
-// for the duration silence. If id is "", it considers only groups without a known leader.
+// Suspect elects a new leader for each group that the given member leads, provided that a majority of the group's
+// voters has not heard from any leader for the given duration. If id is "", it considers only groups without a known
+// leader.
 func (e *Elections) Suspect(ctx context.Context, id string, silence time.Duration) {
 	f := Failure{Leader: id, Silence: silence}
 	f.Elect(ctx, e.Self, e.agreed(ctx, f))
 }
 
-// Failure is the reason for a failover election. Leader is the failed node, or "" for groups without a known leader.
-// A replica that has heard from Leader within Silence does not campaign.
+// Failure is the reason for a failover election. Leader is the failed node, or "" for groups without a known leader. A
+// replica campaigns against that node only if it has not heard from it for at least the duration in the Silence field.
 type Failure struct {
 	Leader  string
 	Silence time.Duration
 }
 
 const (
-	// turnTimeout ends a candidate's turn when no group has elected a leader for this long.
+	// turnTimeout ends a node's turn to campaign (see Failure.Elect) when no group has elected a leader for this long.
 	turnTimeout = 200 * time.Millisecond
 	// maxCampaigns limits a node's concurrent elections, because each one causes a disk write on every voter.
 	maxCampaigns = 64
@@ -115,9 +118,11 @@ const (
 // or ctx has ended.
 //
 // The surviving voters campaign in turns, which avoids split votes. The order differs by group, which spreads the
-// leaderships over the nodes. A turn ends only when no group has elected a leader for turnTimeout, because many
-// concurrent elections or an overloaded host can be slow. With two survivors, the second campaigns early if the
-// first requests its vote with a log that is behind, because then only the second can win.
+// leaderships over the nodes. A turn has no fixed length, because many concurrent elections or an overloaded host can
+// be slow. It ends once no group has elected a leader for turnTimeout.
+//
+// If only two voters survive and the first to campaign has the older log, it cannot win. The other voter then campaigns
+// as soon as it gets the vote request, without waiting for its turn.
 func (f Failure) Elect(ctx context.Context, self string, groups []Replica) {
 	left, turns := f.candidates(self, groups)
 	for _, c := range left {
@@ -143,10 +148,10 @@ func (f Failure) affects(r Replica) bool {
 	return id == "" || id == f.Leader && r.Silence() >= f.Silence
 }
 
-// candidate is the replica of a group without a leader.
+// candidate is this node's replica of a group that needs a new leader.
 type candidate struct {
 	Replica
-	turn, survivors int // this node's turn, and the number of surviving voters
+	turn, survivors int // this node's place in the campaign order, and the number of surviving voters
 }
 
 // candidates returns this node's voting replicas in the affected groups, and the largest number of turns that any of
@@ -166,8 +171,8 @@ func (f Failure) candidates(self string, groups []Replica) (list []candidate, tu
 	return list, turns
 }
 
-// await waits until all groups in list have a leader, or none has elected one for turnTimeout. It returns those that
-// still have none.
+// await waits until all the given groups have a leader, or until turnTimeout has passed without any of them electing
+// one. It returns the groups that still have no leader.
 func (f Failure) await(ctx context.Context, list []candidate) []candidate {
 	left := f.leaderless(list)
 	timer := time.NewTimer(turnTimeout)
@@ -223,8 +228,9 @@ func (e *Elections) agreed(ctx context.Context, f Failure) []Replica {
 	return agreed
 }
 
-// ask calls Hears on the other voters of the groups in lost, except the failed leader. It returns each node's
-// responses in the order of lost. The caller ignores responses for groups in which the node is not a voter.
+// ask calls Hears on the other voters of the given replicas' groups, except the failed leader. It returns each node's
+// responses, in the same order as the replicas. Every node is asked about all groups, so the caller must ignore the
+// responses for groups in which the node is not a voter.
 func (e *Elections) ask(ctx context.Context, f Failure, lost []Replica) map[string][]bool {
 	groups := make([]uint32, len(lost))
 	var others []string

@@ -8,9 +8,9 @@ import (
 	"ursula/core/stream"
 )
 
-// ForEarlierEdges returns a server like s for edges of releases 0.2 and 0.3. They cannot decode a stream's stored
-// identity, and the feature version does not take edges into account. So the server omits the identity from results
-// and plans.
+// ForEarlierEdges returns a server like s for edges of releases 0.2 and 0.3. Those edges cannot decode the
+// StoredIdentity field of a stream, so the server omits it from results and plans. The feature version cannot prevent
+// the problem, because it covers only members, not edges.
 func (s *Server) ForEarlierEdges() *Server {
 	return &Server{node: forEarlierEdges{s.node}, tracer: s.tracer}
 }

@@ -28,7 +28,7 @@ type Engine struct {
 	skew      atomic.Pointer[skew]
 }
 
-// New returns the engine of group id on node self.
+// New returns the engine of the given group. self is the id of this node.
 func New(id uint32, self string, local Local, calls rpc.Caller, readIndex *ReadIndex, clock func() int64) *Engine {
 	return &Engine{Local: local, sender: sender{id: id, calls: calls, counts: new(Stats)}, self: self, readIndex: readIndex, clock: clock}
 }
@@ -107,8 +107,11 @@ func mayRepeat(c *stream.Command, err error) bool {
 }
 
 // retryOutcome checks the result of a command that was resent after an unknown outcome. If the retry was refused, it
-// returns group.ErrUnknownOutcome, because the refusal says nothing about the first attempt. That may still be in
-// flight, or may have been executed before the stream changed.
+// returns group.ErrUnknownOutcome, because the refusal says nothing about the first attempt. The first attempt may
+// still be in flight, or may have been executed before the stream changed.
+//
+// stream.ErrMoved is an exception, because the command is then sent to the stream's new group, which detects a
+// duplicate.
 func retryOutcome(r *stream.Result) error {
 	if r.Err == nil || errors.Is(r.Err, stream.ErrMoved) { // the stream's new group detects the duplicate
 		return nil
@@ -139,8 +142,8 @@ func (r *retries) pause(ctx context.Context, changed <-chan struct{}) bool {
 	return time.Now().Before(r.end)
 }
 
-// Drive asks the leader to complete a pending fork. It does not retry, because every new leader completes the
-// pending forks itself.
+// Drive asks the leader to finish creating a pending fork. It does not retry, because every new leader finishes its
+// group's pending forks by itself.
 func (e *Engine) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	leader, _ := e.leader()
 	if leader == e.self {
@@ -159,12 +162,12 @@ type sender struct {
 	left    func() bool  // set by Leave; may be nil
 }
 
-// Leave sets a function that reports whether the group's requests now take another route, for example because the
-// replica was dropped. Once it returns true, waiting requests fail with group.ErrShutdown. Call Leave before the
-// first request.
+// Leave sets a function that reports whether the node has stopped using this sender for the group, for example because
+// it dropped its replica and now uses a Remote. Once the function returns true, waiting requests fail with
+// group.ErrShutdown. Call Leave before the first request.
 func (s *sender) Leave(left func() bool) { s.left = left }
 
-// checkRoute returns errLeft if the group's requests now take another route (see Leave).
+// checkRoute returns errLeft if the node has stopped using this sender for the group (see Leave).
 func (s *sender) checkRoute() error {
 	if s.left != nil && s.left() {
 		return errLeft
@@ -174,8 +177,8 @@ func (s *sender) checkRoute() error {
 
 var errLeft = fmt.Errorf("%w here", group.ErrShutdown)
 
-// send sends a command to the leader and returns its result. replaced is closed when another node becomes the
-// leader. send then stops waiting, if the command is safe to resend.
+// send sends a command to the leader and returns its result. The caller passes a channel that is closed when another
+// node becomes the leader. send then stops waiting, if the command is still unsent or is safe to resend.
 func (s *sender) send(
 	ctx context.Context, leader string, replaced <-chan struct{}, m rpc.Method, c *stream.Command,
 ) (stream.Result, error) {
@@ -212,12 +215,12 @@ func callError(err error) error {
 	return fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
 }
 
-// callWatch detects slow read-index calls. To save a timer reset for each call, it lets the timer run, and checks
-// the age of the current call when it fires. requestQueue.mu guards it.
+// callWatch detects slow read-index calls. It does not reset its timer for each call, which would be costly. Instead,
+// whenever the timer fires, it checks how long the current call has taken. requestQueue.mu guards it.
 type callWatch struct {
 	current     *batch    // the call in flight, or nil
-	began       time.Time // when current was sent
-	slow        bool      // current is late
+	began       time.Time // when the call in flight was sent
+	slow        bool      // the call in flight has taken longer than hedgeDelay
 	silentSince time.Time // start of the current series of unanswered calls; zero after a response, and while idle
 	timer       *time.Timer
 	armed       bool // the timer is running
@@ -227,13 +230,14 @@ type callWatch struct {
 }
 
 const (
-	// callTimeout limits a read-index call. A leader without a response for that long has lost its lease.
+	// callTimeout limits a read-index call. Waiting longer is pointless, because a leader that has been unresponsive
+	// for that long has lost its lease.
 	callTimeout = 2 * time.Second
 	// hedgeDelay is the time after which a response counts as late, and other nodes are asked too.
 	hedgeDelay = 20 * time.Millisecond
 )
 
-// startWatch records that the call for c begins, and returns its context.
+// startWatch records that the call for batch c begins, and returns its context.
 func (b *requestQueue) startWatch(c *batch) context.Context {
 	b.current, b.began = c, time.Now()
 	if b.silentSince.IsZero() {
@@ -300,7 +304,7 @@ type Stats struct {
 	NoLeader stats.Counter // the target was unreachable or not the leader
 	Unknown  stats.Counter // the outcome is unknown
 	Refused  stats.Counter // the leader rejected it for another reason, such as overload or shutdown
-	Repeated stats.Counter // retries, on this node or another
+	Repeated stats.Counter // retries of a command, whether it went to this node's engine or to another node
 }
 
 // sent counts a forwarded command by its outcome.
@@ -320,7 +324,8 @@ func (c *Stats) sent(err error) {
 // Stats returns the current counts. It may be called at any time.
 func (s *sender) Stats() Stats { return stats.Snapshot(s.counts) }
 
-// CountIn makes the sender count its commands in total, which other senders may share. Call it before the first request.
+// CountIn makes the sender count its commands in the given Stats, which other senders may share. Call it before the
+// first request.
 func (s *sender) CountIn(total *Stats) { s.counts = total }
 
 // ReadIndexStats counts the read-index requests that a node has sent since it started.

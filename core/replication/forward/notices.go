@@ -10,8 +10,9 @@ import (
 	"ursula/core/base/rpc"
 )
 
-// Notices sends the commit index to followers when no further entry would carry it. Raft itself sends it only after
-// its commit timeout, which is long to keep idle groups cheap, and would delay live readers on followers.
+// Notices sends the leader's commit index to followers when no further log entry would carry it. Raft itself would send
+// it only after its commit timeout. That timeout is long, to keep idle groups cheap, so waiting for it would delay live
+// readers on followers.
 type Notices struct {
 	node  Node
 	calls rpc.Caller
@@ -22,11 +23,12 @@ type Notices struct {
 	armed  bool
 }
 
-// noticeDelay batches the commits of many groups into one message. It also gives the next entry time to make the
-// notice unnecessary.
+// noticeDelay is how long a notice waits, so that the commits of many groups share one message. If a group sends
+// another log entry meanwhile, that entry carries the commit index, and the group needs no notice.
 const noticeDelay = 2 * time.Millisecond
 
-// NewNotices returns the notice sender of node n. nodes returns the other nodes that have a replica of a group.
+// NewNotices returns the notice sender of node n. The nodes function returns the other nodes that have a replica of a
+// group.
 func NewNotices(n Node, calls rpc.Caller, nodes func(group uint32) []string) *Notices {
 	return &Notices{node: n, calls: calls, nodes: nodes, groups: make(map[uint32]struct{})}
 }
@@ -76,7 +78,8 @@ func (n *Notices) encode(groups map[uint32]struct{}) map[string][]byte {
 	return payloads
 }
 
-// Hears asks peer, for each of the groups, whether it has heard from the group's leader within the given duration.
+// Hears asks the given peer, for each of the groups, whether it has heard from the group's leader within the given
+// duration.
 func Hears(ctx context.Context, calls rpc.Caller, peer string, within time.Duration, groups []uint32) ([]bool, error) {
 	payload := binary.LittleEndian.AppendUint32(nil, uint32(within.Milliseconds()))
 	for _, id := range groups {

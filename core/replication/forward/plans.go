@@ -15,9 +15,9 @@ import (
 	"ursula/core/stream"
 )
 
-// Plans sends queries to other nodes in batches. All queries that wait for the same node share its next call,
-// whatever their groups are, and identical queries share a response. For linearizability, a query never gets the
-// response to a call that began before its read did. Methods may be called concurrently.
+// Plans sends queries to other nodes in batches. All queries that wait for the same node share its next call, whatever
+// their groups are, and identical queries share a response. For linearizability, a query is answered only by a call
+// that was sent after the client's read began. Methods may be called concurrently.
 type Plans struct {
 	calls  rpc.Caller
 	method rpc.Method // rpc.Plan, or rpc.List
@@ -35,9 +35,9 @@ func NewPlans(calls rpc.Caller) *Plans {
 	return &Plans{calls: calls, method: rpc.Plan, lists: lists, peers: make(map[string]*planQueue)}
 }
 
-// ask sends a query for size bytes to peer, and returns the response, which begins with a status byte. Other callers
-// may share the returned slice. If since is not zero, ask may reuse the response to an identical query sent after
-// that time.
+// ask sends a query to peer, and returns the response, which begins with a status byte. The size parameter estimates
+// the data bytes in the response. Other callers may share the returned slice. If sentAfter is not zero, ask may reuse
+// the response to an identical query that was sent after that time.
 func (p *Plans) ask(ctx context.Context, peer string, query []byte, size uint64, sentAfter time.Time) ([]byte, error) {
 	p.count.Queries.Add(1)
 	q := p.queueFor(peer)
@@ -60,7 +60,8 @@ func (p *Plans) queueFor(peer string) *planQueue {
 	return q
 }
 
-// call sends queries in one call. It returns one response for each query, even with an error.
+// call sends queries in one call. The returned slice always has one element for each query. After an error, all
+// elements are nil.
 func (p *Plans) call(ctx context.Context, peer string, queries [][]byte) ([][]byte, error) {
 	p.count.Calls.Add(1)
 	answer, err := p.calls.Call(ctx, peer, p.method, joinParts(queries))
@@ -84,11 +85,13 @@ type PlanStats struct {
 func (p *Plans) Stats() PlanStats { return stats.Snapshot(&p.count) }
 
 const (
-	// planOverlapDelay is how long the next call to a node waits for the response to the previous call.
+	// planOverlapDelay is the longest time that a call to a node waits for the response to the previous call. After
+	// that, it is sent while the previous call is still in flight.
 	planOverlapDelay = 2 * time.Millisecond
-	// planTimeout limits a call. A live node responds sooner, even if it waits for an election.
+	// planTimeout limits a call. A healthy node responds sooner, even if it waits for an election.
 	planTimeout = 15 * time.Second
-	// planBytes is the total of requested bytes at which a batch is full. The last query may exceed it.
+	// planBytes limits a batch: it is full once its queries request this many bytes in total. The last query may take
+	// the total above the limit.
 	planBytes = 1 << 20
 	// maxQueries limits the number of queries in a call.
 	maxQueries = 1 << 10
@@ -103,14 +106,14 @@ type planQueue struct {
 
 	mu     sync.Mutex
 	next   *planBatch // the batch that accepts new queries; nil while none waits
-	active *planBatch // the batch that next waits for, or next itself just before it is sent; may be nil
-	last   *planBatch // the batch sent last; its responses (about planBytes) are kept for late readers
+	active *planBatch // the batch being gathered or in flight, which later batches wait for; may be nil
+	last   *planBatch // the batch sent last; kept so that join can reuse its responses (about planBytes)
 }
 
 // planBatch is a set of queries that are sent in one call.
 type planBatch struct {
 	queries [][]byte
-	indexOf map[string]int // encoded query to its index in queries
+	indexOf map[string]int // maps an encoded query to its index in queries
 	joined  int            // number of queries added, including duplicates
 	bytes   uint64         // total bytes that the queries request
 	began   time.Time      // set just before the call; the fields above are final from then on
@@ -122,8 +125,8 @@ type planBatch struct {
 	retries map[int]*planBatch // calls that resend single queries, by index; guarded by planQueue.mu
 }
 
-// join adds a query to the next batch, and returns the batch and the query's index in it. It reuses the last batch
-// instead if that has the same query and was sent after since.
+// join adds a query to the next batch, and returns the batch and the query's index in it. If the most recently sent
+// batch has the same query, and was sent later than a nonzero sentAfter, join returns that batch instead.
 func (q *planQueue) join(query []byte, size uint64, sentAfter time.Time) (b *planBatch, place int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -243,8 +246,8 @@ func (q *planQueue) sendNext(b *planBatch) {
 	}
 }
 
-// sharedCallTimeout limits how long a slow query may delay the others in its call. It then gets an empty response,
-// and the caller resends it alone.
+// sharedCallTimeout limits how long a slow query may delay the others in its call. After this time the slow query gets
+// an empty response, and the caller resends it in a call of its own.
 const sharedCallTimeout = 50 * time.Millisecond
 
 // Plan answers rpc.Plan, which carries one or more queries. A slow query delays the others by sharedCallTimeout at

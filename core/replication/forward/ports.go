@@ -6,7 +6,7 @@
 // proposes. A read asks the leader for its read index, and is served from the local replica once that has caught up.
 // For a group without a local replica (Remote), the leader returns a read plan, and this node builds the page.
 //
-// The errors listed in wire.go keep their identity across nodes.
+// The errors listed in wire.go can be tested with errors.Is even if another node returned them.
 //
 // Invariants:
 //   - the node that receives a call serves or rejects it, and never forwards it again;
@@ -31,15 +31,16 @@ type Local interface {
 	// Leader names the node that leads, "" if none is known. changed is closed when that may
 	// have changed.
 	Leader() (id string, changed <-chan struct{})
-	// LeaderReplaced returns a channel that is closed once a node other than id is known to lead.
+	// LeaderReplaced returns a channel that is closed once a node other than the given one is known to lead.
 	LeaderReplaced(id string) <-chan struct{}
 	// Hears reports whether this node is the leader, or has heard from the leader within the given duration.
 	Hears(within time.Duration) bool
 	// TryReadIndex is the non-blocking form of ReadIndex. ok is false unless this node leads and forms a majority
-	// with voter.
+	// together with the given voter.
 	TryReadIndex(voter string, term uint64) (p group.Position, ok bool)
-	// ReadIndex returns a position that covers everything committed before voter confirmed
-	// that it knows of no later term. It returns an error unless this node leads.
+	// ReadIndex serves a follower's read-index request. The parameters voter and term are the follower's id and its
+	// current term. The returned position covers everything committed before the follower sent the request. ReadIndex
+	// returns an error unless this node leads.
 	ReadIndex(ctx context.Context, voter string, term uint64) (group.Position, error)
 	Progress
 }
@@ -49,7 +50,8 @@ type Progress interface {
 	CurrentTerm() uint64
 	// Position returns this node's commit position, and whether it is the leader.
 	Position() (p group.Position, leads bool)
-	// Idle reports whether no entry is in flight that would carry p to the followers.
+	// Idle reports whether the leader's whole log is committed at p, so that no entry in flight will carry the commit
+	// index to the followers.
 	Idle(p group.Position) bool
 	// Advance passes the leader's commit position to the local Raft, which validates it.
 	Advance(leader string, p group.Position)
@@ -62,19 +64,21 @@ type Progress interface {
 type Node interface {
 	// Local returns the replica of a group, nil if this node has none.
 	Local(group uint32) Local
-	// ProposeHere admits a command, sets its timestamp, and proposes it to this node's own engine.
+	// ProposeHere runs the node's admission checks on a command, sets its timestamp, and proposes it to this node's own
+	// engine.
 	ProposeHere(ctx context.Context, group uint32, c *stream.Command) (stream.Result, error)
 	// BeginHere is the asynchronous form of ProposeHere. If it returns an error, the command was not executed, and
-	// reply is not called. The error is group.ErrNoLeader if this node is not the leader. It is ErrWaits, with the
-	// command unchanged, if the caller must use ProposeHere instead.
+	// reply is not called. The error is group.ErrNoLeader if this node is not the leader. It is ErrWaits if proposing
+	// the command might block. The command is then unchanged, and the caller must use ProposeHere instead.
 	BeginHere(group uint32, c *stream.Command, reply group.Reply) error
-	// DriveHere completes a pending fork of a group that this node leads.
+	// DriveHere finishes creating a pending fork, in a group that this node leads.
 	DriveHere(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error)
 	// PlanHere answers a query from this node's replica of a group.
 	PlanHere(ctx context.Context, group uint32, q *Query) (stream.Plan, error)
 	// ListHere lists streams or metadata entries from this node's replica of a group.
 	ListHere(ctx context.Context, l *List) (Listed, error)
-	// ReleaseHere returns a committed position and nil if node may drop its replica of a group that this node leads.
+	// ReleaseHere returns a nil error if the given node may drop its replica of a group that this node leads. It also
+	// returns the group's commit position.
 	ReleaseHere(ctx context.Context, group uint32, node string) (group.Position, error)
 	// AgreeToVote returns nil if this node has a replica of the group that is ready to vote and is not being
 	// dropped.

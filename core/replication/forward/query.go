@@ -13,27 +13,31 @@ import (
 // Query asks a node that has a replica of a group about one of the group's streams.
 type Query struct {
 	Name stream.Name
-	// Max is the number of bytes to plan, starting at From, or at the tail if Now is set. 0 requests only the
-	// stream's metadata.
+	// Max is the number of bytes for which a read plan is wanted. They start at From, or at the tail if Now is set. If
+	// Max is 0, the query requests only the stream's metadata.
 	Max  uint64
 	From stream.Offset
 	Now  bool
-	// ID selects an incarnation of the stream, even if its name was since deleted or reused. Clients set Renew with
-	// it, and forks do not. 0 selects the current incarnation.
+	// ID selects an incarnation of the stream, even if its name was since deleted or reused. 0 selects the current
+	// incarnation. Renew is used with ID, and counts the query as a use of that incarnation, which renews its TTL. It
+	// is set when a client reads the stream itself, and not when a fork reads inherited bytes from it.
 	ID    uint64
 	Renew bool
 	// RecordEnd requests the end of the record that contains the byte at From, instead of a plan.
 	RecordEnd bool
 	// Cold requests the locations of bytes in cold objects, up to the first byte that is in memory.
 	Cold bool
-	// Seek requests a lookup instead of a plan. Max is then a record number (SeekRecord) or a position
-	// (SeekPosition) in the incarnation, and Plan.From returns the matching position or record count.
+	// Seek requests a conversion between a record number and a byte position, instead of a plan. With SeekRecord, Max
+	// is a record number, and the response has its position in Plan.From. With SeekPosition, Max is a position, and
+	// Plan.From has the number of records before it.
 	Seek SeekBy
 	// Records also requests the record boundaries of the bytes in memory.
 	Records bool
-	// Touched requests Info.Touched in a metadata-only query. Release 0.3 ignores it.
+	// Touched requests the time of the stream's last use (Info.Touched) in a metadata-only query. Release 0.3 ignores
+	// it.
 	Touched bool
-	// Since is as in store.ReadRequest. It is not sent.
+	// Since is the time at which the reader began to wait, or zero (see store.ReadRequest). The query may reuse the
+	// response to an identical one that was sent after that time. The field is not sent to the other node.
 	Since time.Time
 }
 
@@ -54,11 +58,12 @@ type List struct {
 	First    stream.Name `json:"first"`           // the smallest name to list, for pagination
 	Limit    int         `json:"limit,omitempty"` // number of streams wanted; 0 for a full response. Earlier releases ignore it
 	Metadata bool        `json:"metadata,omitempty"`
-	Home     string      `json:"home,omitempty"`   // the home that the metadata entries belong to
+	Home     string      `json:"home,omitempty"`   // the key whose slot decides the metadata entries' group; see slot.Home
 	Bucket   string      `json:"bucket,omitempty"` // if set, only this bucket's usage is returned
 
-	// Leftovers and ForksOf name a bucket that is being deleted, and request its stream.Machine.Leftovers or
-	// stream.Machine.ForeignForks. They need feature version 2.
+	// Leftovers and ForksOf hold the name of a bucket that is being deleted. Leftovers requests the bucket's streams
+	// that clients can no longer see (stream.Machine.Leftovers). ForksOf requests the forks of its streams in other
+	// buckets (stream.Machine.ForeignForks). Both need feature version 2.
 	Leftovers string `json:"leftovers,omitempty"`
 	ForksOf   string `json:"forks_of,omitempty"`
 }
@@ -168,8 +173,8 @@ func (s *Server) list(ctx context.Context, l *List) []byte {
 	return append([]byte{statusAnswer}, encoded...)
 }
 
-// Leader answers rpc.Leader with the id of the group's leader, as far as this node knows. During an election it
-// waits for the result, for half of the caller's timeout.
+// Leader answers rpc.Leader with the id of the group's leader, as far as this node knows. During an election it waits
+// for the result, but at most half of leaderTimeout, so that the response arrives before the caller gives up.
 func (s *Server) Leader(ctx context.Context, payload []byte) ([]byte, error) {
 	if len(payload) != 4 {
 		return nil, errWire

@@ -28,12 +28,13 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	}
 }
 
-// historyTimeout is how long reads below the tail wait for an unresponsive leader. It counts from the first
-// unanswered call, so later reads do not wait again. These reads never wait for an election.
+// historyTimeout is how long a read of existing data, before the stream's tail, waits for an unresponsive leader. The
+// read then tries the local replica without catching up. The time counts from the first call that the leader left
+// unanswered, so later reads do not wait again. These reads never wait for an election.
 const historyTimeout = 250 * time.Millisecond
 
-// Current makes this replica current, as Confirm does, if the known leader responds within
-// historyTimeout. It does not wait for an election. It reports whether the replica is current.
+// Current brings this replica up to date, as Confirm does, and reports whether it succeeded. Unlike Confirm, it does
+// not wait for an election, and gives up if the known leader does not respond within historyTimeout.
 func (e *Engine) Current(ctx context.Context) bool {
 	if e.Local.Leads() {
 		ctx, cancel := context.WithTimeout(ctx, historyTimeout)
@@ -64,7 +65,7 @@ func (e *Engine) confirm(ctx context.Context, leader string) error {
 }
 
 // catchUp waits for the response to a read-index request, and then until this replica has applied the read index. It
-// returns group.ErrNoLeader if leader does not respond or no longer leads.
+// returns group.ErrNoLeader if the given leader does not respond or no longer leads.
 func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
 	a, err := p.wait(ctx, e.Local.LeaderReplaced(leader))
 	if err != nil {
@@ -106,8 +107,8 @@ func (e *Engine) awaitApplied(ctx context.Context, index uint64) (err error) {
 	return err
 }
 
-// Clock returns the group's time in Unix milliseconds: the local clock, corrected by the leader's skew at the last
-// Confirm. All nodes use it to decide whether a stream has expired.
+// Clock returns the group's time in Unix milliseconds: the local clock, corrected by its difference from the leader's
+// clock, as measured by the last Confirm. All nodes use it to decide whether a stream has expired.
 func (e *Engine) Clock() int64 {
 	if e.Local.Leads() {
 		return e.clock()
@@ -154,8 +155,9 @@ type pending struct {
 // errLeaderChanged ends the wait for a response from a leader that has been replaced.
 var errLeaderChanged = fmt.Errorf("%w: another node leads", group.ErrNoLeader)
 
-// wait returns the response, or an error when over is closed or ctx ends. It checks these two only once the response
-// is late, because a select on them costs more than the rest of the call.
+// wait returns the response, or an error once leaderReplaced is closed or ctx ends. It starts to watch for these two
+// events only when the response is late (see hedgeDelay), because a select on them costs more than the rest of the
+// call.
 func (p pending) wait(ctx context.Context, leaderReplaced <-chan struct{}) (a response, err error) {
 	<-p.doneOrLate
 	select {
@@ -193,9 +195,10 @@ func (p pending) read() response {
 	return decodeResponse(p.answer[p.index*responseBytes:])
 }
 
-// Verify confirms that this node still leads group id in term. It returns nil once need of the other voters have
-// responded, after the call, that they know of no later term. It first asks only need voters, skipping those that
-// were recently unresponsive. If one of them refuses or is late, it asks all.
+// Verify confirms that this node still leads the given group in the given term. It returns nil once enough other voters
+// have responded, to requests sent after Verify was called, that they know of no later term. The parameter need says
+// how many. Verify first asks only that many voters, skipping those that were recently unresponsive. If one of them
+// does not confirm the term or is late, it asks all.
 func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others []string, need int) error {
 	var places [4]pending
 	asked := places[:0]
@@ -216,9 +219,11 @@ func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others [
 	return r.verifyAll(ctx, id, term, others, need)
 }
 
-// verifyQueue returns the queue for a leader's request to another voter. With three voters, a leader answers
-// followers without asking other nodes, so both kinds of request can share a queue. With more voters, the response
-// to a follower may wait for the leader's own requests. These then need a separate queue, or nodes could deadlock.
+// verifyQueue returns the queue for the request with which a leader asks another voter to confirm its term. With three
+// voters, it is the queue that also carries followers' read-index requests, because a leader answers those without
+// asking other nodes. With more voters, the answer to a follower waits for the leader's own requests. In a shared
+// queue, those could be stuck behind a follower's request that waits in the same way on the other node, which is a
+// deadlock. So they get a separate queue.
 func verifyQueue(others []string, turn int) queueKey {
 	return queueKey{peer: others[turn], vote: len(others) > 2}
 }
@@ -248,6 +253,6 @@ func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, other
 	return fmt.Errorf("%w: %d more of %d nodes had to agree", group.ErrNoLeader, need, len(others))
 }
 
-// confirms reports whether a response confirms term. The request must have carried that term: if it carried a later
-// one, this node no longer leads in term.
+// confirms reports whether a response confirms this node's leadership in the given term. The request must have carried
+// exactly that term. If it carried a later one, this node had already lost that leadership.
 func (p pending) confirms(a response, term uint64) bool { return a.agrees && p.terms[p.index] == term }

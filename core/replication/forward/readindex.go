@@ -15,9 +15,9 @@ import (
 	"ursula/core/replication/group"
 )
 
-// ReadIndex sends read-index requests to other nodes. A request serves two purposes. A leader uses it to confirm
-// that the other node knows of no later term. A follower uses it to get the leader's read index, to which its
-// replica then catches up.
+// ReadIndex sends read-index requests to other nodes. A request serves two purposes. A leader uses it to confirm that
+// the other node knows of no later term. A follower uses it to get the leader's read index, and then waits until its
+// replica has applied that index.
 //
 // All reads that wait for the same node share its next call, with one request for each group. Methods may be called
 // concurrently.
@@ -31,13 +31,13 @@ type ReadIndex struct {
 	peers map[queueKey]*requestQueue
 }
 
-// NewReadIndex returns the sender of requests about the groups of n.
+// NewReadIndex returns a ReadIndex that sends requests for the groups of node n.
 func NewReadIndex(n Node, calls rpc.Caller) *ReadIndex {
 	return &ReadIndex{node: n, calls: calls, peers: make(map[queueKey]*requestQueue)}
 }
 
-// queueKey identifies a queue of requests to one node. vote selects the separate queue for leaders' requests in
-// groups with more than three voters (see verifyQueue).
+// queueKey identifies a queue of requests to one node. If the vote field is true, it is the separate queue that leaders
+// use in groups with more than three voters (see verifyQueue).
 type queueKey struct {
 	peer string
 	vote bool
@@ -60,11 +60,11 @@ func (r *ReadIndex) queueFor(to queueKey) *requestQueue {
 	return a
 }
 
-// ask puts a request into the next call to a node.
+// ask adds a read-index request for the given group to the next call of the given queue.
 func (r *ReadIndex) ask(to queueKey, id uint32) pending { return r.queueFor(to).ask(id) }
 
-// ReadIndex answers rpc.ReadIndex. For groups in which further voters must confirm this node's leadership, it asks
-// them concurrently.
+// ReadIndex answers rpc.ReadIndex. If this node and the sender are not a majority of a group, further voters must
+// confirm this node's leadership. ReadIndex asks them for all such groups concurrently.
 func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]byte, error) {
 	if len(payload)%requestBytes != 0 {
 		return nil, errWire
@@ -89,7 +89,7 @@ func (s *Server) ReadIndexPromptly(from string, payload []byte) (answers []byte,
 	return answers, len(open) == 0
 }
 
-// answerLocally answers the requests from local state. open lists the indexes of the requests that also need a
+// answerLocally answers the requests from local state. needQuorum lists the indexes of the requests that also need a
 // confirmation from further voters.
 func (s *Server) answerLocally(from string, payload []byte) (answers []byte, needQuorum []int) {
 	answers = make([]byte, len(payload)/requestBytes*responseBytes)
@@ -110,7 +110,8 @@ func (s *Server) answerLocally(from string, payload []byte) (answers []byte, nee
 	return answers, needQuorum
 }
 
-// answerWithQuorum confirms this node's leadership with further voters, and completes the encoded response in said.
+// answerWithQuorum confirms this node's leadership with further voters, and if they confirm it, adds the read index to
+// encodedResponse in place.
 func (s *Server) answerWithQuorum(ctx context.Context, from string, encodedRequest, encodedResponse []byte) {
 	q, a := decodeRequest(encodedRequest), decodeResponse(encodedResponse)
 	g := s.node.Local(q.group)
@@ -123,8 +124,8 @@ func (s *Server) answerWithQuorum(ctx context.Context, from string, encodedReque
 	}
 }
 
-// request is a read-index request about a group. term is the newest term that the sender knows of:
-// the sender has voted in no later one.
+// request is a read-index request about a group. Its term is the newest one that the sender knows of, which proves that
+// the sender has not voted in a later term.
 type request struct {
 	group uint32
 	term  uint64
@@ -139,7 +140,7 @@ func decodeRequest(b []byte) request {
 // response is a node's reply to a read-index request. The zero value confirms nothing.
 type response struct {
 	agrees bool // the node knows of no later term than the request's
-	leads  bool // the node is the leader, and at covers everything committed before the request
+	leads  bool // the node is the leader; the position in "at" covers all commits before the request
 	at     group.Position
 	clock  int64 // Unix milliseconds
 }
@@ -176,7 +177,7 @@ type requestQueue struct {
 	*ReadIndex
 	peer       string
 	created    time.Time
-	avoidUntil atomic.Int64 // nanoseconds after created until which Verify prefers other nodes
+	avoidUntil atomic.Int64 // Verify prefers other nodes until this time, in nanoseconds since the creation
 
 	mu       sync.Mutex
 	next     *batch // nil while no request waits
@@ -185,14 +186,14 @@ type requestQueue struct {
 	callWatch
 }
 
-// batch is a set of requests that are sent in one call. A request cannot join a batch in flight, because the
-// response could predate its read.
+// batch is a set of requests that are sent in one call. A request cannot join a batch in flight, because the peer may
+// have computed its response before the request's read began, and the read could then miss a write.
 type batch struct {
 	silentSince time.Time // callWatch.silentSince when the batch was created; zero if the peer was responding
 	groups      []uint32
-	indexOf     map[uint32]int // group id to its index in groups
-	// doneOrLate is closed when the call is done or late, whichever comes first. So in the common case a reader
-	// waits on one channel, without a select.
+	indexOf     map[uint32]int // maps a group id to its index in groups
+	// doneOrLate is closed when the call ends or becomes late (takes longer than hedgeDelay), whichever comes first.
+	// That lets a reader wait on this one channel in the common case, which is cheaper than a select.
 	doneOrLate chan struct{}
 	late       bool          // doneOrLate was closed because the call is late
 	done       chan struct{} // closed when the call is done, and the fields below are final
@@ -236,8 +237,8 @@ func (b *requestQueue) ask(id uint32) pending {
 	return pending{c, place}
 }
 
-// run sends batches until no request waits. It yields before each one, so that reads which are
-// about to begin share it.
+// run sends batches until no request waits. It yields the processor before each batch, so that reads which are about to
+// begin can join the batch.
 func (b *requestQueue) run() {
 	for {
 		runtime.Gosched()
@@ -257,7 +258,7 @@ func (b *requestQueue) run() {
 	}
 }
 
-// begin takes the next batch, nil if no request waits.
+// begin takes the next batch and returns it with the context for its call. It returns nil if no request waits.
 func (b *requestQueue) begin() (*batch, context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -287,7 +288,7 @@ func (b *requestQueue) finish(c *batch) {
 		close(c.doneOrLate)
 	}
 	if b.slow {
-		b.stopTimer() // the timer is set for this batch's timeout, which is too late for the next batch
+		b.stopTimer() // it is set for this call's callTimeout, but the next call needs it after hedgeDelay
 	}
 }
 

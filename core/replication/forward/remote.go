@@ -30,7 +30,8 @@ type Remote struct {
 	lookup   singleflight.Group          // merges concurrent lookups of the leader
 }
 
-// NewRemote returns the Remote for group id. Its queries are batched with those of other groups that use plans.
+// NewRemote returns the Remote for the given group. Its queries are batched with those of all other groups that share
+// the same Plans.
 func NewRemote(id uint32, replicas func(group uint32) []string, plans *Plans) *Remote {
 	return &Remote{sender: sender{id: id, calls: plans.calls, counts: new(Stats)}, plans: plans, replicas: replicas}
 }
@@ -52,7 +53,7 @@ func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.
 	return result, err
 }
 
-// Drive asks the leader to complete a pending fork. Like Engine.Drive, it does not retry.
+// Drive asks the leader to finish creating a pending fork. Like Engine.Drive, it does not retry.
 func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	return askLeader(ctx, r, func(error) bool { return false }, func(leader string) (stream.Result, error) {
 		return r.send(ctx, leader, nil, rpc.Drive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
@@ -95,9 +96,10 @@ func unanswered(err error) bool {
 	return errors.Is(err, group.ErrNoLeader) || errors.Is(err, group.ErrUnknownOutcome) || errors.Is(err, group.ErrShutdown)
 }
 
-// askLeader calls ask with the group's leader, and retries errors for which again returns true. If a node rejects
-// the request because it has transferred its leadership, the new leader is asked without a delay. The retry timeout
-// starts before the first attempt, because that attempt may itself wait long for an election.
+// askLeader calls the ask function with the id of the group's leader, and retries after errors for which shouldRetry
+// returns true. If a node rejects the request because it has transferred its leadership, the new leader is asked
+// without a delay. The retry timeout starts before the first attempt, because that attempt may itself wait a long time
+// for an election.
 func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bool, ask func(leader string) (T, error)) (answer T, err error) {
 	waited, redirected := retries{end: time.Now().Add(retryTimeout)}, false
 	for {
@@ -116,7 +118,8 @@ func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bo
 		if !shouldRetry(err) {
 			return answer, err
 		}
-		redirected = !redirected && r.leaderReplaced(ctx, leader, err) // not twice in a row: two nodes may each name the other as leader
+		// Never skip the pause twice in a row, because two nodes may each name the other as the leader.
+		redirected = !redirected && r.leaderReplaced(ctx, leader, err)
 		if !redirected && !waited.pause(ctx, nil) {
 			return answer, err
 		}
@@ -162,8 +165,8 @@ func (r *Remote) lastLeader(ctx context.Context) (string, error) {
 	return r.Leader(ctx)
 }
 
-// leaderReplaced reports whether the node refused rejected a request with err because it is not the leader, and
-// another node is known to be.
+// leaderReplaced reports whether err says that the node refusedBy is not the leader, and a different node is known to
+// lead.
 func (r *Remote) leaderReplaced(ctx context.Context, refusedBy string, err error) bool {
 	var remote *remoteError
 	if !errors.As(err, &remote) || !errors.Is(err, group.ErrNoLeader) {
@@ -179,7 +182,7 @@ func (r *Remote) leaderReplaced(ctx context.Context, refusedBy string, err error
 // Leader asks the replicas which node leads the group. Concurrent callers share one lookup.
 func (r *Remote) Leader(ctx context.Context) (string, error) { return r.ask(ctx, "") }
 
-// ask implements Leader. refused is the node that has just rejected a request, or "".
+// ask implements Leader. refusedBy is the node that has just rejected a request, or "".
 func (r *Remote) ask(ctx context.Context, refusedBy string) (string, error) {
 	found := r.lookup.DoChan("", func() (any, error) { return r.find(refusedBy) })
 	select {
@@ -191,8 +194,8 @@ func (r *Remote) ask(ctx context.Context, refusedBy string) (string, error) {
 }
 
 // find asks all replicas for the leader in parallel, because a partitioned or removed replica may have missed an
-// election. refused is the node that has just rejected a request, or "". find prefers a response that names another
-// node, because some replicas may still believe that refused leads.
+// election. refusedBy is the node that has just rejected a request, or "". find prefers a response that names a
+// different node, because some replicas may still believe that refusedBy leads.
 func (r *Remote) find(refusedBy string) (leader string, err error) {
 	asking, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
@@ -275,8 +278,8 @@ func (s *Server) Agree(payload []byte) ([]byte, error) {
 	return encodeConsent(consent{}, s.node.AgreeToVote(binary.LittleEndian.Uint32(payload)))
 }
 
-// encodeConsent encodes the response to rpc.Release or rpc.Agree. An error from wireErrors is sent as such, so that
-// the caller can retry. Any other error is sent as a refusal.
+// encodeConsent encodes the response to rpc.Release or rpc.Agree. An error from wireErrors is sent with its status
+// byte, so that the caller can recognize it and retry. Any other error is sent as text in consent.Refused.
 func encodeConsent(c consent, err error) ([]byte, error) {
 	if err != nil && statusOf(err) != 0 {
 		return encodeOutcome(nil, err), nil

@@ -87,8 +87,8 @@ func (s *Server) has(id uint32) error {
 
 func notOpen(id uint32) error { return fmt.Errorf("%w: group %d is not open", group.ErrNoLeader, id) }
 
-// Advance answers rpc.Advance, which carries the commit positions of idle groups that the sender leads (see
-// Notices).
+// Advance answers rpc.Advance, which carries the commit positions of groups that the sender leads and that have no
+// entry in flight (see Notices).
 func (s *Server) Advance(_ context.Context, from string, payload []byte) ([]byte, error) {
 	const size = 4 + positionBytes
 	if len(payload)%size != 0 {
@@ -150,8 +150,8 @@ func NotServing(m rpc.Method) ([]byte, error) {
 var ErrWaits = errors.New("the command waits for another one")
 
 // Begin answers rpc.Propose asynchronously through reply, and takes ownership of payload. It returns false, and does
-// nothing, if this node is not the leader, or the command is malformed, traced or would block. The caller then uses
-// Propose.
+// nothing, if this node is not the leader, if the command is malformed or traced, or if proposing it would block. The
+// caller must then use Propose.
 func (s *Server) Begin(payload []byte, reply Reply) (ok bool) {
 	p, err := decodePropose(payload)
 	if err != nil || p.trace != nil {
@@ -191,8 +191,8 @@ func (b *asyncProposal) Outcome(r stream.Result, err error) { b.reply.Answer(enc
 // Send implements group.Reply.
 func (b *asyncProposal) Send() { b.reply.Send() }
 
-// ForEdges restricts n to the commands that edges may propose: those that come from client requests. It rejects
-// internal commands, such as changes of the member list or of the locations of cold objects.
+// ForEdges wraps n so that it accepts only the commands that edges may propose: those that come from client requests.
+// It rejects internal commands, such as changes of the member list or of the locations of cold objects.
 func ForEdges(n Node) Node { return forEdges{n} }
 
 type forEdges struct{ Node }

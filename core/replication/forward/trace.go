@@ -25,8 +25,8 @@ func (s *sender) traced(ctx context.Context, leader string, m rpc.Method) (head 
 	return appendContext(proposeHead(s.id|hasTrace), call.Context()), call
 }
 
-// tracedQuery adds the trace context to an encoded query, after its group id. That makes the query unique, so it
-// does not share its response with others.
+// tracedQuery adds the trace context to an encoded query, after its group id. Only queries with identical bytes share a
+// response, so a traced query always gets its own.
 func (s *sender) tracedQuery(ctx context.Context, leader string, query []byte) ([]byte, trace.Span) {
 	call := s.span(ctx, leader, rpc.Plan)
 	if call == nil {
@@ -56,7 +56,7 @@ func endSpan(s trace.Span, err error) {
 	}
 }
 
-// resume continues the trace of the caller.
+// resume starts a span that continues the calling node's trace. The span is nil if the call is not traced.
 func (s *Server) resume(ctx context.Context, c *trace.Context, m rpc.Method) (context.Context, trace.Span) {
 	if s.tracer == nil || c == nil {
 		return ctx, nil
@@ -74,7 +74,8 @@ func spanName(m rpc.Method) string {
 	return "forward/propose"
 }
 
-// hasTrace is set in the group id of a call whose header has a trace context. Real group ids never use this bit.
+// hasTrace is a flag bit in the group id field of a call's header. It means that a trace context follows. Real group
+// ids never use this bit.
 const hasTrace = 1 << 31
 
 const (

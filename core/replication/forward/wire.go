@@ -75,10 +75,11 @@ func cutParts(payload []byte) (parts [][]byte, err error) {
 	return parts, nil
 }
 
-// wireErrors lists the errors that keep their identity across nodes. The first byte of a response is the error's
-// index in this list, or 0 for none (docs/internals/formats/forward.md). An error that matches several is sent as
-// the first match. ErrUnknownOutcome comes first, because a command that may have taken effect must not look safe to
-// resend. All other errors are refusals, which are sent inside the result with the error codes of core/stream.
+// wireErrors lists the errors that errors.Is still recognizes after they were sent to another node. The first byte of a
+// response is the error's index in this list, or 0 for none (docs/internals/formats/forward.md). An error that matches
+// several is sent as the first match. ErrUnknownOutcome comes first, because a command that may have taken effect must
+// not look safe to resend. Any error that is not listed counts as a refusal of the command, and is sent inside the
+// stream.Result with the error codes of core/stream.
 func wireErrors() []error {
 	return []error{
 		nil, group.ErrUnknownOutcome, group.ErrNoLeader, group.ErrOverloaded, group.ErrNoSpace, group.ErrShutdown,
@@ -86,11 +87,11 @@ func wireErrors() []error {
 	}
 }
 
-// statusAnswer is the status of a successful response to a read-only request. A body follows instead of a
-// stream.Result.
+// statusAnswer is the first byte of a successful response to a read-only request. It is followed by the response's body
+// instead of a stream.Result.
 const statusAnswer = 255
 
-// statusOf returns the index of err in wireErrors, or 0 for a refusal.
+// statusOf returns the index of err in wireErrors, or 0 if it is not listed there.
 func statusOf(err error) byte {
 	for status, known := range wireErrors() {
 		if known != nil && errors.Is(err, known) {
@@ -100,8 +101,8 @@ func statusOf(err error) byte {
 	return 0
 }
 
-// encodeOutcome encodes the outcome of a call. After an error the result is left out, unless
-// the error is a refusal.
+// encodeOutcome encodes the outcome of a call. An error from wireErrors is sent without the result. Any other error is
+// sent inside the result, as r.Err.
 func encodeOutcome(r *stream.Result, err error) []byte {
 	if err != nil {
 		if status := statusOf(err); status != 0 {
@@ -112,7 +113,8 @@ func encodeOutcome(r *stream.Result, err error) []byte {
 	return stream.AppendResult([]byte{0}, r)
 }
 
-// decodeOutcome decodes the output of encodeOutcome. A malformed response means an unknown outcome.
+// decodeOutcome decodes the output of encodeOutcome. For a malformed response it returns group.ErrUnknownOutcome,
+// because the command may have been executed.
 func decodeOutcome(peer string, answer []byte) (stream.Result, error) {
 	known := wireErrors()
 	switch {

@@ -12,8 +12,8 @@ import (
 // methods may be called concurrently.
 type Backlog struct {
 	mu       sync.Mutex
-	known    StorePosition // the newest checkpoint position that this replica has written or learned
-	changes  []period      // applied after known.Index, oldest first
+	known    StorePosition // the newest checkpoint that this replica has written or been told of
+	changes  []period      // the changes applied after known.Index, oldest first
 	applied  uint64        // index of the newest change
 	cutIndex uint64        // the value of applied when the last checkpoint began
 	written  bool          // this process has completed a checkpoint
@@ -25,8 +25,9 @@ type StorePosition struct {
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
 }
 
-// period summarizes consecutive changes. If a checkpoint ends inside a period, the whole period stays in the
-// backlog, which overstates the backlog's age by at most the period's length.
+// period summarizes consecutive changes, to bound the size of a Backlog. If a checkpoint covers only part of a period,
+// the whole period stays in the backlog. The oldest change then appears older than it is, by at most the period's
+// length.
 type period struct {
 	began int64  // time of the first change
 	last  uint64 // log index of the last change
@@ -37,11 +38,13 @@ const (
 	maxPeriods   = 512  // at this count, adjacent periods are merged
 )
 
-// LineageKey is the metadata entry in which a group records its leaderships. The prefix makes every
-// release's restore drop it, because a restored group starts a new log.
+// LineageKey is the key of the metadata entry in which a group records its lineage. A restored group starts a new log,
+// so its old lineage must not survive. The key has the prefix "cluster/" because a restore in any release drops such
+// entries.
 const LineageKey = "cluster/lineage"
 
-// changesState reports whether a command changed something that a checkpoint must record for clients.
+// changesState reports whether a command made a change that calls for a new checkpoint. Refused commands and updates of
+// only the lineage do not.
 func changesState(c *stream.Command, r *stream.Result) bool {
 	if r.Err != nil || !c.Op.NeedsCheckpoint() {
 		return false
@@ -50,7 +53,7 @@ func changesState(c *stream.Command, r *stream.Result) bool {
 	return !onlyLineage
 }
 
-// add records that the log entry at index changed the state at time at.
+// add records that the log entry with the given index changed the state. The time is in Unix milliseconds.
 func (b *Backlog) add(index uint64, at int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -79,7 +82,7 @@ func (b *Backlog) beginCheckpoint() {
 }
 
 // Checkpointed records that the checkpoint from the last Replica.Cut is in the object store. index is the log index
-// in its root.
+// recorded in the checkpoint's root object.
 func (b *Backlog) Checkpointed(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,7 +90,8 @@ func (b *Backlog) Checkpointed(index uint64) {
 	b.advance(StorePosition{Index: max(index, b.cutIndex)})
 }
 
-// HasCheckpointed reports whether this process has seen the group's root in the object store.
+// HasCheckpointed reports whether this process has called Checkpointed, and therefore knows that the object store has a
+// checkpoint of the group.
 func (b *Backlog) HasCheckpointed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -101,8 +105,9 @@ func (b *Backlog) Checkpoint() uint64 {
 	return b.known.Index
 }
 
-// Learn merges a position that the leader reported or an earlier process saved. Either may know of changes that this
-// replica received only as part of a Raft snapshot.
+// Learn updates the backlog from a position that the leader reported, or that this node saved before a restart. Such a
+// position may include changes that the backlog never recorded, because this replica received them in a Raft snapshot
+// instead of applying them.
 func (b *Backlog) Learn(s StorePosition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -129,9 +134,12 @@ func (b *Backlog) stored() StorePosition {
 // Backlog returns the changes that are not checkpointed yet.
 func (r *Replica) Backlog() *Backlog { return &r.backlog }
 
-// Stored returns how much of the group is checkpointed, as far as this replica knows. Until it knows of a
-// checkpoint, unflushed bytes from a Raft snapshot or a split count as a change at the time of the last command.
-// After that, unflushed bytes are ignored, because a final checkpoint stores bytes without flushing them.
+// Stored returns how much of the group is checkpointed, as far as this replica knows.
+//
+// Data that came from a Raft snapshot or a split is not in the backlog. So while no checkpoint is known and the backlog
+// is empty, any unflushed bytes count as a change made at the time of the last command. Once a checkpoint is known,
+// unflushed bytes no longer prove a missing change, because the checkpoint taken at shutdown stores bytes without
+// marking them as flushed.
 func (r *Replica) Stored() StorePosition {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -47,10 +47,10 @@ type Batcher struct {
 	bytes  int           // total data size of the queued commands
 	busy   bool          // a batch is in flight
 	closed bool          // new proposals are rejected
-	idle   chan struct{} // closed when closed and not busy
+	idle   chan struct{} // closed once Close was called and no batch is in flight
 }
 
-// NewBatcher returns a batcher that submits through submit.
+// NewBatcher returns a batcher that passes each log entry to the given function.
 func NewBatcher(submit Submit) *Batcher {
 	return &Batcher{submit: submit, limit: maxBatchBytes, idle: make(chan struct{})}
 }
@@ -59,14 +59,14 @@ func NewBatcher(submit Submit) *Batcher {
 // Propose.
 func (b *Batcher) Limit(bytes int) { b.limit = min(bytes, maxBatchBytes) }
 
-// Pace sets a function that the batcher calls before it forms an entry. The function waits
-// while the log is busy with entries of other groups: the entry would have to wait anyway,
-// and commands that arrive meanwhile share it. Call Pace before the first Propose.
+// Pace sets a function that the batcher calls before it forms an entry. The function should block while the journal is
+// writing entries of other groups. That adds no latency, because the new entry would have to wait for that write
+// anyway, and it lets more commands join the entry. Call Pace before the first Propose.
 func (b *Batcher) Pace(pace func()) { b.pace = pace }
 
-// Propose queues a command and waits for its result. When ctx ends first the
-// error wraps ErrUnknownOutcome and ctx's cause. A proposer that processes the batch
-// itself returns only when the batch is done, even if ctx ends earlier.
+// Propose queues a command and waits for its result. If ctx ends first, the error wraps ErrUnknownOutcome and ctx's
+// cause. However, if no batch was in flight, the calling goroutine submits the batch itself, and then returns only when
+// the batch is done, even if ctx ends earlier.
 func (b *Batcher) Propose(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	p := &proposal{command: c, traced: b.trace(ctx), done: make(chan struct{}, 1)}
 	first, err := b.enqueue(p)
@@ -134,8 +134,8 @@ func (b *Batcher) run() {
 	}
 }
 
-// linger lets more commands into the next entry where that costs no time: it waits while
-// the log is busy, and yields once to goroutines that are about to propose.
+// linger gives more commands a chance to join the next log entry, without adding latency. It waits while the journal is
+// busy, and then yields once to goroutines that are about to propose.
 func (b *Batcher) linger() {
 	if b.pace != nil {
 		b.pace()
@@ -214,8 +214,8 @@ func (b *Batcher) process(batch []*proposal) {
 	b.answer(batch)
 }
 
-// encode makes a new buffer for each entry: the log keeps the buffer, and the decoded
-// commands share it.
+// encode encodes a batch as one log entry. It allocates a new buffer each time, because the log keeps the buffer, and
+// the decoded commands point into it.
 func encode(batch []*proposal) []byte {
 	size := 1
 	for _, p := range batch {
@@ -235,11 +235,11 @@ type proposal struct {
 	reply   Reply   // set by Begin; nil for Propose, which waits on done
 	result  stream.Result
 	err     error
-	done    chan struct{} // holds one token when result and err are set
+	done    chan struct{} // receives one value when result and err are set
 }
 
-// wait waits for the answer and reports whether there is one. An answer counts even if ctx
-// ended at the same moment.
+// wait blocks until the proposal has an outcome or ctx ends, and reports whether it has an outcome. If both have
+// happened, it returns true.
 func (p *proposal) wait(ctx context.Context) bool {
 	select {
 	case <-p.done:
@@ -264,8 +264,9 @@ type Reply interface {
 	Send()
 }
 
-// Begin queues a command without waiting, and later passes the outcome to reply. So the proposal needs no goroutine
-// of its own. If Begin returns an error, the command was not queued, and reply is not called.
+// Begin queues a command without waiting, and later passes the outcome to reply. Unlike Propose, it does not occupy a
+// goroutine while the command is in flight. If Begin returns an error, the command was not queued, and reply is not
+// called.
 func (b *Batcher) Begin(c *stream.Command, reply Reply) error {
 	first, err := b.enqueue(&proposal{command: c, reply: reply})
 	if err != nil {

@@ -8,8 +8,9 @@ import (
 	"ursula/core/stream"
 )
 
-// Cache counts the stream entries that a node's replicas keep in memory, and the extra bytes of large entries. Index
-// stores the entries that are not in memory. Its methods may be called concurrently.
+// Cache tracks the memory that stream entries use in all replicas of a node. It has two measures: the number of
+// entries, and the bytes by which large entries exceed the ordinary size. The Index field stores the entries that are
+// not in memory. All methods may be called concurrently.
 type Cache struct {
 	Index *stream.Index
 
@@ -17,23 +18,25 @@ type Cache struct {
 	wake            chan struct{}
 }
 
-// gauge tracks one measure of a Cache: the number of entries, or their extra bytes.
+// gauge tracks one measure of a Cache: the number of stream entries, or the excess bytes of large ones. It counts idle
+// entries, which can be spilled to the index, separately from pinned entries, which cannot.
 type gauge struct {
-	limit        int64 // applies to idle only
+	limit        int64 // limit for the idle count; pinned entries are not limited
 	idle, pinned atomic.Int64
-	alarm        atomic.Int64 // the total of idle and pinned at which to wake the cache's consumer
+	alarm        atomic.Int64 // when idle+pinned reaches this value, Cache.Woken is signaled
 }
 
 func (g *gauge) total() int64 { return g.idle.Load() + g.pinned.Load() }
 func (g *gauge) full() bool   { return g.idle.Load() > g.limit }
 func (g *gauge) resetAlarm()  { g.alarm.Store(g.total() + g.limit/4 + 1) }
 
-// add adjusts the gauge, and reports whether the cache's consumer should be woken.
+// add adjusts the gauge, and reports whether Cache.Woken should be signaled.
 func (g *gauge) add(idle, pinned int64) bool {
 	return (idle != 0 || pinned != 0) && (g.idle.Add(idle)+g.pinned.Add(pinned) >= g.alarm.Load() || g.full())
 }
 
-// NewCache returns a cache for about limit idle entries. Their extra bytes are limited to stream.ExcessLimit(limit).
+// NewCache returns a cache in which limit is the approximate maximum number of idle stream entries. The excess bytes of
+// large entries are limited to stream.ExcessLimit(limit).
 func NewCache(index *stream.Index, limit int) *Cache {
 	return &Cache{
 		Index: index, entries: gauge{limit: int64(limit)}, excess: gauge{limit: stream.ExcessLimit(limit)}, wake: make(chan struct{}, 1),
@@ -51,8 +54,8 @@ func (c *Cache) Excess() stream.Excess {
 // Full reports whether the idle entries are too many or too large.
 func (c *Cache) Full() bool { return c.entries.full() || c.excess.full() }
 
-// Load returns how much spilling m would free, as a fraction of the exceeded limits. It is 0 unless the cache is
-// full.
+// Load scores how much it would help to spill m. For each limit that the cache exceeds, it adds the amount that
+// spilling m would free, divided by that limit. The score is 0 unless the cache is full.
 func (c *Cache) Load(m *stream.Machine) (load float64) {
 	if entries, pinned := m.Cached(); c.entries.full() {
 		load = float64(entries-pinned) / float64(c.entries.limit)
@@ -63,20 +66,20 @@ func (c *Cache) Load(m *stream.Machine) (load float64) {
 	return load
 }
 
-// Woken returns a channel that is signaled when the cache is full, when it has grown by a quarter of a limit since
-// Rest, and by Wake.
+// Woken returns a channel that is signaled when the cache is full, when it has grown by a quarter of either limit since
+// the last call of Rest, and when Wake is called.
 func (c *Cache) Woken() <-chan struct{} { return c.wake }
 
 // Wake signals the Woken channel. It does not block.
 func (c *Cache) Wake() { dirty.Wake(c.wake) }
 
-// Rest sets the current size as the baseline for the growth that signals Woken. Call it before waiting for Woken.
+// Rest records the cache's current size, from which Woken measures growth. Call it before waiting on Woken.
 func (c *Cache) Rest() {
 	c.entries.resetAlarm()
 	c.excess.resetAlarm()
 }
 
-// cacheShare is a replica's part of a Cache.
+// cacheShare holds the amounts that one replica contributes to the totals of a Cache.
 type cacheShare struct {
 	cache           *Cache // nil: the replica has no index, or was closed
 	entries, pinned int
@@ -105,7 +108,7 @@ func (s *cacheShare) set(entries, pinned int, excess stream.Excess) {
 	}
 }
 
-// IndexBytes returns the size of the replica's tables. It never waits.
+// IndexBytes returns the size of the replica's index tables on disk. It never blocks.
 func (r *Replica) IndexBytes() int64 { return r.cacheShare.tables.Load() }
 
 // UseCache attaches a new replica to a cache and its stream index. c may be nil.
@@ -125,8 +128,8 @@ func (r *Replica) LeaveCache() {
 	}
 }
 
-// fetch calls find under the read lock to get the index reads that an operation needs. If the replica has no index
-// tables, it returns nil without locking.
+// fetch calls the given function under the read lock, to determine which stream entries an operation must read from the
+// index. If the replica has no index tables, there is nothing to read, and fetch returns nil without locking.
 func (r *Replica) fetch(find func(*stream.Machine) *stream.Fetch) (f *stream.Fetch) {
 	if r.IndexBytes() > 0 {
 		r.View(func(m *stream.Machine) { f = find(m) })
@@ -141,8 +144,8 @@ func (r *Replica) Cached(name stream.Name) bool {
 	return f == nil
 }
 
-// Fetch loads a stream's entry from the index, unless it is in memory. It holds no lock during the disk read, unlike
-// a cache miss inside View. The error wraps stream.ErrIndex.
+// Fetch loads a stream's entry from the index, unless it is in memory. It holds no lock during the disk read, whereas
+// loading the entry inside View would hold the read lock. The error wraps stream.ErrIndex.
 func (r *Replica) Fetch(name stream.Name) error {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.Fetch(name) })
 	err := f.Read()
@@ -152,11 +155,12 @@ func (r *Replica) Fetch(name stream.Name) error {
 	return err
 }
 
-// Due is stream.Machine.Due, including the streams in the index.
+// Due returns the streams that should be expired now, and the next deadline (see stream.Machine.Due). It first loads
+// such streams from the index, so that idle ones are included.
 func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int64) {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchDue(now, grace, limit) })
 	if f.Read() != nil {
-		f = nil // the caller is woken again after the index is repaired
+		f = nil // skip the streams in the index; the caller runs again once the index is repaired
 	}
 	r.Maintain(func(m *stream.Machine) {
 		admitted := m.Admit(f)

@@ -6,11 +6,11 @@
 // delay.
 //
 // Invariants:
-//   - a Result is returned only after the command is as durable as the engine promises, and after it was applied
-//     here;
+//   - a Result is returned only after the command has been applied on this node, and is as durable as the engine
+//     promises;
 //   - readers of a Replica never see a command that is not committed;
-//   - after an error that wraps ErrUnknownOutcome, the command may still take effect: nothing is undone, and only
-//     the client can make a retry safe;
+//   - after an error that wraps ErrUnknownOutcome, the command may still take effect: nothing is undone, and a retry
+//     may execute it twice unless the client has made it idempotent;
 //   - no lock is held while waiting for disk or network.
 //
 // The engines are in memgroup and raftgroup, and their shared acceptance suite is in grouptest. The package knows
@@ -41,9 +41,10 @@ var (
 // Engine replicates the commands of one group. All methods may be called
 // concurrently.
 type Engine interface {
-	// Propose replicates and applies a command and returns its result. A refusal by the state machine is in
-	// Result.Err. A returned error means that the command was not executed, or that its outcome is unknown. The
-	// engine owns c and its data during the call, and keeps them forever after an error.
+	// Propose replicates and applies a command and returns its result. A refusal by the state machine is in Result.Err.
+	// A returned error means that the command was not executed, or that its outcome is unknown. The caller must not
+	// modify c or its data during the call. After an error it must never modify them again, because the engine may
+	// still be using them.
 	Propose(ctx context.Context, c *stream.Command) (stream.Result, error)
 	// Confirm returns nil once this node is confirmed as the leader, and has applied everything that was
 	// acknowledged or visible on any replica before the call. A following read of the Replica is then linearizable.
@@ -53,17 +54,17 @@ type Engine interface {
 	Replica() *Replica
 	// Leads reports whether this node is the leader. The answer may be slightly out of date.
 	Leads() bool
-	// Term is the term in which this node leads, 0 when it does not. No two
-	// nodes lead in one term, and no process leads twice in one.
+	// Term returns the Raft term in which this node leads, or 0 if it is not the leader. A term has at most one leader,
+	// and a process that stops leading never leads again in the same term.
 	Term() uint64
 	// Compact takes a snapshot and shortens the log. It does not block proposals. It returns nil when there is
 	// nothing to do.
 	Compact(ctx context.Context) error
-	// Close stops the engine. Proposals that wait fail.
+	// Close stops the engine. Proposals that are still waiting return an error.
 	Close() error
 }
 
-// Position is the progress of a group's leader at one moment.
+// Position describes how far a group's leader had committed its log at one moment.
 type Position struct {
 	Term      uint64
 	Commit    uint64 // index of the last committed entry, which is of this term

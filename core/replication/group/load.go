@@ -15,8 +15,8 @@ type Load struct {
 	Appends float64 // per second, averaged over about an hour
 }
 
-// Load returns the group's load at time now. Bytes is cached for a minute, because computing it sums all cold
-// objects, and several members ask every second.
+// Load returns the group's load at time now. The Bytes field is cached for a minute, because computing it means summing
+// over all cold objects, and several members ask for the load every second.
 func (r *Replica) Load(now time.Time) Load {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -49,7 +49,7 @@ const hour = 60 * 60 * 1000.0
 // a replay after a restart gives the same rate as the original appends. Times are Unix milliseconds.
 type rate struct {
 	since, last int64
-	sum         float64 // number of events, each decayed by its age at time last
+	sum         float64 // weighted count of the events; each weight has decayed up to the time r.last
 }
 
 func (r *rate) count(n int, at int64) {
@@ -66,8 +66,8 @@ func (r *rate) count(n int, at int64) {
 	r.sum += float64(n)
 }
 
-// perSecond returns the average rate over the last hour, or since the first event if that is more recent. It
-// averages over at least a minute.
+// perSecond returns the average rate over the last hour, or since the first event if that was less than an hour ago.
+// The period is never shorter than a minute.
 func (r *rate) perSecond(now int64) float64 {
 	known := max(float64(now-r.since), 60*1000)
 	sum := r.sum * math.Exp(min(0, float64(r.last-now))/hour)

@@ -14,20 +14,20 @@ import (
 // Observer is notified of the changes that a replica applies. Its methods run on the engine's goroutines, and must
 // not block or call back into the engine.
 type Observer interface {
-	// Applied reports the events of one log entry, and the change of hot memory in bytes. The events are valid only
-	// during the call, but their Data may be kept.
+	// Applied reports the events of one log entry, and by how many bytes the replica's memory use grew or shrank. The
+	// events slice is valid only during the call, but the observer may keep each event's Data.
 	Applied(events []stream.Event, memory int64)
-	// Restored reports that the state was replaced as a whole.
+	// Restored reports that the whole state was replaced, and by how many bytes the memory use changed.
 	Restored(memory int64)
-	// Led reports that this node began or ceased to lead.
+	// Led reports that this node became the group's leader, or stopped being it.
 	Led(leads bool)
 }
 
-// Replica is the state of a group on this node. One goroutine at a time applies
-// entries; any number read.
+// Replica is the state of a group on this node. Only one goroutine at a time applies log entries, but any number of
+// goroutines may read.
 type Replica struct {
 	observer     Observer
-	initialSlots slot.Share // the slots that the group owns, unless its state records others
+	initialSlots slot.Share // the group's slots, used if its replicated state records none
 
 	mu         sync.RWMutex
 	machine    *stream.Machine
@@ -41,12 +41,12 @@ type Replica struct {
 	half       atomic.Pointer[stream.Child] // likewise
 	level      atomic.Int64                 // likewise
 
-	// events is reused from entry to entry by the goroutine that applies.
+	// events is a buffer that ApplyEntry reuses for every log entry.
 	events []stream.Event
 }
 
-// NewReplica returns an empty replica of a group that begins with a share of the slots. It keeps
-// no flushed bytes in memory until Lead is called, because it may have a long log to replay.
+// NewReplica returns an empty replica of a group that initially owns the given slots. Until Lead(true) is called, the
+// replica evicts bytes as soon as they are flushed, so that replaying a long log does not fill the memory.
 func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
 	r := &Replica{observer: observer, initialSlots: share, machine: stream.OldestMachine(group)}
 	r.machine.Own(share)
@@ -54,8 +54,8 @@ func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
 	return r
 }
 
-// Lead tells the replica whether this node leads the group. A leader keeps flushed bytes in
-// memory for as long as its budget allows.
+// Lead tells the replica whether this node leads the group. A leader keeps flushed bytes in memory until the node needs
+// the space. A follower evicts them at once.
 func (r *Replica) Lead(leads bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -69,19 +69,20 @@ func (r *Replica) Err() (err error) {
 	return err
 }
 
-// View calls read with the machine, which it must not change, keep or use
-// after it returns. It must not wait for anything. Call Fetch first for a stream that may be idle.
+// View calls the given function with the state machine, under the read lock. The function must not block, modify the
+// machine, or use it after returning. To read a stream that may be idle, call Fetch first, so that the function does
+// not have to wait for the disk.
 func (r *Replica) View(read func(*stream.Machine)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	read(r.machine)
 }
 
-// Streams returns the number of streams, and of expired streams that are still kept. It
-// never waits.
+// Streams returns the number of streams, and the number of expired streams that are still retained. It never blocks.
 func (r *Replica) Streams() (streams, expired int64) { return r.streams.Load(), r.expired.Load() }
 
-// Child returns the child state of the latest split, or nil if the group no longer keeps it. It never blocks.
+// Child returns the initial state of the group that was last split off from this one. It returns nil if there is none,
+// or if this group no longer keeps that state. It never blocks.
 func (r *Replica) Child() *stream.Child { return r.half.Load() }
 
 // Level returns the group's feature version. It never blocks.
@@ -98,15 +99,17 @@ func (r *Replica) count() {
 	}
 }
 
-// publish stores n only if it changed, to avoid invalidating the cache line on the cores that read the counter.
+// publish stores n in counter only if the value differs, because every store invalidates the CPU cache line on the
+// cores that read the counter.
 func publish(counter *atomic.Int64, n int) {
 	if int64(n) != counter.Load() {
 		counter.Store(int64(n))
 	}
 }
 
-// Maintain calls change with the machine under the write lock, for changes to node-local state such as
-// stream.Machine.Due and Evict. As with View, change must not block or keep the machine.
+// Maintain calls the given function with the state machine, under the write lock. It is for changes that are not
+// replicated, such as those of stream.Machine.Due and Evict. As with View, the function must not block or keep the
+// machine.
 func (r *Replica) Maintain(change func(*stream.Machine)) {
 	r.mu.Lock()
 	before := r.machine.Memory()
@@ -119,8 +122,8 @@ func (r *Replica) Maintain(change func(*stream.Machine)) {
 	}
 }
 
-// ApplyEntry applies the commands of a committed log entry and returns their results. index and term are the
-// entry's, or 0 for an engine without a log. t is nil unless the entry is traced.
+// ApplyEntry applies the commands of a committed log entry and returns their results. index and term identify the
+// entry, and are 0 for an engine without a log. t is nil unless the entry is traced.
 //
 // After stream.ErrIndex, the caller may repair the state and try again. If the entry cannot be decoded, the caller
 // must stop, because its state no longer matches the group's.
@@ -181,7 +184,8 @@ func (r *Replica) Freeze() *stream.Snapshot {
 	return r.machine.Freeze()
 }
 
-// Cut begins a checkpoint. It returns the replicated state, and the changes since the checkpoint base.
+// Cut begins a checkpoint. It returns a point-in-time copy of the replicated state, with the changes since the previous
+// checkpoint, which base identifies.
 func (r *Replica) Cut(base stream.Base) *stream.Cut {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -189,7 +193,7 @@ func (r *Replica) Cut(base stream.Base) *stream.Cut {
 	return r.machine.Cut(base)
 }
 
-// Restore replaces the state, and releases the former one.
+// Restore replaces the replica's state machine with m, and releases the old machine.
 func (r *Replica) Restore(m *stream.Machine) {
 	r.mu.Lock()
 	grown := m.Memory() - r.machine.Memory()

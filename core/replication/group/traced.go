@@ -13,18 +13,18 @@ type Stage uint8
 // The stages in their order. An engine without a log or without other nodes skips some.
 const (
 	Storing   Stage = iota // the log began to store the entry on this node
-	Stored                 // the entry is as durable on this node as the log makes it
+	Stored                 // the log finished storing the entry on this node
 	Committed              // a majority has the entry, so it will be applied
 	Applied                // the commands took effect
 	Published              // readers at the tail were notified
 	stages
 )
 
-// Timings holds the times at which an entry reached its stages. It exists only for an entry with a traced command,
-// and Reached and Index do nothing on nil.
+// Timings holds the times at which an entry reached its stages. It exists only for an entry with a traced command, and
+// is nil otherwise. The methods Reached and Index may be called on a nil Timings, and then do nothing.
 //
-// It needs no lock. The stages are recorded one after the other, and all before the proposal succeeds. After an
-// error the timings are not read.
+// Timings needs no lock, because its uses never overlap: the stages are recorded one after the other, and the proposer
+// reads them only after its proposal has succeeded. After a failed proposal they are not read.
 type Timings struct {
 	entry    []byte
 	commands int
@@ -46,8 +46,9 @@ func (t *Timings) Index(i uint64) {
 	}
 }
 
-// report adds the entry's steps to the span of one of its commands. Two intervals get no step, because the gaps show
-// them: the wait in the queue before the first step, and applying the command before the last.
+// report adds child spans for the entry's journal write, quorum wait and reader notification to the span of one of its
+// commands. Waiting in the queue and applying the command get no child span, because they are visible as the gaps
+// before the first child span and before the last.
 func (t *Timings) report(span trace.Span) {
 	span.Note(
 		trace.Attribute{Key: "ursula.entry.commands", Number: int64(t.commands)},
@@ -104,8 +105,8 @@ func (b *Batcher) trace(ctx context.Context) *traced {
 	return t
 }
 
-// timingsOf returns new timings for a batch's entry, or nil if none of its commands is traced. It links the spans of
-// all traced commands to the first one, because they share the entry.
+// timingsOf returns new timings for a batch's entry, or nil if none of its commands is traced. The commands share one
+// log entry, so it links the span of each traced command to the span of the first one.
 func (b *Batcher) timingsOf(batch []*proposal) *Timings {
 	if b.tracer == nil {
 		return nil
@@ -133,8 +134,8 @@ func (t *traced) attach(timings *Timings) {
 	}
 }
 
-// abandon ends the span of a proposal without an answer. It leaves out the timings, which
-// may still change.
+// abandon ends the span of a proposal that got no result. It does not report the timings, because the entry may still
+// be in flight, and other goroutines may be writing them.
 func (t *traced) abandon(err error) {
 	if t != nil {
 		t.span.End(time.Now(), err)

@@ -31,8 +31,9 @@ func (c *Elections) record(state raft.RaftState) {
 // Elections returns the current counts. It may be called at any time.
 func (e *Engine) Elections() Elections { return stats.Snapshot(e.options.Elections) }
 
-// Compete makes this node campaign as soon as it gets a vote request from a candidate whose log is behind its own.
-// In a failover with two survivors, that candidate cannot win. The mode lasts until end is called.
+// Compete makes this node campaign as soon as it gets a vote request from a candidate whose log is behind its own. When
+// only two voters survive, that candidate cannot win, because this node refuses its vote. Calling the returned function
+// turns this behaviour off.
 func (e *Engine) Compete() (end func()) {
 	e.competing.Add(1)
 	e.counterCampaign(e.raft.CurrentTerm()) // the vote request may have arrived before this call
@@ -46,8 +47,8 @@ func (e *Engine) Campaign() {
 	}
 }
 
-// observeCandidate records a vote request, and starts a counter-campaign if this node is competing and the
-// candidate's log is behind. It runs on Raft's main loop, before Raft handles the request.
+// observeCandidate records a vote request. If Compete is in effect and the candidate's log is behind this node's, it
+// makes this node campaign too. It runs on Raft's main loop, before Raft handles the request.
 func (e *Engine) observeCandidate(r *raft.RequestVoteRequest) {
 	e.candidate = *r
 	if r.Term <= e.raft.CurrentTerm() || !e.candidateIsBehind(r) {
@@ -59,8 +60,8 @@ func (e *Engine) observeCandidate(r *raft.RequestVoteRequest) {
 	}
 }
 
-// counterCampaign makes this node a candidate if the candidate of term had an outdated log. It does so at most once
-// for each such request.
+// counterCampaign makes this node a candidate if observeCandidate has seen a vote request in the given term from a node
+// whose log is behind. It does so at most once for each such request.
 func (e *Engine) counterCampaign(term uint64) {
 	if term != 0 && e.staleCandidateTerm.CompareAndSwap(term, 0) {
 		e.injector.campaign(e.options.NodeID)
@@ -76,7 +77,8 @@ func (e *Engine) candidateIsBehind(r *raft.RequestVoteRequest) bool {
 	return r.LastLogTerm < last.Term || r.LastLogTerm == last.Term && r.LastLogIndex < last.Index
 }
 
-// The stable keys of hashicorp/raft, which it does not export. TestRaftStableKeys pins them.
+// These are the keys that hashicorp/raft uses in its stable store. It does not export them, so TestRaftStableKeys
+// checks that they still match.
 const (
 	termKey          = "CurrentTerm"
 	voteTermKey      = "LastVoteTerm"
@@ -92,15 +94,16 @@ type atomicStore interface {
 //
 //   - Raft stores a vote's term and its candidate in two calls. voteStore writes them together, because the new term
 //     with the previous candidate would be a vote for a node whose log was never compared.
-//   - Raft grants a stored vote again without comparing logs. voteStore compares them, because earlier releases may
-//     have left such a torn vote on the disk, and it cannot be told from a valid one.
+//   - If a candidate repeats its request, Raft grants the stored vote again without comparing logs. voteStore compares
+//     them, because a crash in an earlier release may have left a new term with the previous candidate on disk, and
+//     that looks like a valid vote.
 //   - A replica that has dropped acknowledged entries votes only for candidates that have them (Engine.mayVote).
 //   - The stored term never decreases, and no vote is granted for an earlier term. Raft handles heartbeats outside
 //     its main loop, so a heartbeat that races with the start of a campaign could overwrite the new term with the
 //     leader's.
-//   - Raft panics if it cannot store a term, so voteStore hides that error. Until the term is stored, the replica
-//     sends no response and no vote request, and accepts no entry or snapshot from a leader (requireTerm). So a
-//     crash in between is equivalent to never having seen the term.
+//   - Raft panics if it cannot store a term, so voteStore hides that error. Until the term is stored, the replica sends
+//     no response and no vote request, and accepts no entry or snapshot from a leader (requireTerm). No other node can
+//     therefore depend on the term, and if this node crashes before storing it, it is as if it had never seen the term.
 //
 // Raft stores a vote before it grants it, and does not grant it if the write fails.
 type voteStore struct {
@@ -129,7 +132,8 @@ func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// storeTerm raises the stored term to term, or to a later one whose write has failed.
+// storeTerm raises the stored term to the given one. If an earlier write of a higher term failed, it writes that higher
+// term instead.
 func (s *voteStore) storeTerm(term uint64) error {
 	s.termWrite.Lock()
 	defer s.termWrite.Unlock()
@@ -160,8 +164,8 @@ type termLog struct {
 // StoreLog implements raft.LogStore.
 func (l termLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements raft.LogStore. An injected correction of the log's end (sentinelIndex) is always allowed,
-// because it writes nothing and must work on a full disk.
+// StoreLogs implements raft.LogStore. The request that rpcInjector.logEnd injects, recognized by sentinelIndex, is
+// allowed even if the term is not stored, because it writes nothing and must work on a full disk.
 func (l termLog) StoreLogs(entries []*raft.Log) error {
 	if err := l.votes.requireTerm(); err != nil && entries[0].Index != sentinelIndex {
 		return err
@@ -180,7 +184,8 @@ func (l termLog) DeleteRange(from, to uint64) error {
 	return l.monotonicLog.DeleteRange(from, to)
 }
 
-// beginVote checks that a vote in term is allowed, and buffers the term until Raft sets the candidate.
+// beginVote checks that a vote in the given term is allowed. It keeps the term in memory, so that Set can write it
+// together with the candidate.
 func (s *voteStore) beginVote(term uint64) error {
 	if err := s.requireTerm(); err != nil {
 		return err
@@ -212,15 +217,16 @@ func (s *voteStore) Set(key, value []byte) error {
 	if store, ok := s.StableStore.(atomicStore); ok {
 		return store.SetAll(map[string][]byte{voteTermKey: binary.BigEndian.AppendUint64(nil, term), voteCandidateKey: value})
 	}
-	// In-memory stores have no SetAll. The term is written last, so a failure in between only changes the vote of a
-	// past term.
+	// In-memory stores have no SetAll, so write the candidate first and the term last. A failure in between pairs the
+	// new candidate with the term of the previous vote, which is harmless because that term is over.
 	if err := s.StableStore.Set(key, value); err != nil {
 		return err
 	}
 	return s.StableStore.SetUint64([]byte(voteTermKey), term)
 }
 
-// Get implements raft.StableStore. Raft reads the stored candidate only to answer a request for a vote.
+// Get implements raft.StableStore. Raft reads the candidate of the stored vote only to answer a vote request, and
+// grants the vote again if the same candidate asks. Get hides the candidate unless mayRepeat allows that.
 func (s *voteStore) Get(key []byte) ([]byte, error) {
 	value, err := s.StableStore.Get(key)
 	if string(key) != voteCandidateKey || err != nil || value == nil {

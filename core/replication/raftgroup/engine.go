@@ -49,14 +49,14 @@ type Engine struct {
 	alone              atomic.Bool
 	changing           atomic.Int32  // number of membership changes in progress
 	competing          atomic.Int32  // number of active Compete calls
-	staleCandidateTerm atomic.Uint64 // latest term whose candidate's log was behind; 0 after the counter-campaign
+	staleCandidateTerm atomic.Uint64 // latest term with a candidate whose log was behind ours; see counterCampaign
 	voters             atomic.Pointer[voters]
-	failedTransfers    sync.Map // node id to the term of the last failed leadership transfer to that node
+	failedTransfers    sync.Map // maps a node id to the term of the last failed leadership transfer to that node
 	// proposalSlot is a semaphore of size one. It is held while an entry is in flight, and during a leadership
 	// transfer.
 	proposalSlot   chan struct{}
 	lastChild      *stream.Child // the last value passed to Options.Split; used only by the goroutine that applies entries
-	stored         atomic.Bool   // the group can be restored from its own snapshots
+	stored         atomic.Bool   // the replica no longer needs its parent group's state to restart; see Stored
 	snapshotTables snapshotTables
 	repairPause    repairPause
 	repaired       atomic.Bool // the index was repaired since the last Save
@@ -100,9 +100,9 @@ func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
 	return e.batcher.Begin(c, reply)
 }
 
-// reserve reserves disk space for a command that grows the log. That includes TTL renewals by reads, because any
-// number of them may arrive while the disk is full. Commands that help to free space skip the reservation, and use
-// the journal's own reserve.
+// reserve reserves journal space for a command, or fails if the disk is full. Even the TTL renewals that reads cause
+// need a reservation, because an unlimited number of them may arrive while the disk is full. Commands that help to free
+// space need none: they use space that the journal sets aside for them.
 func (e *Engine) reserve(c *stream.Command) error {
 	if e.options.Reserve == nil || !c.Op.ReservesDisk() {
 		return nil
@@ -156,8 +156,9 @@ func (e *Engine) Term() uint64 { return e.leadership.term() }
 // Compact implements group.Engine.
 func (e *Engine) Compact(ctx context.Context) error { return e.snapshot(ctx, e.options.TrailingLogs) }
 
-// Shrink is Compact for a full disk. It keeps as little of the log as possible, even though a lagging follower will
-// then need a snapshot. It does nothing if the newest snapshot covers all commands and the log is already minimal.
+// Shrink is like Compact, but for use when the disk is full. It keeps as little of the log as possible, even though a
+// lagging follower will then need a snapshot. It does nothing if the newest snapshot covers all commands and the log is
+// already minimal.
 func (e *Engine) Shrink(ctx context.Context) error {
 	if done, err := e.shrunk(); done || err != nil {
 		return err
@@ -197,8 +198,9 @@ type waitingTransport interface {
 // Close implements group.Engine. It waits for proposals and barriers in flight before it shuts Raft down, because
 // Raft's shutdown discards committed entries that are not applied yet, and never answers their proposers.
 //
-// That wait could be endless if followers answer heartbeats but have no disk space for the entry. So after
-// Timers.Lease, Close stops the transport, which makes the leader step down and fail the entry.
+// That wait would never end if the followers answered heartbeats but had no disk space for the entry in flight. So
+// after Timers.Lease, Close stops the transport. The leader then loses contact with its followers, steps down, and
+// fails the entry.
 func (e *Engine) Close() (err error) {
 	e.closeOnce.Do(func() {
 		stuck := time.AfterFunc(e.options.Timers.Lease, e.stopTransport)
@@ -347,9 +349,10 @@ func (e *Engine) bootstrap(config *raft.Config) error {
 	return nil
 }
 
-// bootstrapStore is a stable store that reports the bootstrap term as 0. Raft's bootstrap stores term 1 first and
-// the configuration entry second. After a crash in between, Raft would treat the group as bootstrapped, and it would
-// never have voters. Hiding the term loses no vote, because the first election is for term 2.
+// bootstrapStore is a stable store that reports a stored term of 1 as 0. To create a group, Raft first stores term 1
+// and then the initial configuration entry. After a crash between the two writes, Raft would see the term and consider
+// the group created, although it has no voters. Hiding the term makes Raft repeat both writes. It loses no vote,
+// because the first election is for term 2.
 type bootstrapStore struct{ raft.StableStore }
 
 const bootstrapTerm = 1
@@ -363,7 +366,7 @@ func (s bootstrapStore) GetUint64(key []byte) (uint64, error) {
 	return value, err
 }
 
-// Install replaces the state of a new group of which this node is the only member.
+// Install replaces the group's state with m. The group must be new, and this node must be its only member.
 func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
 	if err := e.Confirm(ctx); err != nil {
 		return err

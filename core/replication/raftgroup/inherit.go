@@ -13,20 +13,21 @@ import (
 	"ursula/core/stream"
 )
 
-// childSnapshots is the snapshot store of a group that was created by a split. Until the child has stored a snapshot
-// of its own, the store lists its initial state as a snapshot that ends at the split entry. That state is in memory,
-// and durable only as part of the parent group.
+// childSnapshots is the snapshot store of a group that was created by a split. Until the child has stored a snapshot of
+// its own, the store lists the child's initial state as a snapshot, which ends at the parent's log entry for the split.
+// That state is in memory, and durable only as part of the parent group.
 type childSnapshots struct {
 	raft.SnapshotStore
-	half *stream.Child // describes the split; has no state
+	half *stream.Child // only the description of the split, without the child's streams
 }
 
-// firstID is the id under which the initial state is listed until it is stored.
+// firstID is the snapshot id under which a child's initial state is listed until it is written to disk.
 const firstID = "split"
 
 var errNotStored = errors.New("the state that the group began with is not on disk yet")
 
-// meta describes the first snapshot. The split entry counts as its configuration entry.
+// meta returns Raft's metadata for the child's initial state. It presents the log entry of the split as the entry that
+// set the child's configuration.
 func (s *childSnapshots) meta() *raft.SnapshotMeta {
 	h := s.half
 	m := &raft.SnapshotMeta{
@@ -47,8 +48,9 @@ func (s *childSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{s.meta()}, nil
 }
 
-// Open implements raft.SnapshotStore. Reading the first snapshot fails until it is stored. The local state machine
-// does not read it, because it gets the state directly, and a follower that needs it has to wait.
+// Open implements raft.SnapshotStore. Until the child's initial state is on disk, reading it as a snapshot fails. This
+// node's state machine never reads it, because it gets the state directly from memory. A follower that needs the
+// snapshot has to wait.
 func (s *childSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if id != firstID {
 		return s.SnapshotStore.Open(id)
@@ -60,7 +62,7 @@ type notStored struct{}
 
 func (notStored) Read([]byte) (int, error) { return 0, errNotStored }
 
-// store puts the first snapshot on disk, unless there is a newer one.
+// store writes the child's initial state to disk as a snapshot, unless a snapshot is already stored.
 func (s *childSnapshots) store(state *stream.Snapshot, t raft.Transport, named *snapshotTables) error {
 	if stored, err := s.SnapshotStore.List(); err != nil || len(stored) > 0 {
 		return err
@@ -73,9 +75,9 @@ func (s *childSnapshots) store(state *stream.Snapshot, t raft.Transport, named *
 	return named.store(stateSnapshot{s.half.Index, state}, sink)
 }
 
-// loadChildState initializes a child of a split from Options.Half, unless that is outdated, and returns the state
-// for Raft to restore. The engine keeps only the description of the split, so that the state's index tables can be
-// deleted later.
+// loadChildState initializes a child of a split from its initial state in Options.Half, and returns that state for Raft
+// to restore. It returns nil if childStateOutdated rules the state out. The engine keeps only the description of the
+// split, and no reference to the initial state, so that the state's index tables can be deleted later.
 func (e *Engine) loadChildState() (*decoder, error) {
 	o := &e.options
 	half := o.Half
@@ -100,10 +102,10 @@ func (e *Engine) loadChildState() (*decoder, error) {
 	return &decoder{applied: o.Half.Index, state: state}, nil
 }
 
-// childStateOutdated reports whether the group must not start from Options.Half: it is nil, or this node has a
-// snapshot of the group, or has released an earlier replica of it. The last case matters because the parent may
-// report its split again after a restart, and initial voters that have since left the group must not start it a
-// second time.
+// childStateOutdated reports whether the group must not start from the initial state in Options.Half. That is so if
+// there is no such state, if this node has a snapshot of the group, or if it has dropped an earlier replica of the
+// group. The last case matters because the parent may report its split again after a restart. Initial voters that have
+// since left the child must not start it a second time, or they could elect a leader among themselves.
 func (o *Options) childStateOutdated() (bool, error) {
 	if o.Half == nil {
 		return true, nil
@@ -115,11 +117,12 @@ func (o *Options) childStateOutdated() (bool, error) {
 	return at != (End{}), err
 }
 
-// firstKey is the stable key for the index of the split entry. The node acknowledges that entry to the child's
-// leader, although only the parent's log has it until the first snapshot is stored. LogEnd therefore counts it.
+// firstKey is the key, in Raft's stable store, for the index of the split entry that created this group. Until the
+// child's first snapshot is stored, only the parent's log has that entry. The node acknowledges it to the child's
+// leader all the same, so LogEnd must report at least this index.
 const firstKey = "First"
 
-// raiseTerm raises the stored term to at least term, so that the next leader gets a later one.
+// raiseTerm raises the stored term to the given one if it is lower, so that the next leader is elected in a later term.
 func raiseTerm(stable raft.StableStore, term uint64) error {
 	known, err := stableUint64(stable, termKey)
 	if err != nil {
@@ -131,8 +134,8 @@ func raiseTerm(stable raft.StableStore, term uint64) error {
 	return SetTerm(stable, term)
 }
 
-// firstSnapshotDelay postpones a child's first snapshot, so that requests which waited for its election get the disk
-// first.
+// firstSnapshotDelay postpones a child's first snapshot, so that its disk writes do not slow down the requests that
+// were waiting for the child's first election.
 const firstSnapshotDelay = 100 * time.Millisecond
 
 // storeFirst stores a child's first snapshot. It waits for the election first, which is more urgent for clients. It

@@ -29,9 +29,10 @@ func (f rpcInjector) inject(message any, answer chan raft.RPCResponse) bool {
 	return f.transport != nil && f.transport.Inject(raft.RPC{Command: message, RespChan: answer})
 }
 
-// heartbeat injects an empty AppendEntries request which says that the leader has committed up to p.
-// Raft.appendEntries checks the term and the entry at p as usual, and then commits ("Update the commit index").
-// Otherwise a follower would learn of the latest commit only with the next entry, or after the commit timeout.
+// heartbeat injects an empty AppendEntries request which says that the leader has committed its log up to p.
+// Raft.appendEntries checks the term and the entry at p as usual, and then commits (at its comment "Update the commit
+// index"). Without this request, a follower would learn of the latest commit only with the next entry, or after the
+// commit timeout.
 func (f rpcInjector) heartbeat(leader string, p group.Position) bool {
 	return f.inject(&raft.AppendEntriesRequest{
 		RPCHeader: rpcHeader(raft.ServerID(leader), raft.ServerAddress(leader)),
@@ -40,9 +41,9 @@ func (f rpcInjector) heartbeat(leader string, p group.Position) bool {
 }
 
 // campaign makes this node a candidate at once, by injecting the TimeoutNow request of a leadership transfer
-// (Raft.timeoutNow). Raft.runCandidate then skips the pre-vote. Otherwise the node would wait for its own election
-// timer, and for that of another follower. The returned channel receives a value when the node is a candidate. It is
-// nil if the RPC was dropped.
+// (Raft.timeoutNow). Raft.runCandidate then skips the pre-vote. A normal election would wait for this node's timer, and
+// then for another follower's timer too, because a follower rejects pre-votes while it still knows a leader. The
+// returned channel receives a value when the node is a candidate. It is nil if the RPC was dropped.
 func (f rpcInjector) campaign(self string) <-chan raft.RPCResponse {
 	answer := make(chan raft.RPCResponse, 1)
 	if !f.inject(&raft.TimeoutNowRequest{RPCHeader: rpcHeader(raft.ServerID(self), raft.ServerAddress(self))}, answer) {
@@ -51,17 +52,18 @@ func (f rpcInjector) campaign(self string) <-chan raft.RPCResponse {
 	return answer
 }
 
-// sentinelIndex is larger than any real log index. An entry with this index marks an injected correction (logEnd).
+// sentinelIndex is larger than any real log index. An entry with this index marks a request as injected by
+// rpcInjector.logEnd, to correct the last index that Raft has cached.
 const sentinelIndex = 1<<63 - 1
 
-// logEnd corrects Raft's cached last index and term to end, the real end of the log. The cache is wrong after some
-// failed writes on a full disk, and after Raft.installSnapshot has replaced the log. Only an AppendEntries request
-// can correct it.
+// logEnd sets the last index and term that Raft has cached to those of the given entry, which is the real end of the
+// log. The cached values are wrong after some failed writes on a full disk, and after Raft.installSnapshot has replaced
+// the log. Only an AppendEntries request can correct them.
 //
-// Raft.appendEntries passes entries beyond its last index to the log store ("Process any new entries"), and caches
-// the last of them as the end of the log ("Update the lastLog"). So the request has two entries: one at
-// sentinelIndex, which tells tailLog to store nothing, and end. answer receives a value when Raft has handled the
-// request.
+// Raft.appendEntries passes entries beyond its last index to the log store ("Process any new entries"), and caches the
+// last of them as the end of the log ("Update the lastLog"). So the injected request has two entries. The first has
+// sentinelIndex, which is always beyond Raft's last index and tells tailLog to store nothing. The second is the real
+// last entry, which Raft then caches. The answer channel receives a value when Raft has handled the request.
 func (f rpcInjector) logEnd(r *raft.Raft, end raft.Log, answer chan raft.RPCResponse) bool {
 	address, id := r.LeaderWithID()
 	return f.inject(&raft.AppendEntriesRequest{

@@ -41,8 +41,9 @@ func newLeadership(changed func(bool)) *leadership {
 
 // follow updates the leadership from Raft's notifications until the engine is closed.
 //
-// Notifications have no term and may be handled late. Those that arrive while Raft still leads in the last served
-// term are about earlier terms. follow ignores them, so that the node never starts to serve twice in one term.
+// Notifications carry no term and may be handled late. If Raft is still the leader of the term in which this node last
+// began to serve, the notification must be about an earlier term. follow ignores it, so that the node never starts to
+// serve twice in one term.
 func (l *leadership) follow(notify <-chan bool, e *Engine) {
 	var served uint64
 	for {
@@ -63,8 +64,9 @@ func (l *leadership) follow(notify <-chan bool, e *Engine) {
 	}
 }
 
-// servingTerm prepares a newly elected leader, and returns the term in which it may serve, or 0. If the term changes
-// meanwhile, the notification was stale, and Raft will send another.
+// servingTerm prepares a newly elected leader to serve, by committing a barrier and Options.FirstCommand. It returns
+// the term in which the node may serve, or 0 if it may not. It also returns 0 if the term changes meanwhile, because
+// Raft will then send another notification.
 func (e *Engine) servingTerm(elected bool) uint64 {
 	r := e.raft
 	term := r.CurrentTerm()
@@ -114,8 +116,8 @@ func (l *leadership) term() uint64 {
 	return l.held
 }
 
-// wait returns nil once this node holds the leadership. While there is no leader, it waits for the election. It
-// returns group.ErrNoLeader if otherLeader names another node.
+// wait returns nil once this node holds the leadership. While there is no leader, it waits for the election. It returns
+// group.ErrNoLeader as soon as the otherLeader function returns the id of another node.
 func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-chan struct{})) error {
 	for {
 		l.mu.Lock()
@@ -141,11 +143,11 @@ func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-cha
 	}
 }
 
-// Start is the position at which a leadership begins.
+// Start is the log position at which a new leader begins its term.
 type Start struct {
 	Term    uint64
 	Applied uint64 // index of the last command before this leadership
-	Index   uint64 // index that its first command gets, unless a membership change comes first
+	Index   uint64 // index that the leader's first command gets, unless a membership change precedes it
 }
 
 // commitFirst commits Options.FirstCommand for a term whose barrier has been applied.
@@ -187,9 +189,9 @@ type leaderTracker struct {
 
 type knownLeader struct {
 	id      string
-	changed chan struct{} // closed when id is outdated
+	changed chan struct{} // closed when the id field is no longer current
 	last    string        // the most recent leader; unlike id, it is kept while there is none
-	next    chan struct{} // closed when a node other than last becomes the leader
+	next    chan struct{} // closed when a node other than the one in the field last becomes the leader
 }
 
 func newLeaderTracker() *leaderTracker {
@@ -229,8 +231,8 @@ func (e *Engine) Leader() (id string, changed <-chan struct{}) {
 	return k.id, k.changed
 }
 
-// LeaderReplaced returns a channel that is closed once a node other than id is known to be the leader. Callers use
-// it to stop waiting for a response from id, which may never come.
+// LeaderReplaced returns a channel that is closed once a node other than the given one is known to be the leader.
+// Callers use it to stop waiting for the former leader's response, which may never come.
 func (e *Engine) LeaderReplaced(id string) <-chan struct{} {
 	k := e.leader.current.Load()
 	if k.last != id && k.last != "" {
@@ -291,7 +293,7 @@ func (e *Engine) refreshLeader() {
 	}
 }
 
-// otherLeader is Leader, but returns "" if the leader is this node.
+// otherLeader is like Leader, but returns "" if the leader is this node.
 func (e *Engine) otherLeader() (id string, changed <-chan struct{}) {
 	id, changed = e.Leader()
 	if id == e.options.NodeID {

@@ -22,14 +22,15 @@ import (
 // snapshotTables retains the index tables that stored snapshots refer to, so that they are not deleted. They stay
 // retained after the engine is closed.
 type snapshotTables struct {
-	committing iolock.Mutex // serializes commits, so that for a reused id the recorded tables match the file on disk
+	committing iolock.Mutex // serializes commit, so that if an id is reused, its recorded tables match the file
 
 	mu     sync.Mutex
-	tables map[string][]stream.Table // by snapshot id; "" is the snapshot that the engine started from
+	tables map[string][]stream.Table // by snapshot id; the key "" stands for the snapshot loaded at startup
 	newest []stream.Table            // tables of the most recently stored snapshot
 }
 
-// add retains the tables of a snapshot before it is committed, because the file may exist even if the commit fails.
+// add retains the index tables of a snapshot. It is called before the snapshot file is committed, because the file may
+// exist even if the commit fails.
 func (n *snapshotTables) add(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -42,8 +43,8 @@ func (n *snapshotTables) add(id string, tables []stream.Table) {
 	n.tables[id] = append(n.tables[id], tables...)
 }
 
-// stored is called once a snapshot is durable. It releases the tables of the replaced snapshots: those with smaller
-// ids, and an earlier one with the same id.
+// stored is called once a snapshot is durable. It releases the index tables of the snapshots that this one replaces:
+// all with a smaller id, and any earlier one with the same id.
 func (n *snapshotTables) stored(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -84,10 +85,12 @@ func (n *snapshotTables) commit(sink raft.SnapshotSink, tables []stream.Table) e
 	return err
 }
 
-// Unsaved estimates the number of index rows in tables that no stored snapshot refers to. A restart would have to
-// rebuild them from the log. It returns 0 while the feature version does not allow local snapshots. It returns
-// math.MaxInt, to force a snapshot, after a repair, or if the stored snapshot refers to a damaged table that the
-// state no longer uses.
+// Unsaved estimates the number of stream entries in index tables that the stored snapshot does not refer to. A restart
+// would have to rebuild those entries from the log. The count is 0 while the feature version does not allow local
+// snapshots.
+//
+// To make the caller take a snapshot, Unsaved returns math.MaxInt in two cases: the index was repaired since the last
+// Save, or the stored snapshot refers to a damaged table that the current state no longer uses.
 func (e *Engine) Unsaved() (rows int) {
 	e.snapshotTables.mu.Lock()
 	saved := e.snapshotTables.newest
@@ -105,13 +108,14 @@ func (e *Engine) Unsaved() (rows int) {
 	return rows
 }
 
-// Replaced returns the size of the tables that only the stored snapshot needs. Save frees them.
+// Replaced returns the size of the index tables that the stored snapshot refers to, but the current state no longer
+// uses. Calling Save frees that disk space.
 func (e *Engine) Replaced() (bytes int64) {
 	e.snapshotTables.mu.Lock()
 	replaced := slices.Clone(e.snapshotTables.newest)
 	e.snapshotTables.mu.Unlock()
 	e.replica.View(func(m *stream.Machine) {
-		if m.Child() != nil || m.Err() != nil { // the next snapshot would refer to them too, or fail
+		if m.Child() != nil || m.Err() != nil { // a new snapshot would free nothing: it would keep the tables, or fail
 			replaced = nil
 		}
 		m.EachTable(func(used stream.Table, _ int) {
@@ -124,8 +128,9 @@ func (e *Engine) Replaced() (bytes int64) {
 	return bytes
 }
 
-// Save takes a snapshot so that a restart has less log to replay. Unlike Compact, it keeps the whole log if the
-// group has other members, because sending a large snapshot to a lagging follower would cost more.
+// Save takes a snapshot so that a restart has less log to replay. Unlike Compact, it keeps the whole log if the group
+// has other members, because a lagging follower would otherwise need the whole snapshot, which costs more than keeping
+// the log.
 func (e *Engine) Save(ctx context.Context) error {
 	repaired, trailing := e.repaired.Swap(false), uint64(math.MaxInt64)
 	if e.alone.Load() {
@@ -138,7 +143,7 @@ func (e *Engine) Save(ctx context.Context) error {
 	return err
 }
 
-// snapshot takes a snapshot, and keeps the last trailing entries of the log.
+// snapshot takes a snapshot and shortens the log. keepEntries is the number of recent log entries to keep.
 func (e *Engine) snapshot(ctx context.Context, keepEntries uint64) error {
 	select {
 	case e.snapshotting <- struct{}{}:
@@ -176,8 +181,8 @@ func isLocal(r *bufio.Reader) bool {
 	return err == nil && stream.IsLocal(header[appliedBytes:])
 }
 
-// NamesTables reports whether the newest snapshot in store may refer to index tables: it is a local snapshot, or
-// cannot be read.
+// NamesTables reports whether the newest snapshot in the given store may refer to index tables. That is so if it is a
+// local snapshot, and is assumed if it cannot be read.
 func NamesTables(store raft.SnapshotStore) bool {
 	newest, err := store.List()
 	if err != nil || len(newest) == 0 {
@@ -222,8 +227,8 @@ func (t *checkedTransport) InstallSnapshot(
 	})
 }
 
-// portable calls use with the portable form and its size. It encodes the state twice, once for the size and once for
-// the content, to avoid buffering it in memory.
+// portable calls the given function with a reader of the portable snapshot and its size. It encodes the state twice,
+// once for the size and once for the content, to avoid buffering it in memory.
 func (f stateSnapshot) portable(use func(content io.Reader, size int64) error) error {
 	size, err := f.WriteTo(io.Discard)
 	if err != nil {

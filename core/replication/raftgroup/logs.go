@@ -13,7 +13,8 @@ import (
 	"ursula/core/replication/group"
 )
 
-// monotonicLog is a log without gaps. Wrappers embed it, because Raft looks for IsMonotonic on the outermost one.
+// monotonicLog is a log without gaps. Log store wrappers embed this interface rather than raft.LogStore, because Raft
+// looks for the IsMonotonic method only on the outermost wrapper.
 type monotonicLog interface {
 	raft.LogStore
 	raft.MonotonicLogStore
@@ -36,8 +37,8 @@ type aheadLog struct {
 	to     aheadSender
 }
 
-// StoreLogs implements raft.LogStore. It sends ahead only commands of the term in which this node leads. That
-// excludes entries that it stores as a follower, and membership changes, which are rare.
+// StoreLogs implements raft.LogStore. It sends entries before storing them only if they are commands of the term in
+// which this node leads. That excludes entries that it stores as a follower, and membership changes, which are rare.
 func (l aheadLog) StoreLogs(entries []*raft.Log) error {
 	if term := l.engine.leadership.term(); term != 0 && allCommands(entries, term) {
 		l.to.SendAhead(entries, l.engine.raft.CommitIndex())
@@ -54,9 +55,10 @@ func allCommands(entries []*raft.Log, term uint64) bool {
 // memoryLogBytes is the size below which an in-memory log is never compacted.
 const memoryLogBytes = 1 << 20
 
-// memoryLog is an in-memory log store and stable store. It requests a snapshot when it is larger than both the last
-// snapshot and memoryLogBytes. So the log uses no more memory than the state, and the cost of snapshots is
-// proportional to the bytes appended.
+// memoryLog is an in-memory log store and stable store. It requests a snapshot, which shortens the log, when the log is
+// larger than both the last snapshot and memoryLogBytes. The log therefore uses about as much memory as the state at
+// most. And because each snapshot follows at least as many new log bytes as the previous snapshot had, the cost of
+// snapshots is proportional to the bytes appended.
 type memoryLog struct {
 	*raft.InmemStore
 	snapshots *raft.InmemSnapshotStore
@@ -86,8 +88,8 @@ func (l *memoryLog) StoreLogs(entries []*raft.Log) error {
 	return l.InmemStore.StoreLogs(entries)
 }
 
-// DeleteRange implements raft.LogStore. Raft calls it after a snapshot, or to remove a conflicting suffix, so it
-// also updates the size limit from the newest snapshot.
+// DeleteRange implements raft.LogStore. It also updates the log's size limit from the newest snapshot. This is the
+// place for that, because Raft calls DeleteRange after taking a snapshot (and also to remove conflicting entries).
 func (l *memoryLog) DeleteRange(from, to uint64) error {
 	for i := from; i <= to; i++ {
 		var e raft.Log
@@ -101,13 +103,15 @@ func (l *memoryLog) DeleteRange(from, to uint64) error {
 	return l.InmemStore.DeleteRange(from, to)
 }
 
-// newcomerLog learns from the leader how far an empty replica must catch up before it may vote normally. The node
-// may have acknowledged entries with a previous disk, and members with an old configuration may still rely on that.
+// newcomerLog is a log store that learns from the leader how far an empty replica must catch up before it may vote
+// normally. The node may have acknowledged entries on a disk that has since been replaced. If it voted without those
+// entries, it could elect a candidate that lacks them too.
 //
 // A leader's first request to a new follower refers to the leader's last entry: Raft.startStopReplication sets
-// nextIndex after it, and the follower's Raft.appendEntries looks it up. newcomerLog intercepts that failed lookup,
-// which precedes all entries and snapshots. If the leader starts with a snapshot instead, its log no longer has that
-// entry, so the snapshot covers it.
+// nextIndex after it, and the follower's Raft.appendEntries looks it up. On an empty replica that lookup fails, and
+// newcomerLog records the index. This happens before the replica receives any entry or snapshot. If the leader starts
+// with a snapshot instead, there is no lookup, and none is needed: the leader does that only when its log no longer has
+// that entry, so the snapshot covers it.
 type newcomerLog struct {
 	*tailLog
 	engine *Engine
@@ -139,14 +143,14 @@ func (e *Engine) recordLeaderLogEnd(index uint64) {
 	if err = errors.Join(err, failed, unstored, unknown); err == nil {
 		at := e.releasedEnd().max(End{term, index})
 		err = setReleased(e.options.Stable, at)
-		e.released.Store(&at) // only after the write: other members remember what LogEnd reports
+		e.released.Store(&at) // only after the write: LogEnd reports it, so it must survive a restart
 	}
 	if err != nil {
 		e.options.OnFatal(fmt.Errorf("group %d: an empty replica cannot note where its leader's log ends: %w", e.options.Group, err))
 	}
 }
 
-// logs returns the log store that Raft uses. The log begins after base.
+// logs returns the log store that Raft uses. base is the last entry of the newest snapshot, which the log continues.
 func (e *Engine) logs(base raft.Log) monotonicLog {
 	e.tail = &tailLog{
 		LogStore: e.options.Logs, snapshots: e.options.Snapshots, correct: e.correct, base: base, correcting: true,
@@ -161,9 +165,9 @@ func (e *Engine) logs(base raft.Log) monotonicLog {
 	return logs
 }
 
-// progressLog records the position of the last command entry before it can be committed. Position needs it for the
-// read index. Raft's commit index is not usable for that, because it also counts entries that never reach the state
-// machine.
+// progressLog is a log store that records the term and index of the last entry with commands, before that entry can be
+// committed. Engine.Position computes the read index from it. Raft's commit index cannot serve as the read index: it
+// may refer to an entry without commands, which never advances the applied index, so a reader could wait forever.
 type progressLog struct {
 	monotonicLog
 	progress *progress

@@ -30,8 +30,8 @@ type machine struct {
 	// entries would be applied to the wrong state, and a snapshot would replace the log from which the right state
 	// can still be rebuilt.
 	broken error
-	// ahead is the applied index of the last state that a repair copied from a peer. seen is the index of the last
-	// command that Raft delivered.
+	// After a repair has copied a peer's state, ahead is the applied index of that state. seen is the index of the last
+	// entry with commands that Raft has delivered. While seen < ahead, the state is ahead of this replica's log.
 	ahead, seen uint64
 	// dropped is the index of the last entry that was not applied because a repair failed, or 0. retry limits the
 	// rate of further repair attempts.
@@ -113,7 +113,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.dropped != 0 {
 		return nil, errDropped
 	}
-	if m.seen < m.ahead { // a replica restored from this snapshot would apply entries twice
+	if m.seen < m.ahead { // Raft would give the snapshot too low an index, so a restore would apply entries twice
 		return nil, errors.New("the state is ahead of the log after a repair")
 	}
 	return m.engine.freeze(), nil
@@ -145,7 +145,7 @@ func (m *machine) Restore(content io.ReadCloser) error {
 	return content.Close()
 }
 
-// replace installs a new state, which contains the commands up to the index applied.
+// replace installs a new state. applied is the index of the last command that the state contains.
 func (m *machine) replace(applied uint64, state *stream.Machine) {
 	e := m.engine
 	e.progress.restored.Store(applied)
@@ -188,7 +188,7 @@ func (f stateSnapshot) writeLocal(w io.Writer) error {
 	return f.state.WriteLocal(w)
 }
 
-// WriteTo writes the portable form.
+// WriteTo writes a portable snapshot, which does not refer to this node's index tables.
 func (f stateSnapshot) WriteTo(w io.Writer) (int64, error) {
 	if err := binary.Write(w, binary.LittleEndian, f.applied); err != nil {
 		return 0, err
@@ -212,7 +212,7 @@ func (m *machine) received(content io.Reader) (applied uint64, state *stream.Mac
 	return applied, state, err
 }
 
-// decodeSnapshot reads a snapshot in either form. index may be nil.
+// decodeSnapshot reads a local or a portable snapshot. The stream index may be nil.
 func decodeSnapshot(index *stream.Index, content io.Reader) (applied uint64, state *stream.Machine, err error) {
 	if err = binary.Read(content, binary.LittleEndian, &applied); err != nil {
 		return 0, nil, err
@@ -280,8 +280,8 @@ func (r *decoder) finish(cause error) error {
 	return r.err
 }
 
-// Digest is a hash of a group's replicated state. Replicas with equal Applied have equal sums, unless they have
-// diverged.
+// Digest is a hash of a group's replicated state. Two replicas with the same Applied index have the same Sum, unless
+// they have diverged.
 //
 // The hash is SHA-256: it is in the standard library, current processors compute it at disk speed, and operators
 // know it.
@@ -291,9 +291,9 @@ type Digest struct {
 	Sum     [sha256.Size]byte
 }
 
-// Digest hashes the state as of the first command whose index is at least from. If the context waiting ends before
-// that command is applied, it hashes the current state. So replicas that are asked for the same future index hash
-// the same state, while writes continue. It does not block proposals. If ctx ends, it returns ctx's cause.
+// Digest hashes the state as it is right after the first command at or after minIndex. Replicas that are given the same
+// future index therefore hash the same state, even while writes continue. If minIndex is already applied, or waitCtx
+// ends before it is, Digest hashes the current state. It does not block proposals. If ctx ends, it returns ctx's cause.
 func (e *Engine) Digest(ctx, waitCtx context.Context, minIndex uint64) (Digest, error) {
 	f := e.stateLock.await(waitCtx, minIndex, e.freeze)
 	defer f.Release()
@@ -325,21 +325,21 @@ func (i interruptible) Write(b []byte) (int, error) {
 	return i.Hash.Write(b)
 }
 
-// stateLock keeps the state consistent with its applied index. It is held while both change, and while both are
-// frozen for a snapshot.
+// stateLock keeps the state consistent with its applied index. It is held while the two are updated, and while a caller
+// takes a snapshot of them.
 type stateLock struct {
 	mu      sync.Mutex
 	waiters map[*indexWaiter]struct{}
 }
 
-// indexWaiter is a caller that waits for the state at an index of at least from.
+// indexWaiter is a caller of stateLock.await that waits until the applied index has reached its from field.
 type indexWaiter struct {
 	from uint64
 	got  chan stateSnapshot // buffered for one snapshot
 }
 
-// change calls the function change under the lock, to advance the state to index. If that returns true, each waiter
-// whose index is reached gets a frozen state.
+// change calls the given function under the lock. That function advances the state to the given index, and reports
+// whether it succeeded. On success, every waiter for that index or an earlier one gets a snapshot of the state.
 func (i *stateLock) change(index uint64, change func() bool, freeze func() stateSnapshot) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -354,8 +354,8 @@ func (i *stateLock) change(index uint64, change func() bool, freeze func() state
 	}
 }
 
-// await returns the first state whose index is at least from, or the current state if ctx ends first. The caller
-// releases it.
+// await waits until the applied index is at least minIndex, and returns a snapshot of the state at that moment. If ctx
+// ends first, it returns a snapshot of the current state. The caller releases the snapshot.
 func (i *stateLock) await(ctx context.Context, minIndex uint64, freeze func() stateSnapshot) stateSnapshot {
 	i.mu.Lock()
 	now := freeze()

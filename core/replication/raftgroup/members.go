@@ -18,10 +18,10 @@ import (
 type View struct {
 	Leader   string // id of the node that leads; "" when none is known
 	Term     uint64
-	Leads    bool     // this node leads and serves
+	Leads    bool     // this node is the leader and is ready to serve requests
 	Voters   []string // voters in the newest configuration, committed or not
 	Learners []string // members that receive the log but do not vote
-	Settled  bool     // this node leads, and voters and learners are committed
+	Settled  bool     // this node leads, and the configuration in Voters and Learners is committed
 	Last     uint64   // index of the newest log entry here
 	Applied  uint64   // index of the newest command applied here
 }
@@ -31,7 +31,8 @@ func (e *Engine) View() View {
 	v := View{Term: e.raft.CurrentTerm(), Leads: e.Leads(), Last: e.raft.LastIndex(), Applied: e.progress.get()}
 	v.Leader, _ = e.Leader()
 	v.Voters, v.Learners = e.servers()
-	// A serving leader has committed all inherited entries, so only its own membership changes can be uncommitted.
+	// A leader serves only after committing all entries of earlier terms, so only its own membership changes can be
+	// uncommitted.
 	v.Settled = v.Leads && e.changing.Load() == 0 && e.Term() == v.Term
 	return v
 }
@@ -73,12 +74,13 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 	})
 }
 
-// Transfer makes another voter the leader. No proposal is accepted during a transfer, so it fails at once if that
-// voter is unreachable.
+// Transfer makes another voter the leader. It fails at once if that voter is unreachable, because Raft would accept no
+// proposals while it waited for the voter.
 //
-// A failed transfer may leave a request queued in Raft's replication to the node (Raft.leadershipTransfer). A second
-// transfer in the same term would block behind it, forever if the leadership ends first, and the node could not
-// serve meanwhile. So a second attempt starts a new term and returns an error, and the third attempt transfers.
+// A failed transfer may leave a request queued in Raft's replication to the target node (Raft.leadershipTransfer). A
+// second transfer in the same term would block behind that request, forever if the leadership ends first, and this node
+// could not serve meanwhile. So after a failure, the next call for that target only starts a new term, which discards
+// the request, and returns an error. The call after that transfers the leadership.
 func (e *Engine) Transfer(ctx context.Context, id string) error {
 	if to, ok := e.options.Transport.(waitingTransport); ok && !to.Reaches(id) {
 		return fmt.Errorf("%w: %s", errUnreachable, id)
@@ -115,8 +117,8 @@ func (e *Engine) transfer(id string, term uint64) error {
 	return err
 }
 
-// beginTerm makes the leader a candidate. It waits until Raft has done so, because Raft could otherwise accept
-// another entry first.
+// beginTerm starts a new term by making this node, the leader, a candidate. It waits until Raft has become a candidate,
+// because Raft could otherwise accept another entry in the old term first.
 func (e *Engine) beginTerm() {
 	if candidate := e.injector.campaign(e.options.NodeID); candidate != nil {
 		select {
@@ -177,8 +179,8 @@ func (e *Engine) quorum() (others []string, need int) {
 	return v.others, v.need
 }
 
-// Votes reports whether this node is a voter in its newest configuration, and is ready to vote. A removed node
-// receives no further entries from Raft.
+// Votes reports whether this node is a voter in its newest configuration, and is ready to vote. A node that is removed
+// from the group receives no further entries, so its replica falls behind.
 func (e *Engine) Votes() bool { return e.newestVoters().self && e.Ready() == nil }
 
 func (e *Engine) newestVoters() *voters {
@@ -199,8 +201,8 @@ type voters struct {
 	self    bool // this node is a voter
 }
 
-// votersOf computes the quorum of c. It rotates the other voters to begin after self, so that requests are spread
-// evenly when each node asks the first voters in its list.
+// votersOf computes the quorum of c. It orders the other voters starting after this node, and wraps around. Each node
+// asks the first voters in its list to confirm its leadership, so this order spreads those requests evenly.
 func votersOf(c raft.Configuration, self string) *voters {
 	v := &voters{servers: c.Servers}
 	var before []string
@@ -241,12 +243,14 @@ func without(list []string, id string) ([]string, bool) {
 	return slices.Delete(slices.Clone(list), i, i+1), true
 }
 
-// Promote makes a learner a voter if agree, which asks that node for consent, returns nil. A node that is dropping
-// its replica does not agree, and a node drops its replica only if it is not in the group's configuration.
+// Promote makes a learner a voter, provided that the node consents. The agree function asks the node, and returns nil
+// if it does. This prevents the promotion of a node that has no replica: a node that is dropping its replica does not
+// consent, and a node drops its replica only while it is not in the group's configuration.
 //
-// Promote first adds the learner again, which only gives the configuration a new index, and makes the promotion
-// conditional on that index. So even if Raft handles the promotion late, perhaps in another term, it succeeds only
-// if the node has been a member since it agreed, and therefore still has its replica.
+// Before it asks, Promote adds the learner again. That changes nothing except the log index of the configuration, and
+// Promote makes the promotion conditional on this index. So even if Raft handles the promotion late, perhaps in another
+// term, it succeeds only if the configuration is unchanged. The node has then been a member since it consented, and
+// therefore still has its replica.
 func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Context) error) error {
 	if _, learners := e.servers(); !slices.Contains(learners, id) {
 		return fmt.Errorf("node %s is no learner of the group", id)
@@ -270,9 +274,9 @@ func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Cont
 	})
 }
 
-// MayRelease returns nil if the node id may drop its replica of the group. That requires that a majority confirms
-// this node's leadership after the call, and that the committed configuration does not include id. It also returns
-// the position of the last committed entry.
+// MayRelease returns a nil error if the given node may drop its replica of the group. That requires that the committed
+// configuration does not include the node, and that a majority confirms this node's leadership after the call began. It
+// also returns the position of the last committed entry, which the node passes to Release.
 func (e *Engine) MayRelease(ctx context.Context, id string) (at End, err error) {
 	if err := e.Confirm(ctx); err != nil {
 		return at, err

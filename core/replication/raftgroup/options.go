@@ -25,7 +25,7 @@ type Transport = raft.Transport
 // Options configures an Engine. Observer, Logger and OnFatal are required.
 type Options struct {
 	Group  uint32
-	NodeID string // this node; also its address: the transport resolves ids
+	NodeID string // id of this node; Raft also uses it as the address, which the transport resolves
 	// Logs, Stable and Snapshots must be all set or all nil. If nil, the engine uses in-memory stores, which are
 	// lost when it closes.
 	Logs      raft.LogStore
@@ -33,47 +33,48 @@ type Options struct {
 	Snapshots raft.SnapshotStore
 	// Transport connects to the other members. It may be nil if the group will never have any.
 	Transport raft.Transport
-	// Bootstrap lists the initial voters, for a group that has no state yet. All of them must get the same list.
+	// Bootstrap lists the initial voters, for a group that has no state yet. Every initial voter must be given the same
+	// list.
 	Bootstrap []string
 	// Share is the set of slots that a group without state starts with. The default is all slots.
 	Share slot.Share
-	// Half is the initial state of a child of a split. It is used if the group has no snapshot yet, and the log
-	// continues after it.
+	// Half is the group's initial state, if the group is the child of a split. It is used only while the group has no
+	// snapshot. The group's log continues from the index of the split.
 	Half *stream.Child
-	// Split is called with the child's state after each split of this group, and again after a restart if the group
-	// still keeps that state. It runs on the goroutine that applies entries and must not block. It may be nil if
+	// Split is called with the child's initial state after each split of this group, and again after a restart if this
+	// group still keeps that state. It runs on the goroutine that applies entries and must not block. It may be nil if
 	// groups are never split.
 	Split func(*stream.Child)
-	// Cache moves the entries of idle streams to the stream index. It requires a snapshot store with ascending ids.
-	// If nil, all entries stay in memory.
+	// Cache moves the entries of idle streams to the stream index. It requires a snapshot store in which the ids of
+	// later snapshots sort after those of earlier ones. If nil, all entries stay in memory.
 	Cache  *group.Cache
 	Repair Repair
 	// Timers defaults to values for a group with a single voter.
 	Timers Timers
 	// Elections holds the engine's election counters. Several engines may share it. Optional.
 	Elections *Elections
-	// Verify is required if the group may have other voters.
+	// Verify confirms this node's leadership with other voters. It is required if the group may have any.
 	Verify Verify
 	// BatchBytes limits the size of an entry with several commands. 0 selects the batcher's default.
 	BatchBytes int
 	// TrailingLogs is the number of entries kept after a snapshot, for followers that lag slightly.
 	TrailingLogs uint64
-	// Clock returns the time in Unix milliseconds. It renews the timestamp of commands that had to wait for an
-	// election. Optional.
+	// Clock returns the time in Unix milliseconds. The engine uses it to update the timestamp of commands that had to
+	// wait for an election. Optional.
 	Clock func() int64
 	// Pace is passed to group.Batcher.Pace. It blocks while the log is busy with other groups' entries. Optional.
 	Pace func()
 	// Reserve reserves journal space for an entry of about n bytes. It returns an error that wraps group.ErrNoSpace
 	// if the disk is full. Optional.
 	Reserve func(n int) error
-	// FirstCommand returns a command that each leadership commits after its barrier and before it
-	// serves. It gets the state at that point, which it must not change or keep. Optional.
+	// FirstCommand returns the command that a newly elected leader commits after its barrier and before it serves
+	// requests. The function must not modify or keep the state machine that it is given. Optional.
 	FirstCommand func(*stream.Machine, Start) *stream.Command
 	// LeaderChanged is called when the leader changes to a different node, which may be this one. It runs on Raft's
 	// goroutines and must not block. Optional.
 	LeaderChanged func()
-	// Committed is called for each committed entry before it is applied, since applying may be slow. It must not
-	// block. Optional.
+	// Committed is called for each committed log entry with commands. The call comes before the entry is applied, so
+	// that a slow apply does not delay it. It must not block. Optional.
 	Committed func()
 	// Silent is called when this node has not heard from its leader for Timers.Heartbeat. It must not block.
 	// Optional.
@@ -177,7 +178,8 @@ type Timers struct {
 	Commit    time.Duration // time until an idle leader resends its commit index
 }
 
-// singleVoterTimers returns the default timers. A single voter does not depend on their values in practice.
+// singleVoterTimers returns the default timers. They are meant for a group with a single voter, where the values hardly
+// matter.
 func singleVoterTimers() Timers {
 	return Timers{
 		Heartbeat: 2 * time.Second, Election: 2 * time.Second,
@@ -185,18 +187,19 @@ func singleVoterTimers() Timers {
 	}
 }
 
-// heartbeatPerGroup scales the heartbeat timeout with the number of groups. That caps a cluster's heartbeats at
-// about 1400 a second with two followers per group, which costs a few percent of a core.
+// heartbeatPerGroup is the heartbeat timeout per group of the cluster. With more groups, each sends heartbeats less
+// often, so that the total stays below about 1400 a second with two followers per group. That costs a few percent of a
+// core.
 const heartbeatPerGroup = 10 * time.Millisecond
 
-// TimersFor returns the timers of a cluster that was created with the given number of groups. A leader sends a
-// heartbeat for each group and follower every tenth to fifth of Heartbeat, so with fixed timers the cost of idle
-// groups would grow with their number. Long timers are acceptable because they are only a fallback:
-// core/replication/election replaces failed leaders sooner, and Advance tells followers of commits at once.
+// TimersFor returns the timers of a cluster that was created with the given number of groups. Raft sends each follower
+// of each group 5 to 10 heartbeats per Timers.Heartbeat, so with fixed timers the cost of idle groups would grow with
+// their number. Long timers are acceptable because they rarely decide anything: core/replication/election replaces
+// failed leaders sooner, and Advance tells followers of commits at once.
 //
-// Groups created by splits do not count: they are spread over more nodes, or so large that a node has few. All nodes
-// must use the same timers, whenever they started, because a follower with short timers would time out between the
-// heartbeats of a leader with long ones.
+// The count leaves out groups that were later created by splits. They add few heartbeats per node, because they are
+// spread over more nodes, or are so large that a node has few. Also, all nodes must use the same timers, no matter when
+// they started: a follower with short timers would time out between the heartbeats of a leader with long ones.
 func TimersFor(groups int) Timers {
 	heartbeat := max(1200*time.Millisecond, time.Duration(groups)*heartbeatPerGroup)
 	return Timers{

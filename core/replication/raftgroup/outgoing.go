@@ -25,7 +25,8 @@ var (
 // lock, so the log can change in between. checkedTransport fails the requests that this may have corrupted. Raft
 // then builds the request again, sends a snapshot, or finds that it no longer leads.
 //
-// It also blocks responses and vote requests while the current term is not stored.
+// It also fails outgoing responses and vote requests until Raft's current term has been written to disk (see
+// voteStore).
 type checkedTransport struct {
 	raft.Transport
 	votes  *voteStore
@@ -40,8 +41,8 @@ var (
 
 // responder is a transport that receives requests from other nodes.
 type responder interface {
-	// CheckResponses makes the transport call check before each response. If check fails, the transport sends its
-	// error instead.
+	// CheckResponses makes the transport call the given function before it sends each response. If the function returns
+	// an error, the transport sends that error instead of the response.
 	CheckResponses(check func() error)
 }
 
@@ -65,7 +66,8 @@ func (t *checkedTransport) check(request *raft.AppendEntriesRequest) error {
 	if slices.ContainsFunc(request.Entries, func(e *raft.Log) bool { return e.Type == logPlaceholder }) {
 		return errCompacted
 	}
-	// Only a later leader overwrites entries, and Raft adopts its term before that.
+	// Only the leader of a later term overwrites entries, and Raft adopts that term first. So if the term is unchanged,
+	// no entry was overwritten.
 	if r := t.sender.Load(); r != nil && r.CurrentTerm() != request.Term {
 		return errDeposed
 	}
@@ -98,7 +100,8 @@ func (t *checkedTransport) AppendEntriesPipeline(id raft.ServerID, to raft.Serve
 	return checkedPipeline{p, t}, nil
 }
 
-// RequestVote implements raft.Transport. Raft may ask other voters before it stores its own vote.
+// RequestVote implements raft.Transport. It fails unless the term is on disk. The check in voteStore is not enough,
+// because a candidate's Raft may send vote requests before it stores its own vote.
 func (t *checkedTransport) RequestVote(
 	id raft.ServerID, to raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
 ) error {

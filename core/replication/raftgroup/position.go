@@ -14,14 +14,14 @@ import (
 	"ursula/core/replication/group"
 )
 
-// ReadIndex serves the read-index request of a follower, voter, whose current term is term. It returns a position
-// that covers everything committed before the follower sent the request. A replica that has applied up to that
-// position may serve a linearizable read (Raft thesis 6.4). It returns group.ErrNoLeader unless this node is the
-// leader.
+// ReadIndex serves a follower's read-index request. The parameters voter and term are the follower's id and its current
+// term. It returns a position that covers everything committed before the follower sent the request. A replica that has
+// applied up to that position may serve a linearizable read (Raft thesis 6.4). It returns group.ErrNoLeader unless this
+// node is the leader.
 //
-// The request itself counts as the follower's confirmation of this leader: a later leader would have needed a
-// majority that includes neither the follower nor this node. With three voters there is no such majority, so no
-// other node is asked (see TryReadIndex).
+// The request itself counts as the follower's confirmation of this leader, because its term shows that the follower has
+// not voted in a later one. Neither has this node, so a later leader would have needed a majority without these two.
+// With three voters there is no such majority, so no other node is asked (see TryReadIndex).
 func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (group.Position, error) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
@@ -39,7 +39,8 @@ func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (grou
 	return p, e.confirm(ctx, p.Term, others, need)
 }
 
-// TryReadIndex is the non-blocking form of ReadIndex. It succeeds only if this node and voter form a majority.
+// TryReadIndex is the non-blocking form of ReadIndex. It succeeds only if this node and the given voter form a
+// majority.
 func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok bool) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
@@ -50,8 +51,8 @@ func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok b
 }
 
 // Position returns this node's term, commit index and read index, and whether it is the leader. A serving leader has
-// committed an entry of its own term, so its commit index refers to an entry of that term. The term is checked again
-// after the index is read, because the index could otherwise be a later leader's.
+// committed an entry of its own term, so its commit index refers to an entry of that term. Position checks the term
+// again after reading the commit index, because a later leader may have advanced the index in between.
 //
 // The read index includes a committed entry that is not applied here yet, because readers on a follower may have
 // seen it already. There is at most one such entry (see Engine.proposalSlot).
@@ -76,17 +77,18 @@ func (e *Engine) LogEnd() End {
 // CurrentTerm returns the newest term that this node knows of, even if that term has no leader.
 func (e *Engine) CurrentTerm() uint64 { return e.raft.CurrentTerm() }
 
-// Idle reports whether the leader's whole log is committed at p. Then no entry is in flight that would carry the
-// commit index to the followers.
+// Idle reports whether the commit index in p is the leader's last index. If so, no entry is in flight that would carry
+// the commit index to the followers.
 func (e *Engine) Idle(p group.Position) bool { return e.raft.LastIndex() == p.Commit }
 
 // Applied is the index of the last command applied here.
 func (e *Engine) Applied() uint64 { return e.progress.get() }
 
-// Published reports which log entries the observer has received: all in (restored, applied], and none after begun.
-// restored is the index of the last Raft snapshot that replaced the state.
+// Published reports which log entries have had their events passed to the group.Observer. It has received the events of
+// every entry with restored < index <= applied, and of no entry with index > begun. restored is the applied index of
+// the last snapshot that replaced the state, whose entries produced no events here.
 func (e *Engine) Published() (restored, begun, applied uint64) {
-	applied = e.progress.get() // read first, so that restored reflects any snapshot included in applied
+	applied = e.progress.get() // read first, so that if a snapshot set this index, restored includes that snapshot
 	return e.progress.restored.Load(), e.progress.begun.Load(), applied
 }
 
@@ -104,7 +106,8 @@ func (e *Engine) WaitApplied(ctx context.Context, index uint64) error {
 }
 
 // progress tracks the applied index: the index of the last applied entry with commands. Other entries do not count,
-// because Raft does not pass them to the state machine. So the index is comparable between replicas.
+// because Raft does not pass them to the state machine. All replicas skip the same entries, so their applied indexes
+// can be compared.
 type progress struct {
 	begun, restored atomic.Uint64 // see Engine.Published
 
@@ -144,7 +147,8 @@ func (p *progress) appliedAndStored() (applied uint64, stored End) {
 	return p.index, p.stored
 }
 
-// wait returns nil once index is applied, ctx's cause when it ends first, and group.ErrShutdown when closed is closed.
+// wait returns nil once the given index is applied. Before that, it returns ctx's cause if ctx ends, and
+// group.ErrShutdown if the given channel is closed.
 func (p *progress) wait(ctx context.Context, index uint64, closed <-chan struct{}) error {
 	for {
 		moved := p.waitChan(index)
@@ -174,16 +178,20 @@ func (p *progress) waitChan(index uint64) <-chan struct{} {
 	return p.moved
 }
 
-// Verify asks the other voters whether they know of a term later than term, and returns nil once need of them have
-// answered no. It must count only requests sent after the call, because an earlier response may be stale.
+// Verify asks the other voters whether they know of a later term than the given one. It returns nil once enough of them
+// have answered no; the parameter need says how many. It must count only responses to requests that were sent after
+// Verify was called, because an earlier response may be stale.
 type Verify func(ctx context.Context, term uint64, others []string, need int) error
 
 // Confirm implements group.Engine.
 //
-// A single voter that has applied its barrier cannot have been replaced, and it applies entries before it
-// acknowledges them, so its state is current. With several voters, a majority must confirm after the call that it is
-// still in this node's term. That excludes a later leader, whose electing majority would overlap with this one. The
-// leader also waits until it has applied its own read index, because a follower may apply an entry first.
+// If this node is the only voter and has applied its barrier, no other leader can exist. It also applies entries before
+// it acknowledges them, so its state is current.
+//
+// With several voters, a majority must confirm, after the call began, that it is still in this node's term. That rules
+// out a later leader, because the majority that elected it would overlap with this one. The leader then waits until it
+// has applied its own read index, because a follower may have applied an entry, and shown it to a reader, before the
+// leader did.
 func (e *Engine) Confirm(ctx context.Context) error {
 	if err := e.leadership.wait(ctx, e.otherLeader); err != nil || e.alone.Load() {
 		return err
@@ -202,7 +210,7 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	return e.WaitApplied(ctx, p.ReadIndex)
 }
 
-// confirm returns nil if need of the other voters confirm term, and this node still leads in it.
+// confirm returns nil if the needed number of other voters confirm the given term, and this node still leads in it.
 func (e *Engine) confirm(ctx context.Context, term uint64, others []string, need int) error {
 	if need > 0 {
 		if err := e.options.Verify(ctx, term, others, need); err != nil {
@@ -217,7 +225,7 @@ func (e *Engine) confirm(ctx context.Context, term uint64, others []string, need
 }
 
 // leadsIn reports whether this node leads in term and knows of no later term. It also checks Raft's term, because
-// e.leadership is updated asynchronously, and this node may already have voted for another.
+// e.leadership is updated asynchronously, and this node may already have voted for another candidate.
 func (e *Engine) leadsIn(term uint64) bool {
 	return term != 0 && e.leadership.term() == term && e.raft.CurrentTerm() == term
 }
@@ -231,13 +239,13 @@ type pendingCommit struct {
 	delay  time.Duration // until the next retry; 0 while none is scheduled
 }
 
-// initialRetryDelay is the first delay between retries. For commits and log corrections it doubles up to
+// initialRetryDelay is the first delay between retries. In retryCommit and keepCorrecting, the delay doubles up to
 // Timers.Commit, the interval at which Raft itself resends the commit index.
 const initialRetryDelay = 2 * time.Millisecond
 
 // Advance passes the leader's commit position to this node's Raft as an empty AppendEntries request, which Raft
-// validates as usual. So a follower learns of a commit without waiting for the next entry. If the local log has not
-// reached the position, Advance retries in the background. It never blocks.
+// validates as usual. That lets a follower learn of a commit without waiting for the next entry. If the local log has
+// not reached the position, Advance retries in the background. It never blocks.
 func (e *Engine) Advance(leader string, p group.Position) {
 	if e.injectCommit(leader, p) {
 		return

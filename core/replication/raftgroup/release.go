@@ -13,7 +13,7 @@ import (
 // End identifies the last entry of a log.
 type End struct{ Term, Index uint64 }
 
-// before reports whether a log that ends at e is less up to date than one that ends at o.
+// before reports whether a log whose last entry is e is less up to date than a log whose last entry is o.
 func (e End) before(o End) bool {
 	return e.Term < o.Term || e.Term == o.Term && e.Index < o.Index
 }
@@ -26,12 +26,12 @@ func (e End) max(o End) End {
 	return e
 }
 
-// releasedKey is the stable key of the release position. It is stored next to Raft's own keys.
+// releasedKey is the key of the release position in Raft's stable store, next to Raft's own keys.
 const releasedKey = "Released"
 
-// Release durably records that the node is dropping this replica. The recorded release position is at, which comes
-// from MayRelease, or the replica's last entry if that is later. A replica that is later opened on the same stores
-// does not vote for a candidate whose log ends before that position.
+// Release durably records that the node is dropping this replica. It stores the given position, which comes from
+// MayRelease, as the release position. If the replica's last entry is later, it stores that instead. A replica that is
+// later opened on the same stores does not vote for a candidate whose log ends before that position.
 //
 // The caller then deletes the log and the snapshots. It must keep the stable store, including Raft's term and vote.
 func (e *Engine) Release(at End) error {
@@ -67,8 +67,8 @@ func releasedAt(stable raft.StableStore) (at End, err error) {
 // its preceding snapshot cannot be opened.
 func Clear(logs raft.LogStore) error { return clearLog(logs) }
 
-// Forget is Release and Clear for a group that cannot be opened: it records the end of the log as the release
-// position, and deletes the log.
+// Forget does the work of Release and Clear for a group that cannot be opened: it records the end of the log as the
+// release position, and deletes the log.
 func Forget(o *Options) error {
 	at, err := releasedAt(o.Stable)
 	if err != nil {
@@ -91,8 +91,9 @@ var (
 	errReleased = errors.New("an earlier replica was released here, and this one does not have all that the group had committed by then")
 )
 
-// mayVote returns nil if this replica may vote in term: it is ready, or the candidate's log reaches this node's
-// release position. It runs on Raft's main loop, after observeCandidate if the candidate is another node.
+// mayVote returns nil if this replica may vote in the given term. That is so if Ready returns nil, or if the replica is
+// not empty and the candidate's log reaches this node's release position. mayVote runs on Raft's main loop. If the
+// candidate is another node, observeCandidate has already stored its request in e.candidate.
 func (e *Engine) mayVote(term uint64) error {
 	err := e.Ready()
 	c := &e.candidate
@@ -106,8 +107,8 @@ func (e *Engine) mayVote(term uint64) error {
 }
 
 // Ready returns nil if this replica may vote: it is not empty, and its log has reached the release position of any
-// earlier replica on this node. Initial members start with a bootstrap entry, so they are never empty. Other nodes
-// become voters after they have received the log.
+// earlier replica on this node. Initial members start with the group's first configuration entry, so they are never
+// empty. Other nodes become voters after they have received the log.
 func (e *Engine) Ready() error {
 	if e.ready.Load() {
 		return nil
@@ -125,8 +126,8 @@ func (e *Engine) Ready() error {
 	return nil
 }
 
-// releasedEnd returns the release position: the one stored at startup, or the one that newcomerLog recorded for an
-// empty replica.
+// releasedEnd returns the release position: the one loaded from the stable store at startup, or the one that
+// newcomerLog recorded for an empty replica.
 func (e *Engine) releasedEnd() (at End) {
 	if p := e.released.Load(); p != nil {
 		at = *p
@@ -162,8 +163,9 @@ func Released(stable raft.StableStore) (bool, error) {
 	return at != (End{}), err
 }
 
-// lastEntry returns the last entry in the log or in the newest snapshot. Only its index and term are always set.
-// replaced reports that the log diverges from the snapshot, which therefore supersedes it.
+// lastEntry returns the last entry in the log or in the newest snapshot. Fields other than the index and term may be
+// unset. The result replaced is true if the log diverges from the snapshot. The log is then obsolete, and the
+// snapshot's last entry is returned.
 func lastEntry(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, replaced bool, err error) {
 	last, err := logs.LastIndex()
 	if err != nil {
@@ -185,8 +187,8 @@ func lastEntry(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, 
 	return end, false, err
 }
 
-// LogEnd is Engine.LogEnd for a group that is not open. It returns the stored term and the index of the last stored
-// entry, or the release position if that is later. o.Snapshots may be nil.
+// LogEnd is like Engine.LogEnd, but for a group that is not open. It returns the stored term and the index of the last
+// stored entry, or the release position if that is later. o.Snapshots may be nil.
 func LogEnd(o *Options) (known End, err error) {
 	if known.Term, err = stableUint64(o.Stable, termKey); err != nil {
 		return known, err
@@ -218,8 +220,8 @@ func stableUint64(stable raft.StableStore, key string) (uint64, error) {
 	return value, nil
 }
 
-// diverges reports whether a log misses a committed entry: the log ends before that index, or has an entry of
-// another term there. It is false for a log that is empty or begins after the index.
+// diverges reports whether a log lacks the given committed entry: the log ends before the entry's index, or has an
+// entry of another term there. It returns false for a log that is empty or begins after that index.
 func diverges(logs raft.LogStore, committed raft.Log) (bool, error) {
 	var entry raft.Log
 	err := logs.GetLog(committed.Index, &entry)
@@ -261,8 +263,9 @@ var ErrGap = errors.New("the log does not continue the newest snapshot")
 // checkContinuity detects a gap between the newest snapshot and the log, on which Raft would panic. It returns the
 // last entry that the snapshot covers.
 //
-// It also clears a log that the snapshot supersedes, which is left by a crash during a snapshot installation. Any
-// entries of such a log after the snapshot conflict with committed ones.
+// It also clears a log that diverges from the snapshot. Such a log remains if the node crashed after storing a leader's
+// snapshot, but before deleting the old log. Nothing is lost, because any entries that it has after the snapshot's
+// index conflict with committed ones.
 func checkContinuity(o *Options) (base raft.Log, err error) {
 	if _, replaced, err := lastEntry(o.Logs, o.Snapshots); err != nil {
 		return base, err

@@ -20,17 +20,20 @@ import (
 	"ursula/core/stream"
 )
 
-// A damaged index loses state, but no log entry and no vote. So the replica stays a member, and the next entry waits
-// for one attempt to repair the state. If that fails, entries are dropped until the state can be copied from a peer.
+// This file repairs a damaged stream index. The damage loses stream entries, but no Raft log entry and no vote, so the
+// replica can stay a member of its group. Before it applies the next log entry, it makes one attempt to repair its
+// state. If that fails, it drops committed log entries without applying them, until it can copy the state from a peer.
 //
-// A peer's state may be ahead of this replica. It contains only committed entries, so the replica adopts it, and
-// skips those entries when Raft delivers them. See core/replication/group/DESIGN.md for the reasons.
+// A peer may have applied more log entries than this replica. Its state is still safe to adopt, because all of these
+// entries are committed. The replica then skips them when Raft delivers them. See core/replication/group/DESIGN.md for
+// the reasons.
 
 // Repair provides the sources from which a replica repairs a damaged stream index.
 type Repair struct {
 	// Peer returns the output of Engine.WriteState on another member. Optional.
 	Peer func(ctx context.Context, node string, from uint64) (io.ReadCloser, error)
-	// Checkpoint passes the entries of the group's checkpoint in the object store to add. Optional.
+	// Checkpoint reads the group's checkpoint from the object store, and calls the add function for each stream entry.
+	// Optional.
 	Checkpoint func(ctx context.Context, add func(entry []byte) error) error
 	// Done is called after a successful repair. It must not block. Optional.
 	Done func()
@@ -38,8 +41,8 @@ type Repair struct {
 
 var errRepairing = errors.New("the replica is repairing its index")
 
-// repairPause cancels a snapshot request while the state machine is blocked in a repair. The requesting goroutines
-// also serve other groups, so they must not wait for it.
+// repairPause cancels a snapshot request while the state machine is blocked in a repair. The goroutines that request
+// snapshots also serve other groups, so they must not wait for the repair.
 type repairPause struct {
 	mu     sync.Mutex
 	on     bool
@@ -72,8 +75,8 @@ func (p *repairPause) limit(ctx context.Context) (context.Context, context.Cance
 // stateWait is how long WriteState waits for the replica to reach the requested index.
 const stateWait = 5 * time.Second
 
-// WriteState writes this replica's state for the repair of another member, once it has applied at least the index
-// from. The format is a portable snapshot followed by its CRC32C.
+// WriteState writes this replica's state to w, so that another member can repair its index from it. It first waits
+// until the replica has applied minIndex. The format is a portable snapshot followed by its CRC32C.
 func (e *Engine) WriteState(ctx context.Context, minIndex uint64, w io.Writer) error {
 	waiting, cancel := context.WithTimeout(ctx, stateWait)
 	defer cancel()
@@ -107,9 +110,9 @@ func readState(index *stream.Index, r io.Reader) (applied uint64, state *stream.
 
 var errDropped = fmt.Errorf("%w: the replica waits for the state of another node", stream.ErrIndex)
 
-// repair tries to repair the state before the entry at index is applied, and reports whether it succeeded. On
-// failure it drops the entry, or marks the machine as broken if there is no other member to copy the state from
-// later.
+// repair tries to repair the state before the log entry at index is applied, and reports whether it succeeded. If it
+// fails and the group has other members, it drops the entry, because their state can be copied later. Without other
+// members, it marks the machine as broken.
 func (m *machine) repair(cause error, index uint64) bool {
 	e, o := m.engine, &m.engine.options
 	<-e.started
@@ -157,8 +160,9 @@ func (m *machine) drop(index uint64) {
 	m.engine.leadership.set(0)
 }
 
-// Heal reports whether the replica needs a repair. Repairs run when an entry is applied, so the caller should then
-// propose one. If this node is the leader and has failed to repair itself, Heal also starts a leadership transfer.
+// Heal reports whether the replica's index needs a repair. A repair runs only when a log entry is applied, so if Heal
+// returns true, the caller should propose a command. If this node is the leader and has failed to repair itself, Heal
+// also starts a leadership transfer.
 func (e *Engine) Heal() (damaged bool) {
 	dropping := e.dropping.Load()
 	if dropping && e.raft.State() == raft.Leader {
@@ -201,11 +205,12 @@ func (m *machine) repairFrom(peers []string) (source string, err error) {
 	return "the object store", nil
 }
 
-// rebuildAttempts allows retries, because during an attempt a spill may change the tables, or a reader may find more
-// damage.
+// rebuildAttempts limits the attempts to rebuild the index. An attempt can fail because a concurrent spill changes the
+// index tables, or because a reader finds more damage meanwhile.
 const rebuildAttempts = 3
 
-// rebuildIndex replaces the damaged tables by the entries of the checkpoint.
+// rebuildIndex replaces the damaged index tables with new ones, built from the stream entries of the group's
+// checkpoint.
 func (m *machine) rebuildIndex() error {
 	e := m.engine
 	frozen := e.replica.Freeze()

@@ -15,22 +15,22 @@ import (
 // entry.
 var ErrNoState = errors.New("the replica is empty")
 
-// Replayed is the state of a replica that is not running, with every entry of its log applied.
-// Entries that are not known to be committed are included, because they may be acknowledged.
+// Replayed is the state of a replica that is not running, with every entry of its log applied. That includes entries
+// that this replica does not know to be committed, because the leader may have acknowledged them to clients.
 type Replayed struct {
-	Machine *stream.Machine // keeps flushed bytes of the log in memory
+	Machine *stream.Machine // keeps the bytes from the log in memory, even flushed ones
 	End     End             // the last entry
 	Applied uint64          // index of the last command
 
-	// Last maps each stream that the last command entry wrote to its tail before that entry. A leader proposes a
-	// command entry only after the previous one is committed, so only the last one may be uncommitted. Later entries
-	// without commands do not prove that it was committed.
+	// Last describes the last log entry with commands. It maps each stream that this entry wrote to the stream's tail
+	// before the entry. Only this entry's commands may be uncommitted, because a leader proposes an entry with commands
+	// only after the previous one is committed. Later entries without commands do not prove that it was committed.
 	Last map[stream.Name]uint64
 	// Committed is the index of the last command that is known to be committed.
 	Committed uint64
 	// Children holds the initial states of the groups that were split from this one.
 	Children []*stream.Child
-	// Salvaged describes the losses from damaged index tables.
+	// Salvaged describes what was lost because index tables were damaged.
 	Salvaged *stream.Salvaged
 
 	salvage *stream.Salvage
@@ -47,16 +47,18 @@ func IsDamage(err error) bool {
 	return errors.Is(err, raftsnap.ErrCorrupt) || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, stream.ErrCodec)
 }
 
-// Replay rebuilds a replica's state without changing its stores. A group without a snapshot starts from first, or if
-// that is nil, from an empty state with the given share. If only the log is damaged, Replay returns the state before
-// the damage along with the error. index holds the tables that the snapshot refers to.
+// Replay rebuilds a replica's state without changing its stores. A group without a snapshot starts from child, its
+// initial state after a split. If child is nil, it starts from an empty state that owns the given slots. If only the
+// log is damaged, Replay returns both the error and the state before the damaged entry. The given stream index must
+// hold the tables that the snapshot refers to.
 func Replay(
 	group uint32, share slot.Share, child *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
 ) (*Replayed, error) {
 	return ReplayWith(nil, group, share, child, logs, snapshots, index)
 }
 
-// ReplayWith is Replay with a source for the entries that damaged tables have lost. fallback may be nil.
+// ReplayWith is like Replay, but takes the stream entries that damaged index tables have lost from fallback, which is
+// another state of the group, such as its checkpoint. fallback may be nil.
 func ReplayWith(
 	fallback *stream.Fallback,
 	group uint32, share slot.Share, child *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
@@ -107,7 +109,8 @@ func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, e
 	return r, nil
 }
 
-// replayBase returns the state from which the replay starts. The second result is first if that was used, else nil.
+// replayBase returns the state from which the replay starts. If that state comes from child, it also returns child as
+// the second result, which is otherwise nil.
 func replayBase(
 	group uint32, child *stream.Child, snapshots raft.SnapshotStore, index *stream.Index,
 ) (r *Replayed, _ *stream.Child, err error) {

@@ -46,8 +46,8 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	return sink{w}, nil
 }
 
-// List implements raft.SnapshotStore. It lists only the newest snapshot. Otherwise, if that one were damaged, Raft
-// would fall back to an older one, for which the log is already compacted.
+// List implements raft.SnapshotStore. It lists only the newest snapshot. If it listed more and the newest were damaged,
+// Raft would restore an older one, although the log entries that follow the older one have been deleted.
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	for {
 		ids, err := s.store.List()
@@ -88,8 +88,9 @@ func (s sink) Close() error { return s.Commit() }
 // Cancel implements raft.SnapshotSink.
 func (s sink) Cancel() error { return s.Abort() }
 
-// snapshotStore is the snapshot store that Raft uses. It keeps the error of the last Open, which Raft only logs. It
-// also counts how often a snapshot is sent (see renew), and validates received snapshots.
+// snapshotStore is the snapshot store that Raft uses. It keeps the error of the last Open call, because Raft only logs
+// that error and does not return it. It also counts how often a snapshot is sent (see renew), and validates received
+// snapshots.
 type snapshotStore struct {
 	raft.SnapshotStore
 	tail           *tailLog
@@ -128,10 +129,11 @@ func (w *snapshotStore) setSender(r *raft.Raft) {
 	w.sender = r
 }
 
-// renew takes a new snapshot when the leader has sent the snapshot id more often than it has followers. A follower
-// may be stuck because it has a later snapshot from a former leader, and lacks the last entry of this one: it can
-// neither install this snapshot nor append after it. A new snapshot eventually reaches the follower's. The send in
-// progress still uses the old one.
+// renew takes a new snapshot if the leader has sent the given snapshot more times than it has followers, which suggests
+// that a follower is stuck. That happens when the follower already has a later snapshot from a former leader, and its
+// log no longer has the last entry of this one. It can then neither install this snapshot nor append entries after it.
+// One of the leader's new snapshots will eventually be at least as recent as the follower's. The send that is in
+// progress still uses the old snapshot.
 func (w *snapshotStore) renew(id string) {
 	w.mu.Lock()
 	r := w.sender
@@ -156,16 +158,16 @@ func (w *snapshotStore) countSend(id string, r *raft.Raft) bool {
 	}
 	w.sendCount++
 	if members := len(f.Configuration().Servers); members == 1 || w.sendCount < members {
-		return false // a single member opens a snapshot only to restore it
+		return false // with one member, Raft opens a snapshot only to restore it, never to send it
 	}
 	w.sendCount = 0
 	return true
 }
 
-// heldError rejects a leader's snapshot whose entries this replica already has, because entries overtook the
-// snapshot or an earlier response was lost. Installing it would make Raft delete the whole log, including
-// acknowledged entries after the snapshot. Transports report success to the leader, since the logs match up to the
-// snapshot's index.
+// heldError rejects a leader's snapshot whose entries this replica already has, because they arrived by normal
+// replication while the snapshot was in transit, or because the leader resent the snapshot after a lost response.
+// Installing it would make Raft delete the whole log, including acknowledged entries after the snapshot. Transports
+// report success to the leader, since the logs match up to the snapshot's index.
 type heldError struct{ index uint64 }
 
 func (e heldError) Error() string {
@@ -205,9 +207,9 @@ func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) b
 	return len(newest) > 0 && newest[0].Index >= index
 }
 
-// incomingSnapshot is the sink for a snapshot that is being stored. For this node's own snapshot, Persist sets own
-// and the bytes are written directly. A leader's snapshot is decoded as it arrives, and stored in local form by
-// Close.
+// incomingSnapshot is the sink for a snapshot that is being stored. If this node takes the snapshot itself,
+// stateSnapshot.Persist sets the field own, and the bytes are written unchanged. A snapshot from the leader is decoded
+// as it arrives, and Close then stores it as a local snapshot.
 type incomingSnapshot struct {
 	raft.SnapshotSink
 	last     raft.Log // the last entry that the snapshot covers
@@ -271,8 +273,9 @@ func (s *incomingSnapshot) Cancel() error {
 	return s.SnapshotSink.Cancel()
 }
 
-// DiscardLog takes a snapshot and deletes the entries before an applied index, which Compact may keep for slow followers. The
-// entry at the index stays, so the log does not become empty.
+// DiscardLog takes a snapshot and deletes all log entries before the given index, including those that Compact would
+// keep for slow followers. The index must have been applied. The entry at the index stays, so the log does not become
+// empty.
 func (e *Engine) DiscardLog(ctx context.Context, index uint64) error {
 	if err := e.Compact(ctx); err != nil {
 		return err

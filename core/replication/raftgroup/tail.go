@@ -13,12 +13,13 @@ import (
 	"ursula/core/replication/group"
 )
 
-// tailLog is a log store that protects Raft from its own stale cache of the last index. The cache is wrong in two
-// cases: Raft deleted a conflicting suffix and then failed to store the replacement, or it installed a snapshot over
-// a conflicting log that was at least as long.
+// tailLog is a log store that protects Raft from its own stale cache of the last index. The cached index is wrong in
+// two cases. In the first, Raft deleted conflicting entries from the end of the log, and then failed to store the
+// leader's entries in their place. In the second, Raft installed a snapshot over a conflicting log that reached the
+// snapshot's index.
 //
-// Until Engine.correct has fixed the cache, the log ends at the truncation point. Entries after it are hidden, even
-// if some were stored, and only a write that starts at the truncation point is accepted. See
+// Until Engine.correct has fixed the cached index, the log ends at the truncation point (truncatedAt). Entries from
+// that point on are hidden, even if some were stored, and only a write that starts exactly there is accepted. See
 // core/replication/group/DESIGN.md for why this is safe.
 type tailLog struct {
 	raft.LogStore
@@ -27,10 +28,10 @@ type tailLog struct {
 
 	mu          sync.Mutex
 	base        raft.Log // last entry of the snapshot after which the log starts
-	truncatedAt uint64   // index of the next entry while Raft's cached last index is wrong, else 0
+	truncatedAt uint64   // the truncation point; see truncationIndex
 	replacing   bool     // a snapshot was installed, and Raft is about to delete the log
 	obsolete    bool     // a snapshot supersedes the stored log, but deleting the log failed
-	correcting  bool     // the correction goroutine is running, or may not start yet
+	correcting  bool     // the correction goroutine is running, or must not start because Raft has not started
 	closed      bool     // no correction goroutine may start any more
 }
 
@@ -62,9 +63,10 @@ func (l *tailLog) LastIndex() (uint64, error) {
 	return last, err
 }
 
-// GetLog implements raft.LogStore. It also returns the last entry of the base snapshot, usually as a placeholder
-// (see snapshotEntry). Unless its log is empty, a follower's Raft looks for a request's previous entry only in the
-// log. Without the placeholder, it would forever reject a leader that resumes right after the snapshot.
+// GetLog implements raft.LogStore. It also finds the last entry of the snapshot that precedes the log, usually as a
+// placeholder with only an index and a term (see snapshotEntry). A follower's Raft needs that entry to validate an
+// AppendEntries request that continues right after the snapshot, but looks for it only in the log, unless the log is
+// empty. Without the placeholder, it would reject such requests forever.
 func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	err := raft.ErrLogNotFound
 	if l.visible(index) {
@@ -89,7 +91,8 @@ func (l *tailLog) visible(index uint64) bool {
 	return !l.obsolete && (l.truncatedAt == 0 || index < l.truncatedAt)
 }
 
-// truncationIndex returns the index of the next entry while Raft's cached last index is wrong, else 0.
+// truncationIndex returns the truncation point, which is the index after the real end of the log. It returns 0 while
+// the last index that Raft has cached is correct.
 func (l *tailLog) truncationIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,9 +128,10 @@ func (l *tailLog) DeleteRange(from, to uint64) error {
 	return failed
 }
 
-// deleteLimit returns the last index that DeleteRange must delete. Deleting a suffix, or a log that a snapshot
-// replaces, extends to the last stored entry, because a failed write may have left entries that Raft does not know
-// of. Deleting a prefix (compaction) is never extended, even if it covers all entries that Raft knows.
+// deleteLimit returns the last index that DeleteRange must delete. When Raft deletes the end of the log, or a whole log
+// that a snapshot replaces, the range is extended to the last stored entry, because a failed write may have left
+// entries that Raft does not know of. When Raft deletes the start of the log to compact it, the range is never
+// extended, even if it covers all entries that Raft knows.
 func (l *tailLog) deleteLimit(from, to uint64) (uint64, error) {
 	first, err := l.LogStore.FirstIndex()
 	if err != nil {
@@ -195,8 +199,9 @@ func (l *tailLog) prepareAppend(index uint64) error {
 	return nil
 }
 
-// replace records that a snapshot ending at last replaces the log. Raft deletes the whole log next. If the log
-// reached the snapshot's index, Raft's cached last index becomes wrong, so replace starts a correction.
+// replace records that the log is replaced by a snapshot that ends with the given entry. Raft deletes the whole log
+// next. If the log reached the snapshot's index, Raft keeps its cached last index from the deleted log, so replace
+// starts a correction (see Engine.correct).
 func (l *tailLog) replace(last raft.Log) error {
 	end, err := l.LastIndex()
 	if err != nil {
@@ -220,8 +225,9 @@ var (
 	errStaleCorrection = errors.New("the log does not end there any more")
 )
 
-// correct starts a goroutine that injects the real end of the log into Raft. The goroutine retries until Raft
-// accepts the correction, or a successful append makes it unnecessary. This needs no disk space.
+// correct starts a goroutine that corrects the last index and term that Raft has cached, by injecting an RPC with the
+// real end of the log. The goroutine retries until Raft accepts the correction, or a successful append makes it
+// unnecessary. This needs no disk space.
 func (e *Engine) correct() {
 	if e.injector.transport != nil {
 		e.tail.startCorrection(func() { e.done.Go(e.keepCorrecting) })
@@ -262,7 +268,8 @@ func (e *Engine) correctOnce() error {
 	}
 }
 
-// startCorrection calls start, unless the correction goroutine is already running or the log is closed.
+// startCorrection calls the given function to start the correction goroutine, unless that is already running or the log
+// is closed.
 func (l *tailLog) startCorrection(start func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -272,7 +279,7 @@ func (l *tailLog) startCorrection(start func()) {
 	}
 }
 
-// open allows corrections once Raft has started, and starts one if needed.
+// open is called once Raft has started. It allows corrections of Raft's cached last index, and starts one if needed.
 func (l *tailLog) open() {
 	l.mu.Lock()
 	l.correcting = false
@@ -290,8 +297,8 @@ func (l *tailLog) close() {
 	l.closed = true
 }
 
-// correctionDone reports whether nothing is left to correct. If so, it records that the correction goroutine is
-// exiting.
+// correctionDone reports whether Raft's cached last index is correct again. If so, it records that the correction
+// goroutine is exiting.
 func (l *tailLog) correctionDone() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -305,9 +312,10 @@ func (l *tailLog) end() (raft.Log, error) {
 	return end, err
 }
 
-// applyCorrection accepts an injected correction if end is still the end of the log, and clears the truncation
-// point. It runs on Raft's main loop, so no write is concurrent. Entries that a failed write left after the
-// truncation point become visible again, but they are beyond Raft's last index, so Raft ignores and overwrites them.
+// applyCorrection handles the request that rpcInjector.logEnd injects. If the given entry is still the last one of the
+// log, it clears the truncation point. It runs on Raft's main loop, so no write is concurrent. Entries that a failed
+// write left after the truncation point become visible again, but they are beyond Raft's last index, so Raft ignores
+// and overwrites them.
 func (l *tailLog) applyCorrection(end *raft.Log) error {
 	now, err := l.end()
 	if err != nil {

@@ -28,7 +28,7 @@ type Calls struct {
 	told    sync.WaitGroup
 }
 
-// New returns a Calls that uses links, and has no nodes yet.
+// New returns a Calls without nodes, whose messages travel over the given links.
 func New(links Links) *Calls { return &Calls{links: links, servers: make(map[string]*forward.Server)} }
 
 // Serve makes s handle the calls to node. A nil s makes the node unreachable.
@@ -66,8 +66,9 @@ func (c caller) Call(ctx context.Context, peer string, m rpc.Method, payload ...
 	return answer, c.calls.links.Carry(ctx, peer, c.node)
 }
 
-// CallUntil implements rpc.Caller. It treats every call as already sent, so it abandons only calls that can be
-// repeated.
+// CallUntil implements rpc.Caller. When u.Over is closed, a real caller abandons a call if its request is still unsent,
+// or if u.Again says that it is safe to repeat. This fake treats every request as sent at once, so only the second case
+// applies.
 func (c caller) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	if u.Again {
 		var leave context.CancelFunc
@@ -124,7 +125,8 @@ func (c *Calls) server(node string) *forward.Server {
 	return c.servers[node]
 }
 
-// bare is a context as another node sees it: it keeps the cancellation, and drops all values.
+// bare imitates the context that a handler on another node gets: it keeps the caller's cancellation, and drops all
+// values.
 type bare struct{ context.Context }
 
 // Value implements context.Context.

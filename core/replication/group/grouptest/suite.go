@@ -13,8 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Run runs the suite. open returns a new, empty engine that reports to observer;
-// the suite closes it.
+// Run runs the suite. For each test it calls the given function, which must return a new, empty engine that reports to
+// observer. The suite closes the engine.
 func Run(t *testing.T, open func(t *testing.T, observer group.Observer) group.Engine) {
 	for name, test := range map[string]func(*testing.T, group.Engine, *Recorder){
 		"append and read":            appendAndRead,

@@ -23,8 +23,8 @@ func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.Server
 // SetHeartbeatHandler implements raft.Transport. Heartbeats go through the inbox.
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntriesPipeline implements raft.Transport: Raft then sends one message
-// at a time.
+// AppendEntriesPipeline implements raft.Transport. It reports that pipelining is not supported, so Raft sends one
+// message at a time.
 func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }

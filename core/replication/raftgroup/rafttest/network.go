@@ -48,23 +48,23 @@ func New(seed uint64) *Network {
 	return &Network{rng: rand.New(rand.NewPCG(seed, 0)), ends: make(map[end]*Transport)}
 }
 
-// Delay makes each message take up to slowest.
+// Delay gives each message a random delay, up to the given duration.
 func (n *Network) Delay(slowest time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.slowest = slowest
 }
 
-// Cut drops all messages on the links for which lost returns true, and restores all other links. lost is called
-// under a lock, separately for each direction.
+// Cut drops all messages on the links for which isCut returns true, and restores all other links. isCut is called under
+// a lock, separately for each direction.
 func (n *Network) Cut(isCut func(from, to string) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lost = isCut
 }
 
-// Bulk sets a function that wraps the content of each snapshot in transit, or removes it if change is nil. The
-// receiver reads from the returned reader while it installs the snapshot.
+// Bulk sets a function that wraps the reader of each snapshot in transit. Passing nil removes the function. The
+// receiver reads from the wrapped reader while it installs the snapshot.
 func (n *Network) Bulk(change func(from, to string, content io.Reader) io.Reader) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -93,8 +93,8 @@ func (n *Network) Isolate(nodes ...string) {
 // Heal makes all links work.
 func (n *Network) Heal() { n.Cut(nil) }
 
-// Carry simulates the delivery of one message, and blocks for its delay. If the link is cut, it returns ErrLost
-// after timeout. If ctx ends first, it returns ctx's cause.
+// Carry simulates the delivery of one message, and blocks for its delay. If the link is cut, it waits for the timeout
+// constant and returns ErrLost. If ctx ends first, it returns ctx's cause.
 func (n *Network) Carry(ctx context.Context, from, to string) error {
 	takes, lost := n.draw(from, to)
 	if lost {

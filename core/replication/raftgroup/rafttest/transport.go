@@ -52,8 +52,8 @@ func (t *Transport) Inject(rpc raft.RPC) bool {
 	}
 }
 
-// CheckResponses makes the transport call check before each response. If check fails, the transport returns its
-// error instead.
+// CheckResponses makes the transport call the given function before it sends each response. If the function returns an
+// error, the transport returns that error instead of the response.
 func (t *Transport) CheckResponses(check func() error) { t.check.Store(&check) }
 
 // Close implements raft.WithClose. It makes this endpoint unreachable.
