@@ -43,8 +43,8 @@ func (c *Cut) Next() Base { return Base{c.snapshot.clock, true} }
 
 // differs reports whether a stream may have changed since the base. changed and placed are the log indexes of its last
 // change and its last flush.
-func (b Base) differs(changed, placed uint64, unflushed bool) bool {
-	return changed > b.Index || unflushed || !b.Committed && placed > b.Index
+func (b Base) differs(changedAt, flushedAt uint64, unflushed bool) bool {
+	return changedAt > b.Index || unflushed || !b.Committed && flushedAt > b.Index
 }
 
 // At sets the log index of the last applied command, for a machine that was read from a portable snapshot. Such a
@@ -90,10 +90,10 @@ func (s *Changed) Unflushed(from uint64, limit int64) FlushCandidate {
 }
 
 // Entry appends the stream's encoded entry to dst. places must cover all of its unflushed bytes.
-func (s *Changed) Entry(dst []byte, places []Extent) []byte {
+func (s *Changed) Entry(dst []byte, extents []Extent) []byte {
 	flushed := *s.state
 	flushed.cold = slices.Clip(flushed.cold)
-	for _, p := range places {
+	for _, p := range extents {
 		flushed.cold = append(flushed.cold, coldRange{p.To, p.Object, p.Offset, flushed.recordsTo(p.To)})
 	}
 	return flushed.append(dst)

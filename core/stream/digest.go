@@ -129,14 +129,14 @@ type Hashed struct{ before, after *Digest }
 // HashAhead precomputes the digests for the large commands of a log entry. The result is keyed by the command's index
 // in the entry, and is nil if there are none. digest returns a stream's current digest, or nil. If the stream has a
 // different digest when the command is applied, Apply hashes the data again.
-func HashAhead(entry []byte, digest func(Name) *Digest) (ahead map[int]*Hashed) {
+func HashAhead(entry []byte, digestOf func(Name) *Digest) (ahead map[int]*Hashed) {
 	if len(entry) < hashAheadBytes {
 		return nil
 	}
 	i := 0
 	_ = EachInBatch(entry, func(c *Command) { // the error is reported when the entry is applied
 		if len(c.Data) >= hashAheadBytes {
-			if before := c.digestBefore(digest); before != nil {
+			if before := c.digestBefore(digestOf); before != nil {
 				if ahead == nil {
 					ahead = make(map[int]*Hashed)
 				}

@@ -65,21 +65,21 @@ func (s *state) expiryOutdated(now int64) bool {
 
 // grace returns the stream's grace period in milliseconds: its TTL or its planned lifetime, capped at most. So expired
 // streams take no more space than live ones.
-func (s *state) grace(most int64) int64 {
+func (s *state) grace(maxGrace int64) int64 {
 	own := s.expiry.idle()
 	if s.expiry.ExpiresAt != 0 {
 		own = s.expiry.ExpiresAt - s.created
 	}
-	return min(max(own, 0), most)
+	return min(max(own, 0), maxGrace)
 }
 
 // nextCheck returns the next time at which OpExpire must check or remove the stream. most caps the grace period.
-func (s *state) nextCheck(now, most int64) int64 {
+func (s *state) nextCheck(now, maxGrace int64) int64 {
 	switch at, _ := s.deadline(); {
 	case s.expiryOutdated(now):
 		return now
 	case s.expiredAt != 0:
-		return s.expiredAt + s.grace(most)
+		return s.expiredAt + s.grace(maxGrace)
 	default:
 		return at
 	}
@@ -92,8 +92,8 @@ const incarnationGap = 1 << 28
 // IncarnationFloor returns the number above which a restored cluster allocates incarnations. used is the highest
 // incarnation that any earlier cluster is known to have allocated. random separates clusters that do not know of each
 // other, such as two that were restored from copies of one directory.
-func IncarnationFloor(used, random uint64) (uint64, error) {
-	floor := (used/MaxGroups + 1 + incarnationGap + random%incarnationGap) * MaxGroups
+func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
+	floor := (highestUsed/MaxGroups + 1 + incarnationGap + random%incarnationGap) * MaxGroups
 	if floor > MaxIncarnation-incarnationGap*MaxGroups {
 		return 0, fmt.Errorf("%w: the cluster was restored too often", ErrIncarnations)
 	}
@@ -108,11 +108,11 @@ const AllOffsets = math.MaxUint64
 //
 // unsure maps each stream whose last bytes may never have been committed to the position where those bytes start. They
 // get new offsets too, because clients of the lost cluster may have seen other bytes there.
-func (m *Machine) Renew(floor uint64, unsure map[Name]uint64) {
+func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
 	m.update(func(*state) bool { return true }, func(s *state) {
 		m.lastStream += MaxGroups
-		position, ok := unsure[s.name]
+		position, ok := unsureFrom[s.name]
 		if position == AllOffsets {
 			s.history = &OffsetHistory{To: MaxOffset, Incarnation: m.lastStream}
 			return

@@ -185,9 +185,9 @@ func ObjectIn(group, owner uint32, number uint64) uint64 {
 }
 
 // translate converts an object number in the state of group from to the number of the same object in group to.
-func translate(from, to uint32, object uint64) uint64 {
-	owner, number := ObjectOwner(from, object)
-	return ObjectIn(to, owner, number)
+func translate(fromGroup, toGroup uint32, object uint64) uint64 {
+	owner, number := ObjectOwner(fromGroup, object)
+	return ObjectIn(toGroup, owner, number)
 }
 
 // Group is the group's number.

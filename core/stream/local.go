@@ -67,9 +67,9 @@ func (t *mediaTypes) of(contentType string) *media {
 }
 
 // grew accounts for data bytes appended to a stream's ring.
-func (l *local) grew(s *state, data, memory int) {
-	l.memory += int64(memory)
-	l.unflushed += int64(data)
+func (l *local) grew(s *state, dataBytes, memoryBytes int) {
+	l.memory += int64(memoryBytes)
+	l.unflushed += int64(dataBytes)
 	if s.ticket == 0 {
 		l.lastTicket++
 		s.ticket = l.lastTicket

@@ -52,12 +52,12 @@ func (t *ticketSet) has(ticket uint64) bool {
 }
 
 // moveSlots moves everything that belongs to the slots in to.share from m to to.
-func (m *Machine) moveSlots(to *Machine) {
-	from, l := &m.local, &to.local
+func (m *Machine) moveSlots(child *Machine) {
+	from, l := &m.local, &child.local
 	l.media, l.dropFlushed = mediaTypes{maps.Clone(from.media.known)}, from.dropFlushed
 	l.lastTicket, from.scanned = from.lastTicket, scanned{}
 	l.deadlines.late, l.deadlines.newest, l.deadlines.grace = from.deadlines.late, from.deadlines.newest, from.deadlines.grace
-	p := &slotMove{from: m, to: to, ranges: make(map[uint64]object), tickets: newTicketSet(from)}
+	p := &slotMove{from: m, to: child, ranges: make(map[uint64]object), tickets: newTicketSet(from)}
 	var queues sync.WaitGroup
 	queues.Go(p.queues)
 	defer queues.Wait() // also if the index fails
@@ -67,7 +67,7 @@ func (m *Machine) moveSlots(to *Machine) {
 	p.metadata()
 	queues.Wait()
 	p.sweep()
-	m.shareObjects(to, p.ranges)
+	m.shareObjects(child, p.ranges)
 }
 
 // streams divides the cache. Both groups keep all index tables, and each sees only its own rows in them. The rows that
@@ -245,7 +245,7 @@ func (p *slotMove) sweep() {
 }
 
 // divideDead divides the count of dead entries between q and to. alive is the number of live entries in to.
-func (q *lazyQueue[T]) divideDead(to *lazyQueue[T], alive int) {
-	to.dead = len(to.entries) - alive
-	q.dead -= to.dead
+func (q *lazyQueue[T]) divideDead(dst *lazyQueue[T], liveInDst int) {
+	dst.dead = len(dst.entries) - liveInDst
+	q.dead -= dst.dead
 }

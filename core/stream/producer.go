@@ -76,14 +76,14 @@ func (a *recordRanges) with(newest Records) *recordRanges {
 
 // at returns the record range of an earlier append. before is 0 for the latest append, 1 for the previous one, and so
 // on.
-func (a *recordRanges) at(before uint64) Records {
+func (a *recordRanges) at(distance uint64) Records {
 	switch {
 	case a == nil:
 		return Records{}
-	case before >= maxRecordRanges || !a[before].Counted:
+	case distance >= maxRecordRanges || !a[distance].Counted:
 		return UnknownRecords()
 	}
-	return a[before]
+	return a[distance]
 }
 
 // tuple returns the last accepted tuple. It shares no memory with a log entry.

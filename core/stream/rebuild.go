@@ -33,9 +33,9 @@ func (r *Rebuild) Add(entry []byte) error { return r.in.read(itemStream, entry) 
 
 // Machine returns the state after all streams were added. size returns the size of a cold object. The state lacks the
 // objects that only child groups reference; Reconcile adds them.
-func (r *Rebuild) Machine(size func(object uint64) int64) *Machine {
+func (r *Rebuild) Machine(sizeOf func(object uint64) int64) *Machine {
 	m := r.in.m
-	m.countObjects(size)
+	m.countObjects(sizeOf)
 	return m
 }
 

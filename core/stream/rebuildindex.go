@@ -18,7 +18,7 @@ type RebuiltIndex struct {
 // RebuildIndex rebuilds a damaged index from the entries of a checkpoint, and from the tables that are newer than the
 // damaged ones. each must call add for every entry of the checkpoint. It succeeds only if the result matches the
 // checksum of the original index, so it never guesses.
-func (s *Snapshot) RebuildIndex(each func(add func(entry []byte) error) error) (*RebuiltIndex, error) {
+func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) error) (*RebuiltIndex, error) {
 	t := s.streams
 	if t.broken != nil || t.disk == nil {
 		return nil, errors.Join(errors.New("the state has a part of a log entry"), t.broken)
@@ -31,7 +31,7 @@ func (s *Snapshot) RebuildIndex(each func(add func(entry []byte) error) error) (
 		m.streams.set(s)
 		return m.spillBatch()
 	}
-	err := each(func(entry []byte) error {
+	err := eachEntry(func(entry []byte) error {
 		e, err := DecodeEntry(entry)
 		if err != nil || e.state.pending { // pending forks are always in the cache
 			return err

@@ -17,8 +17,8 @@ type Lost struct {
 //
 // Every sliding TTL restarts at now. Afterwards, call Renew before the groups accept appends, and check their Err. A
 // group with an Index keeps only about one batch of entries in memory meanwhile.
-func Reconcile(groups []*Machine, place func(Name) int, now int64) (lost Lost) {
-	r := &reconciliation{groups: groups, place: place}
+func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost) {
+	r := &reconciliation{groups: groups, place: groupOf}
 	for _, m := range groups {
 		m.updateRetained(func(s *state) bool { return s.pending }, m.drop) // no client has seen them
 		m.adoptCopies()

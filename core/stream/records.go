@@ -190,14 +190,14 @@ func (s *state) seek(at Seek) (Found, error) {
 func (s *state) mark(i int) Mark { return Mark{s.cold[i].to, s.cold[i].records} }
 
 // ascends reports whether the record counts never decrease, from before through the flushed ranges to the tail.
-func (s *state) ascends(before uint64) bool {
+func (s *state) ascends(count uint64) bool {
 	for _, r := range s.cold {
-		if r.records < before {
+		if r.records < count {
 			return false
 		}
-		before = r.records
+		count = r.records
 	}
-	return before <= s.records
+	return count <= s.records
 }
 
 // Encoding of a stream's record counts in Raft snapshots and entries.

@@ -62,9 +62,9 @@ type Fallback struct {
 }
 
 // NewFallback returns a fallback whose entries come from each, which must call add for every encoded entry.
-func NewFallback(from, to uint64, share slot.Share, each func(add func(entry []byte) error) error) *Fallback {
+func NewFallback(from, to uint64, share slot.Share, eachEntry func(add func(entry []byte) error) error) *Fallback {
 	return &Fallback{from, to, share, func(visit func(*state) error) error {
-		return each(func(entry []byte) error {
+		return eachEntry(func(entry []byte) error {
 			e, err := DecodeEntry(entry)
 			if err != nil {
 				return err

@@ -40,9 +40,9 @@ type Salvage struct {
 // NewSalvage verifies all index tables of m, and rebuilds the index if one is damaged. That requires an index whose
 // Tables is a Salvager. m must have just been read from a snapshot, or come from the split first. first and f may be
 // nil.
-func NewSalvage(m *Machine, first *Child, f *Fallback) (*Salvage, error) {
-	if first != nil && first.salvage != nil {
-		return first.salvage.clone(m), nil
+func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
+	if child != nil && child.salvage != nil {
+		return child.salvage.clone(m), nil
 	}
 	v := &Salvage{m: m, frozen: map[Name]bool{}, assumed: map[Name]uint64{}, created: map[Name]uint64{}, refused: map[Name]bool{}}
 	if f != nil && f.Share != m.share { // a fallback with other slots is incomplete, so its log indexes prove nothing
@@ -175,7 +175,7 @@ func (v *Salvage) skip(c *Command, names []Name) {
 
 // useIncarnations assumes that a command allocated as many incarnations as it can. before is the highest incarnation
 // before the command.
-func (v *Salvage) useIncarnations(c *Command, before uint64) {
+func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	n := uint64(1)
 	switch {
 	case c.Op == OpCreate && c.Snapshot != nil:
@@ -184,9 +184,9 @@ func (v *Salvage) useIncarnations(c *Command, before uint64) {
 		return
 	}
 	if !v.unconfirmed() {
-		v.confirmed = before
+		v.confirmed = lastBefore
 	}
-	v.m.lastStream = max(v.m.lastStream, before+n*MaxGroups)
+	v.m.lastStream = max(v.m.lastStream, lastBefore+n*MaxGroups)
 	v.doubted = v.m.lastStream
 }
 

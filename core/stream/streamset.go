@@ -160,30 +160,30 @@ func (t *streamSet) eachCached(visit func(*state)) {
 func (t *streamSet) Scan(visit func(Name, *state) bool) { t.Ascend("", visit) }
 
 // Ascend is like Scan, but starts at the name first.
-func (t *streamSet) Ascend(first Name, visit func(Name, *state) bool) {
-	t.ascend(first, 0, func(s *state) bool { return s.absent || visit(s.name, s) })
+func (t *streamSet) Ascend(startName Name, visit func(Name, *state) bool) {
+	t.ascend(startName, 0, func(s *state) bool { return s.absent || visit(s.name, s) })
 }
 
 // ascend is like Ascend, but includes tombstones. It may skip entries that were last changed or flushed before log
 // index since.
-func (t *streamSet) ascend(first Name, since uint64, visit func(*state) bool) {
+func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) bool) {
 	if t.disk == nil {
-		t.cache.Ascend(first, func(_ Name, s *state) bool { return visit(s) })
+		t.cache.Ascend(startName, func(_ Name, s *state) bool { return visit(s) })
 		return
 	}
 	cache, types := t.cache.Iter(), new(mediaTypes)
-	cached, more := cache.Seek(first), true
+	cached, more := cache.Seek(startName), true
 	var invalid error
 	// A name's stamps never decrease, so skipping an old layer cannot expose an outdated row with a stamp of at least
-	// since.
-	stack := slices.DeleteFunc(slices.Clone(t.disk.stack), func(in layer) bool { return in.newest < since })
-	err := t.disk.merge(stack, entryKey(first), []byte{keyEntry + 1}, func(key, value []byte, in *layer) bool {
+	// minIndex.
+	stack := slices.DeleteFunc(slices.Clone(t.disk.stack), func(in layer) bool { return in.newest < minIndex })
+	err := t.disk.merge(stack, entryKey(startName), []byte{keyEntry + 1}, func(key, value []byte, in *layer) bool {
 		hidden := false
 		for more && cached && string(cache.Key()) <= string(key[1:]) {
 			hidden = string(cache.Key()) == string(key[1:])
 			more, cached = visit(cache.Value()), cache.Next()
 		}
-		if stamp, _ := stampOf(value); more && !hidden && stamp >= since {
+		if stamp, _ := stampOf(value); more && !hidden && stamp >= minIndex {
 			var s *state
 			s, invalid = t.disk.decode(in, nameOf(key), value, types)
 			more = invalid == nil && visit(s)
@@ -197,10 +197,10 @@ func (t *streamSet) ascend(first Name, since uint64, visit func(*state) bool) {
 
 // eachKeyed calls visit with the streams that have a secondary key of the given kind, until visit returns false. It
 // first visits the cached streams for which has returns true, and then the others from the index.
-func (t *streamSet) eachKeyed(kind byte, has func(*state) bool, visit func(*state) bool) {
+func (t *streamSet) eachKeyed(kind byte, hasKey func(*state) bool, visit func(*state) bool) {
 	more := true
 	t.cache.Scan(func(_ Name, s *state) bool {
-		more = s.absent || !has(s) || visit(s)
+		more = s.absent || !hasKey(s) || visit(s)
 		return more
 	})
 	if !more || t.disk == nil {

@@ -162,8 +162,8 @@ func (m *Machine) RecordEnds(name Name, id, from, to uint64) []uint64 {
 
 // Each calls fn with every stream that clients can see at now, in name order starting at first, until fn returns false.
 // It can take long, so use List on a machine that serves requests.
-func (m *Machine) Each(first Name, now int64, fn func(Info) bool) {
-	m.streams.Ascend(first, func(_ Name, s *state) bool {
+func (m *Machine) Each(startName Name, now int64, fn func(Info) bool) {
+	m.streams.Ascend(startName, func(_ Name, s *state) bool {
 		info, visible := s.listed(now)
 		return !visible || fn(info)
 	})
@@ -172,16 +172,16 @@ func (m *Machine) Each(first Name, now int64, fn func(Info) bool) {
 // List returns the streams that clients can see at now and whose names begin with prefix, in name order starting at
 // first. most limits the number of entries examined, including invisible ones, so the result may be shorter. next is
 // the name at which to continue, or "" at the end.
-func (m *Machine) List(prefix string, first Name, now int64, most int) (found []Info, next Name) {
-	m.streams.ascend(first, 0, func(s *state) bool {
+func (m *Machine) List(prefix string, startName Name, now int64, maxEntries int) (found []Info, next Name) {
+	m.streams.ascend(startName, 0, func(s *state) bool {
 		switch {
 		case !strings.HasPrefix(string(s.name), prefix):
 			return false
-		case most == 0:
+		case maxEntries == 0:
 			next = s.name
 			return false
 		}
-		most--
+		maxEntries--
 		if info, visible := s.listed(now); visible {
 			found = append(found, info)
 		}
