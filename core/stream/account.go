@@ -12,8 +12,8 @@ type BucketUsage struct {
 	Streams int64 // visible streams and pending forks
 	Bytes   int64 // stored bytes, including those of deleted streams that forks still read
 	Overhead
-	// The following are totals since the bucket was created. For the built-in bucket they start when the group reaches
-	// feature version 2.
+	// The following are totals since the bucket was created. For the built-in bucket, counting starts when the group
+	// reaches feature version 2.
 	Appends   int64 // appends with data, including a stream's initial content
 	Written   int64 // bytes in those appends
 	ByteHours int64 // integral of Bytes over time
@@ -29,18 +29,19 @@ func (u *BucketUsage) Add(v BucketUsage) {
 	u.ByteHours += v.ByteHours
 }
 
-// account is the usage of a bucket in this group. Like state, it is copied on write if it has an older generation.
+// account is the usage of a bucket in this group. Accounts are shared with Raft snapshots, so they are copy-on-write:
+// one whose generation is older than Machine.generation must be copied before it is changed.
 type account struct {
 	generation uint32
-	streams    int64 // like bytes, derived from the streams
+	streams    int64 // this count and bytes can be recomputed from the streams
 	bytes      int64
 	appends    uint64
 	written    uint64
-	time       int64     // Unix milliseconds up to which stored is computed
+	time       int64     // the integral below covers the time up to this one, in Unix milliseconds
 	stored     [2]uint64 // integral of bytes over milliseconds, as 128 bits with the high word first
 }
 
-// advance advances the integral of stored bytes to now.
+// advance adds the period from a.time until now to the integral of stored bytes over time.
 func (a *account) advance(now int64) {
 	if now <= a.time {
 		return // a clock may go back
@@ -106,10 +107,12 @@ func (m *Machine) countWritten(s *state, n int) {
 // isVisible reports whether the stream is neither deleted nor recorded as expired. A pending fork counts as visible.
 func (s *state) isVisible() bool { return !s.deleted && s.expiredAt == 0 }
 
-// stored returns the number of the stream's own bytes that are retained.
+// stored returns the number of bytes that the stream still stores. Bytes that a fork inherits from its source do not
+// count.
 func (s *state) stored() int64 { return int64(s.tail - max(s.base(), s.readExtra().start.Position)) }
 
-// closeAccount resets the totals of a deleted bucket. It keeps the count of the bytes that forks still read.
+// closeAccount resets the cumulative totals of a deleted bucket. It keeps the count of stored bytes, because forks may
+// still read deleted streams of the bucket.
 func (m *Machine) closeAccount(bucket string) {
 	a, ok := m.accounts.Get(bucket)
 	switch {
@@ -121,8 +124,9 @@ func (m *Machine) closeAccount(bucket string) {
 	}
 }
 
-// hasTotals reports whether the totals of a bucket's account are replicated at a feature version. Release 0.2 has no
-// account for the built-in bucket, so below version 2 replicas agree only on values derived from its streams.
+// hasTotals reports whether a bucket's cumulative totals (appends, bytes written, byte-hours) are replicated at the
+// given feature version. Release 0.2 does not keep them for the built-in bucket. Below version 2, replicas therefore
+// agree only on that bucket's current streams and bytes.
 func hasTotals(bucket string, level uint64) bool { return bucket != DefaultBucket || level >= 2 }
 
 // startBuiltInTotals resets the totals of the built-in bucket when the group reaches feature version 2.
@@ -171,8 +175,9 @@ func (c *Command) copied() int64 {
 	return int64(c.Fork.At - min(c.First.Position, c.Fork.At))
 }
 
-// Added returns the free quota, in bytes, that a command needs if Grows is true for it. Attributes and stream snapshots
-// need only the amount by which they exceed the ones that they replace. Added does not modify the machine.
+// Added returns how many bytes of free quota a command needs, given that Grows is true for it. New attributes or a new
+// stream snapshot need only the amount by which they are larger than the current ones. Added does not modify the
+// machine.
 func (m *Machine) Added(c *Command) int64 {
 	s, found := m.streams.Get(c.Name)
 	switch {
@@ -186,12 +191,13 @@ func (m *Machine) Added(c *Command) int64 {
 	return c.MaxAdded()
 }
 
-// addedBySnapshot returns 0 for a stream snapshot that lets the stream shrink, and otherwise its size minus the size of
-// the current snapshot.
+// addedBySnapshot returns how many bytes of free quota a new stream snapshot needs: its size minus the size of the
+// current snapshot, or 0 if it lets the client shrink the stream by trimming.
 //
-// A snapshot lets the stream shrink if it is no larger than the stored bytes before it, or if it grows by no more than
-// the bytes that it newly covers. Each stored byte thus pays for at most one byte of snapshot, so a client that never
-// trims can at most double the stream. Trimming frees nothing while forks read the stream.
+// That is the case if the snapshot is no larger than the stored bytes that it covers, or if it exceeds the current
+// snapshot by no more than the bytes that it newly covers. Each stored byte thus exempts at most one byte of snapshot
+// from the quota, so a client that never trims can at most double the stream's size. A stream with forks gets no
+// exemption, because trimming it frees nothing.
 func (s *state) addedBySnapshot(next *Published) int64 {
 	var old Published
 	if p := s.readExtra().snapshot; p != nil {
@@ -200,7 +206,7 @@ func (s *state) addedBySnapshot(next *Published) int64 {
 	added := int64(next.Size) - int64(old.Size)
 	coveredFrom := func(from uint64) int64 { return int64(min(next.At, s.tail)) - int64(from) }
 	first := s.begin().Position
-	if s.fork != nil && s.fork.Source.isForkCopy() { // trimming frees the copy, too
+	if s.fork != nil && s.fork.Source.isForkCopy() { // a trim also frees the fork's private copy of its inherited bytes
 		first = s.readExtra().start.Position
 	}
 	if len(s.refs()) == 0 && (int64(next.Size) <= coveredFrom(first) || added <= coveredFrom(max(first, old.At))) {
@@ -209,9 +215,9 @@ func (s *state) addedBySnapshot(next *Published) int64 {
 	return added
 }
 
-// Grows reports whether a client's command may increase its bucket's usage. It is false for a duplicate, for a create
-// of an existing stream (whether that succeeds or not), for a write to a missing or closed stream, and for a stream
-// snapshot or attributes that are no larger than the current ones. Grows does not modify the machine.
+// Grows reports whether a client's command may increase its bucket's usage. It is false for a duplicate append, for a
+// create of an existing stream (whether that succeeds or not), for a write to a missing or closed stream, and for a
+// stream snapshot or attributes that are no larger than the current ones. Grows does not modify the machine.
 func (m *Machine) Grows(c *Command) bool {
 	if c.Op == OpTransaction {
 		for i := range c.Appends {
@@ -223,7 +229,7 @@ func (m *Machine) Grows(c *Command) bool {
 	}
 	s, found := m.streams.Get(c.Name)
 	switch {
-	case c.Op == OpCopy: // a fork that is already visible is copied regardless of the quota
+	case c.Op == OpCopy: // only a pending fork needs quota to copy its inherited bytes
 		return found && s.pending
 	case c.Op == OpCreate && !found:
 		return m.CheckName(c.Name) == nil // otherwise the stream belongs to another group

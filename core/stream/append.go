@@ -24,7 +24,7 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	}
 	r, done := m.admit(s, p, c)
 	if done {
-		if r.Err == nil { // a repeated append counts as use of the stream
+		if r.Err == nil { // a repeated append also renews the sliding TTL
 			s.touched = max(s.touched, c.Now)
 			r = s.versioned(r, false)
 		}
@@ -52,8 +52,9 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	})
 }
 
-// admit validates an append by producer p. If done is true, r is the final result and nothing is appended. It changes
-// only the stream's producers: a duplicate renews the producer's last use, and a new producer may evict an idle one.
+// admit validates an append by producer p. If done is true, r is the final result and nothing is to be appended. admit
+// changes only the stream's producer state: a duplicate updates the producer's time of last use, and a new producer may
+// evict an idle one.
 func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool) {
 	refuse := func(err error) (Result, bool) {
 		return Result{Err: err, Next: s.at(s.tail), Closed: s.closed, Records: s.recordsSince(s.records)}, true
@@ -103,9 +104,9 @@ func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool)
 	return Result{}, false
 }
 
-// duplicateResult returns the result for a duplicate: the producer's highest accepted sequence number and its offset. That
-// equals the original result unless the producer has appended since. The record range is the original one if the append
-// is among the producer's last maxRecordRanges.
+// duplicateResult returns the result for a duplicate append. It has the producer's highest accepted sequence number and
+// the offset after that append, which match the original result unless the producer has appended again since. It has
+// the original record range if the append is one of the producer's last maxRecordRanges appends.
 func (s *state) duplicateResult(p *producer, seq uint64) Result {
 	return Result{
 		Duplicate: true,

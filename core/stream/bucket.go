@@ -9,11 +9,11 @@ import (
 
 // A bucket exists if it is in the cluster's metadata. Each group has a creation fence (a Gate) for each bucket, which
 // says whether streams may be created in it. A group's fence opens lazily, before the bucket's first stream in that
-// group. Deleting a bucket first closes the fences of all groups, and a group refuses that if it has a stream of the
-// bucket. So no stream is created in a deleted bucket, and none is lost.
+// group. Deleting a bucket first closes the fences of all groups, and a group refuses to close its fence while it has a
+// stream of the bucket. So no stream is created in a deleted bucket, and no stream is lost by deleting a bucket.
 //
-// Each change of a bucket has a higher epoch than the previous one. A fence keeps the state of the highest epoch that
-// it has seen, so delayed commands have no effect.
+// Each change of a bucket carries an epoch number that is higher than that of the previous change. A fence ignores a
+// change whose epoch is lower than its own, so a delayed command cannot undo a later one.
 
 // Errors of OpBucket.
 var (
@@ -36,7 +36,8 @@ const (
 const Gates = "gate/"
 
 // BuiltInConfigured is the key of a metadata entry that is written to each group before the built-in bucket gets
-// settings. That bucket has no creation fence. The key uses the prefix so that a split copies the entry.
+// settings. The entry is not a creation fence: that bucket has none. Its key starts with Gates only because a split
+// copies such entries to the child group.
 const BuiltInConfigured = Gates + DefaultBucket
 
 // fence returns the epoch of a bucket's creation fence, and whether the fence is open.
@@ -58,7 +59,8 @@ func (m *Machine) setFence(bucket string, epoch uint64, gate Gate) {
 	m.metadata.Set(Gates+bucket, metadataEntry{version: m.lastVersion, value: value})
 }
 
-// changeBucket applies OpBucket. It is idempotent. With ErrStaleBucket, Next.Position is the fence's current epoch.
+// changeBucket applies OpBucket. It is idempotent. If the result is ErrStaleBucket, its Next.Position holds the fence's
+// current epoch.
 func (m *Machine) changeBucket(c *Command) Result {
 	epoch, open := m.fence(c.Bucket)
 	switch {
@@ -77,7 +79,8 @@ func (m *Machine) changeBucket(c *Command) Result {
 	return Result{}
 }
 
-// maxExamined is the number of streams after which inhabited stops searching, and assumes that the bucket is not empty.
+// maxExamined is the number of streams after which bucketHasStreams stops searching, and assumes that the bucket is not
+// empty.
 const maxExamined = 1024
 
 // bucketHasStreams reports whether a bucket has visible streams or pending forks at now.

@@ -60,7 +60,7 @@ func (d *Decoder) Varint() int64 {
 	return v
 }
 
-// Bytes returns a slice of the buffer itself.
+// Bytes reads a length-prefixed byte string. The result aliases the buffer.
 func (d *Decoder) Bytes() []byte {
 	n := d.Uvarint()
 	if n > uint64(len(d.buf)) {
@@ -72,8 +72,8 @@ func (d *Decoder) Bytes() []byte {
 	return v
 }
 
-// string returns a string that aliases the buffer, so the buffer must not be modified. The machine clones the strings
-// that it stores, so that they do not keep a log entry in memory.
+// string returns a string that aliases the buffer, so the buffer must not be modified. The machine clones such a string
+// before storing it, because the string would keep the whole log entry in memory.
 func (d *Decoder) string() string {
 	b := d.Bytes()
 	if len(b) == 0 {
@@ -84,8 +84,8 @@ func (d *Decoder) string() string {
 
 func (d *Decoder) bool() bool { return d.Uvarint() != 0 }
 
-// Count reads the length of a list whose items take at least size bytes each,
-// so that a damaged length cannot make the caller allocate more than the input.
+// Count reads the length of a list whose items take at least size bytes each. It fails if the remaining input is too
+// short for that many items, so that a damaged length cannot cause a huge allocation.
 func (d *Decoder) Count(size int) int {
 	n := d.Uvarint()
 	if n > uint64(len(d.buf)/size) {

@@ -15,19 +15,19 @@ type Command struct {
 	// the entry, so it is not encoded. 0 for an engine without terms.
 	Term  uint64
 	Index uint64 // log index of the entry; like Term, set by the engine and not encoded
-	// Hashed is the digest that HashAhead computed for the command, or nil. It is not encoded.
+	// Hashed holds the stream digest that HashAhead precomputed for this command's data, or nil. It is not encoded.
 	Hashed *Hashed
 	Name   Name
 
 	// Create and append.
-	ContentType string // as given by the client; empty on close-only
+	ContentType string // as given by the client; empty if the command only closes the stream
 	Data        []byte // stored form: raw bytes, or framed JSON (see FrameJSON)
 	Close       bool
 	Ends        []uint64 // record boundaries inside Data; unused for JSON, where each message is a record
 	Match       *uint64  // append only if the stream has exactly this many records
 	Seq         string   // Stream-Seq, empty when absent
 	Producer    Producer // zero ID when absent
-	SeqSpan     uint64   // sequence numbers before Producer.Seq that the append also takes
+	SeqSpan     uint64   // how many sequence numbers before Producer.Seq the append also uses
 	Limits      Limits
 
 	If *Condition // OpAppend, OpDelete and OpAttributes; nil if there is none
@@ -38,27 +38,28 @@ type Command struct {
 
 	// Create only.
 	Expiry  Expiry
-	Past    *OffsetHistory // incarnations in offsets up to the fork's divergence
+	Past    *OffsetHistory // for a fork: the incarnations that the offsets of its inherited bytes carry
 	Fork    *Fork
-	Before  *uint64 // if records are counted: their number before a fork's own bytes, or before the Position of OpTrim
-	Confirm bool    // the stream limit is reached, so the command succeeds only if the stream already exists
+	Before  *uint64 // the number of records that a fork inherits, or that precede Position in OpTrim; nil if not counted
+	Confirm bool    // the command must not add a stream (the limit is reached), and succeeds only if the stream exists
 
 	Attributes []byte    // OpCreate and OpAttributes: normalized JSON, or empty for no attributes
-	Appends    []Command // OpTransaction: their payloads are parts of Data, in order
+	Appends    []Command // OpTransaction: the appends, whose payloads are consecutive parts of Data
 
 	// Stream snapshots. A fork inherits the snapshot of its source.
-	Snapshot *Published // OpPublish, and OpCreate of some forks: Data begins with its bytes
+	Snapshot *Published // OpPublish, and OpCreate of some forks: the snapshot, whose content is at the start of Data
 	Replaces string     // OpPublish: the digest that the current snapshot must have, or empty
 	First    Mark       // OpCreate and OpRetain: the first inherited byte
 
-	// Ref is the token of a fork's reference to its source. ID is the incarnation that the stream Name must have.
+	// Ref is the unique string that identifies a fork's reference to its source. ID is the incarnation that the named
+	// stream must have.
 	Ref string
 	ID  uint64
 
 	Position       uint64 // OpRetain: where the fork diverges. OpTrim: the first byte to keep. OpCopy: where Data begins
-	Automatic      bool   // OpTrim: the server trims, not a client, so no stream snapshot is required
+	Automatic      bool   // OpTrim: the server requested the trim, which unlike a client's trim needs no stream snapshot
 	FeatureVersion uint64 // OpUpgrade
-	SkipGrace      bool   // OpExpire: the proposer leaves Grace at 0
+	SkipGrace      bool   // OpExpire: tells the proposer to leave Grace at 0, for no grace period
 
 	Grace    int64    // OpExpire: the longest time, in milliseconds, for which an expired stream is kept
 	Outbox   uint64   // OpSettle: the outbox entry that is complete
@@ -77,8 +78,8 @@ type Command struct {
 	Gate        Gate
 }
 
-// Level returns the feature version that a group needs before the command may be proposed. Replicas of earlier
-// builds cannot read such a command.
+// Level returns the feature version that a group needs before the command may be proposed. Replicas that do not support
+// that version cannot read the command.
 func (c *Command) Level() uint64 {
 	var fields uint64
 	switch {
@@ -88,14 +89,14 @@ func (c *Command) Level() uint64 {
 		fields = 2
 	case c.Ends != nil, c.Match != nil, c.Before != nil, len(c.Attributes) > 0, c.Snapshot != nil, c.First != Mark{}:
 		fields = 1
-	case c.Op == OpCreate && c.Name.Bucket() != DefaultBucket: // earlier builds have no other buckets, and check no fence
+	case c.Op == OpCreate && c.Name.Bucket() != DefaultBucket: // builds at version 0 have only the built-in bucket, and check no creation fence
 		fields = 1
 	}
 	return max(fields, c.Op.properties().level)
 }
 
-// Resendable reports whether the command may be proposed again after an unknown outcome: a second application is
-// harmless, or is recognised as a duplicate by its producers.
+// Resendable reports whether the command may be proposed again after an unknown outcome. That is so if applying it
+// twice is harmless, or if all its appends have a producer, whose sequence number reveals a duplicate.
 func (c *Command) Resendable() bool {
 	if len(c.Appends) > 0 {
 		return !slices.ContainsFunc(c.Appends, func(a Command) bool { return a.Producer.ID == "" })
@@ -128,8 +129,8 @@ func (c *Command) validPublish() bool {
 
 func (c *Command) validCopy() bool { return len(c.Data) > 0 && c.endsFit() }
 
-// inheritsFit reports whether the Snapshot and First of a create are valid. Only a fork may have them, and both must be
-// at or before the position at which the fork diverges.
+// inheritsFit reports whether the Snapshot and First fields of an OpCreate are valid. Only a fork may have them, and
+// both must be at or before the position at which the fork diverges.
 func (c *Command) inheritsFit() bool {
 	if c.Fork == nil {
 		return c.Snapshot == nil && c.First == Mark{}
@@ -157,7 +158,7 @@ type Producer struct {
 	Seq   uint64
 }
 
-// Limits travel in the command so that every replica applies the same ones.
+// Limits holds configured limits. They are part of the command, so that every replica applies the same ones.
 type Limits struct {
 	Producers int // maximum number of producers per stream; 0 means DefaultMaxProducers
 }
@@ -175,11 +176,12 @@ type Expiry struct {
 // maxTTL caps a TTL in seconds (about 34,000 years), so that adding it to a time cannot overflow.
 const maxTTL = 1 << 40
 
-// idle is the TTL in milliseconds.
+// idle returns the TTL in milliseconds.
 func (l Expiry) idle() int64 { return min(l.TTL, maxTTL) * 1000 }
 
-// Slack returns how many milliseconds a stream outlives its sliding TTL. Reads renew the TTL at most once in that time,
-// so the latest read can be this much later than the recorded one.
+// Slack returns how many milliseconds a stream outlives its sliding TTL. Reads renew the TTL at most once in that
+// period, so the latest read can be this much later than the recorded one. Without the slack, the stream could expire
+// too early.
 func (l Expiry) Slack() int64 { return l.idle() / slackShare }
 
 // Forever returns the expiry of a stream that never expires.
@@ -188,17 +190,17 @@ func Forever() Expiry { return Expiry{TTL: -1} }
 // Fork says where a stream's inherited bytes come from.
 type Fork struct {
 	Source    Name
-	SourceID  uint64 // incarnation of the source; no other incarnation can grant the reference
+	SourceID  uint64 // incarnation of the source; the fork cannot be completed from any other
 	At        uint64 // position of the first byte that is not inherited
 	Depth     uint64 // length of the chain of sources: the source, its own source, and so on
-	Requested Offset // Stream-Fork-Offset as requested, or at CurrentTail
+	Requested Offset // Stream-Fork-Offset as requested; its Position is CurrentTail if there was none
 	Sub       uint64 // Stream-Fork-Sub-Offset as requested
 	Inherits  bool   // the request had no expiry, so the fork uses the source's
-	Ref       string // unique token of this fork's reference
+	Ref       string // unique string that identifies this fork's reference to its source
 }
 
-// CurrentTail is the position in Fork.Requested if the request had no Stream-Fork-Offset. The source may grow before
-// such a request is retried, so the retry matches an existing fork at any offset.
+// CurrentTail is the position in Fork.Requested if the request had no Stream-Fork-Offset. A retry of such a request
+// matches the existing fork wherever that diverges, because the source's tail may have moved since the first attempt.
 const CurrentTail = math.MaxUint64
 
 // Flush lists the stream ranges that a new cold object contains.

@@ -47,8 +47,9 @@ const (
 
 	tagCondition = 40
 
-	// tagLevel replaces tagAt in an upgrade above feature version 1. Release 0.2 accepts any version under tagAt, and
-	// would then apply the rest of the log by its own rules. It refuses this tag.
+	// tagLevel replaces tagAt in an OpUpgrade to a feature version above 1. Under tagAt, release 0.2 would accept a
+	// version that it does not support, and then apply the rest of the log by its old rules. It does not know tagLevel,
+	// so it refuses the command instead.
 	tagLevel = 50
 
 	tagSeqSpan = 55
@@ -156,7 +157,8 @@ func (c *Command) atField() *uint64 {
 	return &c.Position
 }
 
-// allField is like atField for tagAll. It returns nil for an operation that ignores the tag.
+// allField returns the field that tagAll encodes, which depends on the operation. It returns nil for an operation that
+// ignores the tag.
 func (c *Command) allField() *bool {
 	switch c.Op {
 	case OpSplit:
@@ -169,8 +171,8 @@ func (c *Command) allField() *bool {
 	return nil
 }
 
-// DecodeCommand reads one command that fills buf. Its strings and data share
-// buf, which must not be modified afterwards.
+// DecodeCommand decodes buf, which must hold exactly one command. The command's strings and data alias buf, so buf must
+// not be modified afterwards.
 func DecodeCommand(buf []byte) (Command, error) {
 	if len(buf) == 0 {
 		return Command{}, fmt.Errorf("command: %w", ErrCodec)
@@ -320,7 +322,8 @@ func BeginBatch(dst []byte) []byte { return append(dst[:0], batchVersion) }
 
 // AppendToBatch adds a command to a batch.
 func AppendToBatch(dst []byte, c *Command) []byte {
-	// The length precedes the body, but is known only after encoding it. A fixed four bytes avoid moving the body.
+	// The length precedes the body, but is known only after encoding it. Reserving four bytes for it avoids moving the
+	// body afterwards.
 	at := len(dst)
 	dst = AppendCommand(append(dst, 0, 0, 0, 0), c)
 	binary.LittleEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))

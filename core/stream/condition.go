@@ -15,8 +15,8 @@ var ErrPrecondition = errors.New("precondition failed")
 const AnyTag = "*"
 
 // Condition makes an append, a delete or a change of attributes depend on an entity tag: the stream's tag, or for
-// OpAttributes the tag of its attributes. Tags are compared as text, so their formats are rules of the state machine
-// and cannot change without a new feature version.
+// OpAttributes the tag of its attributes. The state machine compares tags as text. Replicas that formatted tags
+// differently would reach different results, so the formats cannot change without a new feature version.
 type Condition struct {
 	Match     []string // if not empty, the current tag must be one of these
 	NoneMatch []string // the current tag must be none of these
@@ -37,8 +37,8 @@ func (c *Condition) Check(current string) error {
 	return nil
 }
 
-// Version identifies the content of a stream. Every append, the closure, and a new stream of the same
-// name change it, and it never returns to an earlier value.
+// Version identifies the content of a stream. It changes with every append, when the stream is closed, and when the
+// stream is replaced by a new one of the same name. It never returns to an earlier value.
 type Version struct {
 	Incarnation uint64 // as in Info.Present
 	Tail        uint64
@@ -58,15 +58,16 @@ func (v Version) Tag() string {
 // Version returns the stream's current version.
 func (i *Info) Version() Version { return Version{i.Present(), i.Tail, i.Closed} }
 
-// AttributesTag returns the entity tag of attributes in normal form. incarnation is as in Info.Present.
+// AttributesTag returns the entity tag of a stream's normalized attributes. The incarnation is the one that
+// Info.Present returns.
 func AttributesTag(incarnation uint64, attributes string) string {
 	sum := sha256.Sum256([]byte(attributes))
 	return fmt.Sprintf(`"%d:a:%x"`, incarnation, sum[:16])
 }
 
-// Version returns the version of the stream at r.Next, for the result of a create, an append, a change of attributes,
-// or a failed condition. ok is false if the result lacks the incarnation, which happens only with a leader of release
-// 0.2.
+// Version returns the version of the stream at offset r.Next. r must be the result of a create, an append, a change of
+// attributes, or a failed condition. ok is false if the result lacks the incarnation, which happens only with a leader
+// of release 0.2.
 func (r *Result) Version() (v Version, ok bool) {
 	v = Version{r.Next.Incarnation, r.Next.Position, r.Closed}
 	if r.Info != nil {
@@ -75,10 +76,12 @@ func (r *Result) Version() (v Version, ok bool) {
 	return v, v.Incarnation != LegacyIncarnation
 }
 
-// versioned adds Info to the result of an append if Result.Version needs it. Next usually has the stream's incarnation,
-// but not in a migrated stream, nor in a fork or a restored stream that has not grown yet. An append without bytes
-// always gets an Info, so that its result can be distinguished from one of release 0.2, whose Next may have the wrong
-// incarnation.
+// versioned sets r.Info in the result of an append if Result.Version cannot take the stream's current incarnation from
+// r.Next. That is the case for a stream migrated from release 0.1, and for a fork or a restored stream that has not
+// grown yet.
+//
+// An append without bytes always gets an Info. That distinguishes its result from one of release 0.2, in which Next may
+// have the wrong incarnation.
 func (s *state) versioned(r Result, grew bool) Result {
 	if !grew || s.history != nil && r.Next.Incarnation != s.present() {
 		r.Info = s.infoPointer()

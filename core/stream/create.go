@@ -89,7 +89,8 @@ func (s *state) replaceable(now int64) bool {
 	return len(s.refs()) == 0 && !s.deleted && (s.expiredAt != 0 || s.expired(now))
 }
 
-// matchExisting returns the result of a create whose name is taken. It succeeds if the configurations match.
+// matchExisting returns the result of an OpCreate for a name that is taken. The command succeeds if the existing stream
+// has the requested configuration.
 func matchExisting(s *state, c *Command) Result {
 	switch {
 	case s.pending:
@@ -112,7 +113,7 @@ func sameConfiguration(s *state, c *Command) bool {
 		(s.expiry == c.Expiry || c.Fork != nil && c.Fork.Inherits)
 }
 
-// sameType reports whether a create matches the stream's content type. A request for a fork may omit the type.
+// sameType reports whether an OpCreate matches the stream's content type. A request for a fork may omit the type.
 func sameType(s *state, c *Command) bool {
 	switch {
 	case c.ContentType != "":
@@ -124,7 +125,7 @@ func sameType(s *state, c *Command) bool {
 }
 
 // sameFork reports whether a request matches an existing fork. It compares only the fields that the client chose, not
-// the source's incarnation, the resolved position or the reference token.
+// the source's incarnation, the resolved position or the id of the reference (Ref).
 func sameFork(s *state, asked *Fork) bool {
 	kept := s.fork
 	if kept == nil || asked == nil {
@@ -135,7 +136,8 @@ func sameFork(s *state, asked *Fork) bool {
 		(asked.Requested.Position == CurrentTail || info.Resolve(asked.Requested).Same(info.Resolve(s.requested())))
 }
 
-// requested returns the offset that the fork's creator requested, or the fork's position if the request had none.
+// requested returns the offset at which the client asked to fork. If the request had no offset, it returns the offset
+// at which the fork diverges.
 func (s *state) requested() Offset {
 	if s.fork.Requested.Position == CurrentTail {
 		return s.at(s.fork.At)
@@ -143,7 +145,7 @@ func (s *state) requested() Offset {
 	return s.fork.Requested
 }
 
-// store appends the command's data to the ring and moves the tail.
+// store appends the command's data to the stream's hot bytes, and advances the tail.
 func (m *Machine) store(s *state, c *Command) []byte {
 	m.extendCountAndDigest(s, c)
 	return m.keepData(s, c.Data, c.Ends)

@@ -9,10 +9,11 @@ import (
 // Cut is a point-in-time view of a group's state, from which a checkpoint is written to the object store
 // (docs/internals/formats/manifest.md). It is immutable, and may be read while the machine applies commands.
 type Cut struct {
-	// Full is true if Each visits all streams, and false if it visits only those that changed since the base.
+	// Full is true if Each visits all streams, and false if it visits only those that changed since the previous
+	// checkpoint (see Base).
 	Full bool
 
-	// Pending is true if the cut has pending forks.
+	// Pending is true if the state has pending forks.
 	Pending bool
 
 	snapshot  *Snapshot
@@ -24,13 +25,15 @@ type Cut struct {
 type Base struct {
 	// Index is a log index up to which the checkpoint has all changes.
 	Index uint64
-	// Committed is true if the group's state has the extents of all bytes that the checkpoint stored. That is unknown
-	// for another leader's checkpoint, so the cut then also includes the streams that were flushed since.
+	// Committed is true if the group's state already records the location of all bytes that the checkpoint flushed.
+	// That is not known for another leader's checkpoint. If it is false, the cut also includes the streams that were
+	// flushed after Index.
 	Committed bool
 }
 
-// Cut returns a cut of the current state. Like Freeze, it takes constant time. The cut is full if the changes since
-// base are unknown. The caller must release it.
+// Cut returns a view of the current state, from which a checkpoint can be written. Like Freeze, it takes constant time.
+// The view has only the streams that changed since the given base, or all streams if those changes are unknown. The
+// caller must release it.
 func (m *Machine) Cut(base Base) *Cut {
 	return &Cut{
 		Full: base.Index == 0 || base.Index < m.streams.stampFloor || base.Index > m.clock, Pending: m.pending.Len() > 0,
@@ -38,24 +41,25 @@ func (m *Machine) Cut(base Base) *Cut {
 	}
 }
 
-// Next returns the base for the next cut. It is valid once this cut is stored and its extents are committed.
+// Next returns the Base for the following checkpoint. It is valid once this checkpoint is stored, and the locations of
+// the bytes that it flushed are committed to the log.
 func (c *Cut) Next() Base { return Base{c.snapshot.clock, true} }
 
-// differs reports whether a stream may have changed since the base. changed and placed are the log indexes of its last
-// change and its last flush.
+// differs reports whether a stream may have changed since the checkpoint that b identifies. changedAt and flushedAt are
+// the log indexes of the stream's last change and last flush.
 func (b Base) differs(changedAt, flushedAt uint64, unflushed bool) bool {
 	return changedAt > b.Index || unflushed || !b.Committed && flushedAt > b.Index
 }
 
-// At sets the log index of the last applied command, for a machine that was read from a portable snapshot. Such a
-// snapshot does not record when each stream last changed. At has no effect on other machines.
+// At sets the log index of the last applied command, for a machine that was read from a portable Raft snapshot. Such a
+// snapshot has no log indexes, so changes up to the given index count as unknown. At has no effect on other machines.
 func (m *Machine) At(index uint64) {
 	if m.clock == 0 {
 		m.clock, m.streams.stampFloor = index, index
 	}
 }
 
-// Changed is a stream in a cut.
+// Changed is a stream that Cut.Each visits, to be written to a checkpoint.
 type Changed struct {
 	Name Name
 	Gone bool // there is no stream of this name
@@ -70,8 +74,8 @@ type Extent struct {
 	Offset uint64 // of the first byte in the object
 }
 
-// Each calls visit with the streams of the cut in name order, until visit returns false. An error wraps ErrIndex, and
-// means that some streams were skipped.
+// Each calls visit in name order with the streams that the checkpoint must include, until visit returns false. An error
+// wraps ErrIndex, and means that some streams were skipped.
 func (c *Cut) Each(visit func(Changed) bool) error {
 	t := c.snapshot.streams
 	if c.Full {
@@ -84,12 +88,13 @@ func (c *Cut) Each(visit func(Changed) bool) error {
 	return t.err()
 }
 
-// Unflushed returns at most limit unflushed bytes of the stream, starting at position from or later.
+// Unflushed returns at most limit of the stream's unflushed bytes, omitting those before the given position.
 func (s *Changed) Unflushed(from uint64, limit int64) FlushCandidate {
 	return s.state.flushCandidate(max(from, s.state.flushed()), limit)
 }
 
-// Entry appends the stream's encoded entry to dst. places must cover all of its unflushed bytes.
+// Entry appends the stream's encoded entry to dst. The given extents must say where all of its unflushed bytes were
+// written.
 func (s *Changed) Entry(dst []byte, extents []Extent) []byte {
 	flushed := *s.state
 	flushed.cold = slices.Clip(flushed.cold)
@@ -99,7 +104,7 @@ func (s *Changed) Entry(dst []byte, extents []Extent) []byte {
 	return flushed.append(dst)
 }
 
-// Empty reports whether nothing changed since the base.
+// Empty reports whether no stream has changed since the previous checkpoint. It is false for a full cut.
 func (c *Cut) Empty() bool {
 	t := c.snapshot.streams
 	return !c.Full && !c.base.differs(t.changed, t.flushStamp, c.unflushed)
@@ -108,7 +113,7 @@ func (c *Cut) Empty() bool {
 // Streams is how many streams the group has.
 func (c *Cut) Streams() int { return c.snapshot.streams.Len() }
 
-// Time is the time of the last command before the cut, in Unix milliseconds.
+// Time returns the time of the last command that the cut includes, in Unix milliseconds.
 func (c *Cut) Time() int64 { return int64(c.snapshot.counters[4]) }
 
 // Newest returns the highest incarnation that the group has allocated.
@@ -139,8 +144,8 @@ func (c *Cut) Refers(id uint64) bool {
 	return ok
 }
 
-// State returns the part of the state that is not streams, objects or metadata entries: the counters and the outbox. It
-// is encoded as snapshot items.
+// State returns the group's counters and its outbox, that is, the state other than streams, cold objects and metadata
+// entries. The result is encoded like the items of a Raft snapshot.
 func (c *Cut) State() []byte {
 	return items(func(e *itemWriter) {
 		c.snapshot.writeCounters(e)
@@ -151,5 +156,5 @@ func (c *Cut) State() []byte {
 // MetadataVersion changes with each change of the metadata entries.
 func (c *Cut) MetadataVersion() uint64 { return c.snapshot.counters[3] }
 
-// Metadata returns all metadata entries, encoded as a snapshot's items.
+// Metadata returns all metadata entries, encoded like the items of a Raft snapshot.
 func (c *Cut) Metadata() []byte { return items(c.snapshot.writeMetadata) }

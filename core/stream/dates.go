@@ -11,10 +11,12 @@ type Dated struct {
 	Tail uint64
 }
 
-// maxDates bounds the dates of a stream. When the oldest date is dropped, its bytes count as younger than they are.
+// maxDates bounds the Dated values that a stream keeps for retention by age. When the oldest is dropped, the bytes that
+// it covered get the time of the next one, and so count as younger than they are.
 const maxDates = 32
 
-// date applies OpDate: it records the stream's current tail, unless the stream has not grown since the last date.
+// date applies OpDate: it records the stream's current tail and the time, for retention by age. It does nothing if the
+// stream has not grown since the last OpDate.
 func (m *Machine) date(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	switch {
@@ -34,7 +36,7 @@ func (m *Machine) date(c *Command) Result {
 	return Result{}
 }
 
-// forgetDates drops the dates of trimmed bytes.
+// forgetDates drops the recorded times (see Dated) that apply only to trimmed bytes.
 func (r *extraFields) forgetDates() {
 	r.dates = slices.DeleteFunc(slices.Clone(r.dates), func(d Dated) bool { return d.Tail <= r.first.Position })
 }

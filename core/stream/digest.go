@@ -28,7 +28,8 @@ func (d *Digest) Sum() (sum [sha256.Size]byte) {
 	return sum
 }
 
-// extend returns a new digest that also covers the given bytes, which are in stored form.
+// extend returns a new digest that also covers the given bytes. JSON must be in the stored form that FrameJSON
+// produces.
 func (d *Digest) extend(h *hasher, stored []byte, json bool) *Digest {
 	h.resume(d)
 	if json {
@@ -119,16 +120,16 @@ func (d *Decoder) fill(dst []byte) {
 	d.buf = d.buf[copy(dst, d.buf):]
 }
 
-// hashAheadBytes is the size from which a command's data is hashed before Apply, so that readers of the machine do not wait
-// for the hashing.
+// hashAheadBytes is the data size from which a command is hashed before Apply is called. Apply blocks all reads of the
+// machine, so hashing a large append there would delay them.
 const hashAheadBytes = 256 << 10
 
 // Hashed holds the digests of a stream before and after an append. HashAhead computes it before the append is applied.
 type Hashed struct{ before, after *Digest }
 
 // HashAhead precomputes the digests for the large commands of a log entry. The result is keyed by the command's index
-// in the entry, and is nil if there are none. digest returns a stream's current digest, or nil. If the stream has a
-// different digest when the command is applied, Apply hashes the data again.
+// in the entry, and is nil if no command is large. digestOf must return a stream's current digest, or nil. If the
+// stream has a different digest when the command is applied, Apply hashes the data again.
 func HashAhead(entry []byte, digestOf func(Name) *Digest) (ahead map[int]*Hashed) {
 	if len(entry) < hashAheadBytes {
 		return nil
@@ -163,7 +164,7 @@ func (c *Command) digestBefore(digest func(Name) *Digest) *Digest {
 	return nil
 }
 
-// Digest returns the digest of a stream, or nil if it has none. It may run concurrently with other reading methods.
+// Digest returns the digest of a stream, or nil if it has none. It may run concurrently with other read-only methods.
 func (m *Machine) Digest(name Name) *Digest {
 	if s, ok := m.streams.Get(name); ok {
 		return s.digest

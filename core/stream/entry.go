@@ -27,7 +27,7 @@ func (e Entry) ReadPlan(from uint64, limit int) (Plan, error) {
 	return e.state.visible(from, limit)
 }
 
-// InheritedPlan plans a read of [from, to) of an incarnation, like Machine.InheritedPlan.
+// InheritedPlan plans a read of the range [from, to) of the given incarnation, like Machine.InheritedPlan.
 func (e Entry) InheritedPlan(id, from, to uint64) (Plan, error) {
 	if e.state.id != id {
 		return Plan{}, ErrNotFound
@@ -53,7 +53,7 @@ const (
 	ForGrace                      // the stream has expired, and is in its grace period
 )
 
-// EachRetained calls visit for each stream that keeps deleted, trimmed or expired bytes.
+// EachRetained calls visit for each stream that still stores deleted, trimmed or expired bytes, with the reason.
 func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
 	s.streams.eachRetained(func(st *state) bool {
 		switch extra := st.readExtra(); {
@@ -67,7 +67,7 @@ func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
 	})
 }
 
-// Lent counts the references that other groups hold to objects of this state.
+// Lent counts the references that child groups hold to this group's cold objects.
 func (s *Snapshot) Lent() (n int) {
 	for _, l := range s.shared {
 		n += len(l.objects)

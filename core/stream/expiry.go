@@ -16,7 +16,7 @@ import (
 const clockCorrection = 60 * 1000
 
 // expire applies OpExpire: it records whether a stream has expired, and removes it after its grace period. It does
-// nothing if the proposer was wrong and the stream is not due.
+// nothing if the command came too early.
 func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok {
@@ -63,8 +63,9 @@ func (s *state) expiryOutdated(now int64) bool {
 	return s.expiredAt-now > clockCorrection
 }
 
-// grace returns the stream's grace period in milliseconds: its TTL or its planned lifetime, capped at most. So expired
-// streams take no more space than live ones.
+// grace returns the stream's grace period in milliseconds: its TTL or its planned lifetime, capped at maxGrace. An
+// expired stream is thus kept no longer than it was meant to live, so that expired streams take no more space than live
+// ones.
 func (s *state) grace(maxGrace int64) int64 {
 	own := s.expiry.idle()
 	if s.expiry.ExpiresAt != 0 {
@@ -73,7 +74,8 @@ func (s *state) grace(maxGrace int64) int64 {
 	return min(max(own, 0), maxGrace)
 }
 
-// nextCheck returns the next time at which OpExpire must check or remove the stream. most caps the grace period.
+// nextCheck returns the next time at which the stream needs an OpExpire, to update its expiry or to remove it. maxGrace
+// caps the grace period.
 func (s *state) nextCheck(now, maxGrace int64) int64 {
 	switch at, _ := s.deadline(); {
 	case s.expiryOutdated(now):
@@ -86,12 +88,12 @@ func (s *state) nextCheck(now, maxGrace int64) int64 {
 }
 
 // incarnationGap is the number of incarnations per group that a restore skips. It must exceed the number of streams
-// that the lost cluster may have created after its last checkpoint.
+// that a group of the original cluster may have created after its last checkpoint.
 const incarnationGap = 1 << 28
 
-// IncarnationFloor returns the number above which a restored cluster allocates incarnations. used is the highest
-// incarnation that any earlier cluster is known to have allocated. random separates clusters that do not know of each
-// other, such as two that were restored from copies of one directory.
+// IncarnationFloor returns the number above which a restored cluster allocates incarnations. highestUsed is the highest
+// incarnation that any earlier cluster is known to have allocated. The random value gives different floors to clusters
+// that do not know of each other, such as two that were restored from copies of one directory.
 func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 	floor := (highestUsed/MaxGroups + 1 + incarnationGap + random%incarnationGap) * MaxGroups
 	if floor > MaxIncarnation-incarnationGap*MaxGroups {
@@ -100,14 +102,16 @@ func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 	return floor, nil
 }
 
-// AllOffsets is a position for Renew that invalidates all offsets of a stream.
+// AllOffsets, as a stream's position in the map passed to Renew, invalidates all offsets of that stream.
 const AllOffsets = math.MaxUint64
 
-// Renew prepares a restored state for new writes: the future bytes of every stream, and all new streams, get
-// incarnations above floor. Offsets up to the tail stay valid, and the offsets of lost bytes are never reused.
+// Renew prepares a restored state for new writes. All new streams, and the offsets of all bytes that are appended from
+// now on, get incarnations above floor. Offsets up to each stream's tail stay valid, and the offsets of bytes that the
+// restore has lost are never reused.
 //
-// unsure maps each stream whose last bytes may never have been committed to the position where those bytes start. They
-// get new offsets too, because clients of the lost cluster may have seen other bytes there.
+// unsureFrom lists the streams whose last bytes may never have been committed, each with the position at which those
+// bytes start. These bytes get new offsets too, because clients of the original cluster may have seen other bytes at
+// the same positions.
 func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
 	m.update(func(*state) bool { return true }, func(s *state) {
@@ -124,12 +128,12 @@ func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	})
 }
 
-// deadlines is a min-heap of the times at which cached streams may expire or reach the end of their grace period. An
-// entry can be too early but never too late, because renewing a TTL only postpones the deadline. After an event that
-// breaks this rule, such as a clock correction, renew rebuilds the heap.
+// deadlines is a min-heap of the times at which cached streams may expire or reach the end of their grace period. The
+// time in the heap may be earlier than the stream's real deadline but not later, because renewing a TTL only postpones
+// the deadline. After an event that breaks this rule, such as a clock correction, the renew method rebuilds the heap.
 type deadlines struct {
 	lazyQueue[deadline]
-	late   bool  // a clock correction has changed an expiry, so entries may be too late
+	late   bool  // a clock correction has changed an expiry: times in the heap may be later than the real deadlines
 	newest int64 // latest time at which a stream was found expired
 	grace  int64 // the maximum grace period that the entries were computed with
 }
@@ -140,14 +144,15 @@ type deadline struct {
 	id   uint64
 }
 
-// watch adds a stream that can expire.
+// watch adds a stream's deadline to the heap, if the stream can expire.
 func (d *deadlines) watch(s *state) {
 	if at, ok := s.deadline(); ok {
 		heap.Push(d, deadline{at, s.name, s.id})
 	}
 }
 
-// renew rebuilds the heap if some entries may be too late.
+// renew rebuilds the heap if some of its times may be later than the real deadlines: after a clock correction, or if
+// the maximum grace period was reduced.
 func (d *deadlines) renew(m *Machine, now, grace int64) {
 	if d.grace = max(d.grace, grace); !d.late && d.grace == grace && d.newest-now <= clockCorrection {
 		return
@@ -164,7 +169,8 @@ func (d *deadlines) renew(m *Machine, now, grace int64) {
 	heap.Init(d)
 }
 
-// unwatch marks the entry of a deleted stream as dead. The entry stays in the heap until it is popped or swept.
+// unwatch counts the heap entry of a deleted stream as obsolete. The entry stays in the heap until it is popped, or
+// until lazyQueue removes all obsolete entries.
 func (d *deadlines) unwatch(m *Machine, s *state) {
 	if _, ok := s.deadline(); !ok {
 		return
@@ -174,7 +180,7 @@ func (d *deadlines) unwatch(m *Machine, s *state) {
 	}
 }
 
-// expires returns the stream of a deadline, or nil if the stream was deleted or has left the cache.
+// expires returns the stream that a deadline belongs to, or nil if the stream was deleted or has left the cache.
 func (m *Machine) expires(e deadline) *state {
 	if s, ok := m.streams.cached(e.name); ok && s.id == e.id && !s.deleted {
 		return s
@@ -212,7 +218,7 @@ type lazyQueue[T any] struct {
 	dead    int
 }
 
-// sweepFrom is the minimum number of dead entries that triggers a sweep.
+// sweepFrom is the minimum number of dead (obsolete) entries at which a lazyQueue removes them.
 const sweepFrom = 64
 
 func (q *lazyQueue[T]) push(e T) { q.entries = append(q.entries, e) }
@@ -220,7 +226,7 @@ func (q *lazyQueue[T]) push(e T) { q.entries = append(q.entries, e) }
 // shift drops the oldest entry.
 func (q *lazyQueue[T]) shift() { q.entries = q.entries[1:] }
 
-// died records that n more entries are dead, and reports whether that triggered a sweep.
+// died records that n more entries are obsolete. If enough are, it removes them all and returns true.
 func (q *lazyQueue[T]) died(n int, alive func(T) bool) (swept bool) {
 	q.dead += n
 	if q.dead < sweepFrom || 2*q.dead < len(q.entries) {
@@ -230,7 +236,7 @@ func (q *lazyQueue[T]) died(n int, alive func(T) bool) (swept bool) {
 	return true
 }
 
-// sweep removes the dead entries.
+// sweep removes the obsolete entries: those for which the alive function returns false.
 func (q *lazyQueue[T]) sweep(alive func(T) bool) {
 	q.entries = slices.DeleteFunc(q.entries, func(e T) bool { return !alive(e) })
 	q.dead = 0

@@ -14,7 +14,7 @@ type Fetch struct {
 	names []Name
 	found []*state
 	due   *dueScan
-	all   bool // verify all rows first: a split reads them all, and cannot be undone if one is damaged
+	all   bool // first verify the whole index: a split reads all of it, and cannot be undone if it hits damage
 }
 
 // Fetch returns a Fetch for the entries that an operation on a stream needs, or nil if they are all cached.
@@ -35,7 +35,7 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 			f.all = true
 		}
 		if c.Op == OpBucket && c.Gate == GateShut {
-			m.bucketHasStreams(c.Bucket, c.Now) // finds damage now, for Err: damage found during Apply cannot be repaired from a checkpoint
+			m.bucketHasStreams(c.Bucket, c.Now) // called only so that Err reports index damage before Apply, while it can still be repaired from a checkpoint
 		}
 		if c.Flush != nil {
 			for i := range c.Flush.Ranges {
@@ -46,7 +46,8 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 	return f
 }
 
-// fetch adds a stream and its internal streams to f, except those that are cached.
+// fetch adds a stream and its internal streams to the entries that f will read, except those that are already cached. f
+// may be nil.
 func (m *Machine) fetch(f *Fetch, name Name) *Fetch {
 	if m.streams.disk == nil || name == "" {
 		return f
@@ -70,14 +71,15 @@ func (m *Machine) orNewFetch(f *Fetch) *Fetch {
 	return &Fetch{disk: m.streams.disk, refs: m.streams.disk.retain()}
 }
 
-// Release releases the tables of a Fetch that will not be read.
+// Release releases the index tables of a Fetch on which Read will not be called.
 func (f *Fetch) Release() {
 	if f != nil {
 		f.refs.release()
 	}
 }
 
-// companions returns the names of the internal streams that may change with a stream.
+// companions returns the names of the internal streams that a command on s may also change: the content of its stream
+// snapshot, and a fork's copy of its inherited bytes.
 func (s *state) companions() (names []Name) {
 	if s.extra != nil && s.extra.snapshot != nil {
 		names = append(names, s.name.Snapshot())
@@ -88,7 +90,8 @@ func (s *state) companions() (names []Name) {
 	return names
 }
 
-// Read reads the entries, and releases the tables. It may run concurrently with any method of the machine. The error wraps ErrIndex.
+// Read reads the stream entries from disk, and releases the index tables. It may run concurrently with any method of
+// the machine. The error wraps ErrIndex.
 func (f *Fetch) Read() error {
 	if f == nil {
 		return nil
@@ -131,26 +134,27 @@ func (m *Machine) Admit(f *Fetch) bool {
 	return true
 }
 
-// scanned records which key ranges of the index were already searched for streams that are due for OpExpire. The
-// streams that were found stay in the deadline heap until a spill drops them from the cache.
+// scanned records which key ranges of the index were already searched for streams that need an OpExpire. These ranges
+// need no second search, because the streams that were found stay in the deadline heap until a spill drops them from
+// the cache.
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan
-	next  int64 // the earliest time at which another stream in the index is due; 0 if there is none
+	next  int64 // the earliest time at which a stream outside these ranges needs an OpExpire; 0 if there is none
 }
 
-// keySpan is the keys in [from, to).
+// keySpan is the range of index keys [from, to).
 type keySpan struct{ from, to []byte }
 
-// dueScan is a search for the streams in the index that are due.
+// dueScan is a search of the index for streams that need an OpExpire.
 type dueScan struct {
 	scanned
 	now, grace int64
 	limit      int
 }
 
-// FetchDue returns a Fetch for up to limit streams in the index that are due for OpExpire. Due sees only cached
-// streams.
+// FetchDue returns a Fetch for up to limit streams in the index that need an OpExpire. They must be loaded before
+// Machine.Due is called, because that method sees only cached streams.
 func (m *Machine) FetchDue(now, grace int64, limit int) *Fetch {
 	disk := m.streams.disk
 	if disk == nil {
@@ -163,7 +167,7 @@ func (m *Machine) FetchDue(now, grace int64, limit int) *Fetch {
 	return &Fetch{disk: disk, refs: disk.retain(), due: scan}
 }
 
-// read adds the names of up to limit streams to f.
+// read adds to f the names of up to d.limit streams that need an OpExpire.
 func (d *dueScan) read(f *Fetch) error {
 	d.next = 0
 	for i, want := range [...]struct {
@@ -172,7 +176,7 @@ func (d *dueScan) read(f *Fetch) error {
 	}{
 		{keyDeadline, math.MinInt64, d.now, 0},
 		{keyExpired, math.MinInt64, d.now - d.grace, d.grace},
-		{keyExpired, d.now + clockCorrection + 1, math.MaxInt64, 0}, // found expired by a clock that was corrected since
+		{keyExpired, d.now + clockCorrection + 1, math.MaxInt64, 0}, // recorded as expired at a future time: the clock has been set back since
 	} {
 		span, from := &d.spans[i], secondaryKey(want.kind, want.from, "")
 		if bytes.Compare(from, span.from) < 0 || bytes.Compare(from, span.to) > 0 {

@@ -7,14 +7,15 @@ import (
 )
 
 // flush applies OpFlush: it records that ranges are stored in a cold object. A range is accepted only if its stream
-// still exists, and it either continues the flushed bytes or exactly replaces flushed ranges. Other ranges are unused
-// space in the object. An object without any accepted range becomes garbage immediately.
+// still exists, and the range either starts where the stream's flushed bytes end, or exactly replaces earlier flushed
+// ranges. A rejected range remains as unused space in the object. An object without any accepted range becomes garbage
+// immediately.
 //
-// Object numbers only increase. No range is accepted from a repeated command, or from one whose object number is below
-// an earlier one: the object may have become garbage and been deleted meanwhile.
+// Object numbers must increase. If the number is not above that of every earlier flush, as in a repeated command, all
+// ranges are rejected: the object may have become garbage and been deleted meanwhile.
 //
-// The same applies if the object was numbered in an earlier term than the one in which the command was committed. A
-// leader in between may have considered the object abandoned.
+// All ranges are also rejected if the object got its number in an earlier Raft term than the one in which the command
+// was committed. The leader of a term in between may have considered the object abandoned.
 func (m *Machine) flush(c *Command) Result {
 	f := c.Flush
 	if m.KnowsObject(f.Object) {
@@ -43,7 +44,7 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 	if r.From != s.flushed() {
 		return m.replaceRanges(s, object, r)
 	}
-	s = m.unshared(s) // not marked as changed: the last checkpoint has this extent, or a later append has marked the stream
+	s = m.unshared(s) // no need to mark it as changed: either the last checkpoint has this range, or a later append has marked it
 	s.flushStamp, m.streams.flushStamp = m.clock, m.clock
 	s.cold = append(s.cold, coldRange{to: r.To, object: object, offset: r.Offset, records: s.recordsTo(r.To)})
 	if m.local.dropFlushed {
@@ -53,8 +54,8 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 	return true
 }
 
-// replaceRanges replaces consecutive flushed ranges by r, after a compaction. r must start and end on their boundaries.
-// Bytes that are cached in memory stay there.
+// replaceRanges replaces consecutive flushed ranges of a stream by the single range r, after a compaction. It returns
+// false unless r starts and ends at boundaries of existing ranges. Bytes that are cached in memory stay there.
 func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	first, start := s.coldFrom(r.From)
 	last, _ := s.coldFrom(r.To - 1)
@@ -97,11 +98,11 @@ func (s *Snapshot) ObjectSize(id uint64) int64 {
 	return o.size
 }
 
-// Objects returns the numbers of the objects that streams need, in order.
+// Objects returns the numbers of the cold objects that the state references, in ascending order.
 func (s *Snapshot) Objects() []uint64 { return s.objects.Keys() }
 
-// Needs reports whether an incarnation of a stream exists, even if only for its forks, and retains all bytes from
-// position from. If it returns false, check Err.
+// Needs reports whether the given incarnation of a stream exists, even if only for its forks, and still stores all
+// bytes from the given position on. A damaged index can also make it return false, so check Err in that case.
 func (s *Snapshot) Needs(name Name, id, from uint64) bool {
 	st, ok := s.streams.Get(name)
 	return ok && st.id == id && st.readExtra().start.Position <= from
@@ -114,7 +115,7 @@ type Live struct {
 	Names  int64 // sum over the ranges of the length of the stream's name
 }
 
-// EachObject visits the objects in which streams have ranges.
+// EachObject calls visit for each cold object that holds live data of this group's streams.
 func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 	s.objects.Scan(func(id uint64, o object) bool {
 		if o.ranges > 0 {
@@ -125,8 +126,8 @@ func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 }
 
 // EachFlushedTo calls visit in name order with every stream that has ranges in the given objects, and possibly with
-// other streams, until visit returns false. The argument is valid only during the call. Index tables that are older
-// than the objects are skipped.
+// other streams, until visit returns false. The argument of visit is valid only during that call. Index tables that are
+// older than all the objects cannot refer to them, and are skipped.
 func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) bool) {
 	since := s.clock
 	for id := range objects {
@@ -154,20 +155,21 @@ func (f *Flushed) describe(s *state) *Flushed {
 	return f
 }
 
-// Each group numbers its own cold objects: the leader's term in the upper bits, and a counter in the lower bits. After
-// a split, the child's streams have bytes in objects of other groups. The child refers to those with the owner's group
-// number in the highest bits. So an object number is meaningful only together with the group whose state, plan or table
-// contains it.
+// Each group numbers its own cold objects, with the leader's term in the upper bits and a counter in the lower bits.
+// After a split, the child's streams have bytes in objects that other groups created. The child refers to such an
+// object by adding the creator's group number in the highest bits. The same object thus has different numbers in
+// different groups, and a number is meaningful only together with the group whose state, read plan or table contains
+// it.
 
-// ObjectTermShift is the position of the term in an object's number.
+// ObjectTermShift is the bit position of the Raft term in a cold object's number.
 const ObjectTermShift = 32
 
 const (
 	foreign    = 1 << 63 // set for an object of another group
-	ownerShift = 51      // position of the owner's group number; a group splits only while its term is below 2^19
+	ownerShift = 51      // bit position of the creator's group number; the term must fit below it, so a group splits only below term 2^19
 )
 
-// ObjectOwner takes an object number from the state of group. It returns the group that created the object, and the
+// ObjectOwner takes an object number as the given group uses it. It returns the group that created the object, and the
 // object's number in that group.
 func ObjectOwner(group uint32, object uint64) (owner uint32, number uint64) {
 	if object&foreign == 0 {
@@ -176,7 +178,8 @@ func ObjectOwner(group uint32, object uint64) (owner uint32, number uint64) {
 	return uint32(object >> ownerShift % MaxGroups), object % (1 << ownerShift)
 }
 
-// ObjectIn is the inverse of ObjectOwner: it returns the number by which group refers to an object of owner.
+// ObjectIn is the inverse of ObjectOwner: it returns the number by which the given group refers to an object that the
+// owner group created.
 func ObjectIn(group, owner uint32, number uint64) uint64 {
 	if group == owner {
 		return number
@@ -184,7 +187,7 @@ func ObjectIn(group, owner uint32, number uint64) uint64 {
 	return foreign | uint64(owner)<<ownerShift | number
 }
 
-// translate converts an object number in the state of group from to the number of the same object in group to.
+// translate converts an object number as fromGroup uses it to the number of the same object in toGroup.
 func translate(fromGroup, toGroup uint32, object uint64) uint64 {
 	owner, number := ObjectOwner(fromGroup, object)
 	return ObjectIn(toGroup, owner, number)

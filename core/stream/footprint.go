@@ -17,19 +17,20 @@ const (
 	slotBytes = 32
 )
 
-// ExcessLimit returns the Excess that is allowed for a cache with the given number of idle entries.
+// ExcessLimit returns how much Excess memory is allowed in a cache that may hold the given number of idle stream
+// entries.
 func ExcessLimit(entries int) int64 { return max(int64(entries)*excessPerEntry, minExcess) }
 
-// Excess is the memory, in bytes, by which large entries exceed the size of ordinary ones.
+// Excess is the total memory, in bytes, that large stream entries take beyond ordinaryBytes each.
 type Excess struct {
 	Idle   int64 // of idle streams; a spill frees it
 	Pinned int64 // of streams with unflushed bytes, and of pending forks
 }
 
-// Excess returns the excess of the cached entries.
+// Excess returns the memory that large stream entries in the cache take beyond the ordinary size.
 func (m *Machine) Excess() Excess { return m.streams.excess }
 
-// add adds an entry, or subtracts it if sign is -1.
+// add adds the memory that a stream entry takes beyond ordinaryBytes, or subtracts it if sign is -1.
 func (e *Excess) add(s *state, sign int64) {
 	switch bytes := int64(s.footprint() - ordinaryBytes); {
 	case bytes <= 0:
@@ -40,11 +41,11 @@ func (e *Excess) add(s *state, sign int64) {
 	}
 }
 
-// footprint estimates the memory of an entry in bytes, without its ring. It takes constant time.
+// footprint estimates the memory of a stream entry in bytes, without its hot bytes. It takes constant time.
 func (s *state) footprint() int {
 	n := slotBytes + int(unsafe.Sizeof(*s)) + len(s.name) + len(s.cold)*int(unsafe.Sizeof(coldRange{}))
 	if s.media != nil {
-		n += len(s.media.contentType) // only the first maxMedia are shared
+		n += len(s.media.contentType) // counted for each stream, because only maxMedia content types are interned
 	}
 	if s.digest != nil {
 		n += int(unsafe.Sizeof(*s.digest))
@@ -81,7 +82,7 @@ func (t *producerTable) footprint() (n int) {
 	return n
 }
 
-// footprint is 0 for a nil producer.
+// footprint estimates the producer's memory in bytes. It returns 0 if p is nil.
 func (p *producer) footprint() int {
 	switch {
 	case p == nil:
@@ -106,8 +107,8 @@ func (t *streamSet) set(s *state) *state {
 	return old
 }
 
-// beginChange subtracts an entry from the excess, because the current command may change its size. endCommand adds it
-// back. Changes outside of a command are accounted for by the next spill.
+// beginChange subtracts a stream entry's memory from t.excess, because the current command may change the entry's size.
+// endCommand adds the new size. If an entry changes outside of a command, t.excess is corrected by the next spill.
 func (t *streamSet) beginChange(s *state) {
 	if t.inCommand && !s.changing {
 		t.excess.add(s, -1)
@@ -115,7 +116,7 @@ func (t *streamSet) beginChange(s *state) {
 	}
 }
 
-// endCommand adds the entries that the command may have changed back to the excess.
+// endCommand undoes beginChange: it adds the new size of each entry that the command may have changed to t.excess.
 func (t *streamSet) endCommand() {
 	for _, s := range t.changing {
 		if s.changing {
@@ -127,7 +128,7 @@ func (t *streamSet) endCommand() {
 	t.changing, t.inCommand = t.changing[:0], false
 }
 
-// countExcess derives the excess from the cache.
+// countExcess recomputes the Excess memory from all cached entries.
 func (t *streamSet) countExcess() (e Excess) {
 	t.cache.Scan(func(_ Name, s *state) bool {
 		e.add(s, 1)

@@ -15,10 +15,12 @@ import (
 //	retain   (source's group)  the source holds its bytes for the fork
 //	activate (fork's group)    visible
 //
-// Any node may repeat any step at any time. So a crash between two steps leaves unfinished work, but never a reference
-// without an owner. If the source refuses, abandon removes the pending fork. Removing a fork puts its reference into
-// its group's outbox. Then release drops the reference in the source's group, and settle clears the outbox entry. A
-// fork across buckets is activated by detach instead (forkcopy.go).
+// Any node may repeat any step at any time. The fork is recorded before its source gets the reference, so a crash
+// between two steps leaves unfinished work, but never a reference that no fork owns. If the source refuses, OpAbandon
+// removes the pending fork. A fork of a stream in another bucket is activated by OpDetach instead (forkcopy.go).
+//
+// Removing a fork puts its reference into its group's outbox. OpRelease then drops the reference in the source's group,
+// and OpSettle clears the outbox entry.
 
 // retain applies OpRetain: it adds the fork's reference c.Ref to the source. Repeating a granted request succeeds even
 // if the source was deleted or trimmed since, because two nodes that complete the same fork must get the same answer.
@@ -81,8 +83,8 @@ func (m *Machine) activate(c *Command, events []Event) (Result, []Event) {
 	return Result{Created: true, Next: s.at(s.tail), Closed: s.closed, Info: s.infoPointer()}, events
 }
 
-// abandon removes a pending fork. Its reference is still released through the outbox, because an earlier retain may
-// have succeeded although its answer was lost.
+// abandon applies OpAbandon: it removes a pending fork. The fork's reference to its source is still queued for release,
+// because an earlier OpRetain may have succeeded although its answer was lost.
 func (m *Machine) abandon(c *Command) Result {
 	s, ok := m.streams.Get(c.Name)
 	if ok && s.pending && s.fork.Ref == c.Ref {
@@ -113,9 +115,9 @@ func (f *Fork) clone() *Fork {
 	return &c
 }
 
-// DetachForks saves the data of forks that Reconcile would drop because their source lacks the inherited bytes. Each
-// such fork with bytes of its own becomes an ordinary stream that is trimmed to its first own byte, and keeps its
-// offsets. DetachForks returns the names of those that are not deleted.
+// DetachForks rescues the forks that Reconcile would drop because their source lacks the inherited bytes. If such a
+// fork has bytes of its own, it becomes an ordinary stream that starts at its first own byte and keeps its offsets.
+// DetachForks returns the names of these streams, except soft-deleted ones.
 //
 // Call it before Reconcile, with the same groups.
 func DetachForks(groups []*Machine, place func(Name) int) []Name {
@@ -134,8 +136,9 @@ type detachment struct {
 	detached []Name
 }
 
-// keep detaches a fork if necessary, and reports whether Reconcile will keep the stream. It handles the source first,
-// because detaching the source trims bytes that the fork may need.
+// keep turns a fork into an ordinary stream if its inherited bytes are lost, and reports whether Reconcile will keep
+// the stream. It handles the fork's source first: if the source is itself such a fork, it loses its inherited bytes,
+// which this fork may need.
 func (d *detachment) keep(name Name) bool {
 	m := d.groups[d.place(name)]
 	s, ok := m.streams.Get(name)
@@ -166,7 +169,7 @@ func (m *Machine) detach(s *state) {
 		r.first = own
 		r.forgetDates()
 	}
-	if r.snapshot != nil && r.snapshot.At < r.first.Position { // the bytes after it are gone
+	if r.snapshot != nil && r.snapshot.At < r.first.Position { // the snapshot is useless without the bytes that follow it
 		m.dropSnapshot(s)
 		r.snapshot = nil
 	}

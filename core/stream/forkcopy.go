@@ -5,28 +5,30 @@ import (
 	"strings"
 )
 
-// A fork must not keep a stream of another bucket alive, so from feature version 2 it gets its own copy of the
-// inherited bytes. The copy is an internal stream in the fork's bucket and group, with the same positions as the
-// source. Readers treat it as a soft-deleted source.
+// A fork must not keep a stream of another bucket alive. So from feature version 2, a fork whose source is in another
+// bucket gets a private copy of its inherited bytes. The copy is an internal stream in the fork's bucket and group,
+// with the same positions as the source. Readers treat it as a soft-deleted source. Two commands create it:
 //
 //	copy    appends a chunk of the source to the copy; repeated until the copy is complete
 //	detach  makes the copy the fork's source, releases the old one, and activates a pending fork
 //
 // Both commands may be repeated. The copy is trimmed and removed with its fork.
 
-// originSeparator separates the token in the Ref of a detached fork from the name of its former source.
+// originSeparator separates the two parts of Fork.Ref once a fork has detached from its source by copying the inherited
+// bytes: the original Ref, and the name of the former source.
 const originSeparator = "\x00"
 
-// Foreign reports whether the source of the fork with this name is in another bucket.
+// Foreign reports whether the fork's source is in another bucket than the fork. name is the fork's name.
 func (f *Fork) Foreign(name Name) bool { return f.Source.Bucket() != name.Bucket() }
 
-// token identifies the fork before and after it is detached.
+// token returns the fork's original Ref, without the suffix that OpDetach adds. It identifies the fork both before and
+// after that command.
 func (f *Fork) token() string {
 	token, _, _ := strings.Cut(f.Ref, originSeparator)
 	return token
 }
 
-// origin returns the source that the fork's creator named.
+// origin returns the name of the stream that the client forked, even if the fork now reads from a private copy of it.
 func (f *Fork) origin() Name {
 	if _, origin, detached := strings.Cut(f.Ref, originSeparator); detached {
 		return Name(origin)
@@ -34,15 +36,15 @@ func (f *Fork) origin() Name {
 	return f.Source
 }
 
-// Copying is the progress of a fork's copy.
+// Copying is the progress of a fork in copying its inherited bytes from a source in another bucket.
 type Copying struct {
 	From, To uint64 // the range of the source that is still to be copied
 	JSON     bool
 	Pending  bool // clients cannot see the fork yet
 }
 
-// Copying returns the progress of the fork with a reference token. It returns false if there is no
-// such fork, or if it needs no copy. Copying only reads.
+// Copying returns how far the fork with the given name and Ref has copied its inherited bytes. It returns false if
+// there is no such fork, or if the fork needs no copy. It does not modify the machine.
 func (m *Machine) Copying(name Name, ref string) (Copying, bool) {
 	s, ok := m.forkWith(name, ref)
 	if !ok || !s.fork.Foreign(name) {
@@ -55,7 +57,7 @@ func (m *Machine) Copying(name Name, ref string) (Copying, bool) {
 	return c, true
 }
 
-// forkWith returns the fork with a reference token, whether or not clients can see it.
+// forkWith returns the fork with the given name and original Ref, whether or not clients can see it.
 func (m *Machine) forkWith(name Name, ref string) (*state, bool) {
 	s, ok := m.streams.Get(name)
 	return s, ok && s.fork != nil && s.fork.token() == ref
@@ -70,7 +72,8 @@ func (s *state) inheritedStart() Mark {
 	return Mark{s.fork.At, s.inheritedRecords()}
 }
 
-// copyChunk applies OpCopy. It ignores a chunk that does not continue the copy.
+// copyChunk applies OpCopy: it appends a chunk to a fork's private copy of its inherited bytes. It ignores a chunk that
+// does not start at the copy's tail.
 func (m *Machine) copyChunk(c *Command) Result {
 	s, ok := m.forkWith(c.Name, c.Ref)
 	if !ok {
@@ -83,7 +86,7 @@ func (m *Machine) copyChunk(c *Command) Result {
 	if err != nil || c.Position != dst.tail || uint64(len(c.Data)) > s.fork.At-dst.tail {
 		return Result{Err: err}
 	}
-	if s.pending { // otherwise its TTL could end, and a repeated create would restart the copy
+	if s.pending { // renew the TTL: if the fork expired while copying, a retried create would start the copy over
 		s = m.mutable(s)
 		s.touched = max(s.touched, c.Now)
 	}
@@ -98,7 +101,8 @@ func (m *Machine) copyChunk(c *Command) Result {
 	return Result{}
 }
 
-// copyOf returns the modifiable copy of a cross-bucket fork, and creates it if necessary.
+// copyOf returns the internal stream that holds a cross-bucket fork's copy of its inherited bytes, ready for
+// modification. It creates that stream if necessary.
 func (m *Machine) copyOf(s *state) (*state, error) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
 		return m.mutable(dst), nil
@@ -121,7 +125,7 @@ func (m *Machine) copyOf(s *state) (*state, error) {
 
 func (f *Fork) detachedRef() string { return f.Ref + originSeparator + string(f.Source) }
 
-// detachFork applies OpDetach. It returns ErrPending while the copy is incomplete.
+// detachFork applies OpDetach. It returns ErrPending until the fork has copied all its inherited bytes.
 func (m *Machine) detachFork(c *Command, events []Event) (Result, []Event) {
 	s, ok := m.forkWith(c.Name, c.Ref)
 	if ok && s.fork.Foreign(s.name) {
@@ -137,7 +141,8 @@ func (m *Machine) detachFork(c *Command, events []Event) (Result, []Event) {
 	return m.activate(c, events)
 }
 
-// adoptCopy makes a complete copy the source of its fork, and queues the release of the former source.
+// adoptCopy makes dst, the complete copy of the bytes that fork s inherits, the new source of s. It queues the release
+// of the reference to the former source.
 func (m *Machine) adoptCopy(s, dst *state) {
 	m.queueRelease(s.fork)
 	f := *s.fork
@@ -146,8 +151,9 @@ func (m *Machine) adoptCopy(s, dst *state) {
 	m.trimCopy(s)
 }
 
-// adoptCopies detaches the forks of a rebuilt state whose copy is complete. The checkpoint of
-// their source's group may be newer, and lack the source.
+// adoptCopies switches each cross-bucket fork to its private copy of the inherited bytes, if that copy is complete. It
+// is for a state that was rebuilt from checkpoints: the checkpoint of the source's group may be newer than the fork's,
+// and no longer have the source.
 func (m *Machine) adoptCopies() {
 	m.updateRetained(func(s *state) bool { return s.fork != nil && s.fork.Foreign(s.name) }, func(s *state) {
 		dst, ok := m.streams.Get(s.name.forkCopy())
@@ -157,7 +163,8 @@ func (m *Machine) adoptCopies() {
 	})
 }
 
-// trimCopy frees the bytes of a detached fork's copy that the fork no longer keeps.
+// trimCopy applies a fork's trim to its private copy of the inherited bytes, so that the trimmed bytes are freed there
+// too. It does nothing unless the fork reads from such a copy.
 func (m *Machine) trimCopy(s *state) {
 	if s.fork == nil || !s.fork.Source.isForkCopy() {
 		return
@@ -171,7 +178,8 @@ func (m *Machine) trimCopy(s *state) {
 	}
 }
 
-// leaveSource removes the copy of a fork that is being removed, and queues the release of any other source.
+// leaveSource cleans up after a fork that is being removed. It removes the fork's private copy of the inherited bytes,
+// if any. If the fork still refers to its original source, it queues the release of that reference.
 func (m *Machine) leaveSource(s *state) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
 		m.pinCopy(s, dst)
@@ -187,18 +195,19 @@ func (m *Machine) queueRelease(f *Fork) {
 	m.outbox.Set(m.lastOutbox, f)
 }
 
-// Chunk builds the OpCopy for the next bytes of a copy. Chunks end where a record ends, so that the
-// copy has the records of its source.
+// Chunk builds the next OpCopy for a fork that is copying its inherited bytes. The command's data ends at a record
+// boundary, so that the copy has the same records as the source.
 type Chunk struct {
 	Copying
 	data []byte
-	ends []uint64 // of records in data, ascending
+	ends []uint64 // stream positions at which records in data end, ascending
 }
 
 // End returns the position after the bytes added so far.
 func (c *Chunk) End() uint64 { return c.From + uint64(len(c.data)) }
 
-// Add copies the source's next bytes. ends are the positions at which its appends end in them; JSON needs none.
+// Add adds the next bytes of the source to the chunk. The ends argument lists the stream positions at which appends end
+// within these bytes. It is ignored for JSON, whose message boundaries are found in the bytes.
 func (c *Chunk) Add(parts [][]byte, ends []uint64) {
 	for _, part := range parts {
 		if c.JSON {
@@ -218,7 +227,7 @@ func (c *Chunk) Add(parts [][]byte, ends []uint64) {
 // Full reports whether the chunk completes the copy, or has a whole record and at least size bytes.
 func (c *Chunk) Full(size int) bool { return c.End() == c.To || len(c.ends) > 0 && len(c.data) >= size }
 
-// Command returns the OpCopy with the whole records of a full chunk.
+// Command returns an OpCopy with the chunk's bytes up to the last record boundary. Call it only if Full returns true.
 func (c *Chunk) Command(name Name, ref string) *Command {
 	ends := slices.Compact(c.ends)
 	last := len(ends) - 1
@@ -233,8 +242,8 @@ func (c *Chunk) Command(name Name, ref string) *Command {
 
 // The methods below find the streams that remain of a deleted bucket. They do not modify the machine.
 
-// Leftovers returns at most limit streams of a bucket that clients can no longer see. These are expired streams, and
-// the first soft-deleted stream.
+// Leftovers returns at most limit streams of a bucket that clients can no longer see. It returns expired streams, and
+// of the soft-deleted streams only the first.
 func (m *Machine) Leftovers(bucket string, now int64, limit int) (found []Info) {
 	pinned := false
 	m.streams.Ascend(Name(bucket+"/"), func(name Name, s *state) bool {
@@ -250,8 +259,8 @@ func (m *Machine) Leftovers(bucket string, now int64, limit int) (found []Info) 
 	return found
 }
 
-// ForeignForks returns at most limit forks in other buckets that read a stream of this one, whether
-// or not clients can see them. It scans all forks.
+// ForeignForks returns at most limit forks in other buckets whose source is in the given bucket, whether or not clients
+// can see them. It scans all forks.
 func (m *Machine) ForeignForks(bucket string, limit int) (found []Info) {
 	m.streams.eachRetained(func(s *state) bool {
 		if s.fork != nil && s.fork.Source.Bucket() == bucket && s.fork.Foreign(s.name) {

@@ -13,8 +13,8 @@ import (
 // not reused by a rebuilt cluster, and no restore changes it.
 //
 // Most streams do not store their identity: it is derived from the name and the creation time. The incarnation is not
-// an input, because a Salvage may have to guess it. A stream stores an identity if its creator supplied one, or if an
-// earlier stream of the same name may have had the same creation time.
+// an input, because recovery from a damaged index (see Salvage) may have to guess it. A stream stores an identity if
+// its creator supplied one, or if an earlier stream of the same name may have had the same creation time.
 
 // IdentityLevel is the feature version from which commands may have an identity.
 const IdentityLevel = 3
@@ -77,7 +77,8 @@ func (m *Machine) assignIdentity(s *state, c *Command) {
 	}
 }
 
-// retireIdentity records the creation time of a removed stream, so that no later stream derives the same identity.
+// retireIdentity records the creation time of a removed stream. A later stream with the same name and creation time
+// would derive the same identity, so assignIdentity checks this time and stores a different one.
 func (m *Machine) retireIdentity(s *state) {
 	if m.level >= IdentityLevel && s.storedIdentity() == "" && !s.name.IsSnapshot() && !s.name.isForkCopy() {
 		m.removed = max(m.removed, s.created)

@@ -2,8 +2,8 @@ package stream
 
 // Only core/node/migrate writes OpImport and OpImportProducer, when it translates log entries of release 0.1.
 
-// nextIncarnation returns the incarnation of a new stream. An imported one keeps its number,
-// which cold objects, forks and subscriptions refer to.
+// nextIncarnation returns the incarnation of a new stream. A stream that is imported from release 0.1 keeps its old
+// number, because cold objects, forks and subscriptions refer to it.
 func (m *Machine) nextIncarnation(c *Command) uint64 {
 	if c.Op == OpImport {
 		m.lastStream = max(m.lastStream, MigratedFloor+uint64(m.Group()))
@@ -13,8 +13,8 @@ func (m *Machine) nextIncarnation(c *Command) uint64 {
 	return m.lastStream
 }
 
-// importProducer records the command's producer as the writer of the stream's last append, without
-// any check. With Close it forgets the producer instead.
+// importProducer records the command's producer as the writer of the stream's last append, without any check. If
+// c.Close is set, it removes the producer instead.
 func (m *Machine) importProducer(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if !ok || c.Producer.ID == "" {
@@ -23,7 +23,7 @@ func (m *Machine) importProducer(c *Command) Result {
 	s = m.mutable(s)
 	s.ensureWriters(c)
 	known := s.producers.find(c.Producer.ID)
-	if known != nil && (c.Close || c.Now < known.used) { // accept never moves the time back
+	if known != nil && (c.Close || c.Now < known.used) { // remove it first, because accept cannot lower its time of last use
 		s.producers, known = s.producers.without(known.id), nil
 	}
 	if !c.Close {

@@ -14,8 +14,8 @@ import (
 )
 
 // The index holds the entries of idle streams on disk (docs/internals/formats/index.md). It is a stack of immutable
-// tables, so snapshots, and the parent and child of a split, share it without copying. It is local to a replica: no
-// result depends on whether an entry is in the index or in the cache.
+// tables, so it can be shared without copying: with Raft snapshots, and between the parent and the child of a split.
+// Each replica has its own index, and no result depends on whether an entry is in the index or in memory.
 
 // ErrIndex says that a table of the index is damaged or cannot be read.
 var ErrIndex = errors.New("the stream index cannot be read")
@@ -23,25 +23,27 @@ var ErrIndex = errors.New("the stream index cannot be read")
 // Index configures where machines store the entries of idle streams.
 type Index struct {
 	Tables Tables
-	// Batch is how many idle entries a machine holds in memory while it is being read or rebuilt. See ExcessLimit for large ones.
+	// Batch is how many idle stream entries a machine holds in memory while it is loaded from a snapshot or rebuilt.
+	// ExcessLimit also bounds the memory of unusually large entries.
 	Batch int
 	// Progress, if not nil, is called after each batch with the number of streams read so far.
 	Progress func(group uint32, streams int)
 }
 
-// Tables stores tables. Both methods give the caller a reference to the table, and may be called concurrently.
+// Tables stores index tables. Both methods give the caller a counted reference to the table, and may be called
+// concurrently.
 type Tables interface {
-	// Write returns a durable table with the rows that fill adds. fill adds them in ascending order, and rows is an
-	// upper bound on their number.
+	// Write creates a durable table. It calls fill, which must add the key-value pairs in ascending key order. The rows
+	// argument is an upper bound on their number.
 	Write(rows int, fill func(add func(key, value []byte) error) error) (Table, error)
 	// Open opens a table that Write has created. If that fails, the table's Err returns the reason.
 	Open(id uint64, size int64) Table
 }
 
-// Table is an immutable sorted map. It exists until its last reference is released, or until it is unreachable. Its methods may be
-// called concurrently.
+// Table is an immutable sorted map. It exists until its last reference is released, or until it is garbage collected.
+// Its methods may be called concurrently.
 type Table interface {
-	// Retain adds a reference. The caller must have one.
+	// Retain adds a reference. The caller must already hold one.
 	Retain()
 	// Release drops a reference. It does not wait for the disk.
 	Release()
@@ -53,7 +55,7 @@ type Table interface {
 	Scan(from, to []byte) Cursor
 	// Err returns the first error of any read, or nil. After an error all reads fail.
 	Err() error
-	// Fail records that a row is invalid, and returns Err.
+	// Fail marks the table as damaged because the caller found an invalid row. It returns the result of Err.
 	Fail(error) error
 }
 
@@ -65,14 +67,15 @@ type Cursor interface {
 	Close() error
 }
 
-// Kinds of keys, stored in the first byte. A keyEntry is followed by the stream's name. The other kinds are secondary
-// keys, followed by a time and the name. Their value is one byte, or empty for a tombstone.
+// Kinds of index keys, stored in a key's first byte. keyEntry is followed by the stream's name, and its value is the
+// stream entry. The other kinds are secondary keys, in which a time and the name follow. The value of a secondary key
+// is one byte, or empty for a tombstone.
 const (
-	keyDeadline   = 'd' // when the stream expires, or its own grace period ends
-	keyFragmented = 'f' // it has more than FewRanges ranges
-	keyExpired    = 'l' // when it was found expired
+	keyDeadline   = 'd' // by the time at which the stream expires, or its uncapped grace period ends
+	keyFragmented = 'f' // streams with more than FewRanges flushed ranges
+	keyExpired    = 'l' // by the time at which the stream was found expired
 	keyEntry      = 'n'
-	keyRetained   = 'r' // it is a fork, has forks, or is hidden from clients
+	keyRetained   = 'r' // streams that are forks, have forks, or are hidden from clients
 )
 
 // secondaryPrefix is the length of a secondary key before the name.
@@ -121,8 +124,8 @@ func (s *state) isFragmented() bool { return len(s.cold) > FewRanges }
 
 func (s *state) isRetained() bool { return s.fork != nil || len(s.refs()) > 0 || !s.isVisible() }
 
-// appendRow encodes an entry's value: the log indexes of its last change and last flush, followed by the state unless
-// the entry is a tombstone.
+// appendRow encodes the value that the index stores for a stream: the log indexes of its last change and last flush,
+// followed by its state. A tombstone has no state.
 func (s *state) appendRow(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.changed), s.flushStamp)
 	if s.absent {
@@ -144,7 +147,8 @@ func (d *Decoder) row(name Name, types *mediaTypes) *state {
 	return s
 }
 
-// stampOf returns the log index of the last change or flush in an entry's value, and whether the entry is a tombstone.
+// stampOf takes a value that appendRow encoded. It returns the log index of the stream's last change or flush, and
+// whether the value is a tombstone.
 func stampOf(value []byte) (stamp uint64, absent bool) {
 	d := Decoder{buf: value}
 	stamp = max(d.Uvarint(), d.Uvarint())
@@ -163,15 +167,15 @@ func (s *state) checksum() uint64 {
 // layers is an immutable version of a group's index. A nil *layers is an empty index.
 type layers struct {
 	group uint32
-	share slot.Share // the group's slots; rows of other slots in shared layers are ignored
-	stack []layer    // newest first; a row hides those with its key in older layers
+	share slot.Share // the group's slots; in tables from before a split, rows of other slots are ignored
+	stack []layer    // newest first; a row overrides rows with the same key in older layers
 }
 
-// layer is a table as one group sees it.
+// layer is one table of a group's index, with the information that the group needs to read it.
 type layer struct {
 	Table
-	group  uint32 // the group whose object numbers the entries use
-	shared bool   // it was written before a split, and has rows of other groups
+	group  uint32 // the group that wrote the table; its entries use that group's numbers for cold objects
+	shared bool   // the table was written before a split, so it also has rows of other groups
 	rows   int    // approximate number of rows
 	newest uint64 // highest log index of a change or flush in the table
 }
@@ -207,7 +211,8 @@ func (l *layers) narrow(group uint32, share slot.Share) *layers {
 	return &layers{group, share, stack}
 }
 
-// hides reports whether a stream in a layer belongs to another group.
+// hides reports whether the named stream must be ignored in the given layer, because a split has moved it to another
+// group.
 func (l *layers) hides(in *layer, name Name) bool {
 	return in.shared && !l.share.HasKey(name.Affinity())
 }
@@ -218,7 +223,7 @@ func (l *layers) get(name Name) (*state, error) {
 	for i := range l.all() {
 		in := &l.stack[i]
 		if l.hides(in, name) {
-			break // older layers are shared too, so they also hide the name
+			break // older layers also predate the split, so the name must be ignored in them too
 		}
 		value, found, err := in.Get(key)
 		if err != nil {
@@ -231,7 +236,8 @@ func (l *layers) get(name Name) (*state, error) {
 	return &state{name: nameOf(key), absent: true}, nil
 }
 
-// decode returns the state in an entry's value. Its generation is 0.
+// decode decodes a stream's state from its value in the index. The state has generation 0, which marks an unmodified
+// copy of an index entry.
 func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (*state, error) {
 	d := Decoder{buf: value}
 	s := d.row(name, types)
@@ -259,8 +265,8 @@ type head struct {
 
 func (h *head) next() { h.key, h.value, h.ok = h.Next() }
 
-// merge calls visit in key order with the newest row of each key in [from, to) among the layers of stack, including
-// tombstones, until visit returns false.
+// merge iterates over the keys in [from, to) of the given layers, in order. It calls visit with the newest row of each
+// key, even if that is a tombstone, until visit returns false.
 func (l *layers) merge(stack []layer, from, to []byte, visit func(key, value []byte, in *layer) bool) (err error) {
 	heads := make([]head, len(stack))
 	for i := range stack {

@@ -1,6 +1,7 @@
 package stream
 
-// IndexBytes returns the size of the index's tables. After a split that includes the rows of the other group.
+// IndexBytes returns the size of the index's tables. After a split, the size includes the rows of streams that now
+// belong to the other group.
 func (m *Machine) IndexBytes() int64 { return m.streams.disk.size() }
 
 func (l *layers) size() (bytes int64) {

@@ -5,7 +5,8 @@ import "ursula/core/base/invariants"
 // In builds with the tag "invariants", Apply compares the machine before and after each command. The checks do not
 // allocate and never read the index, so they do not change what a test observes.
 
-// maxRecounted bounds the cache entries, objects and buckets of a machine whose counters are recounted after each command.
+// maxRecounted limits the cost of the checks. A machine's counters are recomputed after each command only if it has at
+// most this many cached streams, cold objects and buckets, each.
 const maxRecounted = 256
 
 // observation holds the values that checkCommand compares.
@@ -17,7 +18,7 @@ type observation struct {
 	entries int  // in the cache
 	indexed bool // some streams may be in the index only
 
-	counted bool // the machine is small enough, so rest is set
+	counted bool // whether the next field is set; false if the machine exceeds maxRecounted
 	rest    remainder
 }
 
@@ -27,8 +28,9 @@ type progress struct {
 	closed, deleted                   bool
 }
 
-// remainder is each counter minus its recount over the cache. It describes the streams that are only in the index, and
-// a command cannot change these without loading them into the cache.
+// remainder holds the group's counters, minus the part that the cached streams account for. What remains is the part of
+// the streams that are only in the index. It stays the same during a command, unless the command loads such a stream
+// into the cache.
 type remainder struct {
 	streams, expired, internal int
 	visible, bytes             int64 // of all buckets
@@ -49,7 +51,7 @@ func (m *Machine) observe(c *Command) (o observation) {
 	return o
 }
 
-// add adds the remainder of a machine.
+// add adds the machine's counters to r, and subtracts the part that its cached streams account for.
 func (r *remainder) add(m *Machine) {
 	r.streams, r.expired, r.internal = r.streams+m.streams.count, r.expired+m.local.expired, r.internal+m.local.internal
 	m.accounts.Scan(func(_ string, a *account) bool {
@@ -76,7 +78,8 @@ func (r *remainder) add(m *Machine) {
 	})
 }
 
-// checkCommand checks the machine after it has applied c. before is the observation from before the command.
+// checkCommand checks the machine after it has applied c, by comparing it with the given observation from before the
+// command.
 func (m *Machine) checkCommand(c *Command, before observation) {
 	after := m.observe(c)
 	for i := range after.rising {
@@ -90,7 +93,7 @@ func (m *Machine) checkCommand(c *Command, before observation) {
 		return
 	}
 	m.checkCache()
-	if m.child != nil && m.child != before.child { // a split: the two groups together have the former totals
+	if m.child != nil && m.child != before.child { // after a split, parent and child together must have the former totals
 		child := m.child.live.Load()
 		child.checkCache()
 		after.rest.add(child)
@@ -101,7 +104,8 @@ func (m *Machine) checkCommand(c *Command, before observation) {
 	}
 }
 
-// checkNext compares a name's stream before a command, p, with its stream afterwards.
+// checkNext compares the values of a stream before a command (p) with those of the stream of the same name after it
+// (next).
 func (p progress) checkNext(next progress) {
 	if p.id != next.id {
 		invariants.Check(next.id > p.id, "a new stream has a greater incarnation than the one that it replaces")
@@ -125,7 +129,8 @@ func (m *Machine) checkStream(s *state) {
 	invariants.Check(listed == s.pending, "the list of pending forks has exactly the pending forks")
 }
 
-// checkCache checks all streams in the cache, and the totals that depend on no others.
+// checkCache checks all cached streams, and the group's totals of memory and unflushed bytes. Streams that are only in
+// the index add nothing to these two totals.
 func (m *Machine) checkCache() {
 	var memory, unflushed int64
 	m.streams.eachCached(func(s *state) {

@@ -16,7 +16,7 @@ var (
 )
 
 // messageEnd follows every stored message. FrameJSON removes all other newlines, so message boundaries can be found by
-// searching for one byte. The comma lets a page become a JSON array by adding brackets.
+// searching for a newline. The comma makes it cheap to turn a page of messages into a JSON array.
 const messageEnd = ",\n"
 
 // MaxJSONDepth is the maximum nesting of arrays and objects in a page of JSON messages, counting the page's own array.
@@ -39,12 +39,12 @@ func FrameJSON(dst, body []byte, allowEmpty bool) ([]byte, error) {
 	return c.dst, nil
 }
 
-// CutJSON returns the length of the longest prefix of stored that ends at a
-// message boundary; 0 when there is none.
+// CutJSON returns the length of the longest prefix of the given bytes that ends at a message boundary, or 0 if there is
+// none.
 func CutJSON(stored []byte) int { return bytes.LastIndexByte(stored, '\n') + 1 }
 
-// AppendMessageEnds appends to dst the stream positions at which the messages in stored end. at is the position of
-// stored[0].
+// AppendMessageEnds appends to dst the stream position at which each message in the given bytes ends. The argument at
+// is the stream position of the first byte.
 func AppendMessageEnds(dst []uint64, at uint64, stored []byte) []uint64 {
 	for i := bytes.IndexByte(stored, '\n'); i >= 0; i = bytes.IndexByte(stored, '\n') {
 		at += uint64(i) + 1
@@ -54,8 +54,8 @@ func AppendMessageEnds(dst []uint64, at uint64, stored []byte) []uint64 {
 	return dst
 }
 
-// AppendLines converts stored messages to NDJSON by dropping the comma after each, and appends them to dst. stored may
-// begin and end inside a message, but not between a message's comma and its newline.
+// AppendLines converts stored messages to NDJSON by dropping the comma after each, and appends them to dst. The input
+// may begin and end inside a message, but not between a message's comma and its newline.
 func AppendLines(dst, stored []byte) []byte {
 	for i := bytes.IndexByte(stored, '\n'); i >= 0; i = bytes.IndexByte(stored, '\n') {
 		dst = append(append(dst, bytes.TrimSuffix(stored[:i], []byte{','})...), '\n')
@@ -64,8 +64,8 @@ func AppendLines(dst, stored []byte) []byte {
 	return append(dst, stored...)
 }
 
-// SkipJSON returns the length of the first n messages of stored, and how many
-// of the n it found.
+// SkipJSON returns the length of the first n messages in the given bytes, and the number of messages found, which may
+// be less than n.
 func SkipJSON(stored []byte, n uint64) (length int, found uint64) {
 	for found < n {
 		i := bytes.IndexByte(stored[length:], '\n')
@@ -79,7 +79,7 @@ func SkipJSON(stored []byte, n uint64) (length int, found uint64) {
 }
 
 // compactor validates a JSON text (RFC 8259) and copies its messages without the white space between tokens, in one
-// pass. Its parsing methods return false at the first invalid byte, and leave the field at pointing to that byte.
+// pass. Its parsing methods return false at the first invalid byte, and leave its index in c.at.
 type compactor struct {
 	src    []byte
 	at     int // next byte to read
@@ -153,7 +153,7 @@ func (c *compactor) skip() {
 	c.space()
 }
 
-// copy appends the bytes that were read but not yet copied to dst.
+// copy appends to dst the bytes that were read but not yet copied.
 func (c *compactor) copy() {
 	c.dst = append(c.dst, c.src[c.copied:c.at]...)
 	c.copied = c.at
@@ -175,7 +175,7 @@ func (c *compactor) problem() error {
 	return fmt.Errorf("%w: unexpected %q %s", ErrJSON, string(c.src[c.at:c.at+size]), place)
 }
 
-// value reads a value that is nested in depth arrays or objects.
+// value reads a JSON value. depth is the number of arrays and objects that enclose it.
 func (c *compactor) value(depth int) bool {
 	switch c.next() {
 	case '{':

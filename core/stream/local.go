@@ -6,30 +6,32 @@ import "strings"
 // work and caches. It may differ between replicas, is not in snapshots, and is rebuilt on
 // restore.
 type local struct {
-	memory      int64 // bytes of ring memory
-	unflushed   int64 // bytes that only rings hold
+	memory      int64 // memory allocated for hot bytes
+	unflushed   int64 // bytes that are not yet in a cold object
 	dirty       lazyQueue[dirtyStream]
 	cached      lazyQueue[cachedRange]
 	deadlines   deadlines
 	expired     int // expired streams in their grace period
-	internal    int // internal streams: the contents of stream snapshots, and copies of forks
+	internal    int // internal streams, which hold stream snapshots and forks' copies of inherited bytes
 	overheads   overheads
 	pins        map[uint64]*pin
 	media       mediaTypes
 	lastTicket  uint64
 	scanned     scanned
 	unspilled   int  // entries that the last spillBatch left in the cache
-	dropFlushed bool // flushed bytes leave memory at once
+	dropFlushed bool // evict bytes from memory as soon as they are flushed
 	hasher      *hasher
 }
 
-// dirtyStream is a queue entry for a stream with unflushed bytes. It is live while the stream has the same ticket.
+// dirtyStream is a queue entry for a stream with unflushed bytes. The ticket is a serial number that the stream also
+// stores. The entry is obsolete once the two differ.
 type dirtyStream struct {
 	name   Name
 	ticket uint64
 }
 
-// cachedRange is a queue entry for flushed bytes that are still in a ring, from the start of the ring to position to.
+// cachedRange is an entry of the eviction queue: the flushed bytes of a stream that are still in memory, up to the
+// position in the field "to".
 type cachedRange struct {
 	name Name
 	id   uint64
@@ -42,10 +44,10 @@ type media struct {
 	json        bool
 }
 
-// maxMedia bounds the number of shared content types.
+// maxMedia bounds the number of interned content types.
 const maxMedia = 256
 
-// mediaTypes lets streams share their content types.
+// mediaTypes interns content types, so that streams of the same type share one value.
 type mediaTypes struct{ known map[string]*media }
 
 // of returns the interned media for a content type. If t is nil, it returns a new one.
@@ -66,7 +68,8 @@ func (t *mediaTypes) of(contentType string) *media {
 	return kept
 }
 
-// grew accounts for data bytes appended to a stream's ring.
+// grew updates the totals after dataBytes were appended to a stream, which allocated memoryBytes. It queues the stream
+// for a flush, unless it is queued already.
 func (l *local) grew(s *state, dataBytes, memoryBytes int) {
 	l.memory += int64(memoryBytes)
 	l.unflushed += int64(dataBytes)
@@ -89,7 +92,7 @@ func (l *local) flushed(m *Machine, s *state, n int64) {
 	}
 }
 
-// forget accounts for a stream that was removed from the state.
+// forget updates the totals and queues after a stream was removed from the state.
 func (l *local) forget(m *Machine, s *state) {
 	if s.name.isInternal() {
 		l.internal--
@@ -114,7 +117,7 @@ func (l *local) countExpired(at int64) {
 	l.deadlines.newest = max(l.deadlines.newest, at)
 }
 
-// uncountExpired accounts for the end of a stream's grace period, if it was in one.
+// uncountExpired subtracts a stream from the count of expired streams, if it is recorded as expired.
 func (l *local) uncountExpired(s *state) {
 	if s.expiredAt != 0 {
 		l.expired--
@@ -135,8 +138,8 @@ func (m *Machine) isCached(c cachedRange) bool {
 	return s.cold[i].to == c.to // false if a compaction has replaced the range
 }
 
-// cachedRanges returns the number of flushed ranges of s that are still at least partly in its ring. Each has an entry
-// in local.cached.
+// cachedRanges returns the number of flushed ranges of s that are still at least partly in memory. Each has an entry in
+// local.cached.
 func (s *state) cachedRanges() (n int) {
 	for i := len(s.cold) - 1; i >= 0 && s.cold[i].to > s.hot.Start(); i-- {
 		n++

@@ -12,13 +12,13 @@ import (
 
 // Machine is the state of one group. See the package comment for its rules.
 type Machine struct {
-	// generation counts snapshots. A state of an older generation is shared
-	// with a snapshot and must be copied before it changes.
+	// generation is the copy-on-write counter. It increases whenever the stream states are shared, for example with a
+	// Raft snapshot. A state with an older generation must be copied before it is changed.
 	generation uint32
 
 	share      slot.Share   // the slots whose streams and metadata entries the group has
-	movedSlots []MovedSlots // slots that splits have moved away; snapshots share a prefix of the slice
-	child      *Child       // initial state of the latest child, until the child has it on disk
+	movedSlots []MovedSlots // slots that splits have moved away; append only, because Raft snapshots share the slice
+	child      *Child       // initial state of the latest split's child group, until that group has it on disk
 
 	streams    streamSet
 	pending    btree.Map[Name, struct{}] // forks that wait for their source
@@ -29,7 +29,7 @@ type Machine struct {
 	lastOutbox uint64
 
 	objects    btree.Map[uint64, object]
-	garbage    []uint64 // unreferenced objects, until OpSweep; snapshots share a prefix of the slice
+	garbage    []uint64 // unreferenced objects, until OpSweep; not changed in place, because Raft snapshots share the slice
 	lastObject uint64
 	shared     []sharedObjects // objects that child groups still reference; shared with snapshots
 	parent     uint32          // the parent group, or this group if no split created it
@@ -41,7 +41,7 @@ type Machine struct {
 
 	time  int64  // time of the last successful command, in Unix milliseconds
 	now   int64  // time of the current command; not in snapshots
-	clock uint64 // log index of the current or last command, which changes are stamped with; not replicated
+	clock uint64 // log index of the current or last command, recorded in the streams that it changes; not replicated
 	level uint64 // the group's feature version
 
 	local local // derived, never replicated
@@ -49,13 +49,13 @@ type Machine struct {
 
 // object is a cold object that the group's state references.
 type object struct {
-	ranges  int // live ranges in it
+	ranges  int // number of flushed ranges in it that streams still reference
 	sharers int // number of child groups that also reference it
 	size    int64
 
-	// Derived, for compaction.
-	bytes int64  // in the live ranges
-	names int64  // bytes of their streams' names
+	// The following are derived from the streams, and used for compaction.
+	bytes int64  // total size of the referenced ranges
+	names int64  // sum over those ranges of the length of the stream's name
 	since uint64 // every stream with a range in it was changed or flushed at this log index or later
 }
 
@@ -75,21 +75,21 @@ type metadataEntry struct {
 const MaxGroups = 4096
 
 // NewMachine returns the empty state of a group at the newest feature version. It owns all slots until Own is called. A
-// group allocates increasing incarnations that equal its number modulo MaxGroups, so incarnations are unique in the
-// cluster.
+// group allocates increasing incarnations whose remainder modulo MaxGroups is the group's number, so no two groups
+// allocate the same one.
 func NewMachine(group uint32) *Machine {
 	group %= MaxGroups
 	return &Machine{generation: 1, share: slot.All(), parent: group, lastStream: uint64(group), level: Level}
 }
 
 // SkipIncarnations advances the incarnation counter beyond any value that an earlier process can have used. It is for a
-// group that stores nothing across restarts. time is the start of this process in Unix milliseconds.
+// group that stores nothing across restarts. The argument is the start time of this process in Unix milliseconds.
 func (m *Machine) SkipIncarnations(time int64) {
 	m.lastStream = max(m.lastStream, uint64(time/100)*MaxGroups+m.lastStream%MaxGroups)
 }
 
-// Apply applies one command. It returns the result, and appends the changes that live readers must see to events.
-// Replicated state changes in no other way.
+// Apply applies one command. It returns the result, and the events slice extended by the changes that live readers must
+// see. Replicated state changes in no other way.
 //
 // If the result's error wraps ErrIndex, the command may be partly applied, and the machine must be replaced.
 func (m *Machine) Apply(c *Command, events []Event) (Result, []Event) {
@@ -154,8 +154,8 @@ func (m *Machine) validateAndApply(c *Command, events []Event) (Result, []Event)
 	return r, events
 }
 
-// retryIfUnexpired checks the expiry of a stream whose command was refused. If the stream has not
-// expired after all, it applies the command again.
+// retryIfUnexpired updates the recorded expiry of a stream whose command was refused. If the stream was recorded as
+// expired, and a clock correction has undone that, it applies the command again.
 func (m *Machine) retryIfUnexpired(c *Command, r Result, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok || !s.expiryOutdated(c.Now) {
@@ -230,7 +230,8 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	return Result{Err: fmt.Errorf("operation %d %w", c.Op, errNoRule)}, events
 }
 
-// mutable returns a modifiable s, and marks it as changed by the current command. It copies s if a snapshot shares it.
+// mutable returns a version of s that may be modified, and marks it as changed by the current command. That version is
+// a copy if s is shared with a Raft snapshot or mirrors an entry in the index.
 func (m *Machine) mutable(s *state) *state {
 	s = m.unshared(s)
 	s.changed, m.streams.changed = m.clock, m.clock
@@ -260,7 +261,7 @@ func (m *Machine) writable(name Name, now int64) (*state, error) {
 	return m.mutable(s), nil
 }
 
-// incarnation returns one incarnation of a name, visible to clients or not.
+// incarnation returns the stream with the given name and incarnation, whether or not clients can see it.
 func (m *Machine) incarnation(name Name, id uint64) (*state, bool) {
 	s, ok := m.streams.Get(name)
 	if !ok || s.id != id {
@@ -312,7 +313,8 @@ func (m *Machine) unlink(s *state, first, last int) {
 	}
 }
 
-// keepObject stores the updated record of an object, or moves the object to the garbage list if nothing references it.
+// keepObject stores the updated counters of a cold object, or moves the object to the garbage list if nothing
+// references it.
 func (m *Machine) keepObject(id uint64, o object) {
 	if o.ranges > 0 || o.sharers > 0 {
 		m.objects.Set(id, o)
@@ -323,8 +325,8 @@ func (m *Machine) keepObject(id uint64, o object) {
 }
 
 // Level is the highest feature version that this build supports. A group's feature version selects the rules that its
-// replicas apply. It starts at 0, because the log may begin with commands of a build without feature versions.
-// OpUpgrade raises it once all members support a higher one.
+// replicas apply. A group starts at version 0, because the log may begin with commands of a build without feature
+// versions. OpUpgrade raises the version once all members support a higher one.
 //
 //	0  the rules of the first builds
 //	1  the commands and rules of release 0.2

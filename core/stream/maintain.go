@@ -5,13 +5,13 @@ import "container/heap"
 // The methods in this file change only local state of a replica. Like Apply, they must not
 // run concurrently with any other method.
 
-// dueAgain is the number of milliseconds after which Due reports a stream again if it still
-// exists.
+// dueAgain is the number of milliseconds after which Machine.Due reports a stream again, in case its OpExpire was not
+// applied.
 const dueAgain = 1000
 
-// Due returns up to limit streams that have expired at now, or whose grace period (capped at grace) has ended. It also
-// returns the time of the next deadline, or 0. A leader proposes OpExpire for each of the streams. If the machine has
-// an index, first load the due streams with FetchDue and Admit.
+// Due returns up to limit streams that have expired at now, or whose grace period (capped at the given maximum) has
+// ended. It also returns the time of the next deadline, or 0. A leader proposes OpExpire for each of the streams. If
+// the machine has an index, first load the due streams with FetchDue and Admit.
 func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 	d := &m.local.deadlines
 	d.renew(m, now, grace)
@@ -34,14 +34,14 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 	return due, next
 }
 
-// KeepFlushed sets whether flushed bytes stay in memory until Evict drops them. A new machine
-// keeps them. A replica that replays a log must not, because Evict does not run during
-// replay and the log may be much larger than the memory.
+// KeepFlushed sets whether flushed bytes stay in memory until Evict drops them. A new machine keeps them. A replica
+// that replays a log must not keep them, because Evict does not run during replay and the log may be much larger than
+// the memory.
 func (m *Machine) KeepFlushed(keep bool) { m.local.dropFlushed = !keep }
 
-// Evict frees about target bytes of ring memory by dropping flushed bytes, in the order of their flushes. It returns
-// the number of bytes freed. It first drops the trimmed bytes that are kept for responses in progress, so that slow
-// readers cannot block appends.
+// Evict frees about target bytes of memory by dropping hot bytes that are already flushed, in the order of their
+// flushes. It returns the number of bytes freed. It first drops the trimmed bytes that are kept for responses in
+// progress, so that slow readers cannot hold memory that appends need.
 func (m *Machine) Evict(target int64) (freed int64) {
 	for _, h := range m.local.pins {
 		freed += h.evict()
@@ -62,7 +62,7 @@ func (m *Machine) Evict(target int64) (freed int64) {
 	return freed
 }
 
-// Shrink frees about target bytes of ring memory that Evict cannot free, because a few unflushed bytes keep their whole
+// Shrink frees about target bytes of memory that Evict cannot free, because a few unflushed bytes keep their whole
 // chunk allocated. It copies those bytes to smaller chunks, and returns the number of bytes freed. It may visit every
 // stream that has unflushed bytes.
 func (m *Machine) Shrink(target int64) (freed int64) {

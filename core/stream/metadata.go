@@ -8,24 +8,26 @@ import (
 
 // Metadata entries are small versioned values that other parts of the server keep in the group's replicated state:
 // subscriptions, their cursors, signing keys. The machine provides atomic compare-and-set, and does not interpret the
-// values. An entry is stored in the group that owns the slot of its home (see HomeOf).
+// values. Each key has a "home", a string that is hashed to a slot (see HomeOf). The entry is stored in the group that
+// owns this slot.
 
-// HomeOf returns the home of a metadata key: the string that selects its slot. Entries with the same home are always in
-// the same group. The home is "" for entries about the group itself or the cluster, which a split does not move. This
-// mapping is part of the data format.
+// HomeOf returns the home of a metadata key: the string that is hashed to select its slot. Entries with the same home
+// are always in the same group. The home is "" for entries about the group itself or the cluster, which a split does
+// not move. This mapping is part of the data format.
 func HomeOf(key string) string {
 	kind, rest, _ := strings.Cut(key, "/")
 	switch kind {
 	case "sub", "__ds": // a subscription; signing keys
 		return key
-	case "link", "finished": // a stream of a subscription; marks of its finished streams
+	case "link", "finished": // a subscription's state for one stream; its record of finished streams
 		id, _, _ := strings.Cut(rest, "/")
 		return "sub/" + id
 	}
 	return ""
 }
 
-// inEachGroup reports whether every group has its own entry with this key. A split copies such entries to the child.
+// inEachGroup reports whether every group has its own metadata entry with this key. A split copies such entries to the
+// child.
 func inEachGroup(key string) bool {
 	return strings.HasPrefix(key, "backup/") || strings.HasPrefix(key, Gates)
 }

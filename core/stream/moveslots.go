@@ -15,22 +15,22 @@ import (
 // meanwhile, so it makes one pass over the names, and changes only the streams that move.
 type slotMove struct {
 	from, to *Machine
-	ranges   map[uint64]object // live data that moved, by object
-	tickets  ticketSet         // of dirty streams that moved
+	ranges   map[uint64]object // for each cold object, the live data that moved
+	tickets  ticketSet         // of the moved streams that have unflushed bytes
 
-	dirty, cached, watched int // live entries of the queues that moved
+	dirty, cached, watched int // number of valid entries that moved in the flush, eviction and deadline queues
 }
 
-// ticketSet is a bitmap of tickets, starting at first. It lets a split divide the queue of dirty streams without
-// hashing each name again.
+// ticketSet is a bitmap of tickets, the serial numbers of entries in the flush queue (local.dirty). Bit 0 stands for
+// the ticket in the field "first". The set lets a split divide that queue without hashing each stream's name again.
 type ticketSet struct {
 	first uint64
 	bits  []uint64 // nil if the tickets are too sparse for a bitmap
 }
 
-// newTicketSet returns an empty set that can hold the tickets in the dirty queue. It allocates no bitmap if the tickets
-// are sparse. A stream that is written continuously keeps its ticket, while others get a new one after each flush, so
-// the bitmap could take gigabytes.
+// newTicketSet returns an empty set that can hold the tickets (serial numbers) in the flush queue. It allocates no
+// bitmap if they are too far apart, because the bitmap could then take gigabytes. That happens when a continuously
+// written stream keeps its old ticket, while other streams get a new one after each flush.
 func newTicketSet(l *local) (t ticketSet) {
 	if len(l.dirty.entries) > 0 {
 		t.first = l.dirty.entries[0].ticket
@@ -51,7 +51,7 @@ func (t *ticketSet) has(ticket uint64) bool {
 	return t.bits[(ticket-t.first)/64]&(1<<((ticket-t.first)%64)) != 0
 }
 
-// moveSlots moves everything that belongs to the slots in to.share from m to to.
+// moveSlots moves everything that belongs to the slots in child.share from m to the child.
 func (m *Machine) moveSlots(child *Machine) {
 	from, l := &m.local, &child.local
 	l.media, l.dropFlushed = mediaTypes{maps.Clone(from.media.known)}, from.dropFlushed
@@ -60,7 +60,7 @@ func (m *Machine) moveSlots(child *Machine) {
 	p := &slotMove{from: m, to: child, ranges: make(map[uint64]object), tickets: newTicketSet(from)}
 	var queues sync.WaitGroup
 	queues.Go(p.queues)
-	defer queues.Wait() // also if the index fails
+	defer queues.Wait() // also if a failed read of the index panics
 	p.streams()
 	from.dirty.divide(&l.dirty, p.movesDirty)
 	p.pending()
@@ -70,8 +70,8 @@ func (m *Machine) moveSlots(child *Machine) {
 	m.shareObjects(child, p.ranges)
 }
 
-// streams divides the cache. Both groups keep all index tables, and each sees only its own rows in them. The rows that
-// move are read once, to update the totals.
+// streams divides the cached streams between parent and child. The index is not rewritten: both groups keep all its
+// tables, and each ignores the other's streams. The index is read once, to update the totals of both groups.
 func (p *slotMove) streams() {
 	from, to := &p.from.streams, &p.to.streams
 	from.Scan(func(name Name, s *state) bool {
@@ -112,7 +112,8 @@ func (p *slotMove) movesDirty(d dirtyStream) bool {
 	return p.tickets.has(d.ticket)
 }
 
-// move transfers a stream's share of the totals to the child, and returns the stream's state in the child.
+// move subtracts a stream from the parent's totals and adds it to the child's. It returns the stream's state for the
+// child.
 func (p *slotMove) move(s *state) *state {
 	from, to := &p.from.local, &p.to.local
 	p.usage(s)
@@ -130,7 +131,8 @@ func (p *slotMove) move(s *state) *state {
 	return p.moveCold(s)
 }
 
-// queued transfers the memory of a cached stream to the child's totals, and counts the stream's queue entries.
+// queued transfers the memory of a cached stream to the child's totals, and counts the stream's entries in the flush,
+// eviction and deadline queues.
 func (p *slotMove) queued(s *state) {
 	from, to := &p.from.local, &p.to.local
 	memory, unflushed := int64(s.hot.Size()), s.unflushed()
@@ -158,19 +160,20 @@ func (p *slotMove) usage(s *state) {
 	}
 }
 
-// moveCold returns the stream with its object numbers translated for the child, and adds its ranges to p.ranges.
+// moveCold returns the stream with its cold object numbers converted to those that the child group uses. It adds the
+// stream's flushed ranges to p.ranges.
 func (p *slotMove) moveCold(s *state) *state {
 	if len(s.cold) == 0 {
 		return s
 	}
 	switch s.generation {
 	case p.to.generation:
-	case 0: // stays generation 0: the child translates the entry in the index in the same way
+	case 0: // still mirrors the index, because the child converts the numbers in the same way when it reads the index
 		s = s.clone(0)
 	default:
 		s = s.clone(p.to.generation)
 	}
-	s.cold = slices.Clone(s.cold) // snapshots share it, whatever the generation
+	s.cold = slices.Clone(s.cold) // Raft snapshots may share the slice even if they do not share s
 	for i := range s.cold {
 		r := &s.cold[i]
 		o := p.ranges[r.object]
@@ -209,14 +212,14 @@ func (p *slotMove) metadata() {
 	p.from.metadata = kept
 }
 
-// queues divides the queues of cached ranges and of deadlines, preserving their order.
+// queues divides the eviction queue and the deadline queue between parent and child, preserving their order.
 func (p *slotMove) queues() {
 	from, to := &p.from.local, &p.to.local
 	from.cached.divide(&to.cached, func(c cachedRange) bool { return p.moves(c.name) })
 	from.deadlines.divide(&to.deadlines.lazyQueue, func(d deadline) bool { return p.moves(d.name) })
 }
 
-// divide moves the entries for which moves returns true to another queue, which must be empty.
+// divide moves the entries for which the given function returns true to another queue, which must be empty.
 func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 	about := len(q.entries)/2 + len(q.entries)/16
 	kept, given := make([]T, 0, about), make([]T, 0, about)
@@ -230,7 +233,8 @@ func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 	q.entries, to.entries = kept, given
 }
 
-// sweep recomputes the number of dead entries in each divided queue, and sweeps a queue if they are the majority.
+// sweep recomputes the number of obsolete entries in each queue of parent and child, and removes them from a queue in
+// which they are the majority.
 func (p *slotMove) sweep() {
 	from, to := &p.from.local, &p.to.local
 	from.dirty.divideDead(&to.dirty, p.dirty)
@@ -244,7 +248,8 @@ func (p *slotMove) sweep() {
 	}
 }
 
-// divideDead divides the count of dead entries between q and to. alive is the number of live entries in to.
+// divideDead corrects the counts of obsolete entries in both queues, after divide has moved entries from q to dst.
+// liveInDst is the number of entries in dst that are not obsolete.
 func (q *lazyQueue[T]) divideDead(dst *lazyQueue[T], liveInDst int) {
 	dst.dead = len(dst.entries) - liveInDst
 	q.dead -= dst.dead

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// DefaultBucket is the built-in bucket behind /v1/stream/. It is shorter than
-// any bucket that a client may create, so the two never collide.
+// DefaultBucket is the built-in bucket, which serves /v1/stream/. Its name is shorter than any that a client may give a
+// bucket, so it cannot collide with one.
 const DefaultBucket = "v1"
 
 // MaxNameBytes bounds a stream's name, bucket included.
@@ -63,19 +63,22 @@ func (n Name) Snapshot() Name { return n + snapshotSuffix }
 // IsSnapshot reports whether n names an internal stream that holds a stream snapshot.
 func (n Name) IsSnapshot() bool { return strings.HasSuffix(string(n), snapshotSuffix) }
 
-// forkCopySuffix ends the name of a fork's copy of its source. The slash lets edges of release 0.2, which do not know
-// the suffix, compute the right slot outside the built-in bucket.
+// forkCopySuffix ends the name of the internal stream that holds a fork's copy of its inherited bytes. Edges of release
+// 0.2 do not know the suffix. Outside the built-in bucket only the first path segment selects the slot, so the slash
+// lets those edges compute the right slot anyway.
 const forkCopySuffix = "/\x00copy"
 
 func (n Name) forkCopy() Name { return n + forkCopySuffix }
 
 func (n Name) isForkCopy() bool { return strings.HasSuffix(string(n), forkCopySuffix) }
 
-// isInternal reports whether n names a stream snapshot or a fork's copy. These do not count as streams.
+// isInternal reports whether n names an internal stream, which holds a stream snapshot or a fork's copy of its
+// inherited bytes. Internal streams are left out of stream counts.
 func (n Name) isInternal() bool { return n.IsSnapshot() || n.isForkCopy() }
 
-// Affinity is the part of the name that decides its slot. Outside the built-in bucket, the
-// first of two path segments is an affinity key: streams that share it are always in one group.
+// Affinity returns the part of the name that is hashed to select its slot. In the built-in bucket that is the whole
+// name. In other buckets it is the bucket and the first path segment (the affinity key), so streams that share this
+// segment are always in one group.
 func (n Name) Affinity() string {
 	n = Name(strings.TrimSuffix(strings.TrimSuffix(string(n), snapshotSuffix), forkCopySuffix))
 	if strings.HasPrefix(string(n), DefaultBucket+"/") {

@@ -10,8 +10,8 @@ import (
 // digits that are ten times the incarnation. The last digit is always zero in tokens from the server, and is ignored in
 // tokens from clients, because some clients increment a token to skip the data at that offset.
 //
-// Equal lengths make tokens sort as text the way positions sort as numbers
-// (PROTOCOL.md section 8). Migrated streams have other tokens: see LegacyIncarnation.
+// All tokens have the same length, so sorting them as text sorts them by position (PROTOCOL.md section 8). Streams that
+// were migrated from release 0.1 use another format: see LegacyIncarnation.
 type Offset struct {
 	Position    uint64
 	Incarnation uint64
@@ -22,11 +22,10 @@ const (
 	tokenLength  = 2*offsetDigits + 1
 )
 
-// MaxOffset is the largest position that a token can carry; a stream never
-// grows beyond it.
+// MaxOffset is the largest position that an offset token can carry; a stream never grows beyond it.
 const MaxOffset = 9_999_999_999_999_999
 
-// MaxIncarnation bounds incarnations, so that the second half of a token is exact as a JavaScript number.
+// MaxIncarnation bounds incarnations, so that a JavaScript number can hold the second half of an offset token exactly.
 const MaxIncarnation = 900_000_000_000_000
 
 // Errors for offset tokens.
@@ -36,15 +35,16 @@ var (
 		"this one begins at offset -1")
 )
 
-// Same reports whether two offsets are equivalent. All offsets at position 0 are, whatever their incarnations.
+// Same reports whether two offsets are equivalent. Offsets at position 0 are always equivalent, even if their
+// incarnations differ.
 func (o Offset) Same(other Offset) bool {
 	return o == other || o.Position == 0 && other.Position == 0
 }
 
-// String returns the offset's token.
+// String returns the offset in the text form that clients see.
 func (o Offset) String() string { return string(o.AppendTo(make([]byte, 0, tokenLength))) }
 
-// AppendTo appends the offset's token to dst.
+// AppendTo appends the offset's text form to dst.
 func (o Offset) AppendTo(dst []byte) []byte {
 	var token [tokenLength]byte
 	first, second := o.Position, o.secondHalf()
@@ -64,8 +64,8 @@ func putDigits(digits []byte, value uint64) {
 	}
 }
 
-// ParseOffset parses a token, or returns an error that wraps ErrOffset. Use Info.Resolve to interpret the result for a
-// stream, and Info.Check to validate it. The sentinels "-1" and "now" are not tokens.
+// ParseOffset parses an offset token, or returns an error that wraps ErrOffset. Use Info.Resolve to interpret the
+// result for a stream, and Info.Check to validate it. It does not accept the special values "-1" and "now".
 func ParseOffset(token string) (Offset, error) {
 	if len(token) == tokenLength && token[offsetDigits] == '_' {
 		position, ok := digits(token[:offsetDigits])
@@ -91,30 +91,34 @@ func digits(text string) (value uint64, ok bool) {
 	return value, true
 }
 
-// Release 0.1 wrote offsets as "0000000000000000_<position>". Streams that were migrated from
-// it, and their forks, keep these legacy tokens. A legacy token looks like today's token of
-// position 0, so only the stream can tell which one a client means: see Info.Resolve.
+// Release 0.1 wrote offsets as "0000000000000000_<position>". Streams that were migrated from it, and their forks, keep
+// these legacy tokens. A legacy token looks like a current token for position 0, so its meaning depends on the stream
+// that it is used with: see Info.Resolve.
 
-// LegacyIncarnation marks the legacy token format in an Offset or an OffsetHistory. It is never the ID of a stream.
+// LegacyIncarnation, as the incarnation in an Offset or an OffsetHistory, selects the offset format of release 0.1. It
+// is never the ID of a stream.
 const LegacyIncarnation = 1 << 62
 
-// MigratedFloor is where the incarnations of new streams begin in a group with migrated streams. The second
-// half of their tokens is then greater than any real position, so it is never that of a legacy token.
+// MigratedFloor is a lower bound on the incarnations of new streams in a group that has streams migrated from release
+// 0.1. The second half of an offset token holds the position in the old format, and ten times the incarnation in the
+// current one. This floor makes the latter greater than any real position, so the formats cannot be confused.
 const MigratedFloor = 1 << 48
 
-// lastDigitShift is the bit position in Offset.Incarnation at which ParseOffset keeps the last digit of a token that
-// may be a legacy one. Nodes of earlier releases forward these bits, and ignore them at position 0.
+// lastDigitShift is the bit position in Offset.Incarnation at which ParseOffset saves the last digit of an offset token
+// whose first half is zero. That digit is normally ignored, but in the format of release 0.1 it is part of the
+// position. Nodes of earlier releases forward these bits, and ignore them at position 0.
 const lastDigitShift = 56
 
-// LegacyHistory returns the OffsetHistory of a stream whose offsets are all legacy tokens.
+// LegacyHistory returns the OffsetHistory of a stream whose offsets all have the format of release 0.1.
 func LegacyHistory() *OffsetHistory {
 	return &OffsetHistory{To: MaxOffset, Incarnation: LegacyIncarnation}
 }
 
-// Legacy reports whether the offset has a legacy token.
+// Legacy reports whether the offset is written in the format of release 0.1.
 func (o Offset) Legacy() bool { return o.Incarnation == LegacyIncarnation }
 
-// AsLegacy interprets a parsed token as a legacy token. ok is false if it cannot be one.
+// AsLegacy reinterprets the result of ParseOffset in the format of release 0.1. ok is false if the offset cannot have
+// that format.
 func (o Offset) AsLegacy() (legacy Offset, ok bool) {
 	if o.Legacy() || o.Position != 0 {
 		return o, o.Legacy()
@@ -122,20 +126,21 @@ func (o Offset) AsLegacy() (legacy Offset, ok bool) {
 	return Offset{Position: o.secondHalf(), Incarnation: LegacyIncarnation}, true
 }
 
-// secondHalf is the number after the underscore, for an offset that is not Legacy.
+// secondHalf returns the number after the underscore in the offset's token, for an offset in the current format.
 func (o Offset) secondHalf() uint64 {
 	return o.Incarnation&(1<<lastDigitShift-1)*10 + o.Incarnation>>lastDigitShift
 }
 
-// Migrated reports whether a parsed token is a legacy one, given that it comes from a migrated cluster.
+// Migrated reports whether a parsed offset has the format of release 0.1. The answer is meaningful only in a cluster
+// that was migrated from that release.
 func (o Offset) Migrated() bool {
 	legacy, ok := o.AsLegacy()
 	return ok && legacy.Position < 10*MigratedFloor
 }
 
-// Resolve interprets a parsed token for this stream, as a legacy token or a current one. Call it before using the
-// position of an offset from a client. If the stream has replaced a migrated stream of the same name, a legacy token
-// resolves to an offset that Check refuses, and not to position 0.
+// Resolve decides whether a parsed offset has the current format or that of release 0.1, and returns its meaning for
+// this stream. Call it before using the position of an offset from a client. If this stream has replaced a migrated
+// stream of the same name, an offset in the old format resolves to one that Check refuses, and not to position 0.
 func (i *Info) Resolve(o Offset) Offset {
 	legacy, ok := o.AsLegacy()
 	if !ok {
@@ -148,11 +153,12 @@ func (i *Info) Resolve(o Offset) Offset {
 	return o
 }
 
-// Legacy reports whether the next bytes of the stream get legacy tokens. After a restore they do not.
+// Legacy reports whether bytes that are appended now get offsets in the format of release 0.1. That holds for a
+// migrated stream and its forks, until the cluster is restored.
 func (i *Info) Legacy() bool { return i.At(MaxOffset).Legacy() }
 
 // present returns the incarnation that distinguishes the stream's future bytes from those of other streams with the
-// same name. id is the stream's ID, which is used instead of LegacyIncarnation.
+// same name. It returns the given stream ID in place of LegacyIncarnation, which all migrated streams share.
 func (p *OffsetHistory) present(id uint64) uint64 {
 	if incarnation := p.incarnation(id, MaxOffset); incarnation != LegacyIncarnation {
 		return incarnation

@@ -1,16 +1,18 @@
 package stream
 
-// OffsetHistory is an immutable list of the position ranges in which a stream's offsets carry an incarnation other than its ID.
-// An element gives Incarnation to the positions up to and including To, except those that Before covers. This keeps a
-// source's offsets valid in its forks, and keeps offsets of bytes lost in a restore from matching new bytes at the same
-// positions. Most streams have none.
+// OffsetHistory is an immutable linked list of the position ranges in which a stream's offsets carry an incarnation
+// other than the stream's ID. Most streams have none. Each element assigns its Incarnation to the positions after
+// Before.To (or from 0, if Before is nil), up to and including its own To.
+//
+// It keeps a source's offsets valid in its forks. It also keeps the offsets of bytes that a restore has lost from
+// matching new bytes at the same positions.
 type OffsetHistory struct {
 	To          uint64
 	Incarnation uint64
 	Before      *OffsetHistory
 }
 
-// incarnation returns the incarnation in the offset of a position. id is the stream's ID.
+// incarnation returns the incarnation that the offset of the given position carries. id is the stream's ID.
 func (p *OffsetHistory) incarnation(id, position uint64) uint64 {
 	for ; p != nil && position <= p.To; p = p.Before {
 		id = p.Incarnation
@@ -35,7 +37,8 @@ func (i *Info) Check(o Offset) error {
 }
 
 // Resume returns the offset at which a client should continue after Check has refused its offset. That is the last
-// position that the client's history shares with the stream, or else the first retained position.
+// position up to which the client has seen the same bytes as the stream has now. If there is none, or it is trimmed, it
+// is the first readable position.
 func (i *Info) Resume(o Offset) Offset {
 	o = i.Resolve(o)
 	for p := i.Past; p != nil; p = p.Before {
@@ -50,9 +53,9 @@ func (i *Info) Resume(o Offset) Offset {
 // the fork's OffsetHistory grows with the chain.
 const MaxForkDepth = 256
 
-// Diverge fills in the fields of c that create a fork of source at position at. It returns ErrForkDepth if the chain of
-// sources would be too long. It returns ErrTrimmed if the source has neither all bytes before the position nor a
-// snapshot that replaces them.
+// Diverge fills in the fields of c that are needed to fork the source at the given position. It returns ErrForkDepth if
+// the chain of sources would be too long. It returns ErrTrimmed if the position is in the source's trimmed bytes, or
+// before the stream snapshot that replaces those bytes.
 func (c *Command) Diverge(source *Info, at uint64) error {
 	if at < source.First || source.Inherited() != nil && at < source.Snapshot.At {
 		return ErrTrimmed
@@ -88,16 +91,16 @@ func (s *state) at(position uint64) Offset {
 
 func (s *state) present() uint64 { return s.history.present(s.id) }
 
-// renew gives a new incarnation to the offsets of all bytes after position. position must not be less than in an
+// renew gives a new incarnation to the offsets of all bytes after the given position, which must not be less than in an
 // earlier call.
 func (s *state) renew(position, incarnation uint64) {
 	before := s.history
-	if before != nil && before.To == MaxOffset { // renewed earlier
+	if before != nil && before.To == MaxOffset { // an earlier restore or migration has set the incarnation of future bytes
 		before = &OffsetHistory{To: position, Incarnation: before.Incarnation, Before: before.Before}
 	} else {
 		before = &OffsetHistory{To: position, Incarnation: s.id, Before: before}
 	}
-	if before.Before != nil && before.Before.To == position { // nothing was added since
+	if before.Before != nil && before.Before.To == position { // the new range would be empty: the stream has not grown
 		before = before.Before
 	}
 	s.history = &OffsetHistory{To: MaxOffset, Incarnation: incarnation, Before: before}

@@ -11,11 +11,11 @@ const (
 	OpDelete   Op = 3  // delete, or soft-delete while forks refer to the stream
 	OpTouch    Op = 4  // a read renewed a sliding TTL
 	OpExpire   Op = 5  // check whether a stream has expired, or its grace period has ended
-	OpRetain   Op = 6  // a fork takes a reference to its source
+	OpRetain   Op = 6  // give a fork a reference to its source, which keeps the inherited bytes alive
 	OpRelease  Op = 7  // a fork releases its reference to its source
 	OpActivate Op = 8  // make a pending fork visible, after its source has granted the reference
 	OpAbandon  Op = 9  // remove a pending fork whose source has refused the reference
-	OpSettle   Op = 10 // remove a completed release from the outbox
+	OpSettle   Op = 10 // remove a fork's reference from the outbox, after OpRelease has dropped it
 	OpFlush    Op = 11 // record that ranges of streams are stored in a cold object
 	OpSweep    Op = 12 // record that unreferenced cold objects were deleted
 	OpMetadata Op = 13 // compare-and-set of the group's metadata entries
@@ -32,15 +32,15 @@ const (
 	OpBucket      Op = 22 // open or close the group's creation fence for a bucket
 	OpDate        Op = 23 // record a stream's tail at the time of the command, for retention by age
 
-	OpCopy   Op = 24 // append to a fork's copy of its source, which is in another bucket
-	OpDetach Op = 25 // replace a fork's source by the completed copy
+	OpCopy   Op = 24 // append to a fork's private copy of the bytes that it inherits from another bucket
+	OpDetach Op = 25 // make that copy, once complete, the fork's source
 
 	OpImport         Op = 30 // create a stream that is migrated from release 0.1, with the incarnation in ID
 	OpImportProducer Op = 31 // set the state of a migrated stream's producer; with Close, remove the producer
 )
 
-// operations has a row for each Op. All code that treats operations by class reads this table. The rows have no field
-// names, so the compiler rejects one that omits a property. Apply refuses an operation without a row.
+// operations has a row for each Op. All code that treats operations by class reads this table. The rows are unkeyed
+// struct literals, so the compiler rejects one that omits a property. Apply refuses an operation without a row.
 var operations = [...]properties{
 	OpCreate:         {0, byClient, reservesDisk, streamQuota, checkpointed, sendOnce, newIncarnation, (*Command).validCreate},
 	OpAppend:         {0, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, noIncarnation, (*Command).endsFit},
@@ -94,13 +94,13 @@ type (
 )
 
 const (
-	byClient proposerRule = iota + 1 // a client requests it, so an edge may propose it
+	byClient proposerRule = iota + 1 // clients request the operation; edges may propose it as well as nodes
 	byNode                           // only nodes may propose it
 )
 
 const (
-	// reservesDisk operations are refused while the disk is full. Clients can cause any number of them, even of
-	// OpTouch, by reading.
+	// reservesDisk operations are refused while the disk is full. Clients can cause any number of them. That includes
+	// OpTouch, which reads cause.
 	reservesDisk diskRule = iota + 1
 	// skipsDiskCheck operations may use the journal's emergency reserve. They free space, or lead to an operation that
 	// does (OpDate, OpBucket, OpUpgrade), or complete work that was accepted earlier, or change the cluster's layout.
@@ -108,7 +108,7 @@ const (
 )
 
 const (
-	noQuota     quotaRule = iota + 1 // the limits of buckets are not checked. Subscriptions are checked before their OpMetadata
+	noQuota     quotaRule = iota + 1 // bucket limits are not checked (for a subscription, that happens before its OpMetadata is proposed)
 	byteQuota                        // may add bytes to a bucket
 	streamQuota                      // may add a stream, and bytes
 )
@@ -119,7 +119,7 @@ const (
 )
 
 const (
-	sendOnce   resendRule = iota + 1 // not resent after an unknown outcome, unless producers deduplicate it
+	sendOnce   resendRule = iota + 1 // not resent after an unknown outcome, unless it has a producer, which reveals a duplicate
 	resendable                       // applying it twice is harmless
 )
 
@@ -129,7 +129,7 @@ const (
 )
 
 // properties returns the operation's row. An unknown operation, which can arrive from another node, gets the zero
-// value. The methods below then choose the restrictive answer.
+// value. For that value, the methods below give the more restrictive answer.
 func (op Op) properties() properties {
 	if int(op) >= len(operations) {
 		return properties{}

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// pin tracks a stream incarnation that is pinned by responses in progress. They can finish reading its hot bytes even
-// if the stream is deleted or trimmed meanwhile. Pins are local to this node, and never replicated.
+// pin tracks a stream incarnation that responses in progress are reading. It lets them finish reading the stream's hot
+// bytes even if the stream is deleted or trimmed meanwhile. Pins are local to this node, and never replicated.
 //
 // If a split moves a pinned stream, the child group starts with one pin on it: see Pinned.
 type pin struct {
 	readers int
 	removed *state      // the stream's last state; nil until it is removed
 	trimmed []untrimmed // oldest first
-	copyID  uint64      // incarnation of the fork's copy, if that is pinned together with the fork
+	copyID  uint64      // for a fork: the incarnation of its private copy of inherited bytes, if that is pinned too
 }
 
 // untrimmed is the state of a pinned stream before a trim, for the responses that started before the trim.
@@ -22,10 +22,11 @@ type untrimmed struct {
 	memory int64 // bytes that the trim would have freed
 }
 
-// maxUntrimmed is the number of trims that a response in progress survives.
+// maxUntrimmed is how many earlier states of a pinned stream are kept, one for each trim. A response in progress may
+// fail if the stream is trimmed more often than this.
 const maxUntrimmed = 16
 
-// Pin keeps an incarnation readable by InheritedPlan until the matching Unpin.
+// Pin keeps a stream incarnation readable by InheritedPlan until the matching Unpin, even if it is deleted or trimmed.
 func (m *Machine) Pin(id uint64) {
 	if m.local.pins == nil {
 		m.local.pins = make(map[uint64]*pin)
@@ -38,7 +39,8 @@ func (m *Machine) Pin(id uint64) {
 	h.readers++
 }
 
-// pinCopy pins a fork's copy for as long as the fork is pinned. Call it before the copy is trimmed or removed.
+// pinCopy pins dst, a fork's private copy of its inherited bytes, for as long as the fork is pinned. Call it before the
+// copy is trimmed or removed.
 func (m *Machine) pinCopy(fork, dst *state) {
 	if h := m.local.pins[fork.id]; h != nil && h.copyID == 0 {
 		h.copyID = dst.id
@@ -74,8 +76,8 @@ func (l *local) keep(s *state) {
 	}
 }
 
-// keepUntrimmed retains the state of a pinned stream from before a trim. The memory that the trim freed counts as used
-// again.
+// keepUntrimmed retains the state of a pinned stream from before a trim. That keeps the trimmed bytes in memory, so the
+// given amount, which the trim had subtracted, is added back to the memory total.
 func (l *local) keepUntrimmed(before *state, memory int64) {
 	h := l.pins[before.id]
 	h.trimmed = append(h.trimmed, untrimmed{before, memory})
@@ -86,7 +88,8 @@ func (l *local) keepUntrimmed(before *state, memory int64) {
 	}
 }
 
-// evict drops trimmed bytes from memory and returns how much that frees. Those in cold objects stay readable.
+// evict drops the trimmed bytes that the pin keeps in memory, and returns how much memory that frees. Trimmed bytes
+// that are also in cold objects stay readable.
 func (h *pin) evict() (freed int64) {
 	for i := range h.trimmed {
 		u := &h.trimmed[i]
@@ -97,8 +100,8 @@ func (h *pin) evict() (freed int64) {
 	return freed
 }
 
-// findForRange is like findForRead, but also finds the state from before a trim if the stream is pinned and from is
-// trimmed.
+// findForRange is like findForRead. But if the start of the range was trimmed while the stream was pinned, it returns
+// the stream's state from before that trim.
 func (m *Machine) findForRange(name Name, id, from, to uint64) (*state, error) {
 	s, err := m.findForRead(name, id, to)
 	if h := m.local.pins[id]; h != nil && err == nil && from < s.readExtra().start.Position {
@@ -111,8 +114,8 @@ func (m *Machine) findForRange(name Name, id, from, to uint64) (*state, error) {
 	return s, err
 }
 
-// findForRead returns an incarnation for a read up to position to. It also finds a removed stream that is pinned. It
-// returns the same errors as find.
+// findForRead returns the given incarnation of a stream, for a read that ends at the given position. It also finds a
+// removed stream that is pinned. It returns the same errors as Machine.find.
 func (m *Machine) findForRead(name Name, id, to uint64) (*state, error) {
 	if h := m.local.pins[id]; h != nil && h.removed != nil && to <= h.removed.tail {
 		return h.removed, nil

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Span is a part of a read plan. Exactly one of its three forms is set: Hot
-// bytes, a Cold place, or an Inherited range of another stream.
+// Span is a part of a read plan. Exactly one of three fields says where its bytes are: Hot (in memory), Cold (in a cold
+// object) or Inherited (in a fork's source).
 type Span struct {
 	From uint64
 	To   uint64
@@ -47,7 +47,7 @@ const (
 	spanInherited
 )
 
-// AppendPlan appends the encoding of a plan to dst, with the bytes that are in memory.
+// AppendPlan appends the encoding of a plan to dst, including the content of its hot spans.
 func AppendPlan(dst []byte, p *Plan) []byte {
 	dst = appendInfo(append(dst, planVersion), &p.Info)
 	dst = binary.AppendUvarint(dst, p.From)
@@ -76,8 +76,8 @@ func appendSpan(dst []byte, s *Span) []byte {
 	return dst
 }
 
-// DecodePlan decodes a plan that fills buf. The spans alias buf, which must not be modified afterwards. The Info is
-// copied, because live readers keep it for a long time.
+// DecodePlan decodes buf, which must hold exactly one plan. The spans alias buf, which must not be modified afterwards.
+// The Info is copied, because live readers keep it for a long time, which would keep buf in memory.
 func DecodePlan(buf []byte) (p Plan, err error) {
 	d := Decoder{buf: buf}
 	if d.byte() != planVersion {

@@ -19,7 +19,7 @@ type producer struct {
 	ranges *recordRanges // nil if the stream does not count records
 }
 
-// check validates a tuple against the last accepted one (PROTOCOL.md 5.2.1). A nil
+// check validates an append's epoch and sequence number against the last accepted ones (PROTOCOL.md 5.2.1). A nil
 // receiver is a producer that the stream does not know.
 func (p *producer) check(t Producer) (verdict, error) {
 	switch {
@@ -62,7 +62,7 @@ func (p *producer) rangesOrNil() *recordRanges {
 	return p.ranges
 }
 
-// with returns a copy of a with newest in front, or nil if the stream does not count records.
+// with returns a copy of the list with the given range added at the front, or nil if the stream does not count records.
 func (a *recordRanges) with(newest Records) *recordRanges {
 	if !newest.Counted {
 		return nil
@@ -74,7 +74,7 @@ func (a *recordRanges) with(newest Records) *recordRanges {
 	return next
 }
 
-// at returns the record range of an earlier append. before is 0 for the latest append, 1 for the previous one, and so
+// at returns the record range of an earlier append. distance is 0 for the latest append, 1 for the previous one, and so
 // on.
 func (a *recordRanges) at(distance uint64) Records {
 	switch {
@@ -86,16 +86,15 @@ func (a *recordRanges) at(distance uint64) Records {
 	return a[distance]
 }
 
-// tuple returns the last accepted tuple. It shares no memory with a log entry.
+// tuple returns the producer's id, and its last accepted epoch and sequence number. The id does not alias a log entry.
 func (p *producer) tuple() Producer { return Producer{ID: p.id, Epoch: p.epoch, Seq: p.seq} }
 
-// idleLonger orders producers by the time of their last append, then by id, so that every
-// replica removes the same one.
+// idleLonger orders producers by the time of their last append, then by id, so that every replica evicts the same one.
 func (p *producer) idleLonger(q *producer) bool {
 	return p.used < q.used || p.used == q.used && p.id < q.id
 }
 
-// checkAppend is like check, for an append that takes the sequence numbers from Producer.Seq-SeqSpan to Producer.Seq.
+// checkAppend is like check, for an append that uses all sequence numbers from Producer.Seq-SeqSpan to Producer.Seq.
 // The range must be entirely new or entirely accepted. A partial overlap returns ErrSequenceGap with the number at
 // which the producer must continue.
 func (p *producer) checkAppend(c *Command) (verdict, error) {
@@ -112,7 +111,8 @@ func (p *producer) checkAppend(c *Command) (verdict, error) {
 }
 
 // rangesBefore returns the earlier record ranges that stay valid when c is accepted. They are indexed by the distance
-// between sequence numbers, so an append that takes several numbers invalidates them all.
+// between sequence numbers, assuming one number for each append, so an append that uses several numbers invalidates
+// them all.
 func (p *producer) rangesBefore(c *Command) *recordRanges {
 	if c.SeqSpan > 0 {
 		return nil

@@ -17,7 +17,8 @@ const (
 	// temporaryRetention replaces producerRetention when a stream is at its limit of temporary producers.
 	temporaryRetention = 2 * 60 * 1000
 
-	// maxTemporary keeps the largest entry within a block of the index, which has at most 64 MiB.
+	// maxTemporary caps the temporary producers of a stream, so that its entry always fits into one block of the index,
+	// which holds at most 64 MiB.
 	maxTemporary = 60_000
 	// maxExpired bounds the number of expired producers that one append removes individually.
 	maxExpired = 64
@@ -35,7 +36,8 @@ func (l Limits) producers() int {
 
 func isTemporary(id string) bool { return strings.HasPrefix(id, TemporaryPrefix) }
 
-// producers holds the producers of a stream. The id alone selects the table, at every feature version.
+// producers holds the producers of a stream. The prefix of a producer's id decides which of the two tables holds it, at
+// every feature version.
 type producers struct {
 	ordinary  producerTable
 	temporary *producerTable // nil if there are none
@@ -48,7 +50,8 @@ func (t *producers) len() int {
 	return t.ordinary.len() + t.temporary.len()
 }
 
-// tableOf returns the table for an id, which may be nil.
+// tableOf returns the table for a producer id. The result is nil for a temporary id if there are no temporary
+// producers.
 func (t *producers) tableOf(id string) *producerTable {
 	if isTemporary(id) {
 		return t.temporary
@@ -56,7 +59,7 @@ func (t *producers) tableOf(id string) *producerTable {
 	return &t.ordinary
 }
 
-// find returns the producer with an id, not to be modified, or nil.
+// find returns the producer with the given id, or nil. The caller must not modify it.
 func (t *producers) find(id string) *producer {
 	if table := t.tableOf(id); table != nil {
 		return table.find(id)
@@ -79,7 +82,8 @@ func (t *producers) each(fn func(*producer)) {
 	}
 }
 
-// accept calls accept on the producer's table, and creates that table if necessary.
+// accept records a producer's last append in the table for its id (see producerTable.accept). It creates that table if
+// necessary.
 func (t *producers) accept(known *producer, last Producer, next uint64, now int64, a *recordRanges) Producer {
 	if t.tableOf(last.ID) == nil {
 		t.temporary = new(producerTable)
@@ -127,8 +131,8 @@ func (t *producers) oldest() *producer {
 	return oldest
 }
 
-// evict removes a producer unless it wrote within the retention time, and reports whether it did. A last use far in the
-// future comes from a clock that was corrected since, and does not protect the producer.
+// evict removes a producer unless it wrote within the retention time, and reports whether it did. If the time of its
+// last write is far in the future, the clock has been set back since, and the producer is removed too.
 func (t *producers) evict(p *producer, retention, now int64) bool {
 	if idle := now - p.used; -producerRetention < idle && idle < retention {
 		return false
@@ -140,8 +144,8 @@ func (t *producers) evict(p *producer, retention, now int64) bool {
 	return true
 }
 
-// expire removes temporary producers that have been idle for producerRetention. If all have, it drops the whole table.
-// Otherwise it removes at most maxExpired.
+// expire removes temporary producers that have been idle for producerRetention. If all of them have been idle that
+// long, it drops the whole table. Otherwise it removes at most maxExpired.
 func (t *producers) expire(now int64) {
 	if t.temporary == nil {
 		return
@@ -159,8 +163,8 @@ func (t *producers) expire(now int64) {
 	}
 }
 
-// order builds the trees that sort producers by last use, so that short-lived clones share them instead of each
-// building its own.
+// order builds the trees that sort producers by last use, which are otherwise built on demand. Call it before making
+// short-lived clones, so that they share the trees instead of each building its own.
 func (t *producers) order() {
 	for _, table := range [...]*producerTable{&t.ordinary, t.temporary} {
 		if table != nil && table.many != nil {

@@ -11,7 +11,7 @@ import (
 // a slice takes the least memory.
 type producerTable struct {
 	few  []producer    // sorted; at most fewProducers
-	many *producerTree // permanently replaces few once there are more than fewProducers
+	many *producerTree // used instead of the slice, permanently, once there are more than fewProducers
 }
 
 // fewProducers is the largest number for which a linear search is as fast as a tree.
@@ -24,7 +24,7 @@ func (t *producerTable) len() int {
 	return len(t.few)
 }
 
-// find returns the producer with an id, not to be modified, or nil.
+// find returns the producer with the given id, or nil. The caller must not modify it.
 func (t *producerTable) find(id string) *producer {
 	if t.many != nil {
 		p, _ := t.many.byID.Get(id)
@@ -49,8 +49,8 @@ func (t *producerTable) each(fn func(*producer)) {
 	}
 }
 
-// accept records the last append of a producer, and returns the recorded tuple. known is the
-// result of find for the producer.
+// accept records the last append of a producer, and returns the recorded id, epoch and sequence number. The first
+// argument is the producer's current state as find returns it, or nil for a new producer.
 func (t *producerTable) accept(known *producer, last Producer, next uint64, now int64, a *recordRanges) Producer {
 	if known != nil && t.many == nil {
 		known.accept(last, next, now, a)
@@ -135,7 +135,7 @@ func (t *producerTable) clone() producerTable {
 type producerTree struct {
 	byID  *btree.Map[string, *producer]
 	byUse *btree.BTreeG[*producer] // the same entries, the longest idle first; nil until it is needed
-	bytes int                      // sum of the producers' footprints
+	bytes int                      // estimated memory of all the producers
 }
 
 func newProducerTree(few []producer) *producerTree {
@@ -166,7 +166,7 @@ func (c *producerTree) put(p *producer) {
 	c.byUse.Set(p)
 }
 
-// ordered returns byUse, and builds it at the first call. Only Apply may call it.
+// ordered returns the producers sorted by last use. The first call builds that tree, so only Apply may call it.
 func (c *producerTree) ordered() *btree.BTreeG[*producer] {
 	if c.byUse == nil {
 		c.byUse = btree.NewBTreeGOptions((*producer).idleLonger, btree.Options{NoLocks: true})

@@ -15,7 +15,7 @@ type Published struct {
 	At          uint64 // the position up to which the snapshot covers the stream
 	Records     uint64 // number of records before At, if the stream counts them
 	ContentType string
-	Digest      string // of content type and bytes
+	Digest      string // hash of the content type and the content
 	Size        uint64
 	ID          uint64 // incarnation of the internal stream
 }
@@ -34,8 +34,8 @@ func (p *Published) clone() *Published {
 	return &c
 }
 
-// Inherited returns the stream snapshot that a fork must copy, because the stream is trimmed. It is nil if the stream
-// is not trimmed or has no snapshot.
+// Inherited returns the stream snapshot that a new fork of this stream must copy, because the snapshot replaces trimmed
+// bytes. It is nil if the stream is not trimmed or has no snapshot.
 func (i *Info) Inherited() *Published {
 	if i.First == 0 {
 		return nil
@@ -54,8 +54,8 @@ func (c *Command) Inherit(p *Published, content []byte) {
 	}
 }
 
-// publish applies OpPublish. Repeating the current snapshot succeeds without a change. Any other snapshot must be at a
-// later position, and replaces the current one.
+// publish applies OpPublish. Publishing the current stream snapshot again succeeds without a change. Any other snapshot
+// must be at a later position, and replaces the current one.
 func (m *Machine) publish(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
@@ -106,7 +106,7 @@ func (m *Machine) keepSnapshot(s *state, c *Command) {
 	extra.snapshot.ID = content.id
 }
 
-// dropSnapshot removes the bytes of a stream's snapshot.
+// dropSnapshot removes the internal stream that holds the content of a stream's snapshot.
 func (m *Machine) dropSnapshot(s *state) {
 	if old := s.readExtra().snapshot; old != nil {
 		if content, ok := m.incarnation(s.name.Snapshot(), old.ID); ok {

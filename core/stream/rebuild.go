@@ -31,15 +31,16 @@ func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
 // Add adds a stream. The error wraps ErrCodec, or comes from writing the index.
 func (r *Rebuild) Add(entry []byte) error { return r.in.read(itemStream, entry) }
 
-// Machine returns the state after all streams were added. size returns the size of a cold object. The state lacks the
-// objects that only child groups reference; Reconcile adds them.
+// Machine returns the state after all streams were added. sizeOf must return the size of a cold object. The state lacks
+// the cold objects that only child groups reference; Reconcile adds them.
 func (r *Rebuild) Machine(sizeOf func(object uint64) int64) *Machine {
 	m := r.in.m
 	m.countObjects(sizeOf)
 	return m
 }
 
-// countObjects derives the objects from the ranges of the streams, and then the local state.
+// countObjects rebuilds the list of referenced cold objects from the streams' flushed ranges. It then recomputes the
+// machine's local state.
 func (m *Machine) countObjects(size func(object uint64) int64) {
 	m.objects.Clear()
 	m.streams.Scan(func(_ Name, s *state) bool {
@@ -67,9 +68,9 @@ func EmptyGroup(group, parent uint32) *Machine {
 	return m
 }
 
-// Settle sets the slots that a restored group owns, and those that it has moved to other groups. It drops the streams
-// and metadata entries of slots that it does not own. It also drops the garbage list, the shared object references and
-// the initial state of a split's child; Reconcile rebuilds the references.
+// Settle sets the slots that a restored group owns, and those that its splits have moved to other groups. It drops the
+// streams and metadata entries of slots that it does not own. It also drops the garbage list, the shared object
+// references and the initial state of a split's child; Reconcile rebuilds the references.
 func (m *Machine) Settle(share slot.Share, given []MovedSlots) {
 	m.share, m.movedSlots = share, given
 	for _, key := range m.metadata.Keys() {
@@ -89,8 +90,8 @@ func (m *Machine) Settle(share slot.Share, given []MovedSlots) {
 	})
 }
 
-// Salvage marks bytes as unflushed again if their cold object is lost and memory still has them. Call
-// Settle afterwards.
+// Salvage marks bytes as unflushed again if their cold object is lost but they are still in memory. Call Settle
+// afterwards.
 func (m *Machine) Salvage(lost func(object uint64) bool) {
 	m.streams.eachCached(func(s *state) {
 		from := s.begin().Position

@@ -12,12 +12,12 @@ var ErrOtherEntries = errors.New("the checkpoint is not of the same moment as th
 // RebuiltIndex is an index that was rebuilt from a checkpoint.
 type RebuiltIndex struct {
 	from, disk *layers
-	refs       tableRefs // to disk
+	refs       tableRefs // references to the tables of the new index
 }
 
 // RebuildIndex rebuilds a damaged index from the entries of a checkpoint, and from the tables that are newer than the
-// damaged ones. each must call add for every entry of the checkpoint. It succeeds only if the result matches the
-// checksum of the original index, so it never guesses.
+// damaged ones. eachEntry must call add for every stream entry of the checkpoint. RebuildIndex fails unless the result
+// matches the checksum of the original index, so it cannot return outdated entries.
 func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) error) (*RebuiltIndex, error) {
 	t := s.streams
 	if t.broken != nil || t.disk == nil {
@@ -33,7 +33,7 @@ func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) err
 	}
 	err := eachEntry(func(entry []byte) error {
 		e, err := DecodeEntry(entry)
-		if err != nil || e.state.pending { // pending forks are always in the cache
+		if err != nil || e.state.pending { // skip pending forks: they stay in memory, and are never in the index
 			return err
 		}
 		return set(e.state)
@@ -61,8 +61,8 @@ func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) err
 	return &RebuiltIndex{t.disk, m.streams.disk, m.streams.disk.retain()}, nil
 }
 
-// intact returns the layers that are newer than all damaged ones. It reads their entries, because damage is only
-// detected by reading.
+// intact returns the part of the index that is newer than all damaged tables. It reads their entries, because damage is
+// only detected by reading.
 func (l *layers) intact() *layers {
 	for {
 		damaged := slices.IndexFunc(l.stack, func(in layer) bool { return in.Err() != nil })
@@ -74,8 +74,8 @@ func (l *layers) intact() *layers {
 	}
 }
 
-// UseRebuiltIndex replaces the damaged index, and reports whether it did. The machine must have applied and spilled nothing since the
-// snapshot was taken.
+// UseRebuiltIndex replaces the damaged index, and reports whether it did. The machine must not have applied a command
+// or spilled since it took the snapshot from which r was rebuilt.
 func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	defer r.refs.release()
 	if !slices.Equal(m.streams.disk.all(), r.from.stack) || m.streams.broken != nil {

@@ -12,11 +12,12 @@ type Lost struct {
 }
 
 // Reconcile makes groups consistent with each other after they were rebuilt from checkpoints of different times. It
-// drops pending forks and forks without a source, and rebuilds the references of forks and the shared object
-// references. groups is indexed by group number, and place returns the group of a stream.
+// drops pending forks, and forks whose source is missing. It rebuilds the references of forks to their sources, and
+// those of child groups to shared cold objects. The groups slice is indexed by group number, and groupOf returns the
+// group of a stream.
 //
-// Every sliding TTL restarts at now. Afterwards, call Renew before the groups accept appends, and check their Err. A
-// group with an Index keeps only about one batch of entries in memory meanwhile.
+// Every sliding TTL restarts at the given time. Afterwards, call Renew and check Err on each group before it accepts
+// appends. While Reconcile runs, a group with an Index keeps only about Index.Batch stream entries in memory.
 func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost) {
 	r := &reconciliation{groups: groups, place: groupOf}
 	for _, m := range groups {
@@ -67,7 +68,7 @@ func (r *reconciliation) dropForks(lost *Lost) bool {
 // referenceBatch is how many references addReferences collects before it changes their sources.
 const referenceBatch = 1 << 12
 
-// addReferences gives each source the references of its forks.
+// addReferences records the reference of every fork in the fork's source.
 func (r *reconciliation) addReferences() {
 	batch, size := make(map[Name][]string), 0
 	flush := func() {
@@ -83,7 +84,7 @@ func (r *reconciliation) addReferences() {
 		clear(batch)
 	}
 	for _, m := range r.groups {
-		frozen := m.Freeze() // flush changes m
+		frozen := m.Freeze() // iterate over a snapshot, because the flush function above changes m
 		frozen.streams.eachRetained(func(s *state) bool {
 			if s.isFork() {
 				batch[s.fork.Source] = append(batch[s.fork.Source], s.fork.Ref)
@@ -93,7 +94,7 @@ func (r *reconciliation) addReferences() {
 			}
 			return true
 		})
-		m.streams.broken = cmp.Or(m.streams.broken, frozen.Err()) // its tables may have been merged since
+		m.streams.broken = cmp.Or(m.streams.broken, frozen.Err()) // m would miss the error if a spill has replaced the damaged table
 		frozen.Release()
 	}
 	flush()
@@ -115,7 +116,7 @@ func (r *reconciliation) dropHidden() {
 }
 
 // release drops the reference of a removed fork, and returns the source with its machine. It returns nil if f is nil,
-// or if the source was the fork's copy, which was removed with the fork.
+// or if the source was the fork's private copy of its inherited bytes, which was removed with the fork.
 func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 	if f == nil {
 		return nil, nil
@@ -134,16 +135,16 @@ func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 
 func (s *state) isFork() bool { return s.fork != nil }
 
-// drop removes a stream during reconciliation. Unlike remove it queues no release, because Reconcile rebuilds all
-// references.
+// drop removes a stream during reconciliation. Unlike Machine.remove, it does not queue the release of a fork's
+// reference, because Reconcile rebuilds all references.
 func (m *Machine) drop(s *state) {
 	m.remove(s)
 	m.outbox.Clear()
 }
 
-// updateRetained is like update, but only for streams that are forks, have forks, or are hidden from clients. It first
-// looks these up by their secondary key, and skips the full scan if none is selected. It stops the lookups after
-// referenceBatch streams, because a scan is then faster.
+// updateRetained is like Machine.update, but only for streams that are forks, have forks, or are hidden from clients.
+// To avoid a scan of all streams, it first looks these up by their secondary index key, and returns if the selects
+// function matches none. After referenceBatch lookups it scans anyway, because a scan is then faster.
 func (m *Machine) updateRetained(selects func(*state) bool, change func(*state)) {
 	scan, seen := false, 0
 	m.streams.eachRetained(func(s *state) bool {
@@ -160,8 +161,8 @@ func (m *Machine) touchAll(now int64) {
 	m.update(func(s *state) bool { return s.touched < now }, func(s *state) { s.touched = now })
 }
 
-// Tombstone deletes a stream of a rebuilt state, unless it is newer than the given incarnation, and
-// reports whether it did. Reconcile then removes the stream if no fork reads it.
+// Tombstone soft-deletes a stream in a state that was rebuilt from a checkpoint, unless the stream is newer than the
+// given incarnation, and reports whether it did. Reconcile then removes the stream if no fork reads it.
 func (m *Machine) Tombstone(name Name, incarnation uint64) bool {
 	s, ok := m.streams.Get(name)
 	if !ok || s.deleted || s.present() > incarnation {

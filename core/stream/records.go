@@ -7,8 +7,8 @@ import (
 )
 
 // A record is a message of a JSON stream. Records are numbered from 0 in stream order. The state stores the record
-// count only at a few positions (see Mark). To find a record between two marks, a reader scans the bytes or uses the
-// cold object's index. Streams that were created at feature version 0, and their forks, do not count records.
+// count only at a few positions (see Mark). To find a record between two such positions, a reader scans the bytes or
+// uses the cold object's index. Streams that were created at feature version 0, and their forks, do not count records.
 
 // Records is the range [From, To) of record numbers.
 type Records struct {
@@ -22,7 +22,7 @@ func UnknownRecords() Records { return Records{From: 1, Counted: true} }
 // Known reports whether From and To are a valid range.
 func (r Records) Known() bool { return r.Counted && r.From <= r.To }
 
-// recordsSince returns the range of records from number first to the tail.
+// recordsSince returns the range of records from the given record number to the tail.
 func (s *state) recordsSince(first uint64) Records {
 	if !s.counted {
 		return Records{}
@@ -30,7 +30,7 @@ func (s *state) recordsSince(first uint64) Records {
 	return Records{From: first, To: s.records, Counted: true}
 }
 
-// CountRecords returns the number of records in bytes of a JSON stream.
+// CountRecords returns the number of records in the given bytes of a JSON stream.
 func CountRecords(stored []byte) uint64 { return uint64(bytes.Count(stored, []byte{'\n'})) }
 
 // startCountAndDigest begins to count the records and to hash the bytes of a new stream.
@@ -79,8 +79,8 @@ func (s *state) inheritedRecords() uint64 {
 	return s.extra.before
 }
 
-// recordsTo returns the number of records that end at or before position to, which must be in the unflushed bytes. It
-// counts from the end of the flushed bytes or from the tail, whichever is nearer.
+// recordsTo returns the number of records that end at or before the given position, which must be in the unflushed
+// bytes. It counts from the end of the flushed bytes or from the tail, whichever is nearer.
 func (s *state) recordsTo(to uint64) uint64 {
 	if !s.counted {
 		return 0
@@ -102,7 +102,7 @@ func (s *state) countHot(from, to uint64) (n uint64) {
 // Mark is a position in a stream, with the number of records that end at or before it.
 type Mark struct{ Position, Records uint64 }
 
-// flushedMark is the end of the flushed bytes.
+// flushedMark returns the position and the record count at the end of the flushed bytes.
 func (s *state) flushedMark() Mark {
 	if n := len(s.cold); n > 0 {
 		return Mark{s.cold[n-1].to, s.cold[n-1].records}
@@ -110,7 +110,8 @@ func (s *state) flushedMark() Mark {
 	return s.begin()
 }
 
-// begin returns the start of the retained bytes that the stream stores itself, as opposed to inherited bytes.
+// begin returns the position and the record count of the first byte that the stream itself still stores. Inherited
+// bytes, and trimmed bytes that were freed, come before it.
 func (s *state) begin() Mark {
 	if extra := s.readExtra(); extra.start.Position > s.base() {
 		return extra.start
@@ -118,10 +119,10 @@ func (s *state) begin() Mark {
 	return Mark{s.base(), s.inheritedRecords()}
 }
 
-// Seek is a query for the position at which a record begins or, with ByPosition, for the number of records before a
-// position.
+// Seek is a query that converts a record number to the position at which the record begins. If ByPosition is set, it
+// converts a position to the number of records before it.
 type Seek struct {
-	Number     uint64 // the record number, or with ByPosition the position
+	Number     uint64 // the record number, or the position if ByPosition is set
 	ByPosition bool
 }
 
@@ -141,16 +142,17 @@ func (s Seek) Answer(m Mark) uint64 {
 	return m.Position
 }
 
-// Found is the result of Machine.Seek. If From equals To, that mark is the answer. Otherwise the answer is after From,
-// and at or before To. If Source is set, the answer is in the inherited bytes, and the caller must search the source.
+// Found is the result of Machine.Seek: two known points of the stream that enclose the answer. If From equals To, that
+// point is the answer. Otherwise the answer is after From, and at or before To. If Source is set, the answer is in a
+// fork's inherited bytes, and the caller must search the source instead.
 type Found struct {
 	From, To Mark
 	Source   *Fork
 }
 
-// Seek narrows down a record or a position in one incarnation of a stream. Like InheritedPlan, it also finds streams
-// that clients cannot see. It returns ErrBeyondTail if this replica does not have the record or position yet, and
-// ErrUncounted if the stream does not count records.
+// Seek returns the smallest known range of a stream incarnation that contains the requested record or position. Like
+// InheritedPlan, it also finds streams that clients cannot see. It returns ErrBeyondTail if this replica does not have
+// the record or position yet, and ErrUncounted if the stream does not count records.
 func (m *Machine) Seek(name Name, id uint64, at Seek) (Found, error) {
 	s, err := m.findForRead(name, id, 0)
 	if err != nil {
@@ -186,10 +188,11 @@ func (s *state) seek(at Seek) (Found, error) {
 	return f, nil
 }
 
-// mark returns the end of the flushed range with index i.
+// mark returns the position and the record count at the end of the flushed range with index i.
 func (s *state) mark(i int) Mark { return Mark{s.cold[i].to, s.cold[i].records} }
 
-// ascends reports whether the record counts never decrease, from before through the flushed ranges to the tail.
+// ascends reports whether the stream's record counts are in non-decreasing order: first the given count, then the count
+// at the end of each flushed range, then the count at the tail.
 func (s *state) ascends(count uint64) bool {
 	for _, r := range s.cold {
 		if r.records < count {
@@ -200,7 +203,7 @@ func (s *state) ascends(count uint64) bool {
 	return count <= s.records
 }
 
-// Encoding of a stream's record counts in Raft snapshots and entries.
+// Encoding of a stream's record counts in Raft snapshots and stream entries.
 
 func (s *state) appendRecords(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.records), s.inheritedRecords())

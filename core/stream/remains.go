@@ -8,10 +8,10 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Salvager is implemented by a Tables that can read the intact parts of a damaged table.
+// Salvager is an optional interface of Tables, for an implementation that can read the intact parts of a damaged table.
 type Salvager interface {
-	// Salvage returns the rows in intact blocks. If correct is true, it also includes blocks that it has repaired by
-	// flipping one bit. Such a repair may be wrong.
+	// Salvage returns the rows in intact blocks. If the second argument is true, it also tries to repair damaged blocks
+	// by flipping one bit, and includes their rows. Such a repair may be wrong.
 	Salvage(id uint64, correct bool) (*Remains, error)
 }
 
@@ -26,10 +26,11 @@ type Remains struct {
 	MayHave func(key []byte) bool
 }
 
-// Gap is the range of keys strictly between After and Before. A nil key means no bound.
+// Gap is a range of index keys whose rows may be lost: those strictly between After and Before. A nil key means no
+// bound.
 type Gap struct{ After, Before []byte }
 
-// mayLack reports whether a row with a key may be lost. r may be nil.
+// mayLack reports whether the damaged table may have lost a row with the given key. r may be nil.
 func (r *Remains) mayLack(key []byte) bool {
 	return r != nil && slices.ContainsFunc(r.Gaps, func(g Gap) bool {
 		return bytes.Compare(key, g.After) > 0 && (g.Before == nil || bytes.Compare(key, g.Before) < 0)
@@ -50,18 +51,19 @@ func (g Gap) names() (after, before Name, ok bool) {
 	return after, before, true
 }
 
-// Fallback is another state of a group from the same history, such as its checkpoint. It supplies the entries that a damaged index
-// has lost.
+// Fallback is a second source for a group's stream entries, such as its checkpoint or another replica, which results
+// from the same Raft log. It supplies the entries that a damaged index has lost.
 type Fallback struct {
-	// The state corresponds to some log index in [From, To]. Both are 0 if the index is unknown, or if the state is
-	// incomplete.
+	// The state corresponds to some log index in [From, To]. Both are 0 if that log index is unknown, or if the state
+	// is incomplete.
 	From, To uint64
 	Share    slot.Share
 
 	each func(visit func(*state) error) error
 }
 
-// NewFallback returns a fallback whose entries come from each, which must call add for every encoded entry.
+// NewFallback returns a Fallback that gets its stream entries from eachEntry, which must call add for every encoded
+// entry.
 func NewFallback(from, to uint64, share slot.Share, eachEntry func(add func(entry []byte) error) error) *Fallback {
 	return &Fallback{from, to, share, func(visit func(*state) error) error {
 		return eachEntry(func(entry []byte) error {
@@ -74,8 +76,8 @@ func NewFallback(from, to uint64, share slot.Share, eachEntry func(add func(entr
 	}}
 }
 
-// AsFallback returns a fallback with the machine's streams. applied is the machine's last log index. The machine must
-// not change afterwards.
+// AsFallback returns a Fallback that supplies this machine's streams to replace those that a damaged index has lost.
+// The argument is the last log index that the machine has applied. The machine must not change afterwards.
 func (m *Machine) AsFallback(applied uint64) *Fallback {
 	return &Fallback{applied, applied, m.share, func(visit func(*state) error) (err error) {
 		m.streams.Scan(func(_ Name, s *state) bool {
@@ -91,12 +93,13 @@ func (m *Machine) AsFallback(applied uint64) *Fallback {
 // damagedIndex is a view of a group's streams in a snapshot whose index has damaged tables.
 type damagedIndex struct {
 	streams *streamSet // each damaged table is replaced by its readable rows
-	remains []*Remains // by layer; nil for an intact one
+	remains []*Remains // for each table of the index, its readable part; nil if the table is intact
 	newest  uint64     // no lost row has changed after this log index
 	err     error      // an error from reading the remaining rows
 }
 
-// readDamaged reads all tables of a set, and returns nil if they are intact.
+// readDamaged reads all index tables of t, and returns a view of the rows that are still readable. It returns nil if
+// all tables are intact.
 func readDamaged(t *streamSet, correct bool) (*damagedIndex, error) {
 	stack := slices.Clone(t.disk.all())
 	d := &damagedIndex{remains: make([]*Remains, len(stack)), newest: t.stampFloor}
@@ -124,7 +127,7 @@ func readDamaged(t *streamSet, correct bool) (*damagedIndex, error) {
 	return d, nil
 }
 
-// verify reads all blocks of a table. Only a lookup reads its Bloom filter.
+// verify reads all blocks of a table. It also looks up one key, because a scan does not read the table's Bloom filter.
 func verify(t Table) error {
 	rows := t.Scan(nil, nil)
 	key, _, more := rows.Next()
@@ -142,7 +145,7 @@ func (d *damagedIndex) corrected() bool {
 	return slices.ContainsFunc(d.remains, func(r *Remains) bool { return r != nil && r.Corrected })
 }
 
-// mayLack reports whether the newest row of a name may be lost.
+// mayLack reports whether the damage may have destroyed the newest entry of the named stream.
 func (d *damagedIndex) mayLack(name Name) bool {
 	key := entryKey(name)
 	first := slices.IndexFunc(d.remains, func(r *Remains) bool { return r.mayLack(key) })
@@ -161,8 +164,8 @@ func (d *damagedIndex) mayLack(name Name) bool {
 	return true
 }
 
-// rebuild gives m a new index with the readable rows. For a name whose row may be lost, it takes the fallback's entry
-// or the row of an older table, whichever is newer. f may be nil.
+// rebuild gives m a new index with the readable rows. For a stream whose newest entry may be lost, it takes the entry
+// from the Fallback f or from an older table, whichever is newer. f may be nil.
 func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	fresh := NewMachine(m.Group())
 	defer fresh.Release()
@@ -196,7 +199,7 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	}
 	m.streams.cache = *d.streams.cache.Copy()
 	m.streams.setDisk(fresh.streams.disk)
-	fresh.streams.eachCached(func(s *state) { // streams with unflushed bytes, if the fallback is another replica
+	fresh.streams.eachCached(func(s *state) { // if f is another replica, it can supply streams with unflushed bytes, which stay in memory
 		s.generation = m.generation
 		m.streams.set(s)
 	})
@@ -204,7 +207,7 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	return m.Err()
 }
 
-// newerThan reports whether the row s may be newer than the fallback's entry of the same name.
+// newerThan reports whether s, a stream entry from the damaged index, may be newer than the same stream's entry in f.
 func (d *damagedIndex) newerThan(f *Fallback, s *state) bool {
 	if s.absent {
 		return f.From != 0 && s.changed > f.From

@@ -17,7 +17,7 @@ type Result struct {
 	Producer  Producer // the producer's current epoch and highest accepted sequence number
 	Info      *Info    // the stream, for OpCreate, OpActivate and a few other results; the source for OpRetain
 	Parts     []Result // OpTransaction: the result of each append
-	Pending   *Fork    // OpCreate: the fork waits for its source and must be completed
+	Pending   *Fork    // OpCreate: the fork is pending, and the caller must complete it (see fork.go)
 }
 
 // Event is a change of a stream that live readers must see. Its Data aliases the stream's memory and is immutable.
@@ -51,9 +51,9 @@ type Info struct {
 	Snapshot    *Published     `json:",omitempty"` // the current stream snapshot, or nil; not to be modified
 	Counted     bool           `json:",omitempty"` // Records is known
 	Records     uint64         `json:",omitempty"` // JSON streams: the number of messages, which is also the next message's number
-	Digest      *Digest        `json:"-"`          // up to Tail; nil for a stream of an earlier build that has not grown since
+	Digest      *Digest        `json:"-"`          // hash of the bytes up to Tail; nil if the stream predates digests and has not grown since
 	Attributes  string         `json:",omitempty"` // set only by Stat
-	Touched     int64          `json:",omitempty"` // Unix milliseconds of the last write, or renewal by a read; only in lists and from a node's Head
+	Touched     int64          `json:",omitempty"` // last write or TTL renewal, in Unix milliseconds; set only in listings and by a node's Head method
 	Dates       []Dated        `json:"-"`          // the tail at earlier times; not to be modified; set only in listings of a local replica
 	Age         int64          `json:"-"`          // seconds since this Info was known to be current; always 0 from a node
 
@@ -94,8 +94,8 @@ var (
 	ErrMetadataConflict = errors.New("metadata entry is at another version")
 )
 
-// ErrIncompleteFork is the ErrNotFound of a fork that is being created. Its text identifies it between nodes, because
-// earlier releases refuse unknown codes.
+// ErrIncompleteFork wraps ErrNotFound, for a fork that is still being created. It has no wire code of its own, because
+// earlier releases refuse unknown codes. Other nodes recognise it by its text.
 var ErrIncompleteFork = fmt.Errorf("%w: a fork of this name is being created", ErrNotFound)
 
 // errIncomplete refuses a malformed command. No proposer of this build creates one.
@@ -122,5 +122,5 @@ func (e *ProducerError) Error() string {
 		e.Err, e.Epoch, e.Expected, e.Received)
 }
 
-// Unwrap returns the sentinel.
+// Unwrap returns the sentinel error in e.Err.
 func (e *ProducerError) Unwrap() error { return e.Err }

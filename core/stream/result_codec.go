@@ -20,7 +20,7 @@ const (
 	hasPending
 	hasProducerError
 	hasMovedError
-	hasMore // another byte of flags follows, then its values in their order
+	hasMore // the result ends with a second byte of flags, and the fields that it announces
 )
 
 const (
@@ -145,7 +145,8 @@ func (r *refusal) Error() string { return r.text }
 
 func (r *refusal) Unwrap() error { return r.error }
 
-// DecodeResult decodes a result that fills buf. The result aliases buf, which must not be modified afterwards.
+// DecodeResult decodes buf, which must hold exactly one result. The result aliases buf, which must not be modified
+// afterwards.
 func DecodeResult(buf []byte) (r Result, err error) {
 	if len(buf) < 3 || buf[0] != resultVersion {
 		return r, fmt.Errorf("result: %w", ErrCodec)
@@ -254,7 +255,7 @@ const (
 	infoDigest
 	infoAttributes
 	infoIdentity
-	infoTouched // only on request: release 0.3 cannot read it
+	infoTouched // sent only if the receiver asked for it, because release 0.3 cannot read it
 )
 
 func (d *Decoder) info() *Info {

@@ -7,55 +7,56 @@ import (
 	"slices"
 )
 
-// Salvage replays a log on a snapshot whose index may be damaged, for a recovery.
+// Salvage replays a log on top of a Raft snapshot whose stream index may be damaged, during a recovery.
 //
-// A stream whose newest row may be lost is "in doubt". It keeps an older entry if there is one, which is a state that
-// the stream really had. Its later commands are skipped and reported, because it is unknown whether they were accepted,
-// and at which offsets. The exception is a create for a name without any entry, which is assumed to have created a new
-// stream.
+// A stream whose newest index entry may be lost is "in doubt". It keeps an older entry if there is one, which is a
+// state that the stream really had. Its later commands are skipped and reported, because it is unknown whether they
+// were accepted, and at which offsets. The exception is an OpCreate for a name without any entry, which is assumed to
+// have created a new stream.
 //
-// For a skipped command or an assumed create, it is unknown whether the original allocated an incarnation. Salvage
-// assumes that it did, so a replayed stream never gets a lower incarnation than it had, nor that of an earlier stream
-// of the same name. A later command that names a replayed incarnation confirms all assumptions before it. Streams
-// without such a confirmation get new offsets.
+// It is unknown whether a skipped command, or such an OpCreate, allocated an incarnation when it was first applied.
+// Salvage assumes that it did. The incarnation counter can then only be too high, so a replayed stream never gets a
+// lower incarnation than it had, nor that of an earlier stream of the same name. If a later command in the log names
+// the incarnation that the replay gave a stream, all assumptions up to that stream were right. Streams without such a
+// confirmation get new offsets.
 type Salvage struct {
 	m        *Machine
 	repaired []string      // files that were damaged without any loss
 	index    *damagedIndex // nil if no row is lost
 
-	// If the fallback is at least as new as the lost rows, it has the state of the streams in doubt at some log index
-	// in [from, to]. Otherwise to is 0.
+	// If the Fallback is at least as new as the lost index entries, it has the state of the affected streams at some
+	// log index in [from, to]. Otherwise both fields are 0.
 	from, to uint64
 
 	frozen  map[Name]bool   // true: commands were skipped. false: the stream was replayed from its creation on
 	assumed map[Name]uint64 // the incarnations of streams that were assumed to be new
 	created map[Name]uint64 // the incarnations of all streams that were created after an unconfirmed assumption
-	refused map[Name]bool   // such streams that refused a command for a lower incarnation
+	refused map[Name]bool   // those of the created streams that refused a command which named a lower incarnation
 	shut    bool            // a bucket was found empty, perhaps only because its streams are lost
 
 	confirmed uint64 // incarnations up to this one are known to match the original ones
 	doubted   uint64 // the highest incarnation that was allocated by assumption
 }
 
-// NewSalvage verifies all index tables of m, and rebuilds the index if one is damaged. That requires an index whose
-// Tables is a Salvager. m must have just been read from a snapshot, or come from the split first. first and f may be
-// nil.
+// NewSalvage verifies all index tables of m, and rebuilds the index if one is damaged. Rebuilding requires that
+// Index.Tables implements Salvager. m must have just been read from a Raft snapshot, or be the initial state of the
+// given child of a split. child and f may be nil.
 func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 	if child != nil && child.salvage != nil {
 		return child.salvage.clone(m), nil
 	}
 	v := &Salvage{m: m, frozen: map[Name]bool{}, assumed: map[Name]uint64{}, created: map[Name]uint64{}, refused: map[Name]bool{}}
-	if f != nil && f.Share != m.share { // a fallback with other slots is incomplete, so its log indexes prove nothing
+	if f != nil && f.Share != m.share { // f has other slots and may lack streams: use its entries, but not its log indexes
 		f = &Fallback{each: f.each}
 	}
-	original := m.streams.frozen() // keeps its references: its intact tables are read until the salvage ends
+	original := m.streams.frozen() // not released if there is damage: its intact tables are read until the salvage ends
 	d, err := readDamaged(original, true)
 	if d == nil {
 		original.refs.release()
 		return v, err
 	}
-	// The snapshot has a checksum of all entries. A match proves that the bit corrections are right, and that no lost
-	// row was newer than the entry that replaces it.
+	// The snapshot has a checksum of all stream entries. If the rebuilt index matches it, then any repairs of flipped
+	// bits were right, and no lost entry was newer than the one that replaces it.
 	whole := func(f *Fallback) bool {
 		err = d.rebuild(m, f)
 		return err == nil && m.streams.sum == original.sum && m.streams.count == original.count
@@ -108,7 +109,7 @@ func (v *Salvage) Apply(c *Command, events []Event) []Event {
 		return events
 	}
 	before, half := m.lastStream, m.child
-	r, events := m.applyUnchecked(c, events) // the objects do not match the remaining streams until Settle
+	r, events := m.applyUnchecked(c, events) // skip the invariant checks: the counters of cold objects are wrong until Settle
 	v.applied(c, r, doubtful, before)
 	if m.child != half && m.child != nil {
 		m.child.salvage = v.clone(nil)
@@ -132,7 +133,8 @@ func (v *Salvage) namesOf(c *Command) (names []Name) {
 	return names
 }
 
-// inDoubt reports whether the state of a stream just before a log index is unknown.
+// inDoubt reports whether the state of a stream just before the given log index is unknown, because its index entry may
+// be lost or a command was skipped.
 func (v *Salvage) inDoubt(name Name, index uint64) bool {
 	if frozen, decided := v.frozen[name]; decided {
 		return frozen
@@ -144,7 +146,7 @@ func (v *Salvage) unconfirmed() bool { return v.doubted > v.confirmed }
 
 func (v *Salvage) isAssumed(name Name) bool { return v.unconfirmed() && v.assumed[name] > v.confirmed }
 
-// mayTry reports whether a command is applied although its stream is in doubt.
+// mayTry reports whether to apply a command even though its stream's state is unknown.
 func (v *Salvage) mayTry(c *Command) bool {
 	if c.Index <= v.to {
 		return false
@@ -153,8 +155,8 @@ func (v *Salvage) mayTry(c *Command) bool {
 	return c.Op == OpCreate && !exists || c.Op == OpDelete && c.If == nil && c.Identity == ""
 }
 
-// skip records that a command is not replayed. It freezes the command's streams, unless their entries in the fallback
-// already include the command.
+// skip records that a command is not replayed. It marks the command's streams so that their later commands are skipped
+// too, unless their entries from the Fallback already include this command's effect.
 func (v *Salvage) skip(c *Command, names []Name) {
 	for _, name := range names {
 		if c.Index > v.from || !v.index.mayLack(name) {
@@ -173,8 +175,8 @@ func (v *Salvage) skip(c *Command, names []Name) {
 	v.useIncarnations(c, v.m.lastStream)
 }
 
-// useIncarnations assumes that a command allocated as many incarnations as it can. before is the highest incarnation
-// before the command.
+// useIncarnations advances the incarnation counter as if the command had allocated as many incarnations as it can, and
+// records that this is an assumption. lastBefore is the highest incarnation before the command.
 func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	n := uint64(1)
 	switch {
@@ -217,8 +219,8 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	}
 }
 
-// confirm marks the incarnation of a replayed stream as confirmed if the command names it. It also removes the ranges
-// from a flush that the fallback already includes.
+// confirm checks whether the command names an incarnation that the replay has allocated, which proves that incarnation
+// right. From an OpFlush, it also removes the ranges that the entries from the Fallback already include.
 func (v *Salvage) confirm(c *Command) {
 	see := func(name Name, id uint64) {
 		if id != 0 && v.created[name] == id {
@@ -239,7 +241,7 @@ func (v *Salvage) confirm(c *Command) {
 type Salvaged struct {
 	Repaired    []string // damaged files whose entries are all recovered
 	Losses      []error
-	Unconfirmed []Name // streams whose incarnation is not confirmed. Pass them to Renew with AllOffsets
+	Unconfirmed []Name // streams whose incarnation may differ from the original; pass them to Renew with AllOffsets
 }
 
 // Finish makes the state consistent after the last command, and reports the losses. Call Settle afterwards.
@@ -282,7 +284,7 @@ func (v *Salvage) Finish() (*Salvaged, error) {
 	return out, errors.Join(v.index.err, v.m.Err())
 }
 
-// listGaps lists the ranges of names whose newest rows may be lost.
+// listGaps reports each range of stream names whose newest index entries may be lost.
 func (v *Salvage) listGaps(lose func(format string, args ...any)) {
 	listed := false
 	for _, r := range v.index.remains {
@@ -307,7 +309,9 @@ func (v *Salvage) listGaps(lose func(format string, args ...any)) {
 	}
 }
 
-// dropUnpaired removes the stream snapshots whose description or whose bytes are lost, and reports the streams that lose one.
+// dropUnpaired removes incomplete stream snapshots. A snapshot has two parts, either of which may be lost: a
+// description in the stream's entry, and an internal stream with the content. It calls the given function for each
+// stream whose description it removes.
 func (m *Machine) dropUnpaired(lost func(Name)) {
 	m.update(func(s *state) bool {
 		if s.name.IsSnapshot() {
@@ -329,7 +333,8 @@ func (m *Machine) dropUnpaired(lost func(Name)) {
 	})
 }
 
-// SizeObjects sets the sizes of the objects that only salvaged entries refer to. Call it after Settle.
+// SizeObjects sets the sizes of the cold objects that have none, because only stream entries recovered by a Salvage
+// refer to them. Call it after Settle.
 func (m *Machine) SizeObjects(size func(object uint64) int64) {
 	for _, id := range m.objects.Keys() {
 		if o, _ := m.objects.Get(id); o.size == 0 {

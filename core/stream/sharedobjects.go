@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// After a split, the child's streams have bytes in cold objects of the parent, including objects that the parent shares
-// with its own parent. The parent keeps these objects until the child releases them, and the child may share them with
-// its own children meanwhile. Only the group that created an object deletes it, once no group needs it.
+// After a split, the child's streams have bytes in cold objects of the parent, including objects that the parent in
+// turn got from its own parent. The parent keeps these objects until the child releases them, and the child may share
+// them with its own children meanwhile. Only the group that created an object deletes it, once no group needs it.
 
 // sharedObjects lists the cold objects that a child group still references. It is immutable.
 type sharedObjects struct {
@@ -15,7 +15,8 @@ type sharedObjects struct {
 	objects []uint64 // sorted
 }
 
-// shareObjects shares objects with a child group. ranges holds, for each object, the live data that moves to the child.
+// shareObjects records that a child group references cold objects of this group. The map says, for each object, how
+// much of its live data moves to the child.
 func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 	if len(ranges) == 0 {
 		return
@@ -60,7 +61,8 @@ func (m *Machine) releaseShared(c *Command) Result {
 	return Result{}
 }
 
-// countShared sets each object's count of child groups that share it. Snapshots store the lists, but not the counts.
+// countShared sets each object's count of child groups that share it. Raft snapshots store each child's list of
+// objects, but not these counts.
 func (m *Machine) countShared() {
 	for _, l := range m.shared {
 		for _, id := range l.objects {
@@ -72,7 +74,8 @@ func (m *Machine) countShared() {
 }
 
 // rebuildShared rebuilds the shared object references of restored groups, which have none. groups is indexed by group
-// number. A child has a higher number than its parent, so iterating backward handles children first.
+// number. Children must be handled before their parents, because they add to the objects that a parent references. A
+// child has a higher number than its parent, so the loop runs backward.
 func rebuildShared(groups []*Machine) {
 	for _, m := range slices.Backward(groups) {
 		borrowed, _ := m.Borrowed(m.objects.Keys())
@@ -97,8 +100,8 @@ func rebuildShared(groups []*Machine) {
 	}
 }
 
-// Borrowed returns the given objects that belong to other groups, and the parent group that shared them. Once this
-// group no longer needs them, propose OpReturn to the parent, and only then OpSweep here.
+// Borrowed returns those of the given cold objects that other groups created, and the parent group, which shared them
+// with this one. Once this group no longer needs them, propose OpReturn to the parent, and only then OpSweep here.
 func (m *Machine) Borrowed(objects []uint64) (borrowed []uint64, lender uint32) {
 	for _, id := range objects {
 		if id&foreign != 0 {

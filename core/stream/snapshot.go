@@ -40,8 +40,9 @@ type slots struct {
 	movedSlots []MovedSlots
 }
 
-// Freeze takes a snapshot in constant time. The trees are copy-on-write, and Freeze starts a new generation, so that
-// Apply copies each state before changing it. The caller must release the snapshot.
+// Freeze takes a snapshot in constant time, by sharing the machine's copy-on-write trees and stream states. It
+// increments m.generation, which makes Apply copy each shared state before changing it. The caller must release the
+// snapshot.
 func (m *Machine) Freeze() *Snapshot {
 	m.generation++
 	s := &Snapshot{
@@ -67,12 +68,12 @@ func (m *Machine) Freeze() *Snapshot {
 
 const (
 	snapshotMagic = "URSNAP"
-	// A snapshot has the lowest version that can represent its state, so that older builds can read it during a rolling
-	// upgrade.
+	// A snapshot is written in the lowest format version that can represent its state, so that older builds can read it
+	// during a rolling upgrade.
 	undividedVersion = 3
 	dividedVersion   = 4
 	leveledVersion   = 5
-	migratedVersion  = 6 // may have legacy offsets, which release 0.2 would print wrongly
+	migratedVersion  = 6 // may have offsets in the format of release 0.1, which release 0.2 would print wrongly
 	level2Version    = 7 // refused by release 0.2, which would apply the rules of feature version 1
 	localVersion     = 8 // never leaves its node: see WriteLocal
 	level3Version    = 9 // refused by release 0.3, which would apply the rules of feature version 2
@@ -91,11 +92,11 @@ const (
 	itemGarbage
 	itemMetadata
 	itemHot   // unflushed bytes of the preceding stream
-	itemSlots // this one and the following from version 4 on
+	itemSlots // this kind and the following ones exist from format version 4 on
 	itemShared
 	itemChild // replaces itemEnd; the snapshot of a split's child follows
 	itemAccount
-	itemIndex // this one and the following in version 8 only
+	itemIndex // this kind and the following ones exist only in local snapshots (version 8)
 	itemUsage
 	itemOverhead
 	itemLive
@@ -105,8 +106,8 @@ const (
 // Err returns an error that wraps ErrIndex if the index is damaged. Streams may then seem to be missing.
 func (s *Snapshot) Err() error { return s.streams.err() }
 
-// WriteTo writes the snapshot in its portable form (docs/internals/formats/snapshot.md). Integrity of the
-// whole is up to the code that stores it.
+// WriteTo writes the snapshot in its portable form (docs/internals/formats/snapshot.md). It adds no checksum: the code
+// that stores the snapshot must detect damage.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, false) }
 
 func (s *Snapshot) write(w io.Writer, local bool) (int64, error) {
@@ -202,13 +203,13 @@ func (s *Snapshot) writeMetadata(e *itemWriter) {
 	})
 }
 
-// ReadSnapshot reads a machine from a snapshot, and keeps all its streams in memory. The snapshot has no slots unless
-// the group took part in a split, so call Machine.Own afterwards.
+// ReadSnapshot reads a machine from a snapshot, and keeps all its streams in memory. Call Machine.Own afterwards to set
+// the group's slots, because a snapshot records them only if the group took part in a split.
 func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnapshot(r) }
 
 // ReadSnapshot reads a machine that uses the index x, which may be nil. The idle streams of a large portable snapshot
-// are written to the index. A local snapshot must have been written with the same index; if its tables are damaged, the
-// machine's Err reports that.
+// are written to the index. A local snapshot (see WriteLocal) must have been written with the same index; if its tables
+// are damaged, the machine's Err reports that.
 func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	m, err := x.readSnapshot(r)
 	if err != nil || m.child == nil {
@@ -271,10 +272,11 @@ func readHeader(r io.Reader) (version byte, err error) {
 type restorer struct {
 	m     *Machine
 	local bool   // whether it is a local snapshot
-	last  *state // the stream that hot items belong to
+	last  *state // the last stream read, whose unflushed bytes may follow as itemHot
 }
 
-// read reads one item. Before a stream it may spill the earlier ones.
+// read decodes one item of the snapshot. Before it adds a stream, it may spill the streams read so far, to bound
+// memory.
 func (in *restorer) read(kind byte, body []byte) error {
 	if t := &in.m.streams; kind == itemStream {
 		before := t.disk
@@ -332,7 +334,8 @@ func (in *restorer) stream(d *Decoder) {
 	in.register(s)
 }
 
-// register registers a decoded stream, whose hot items may follow.
+// register notes a decoded stream as the owner of any itemHot that follows, and lists it as pending if it is a pending
+// fork.
 func (in *restorer) register(s *state) {
 	if s.absent {
 		return
@@ -414,7 +417,7 @@ func (e *itemWriter) item(kind byte, body func([]byte) []byte) bool {
 	return e.err == nil
 }
 
-// items returns the bytes that the function write produces.
+// items returns the snapshot items that the given function writes, as bytes.
 func items(write func(*itemWriter)) []byte {
 	var b bytes.Buffer
 	write(&itemWriter{w: &b})

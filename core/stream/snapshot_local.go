@@ -12,9 +12,11 @@ import (
 // of all streams. So the time to write or read it is proportional to the number of active streams. Other nodes get the
 // portable form, from WriteTo.
 
-// WriteLocal writes a local snapshot. Its Tables must be retained for as long as it may be read.
+// WriteLocal writes a local snapshot. The index tables that Snapshot.Tables returns must be kept for as long as the
+// output may be read.
 //
-// Below feature version 2 it writes the portable form instead, because the node may be rolled back to release 0.2.
+// Below feature version 2 it writes the portable form instead, because the node may be rolled back to release 0.2,
+// which cannot read a local snapshot.
 func (s *Snapshot) WriteLocal(w io.Writer) error {
 	_, err := s.write(w, s.isLocal())
 	return err
@@ -50,8 +52,8 @@ type totals struct {
 	overheads         overheads
 }
 
-// writeTotals writes the values that the reader of a portable snapshot recomputes. They must follow the accounts and
-// the objects.
+// writeTotals writes the list of index tables, and the totals that a portable snapshot omits because its reader
+// recomputes them. These items must be written after those of the bucket accounts and the cold objects.
 func (s *Snapshot) writeTotals(e *itemWriter) {
 	t := s.streams
 	e.item(itemIndex, func(b []byte) []byte {
@@ -94,7 +96,7 @@ func (l *layers) append(dst []byte) []byte {
 	return dst
 }
 
-// writeCached writes the entries that differ from the index.
+// writeCached writes the cached stream entries that are new or have changed since they were spilled to the index.
 func (s *Snapshot) writeCached(e *itemWriter) {
 	s.streams.cache.Scan(func(name Name, st *state) bool {
 		if st.generation == 0 {

@@ -19,16 +19,17 @@ type Spill struct {
 	idle       []idleEntry // by name
 	written    bool
 	next       *layers
-	made       tableRefs // to the new table
+	made       tableRefs // reference to the new table
 	stampFloor uint64
 }
 
 // SpillOptions configure a Spill.
 type SpillOptions struct {
-	// Published is the log index up to which the manifest has all changes. Tombstones of later deletions are kept,
-	// because the next checkpoint needs them.
+	// Published is the log index up to which the group's latest checkpoint has all changes. Tombstones of later
+	// deletions are kept, because the next checkpoint must record those deletions.
 	Published uint64
-	// Rewrite replaces all tables, so that the index keeps nothing of removed streams and of earlier versions.
+	// Rewrite replaces all index tables, so that no data of removed streams and no outdated entries remain in the
+	// index.
 	Rewrite bool
 	// Room limits the total size, in bytes, of the tables that are merged. It is ignored if it is 0 or Rewrite is set.
 	Room int64
@@ -40,10 +41,10 @@ type idleEntry struct {
 	sum uint64 // the checksum to add to streamSet.sum
 }
 
-// mustStayCached reports whether a stream must stay in the cache.
+// mustStayCached reports whether a stream cannot be spilled, because it is a pending fork or has unflushed bytes.
 func (s *state) mustStayCached() bool { return !s.absent && (s.pending || s.unflushed() > 0) }
 
-// UseIndex gives a machine without streams an index. index may be nil.
+// UseIndex sets the machine's stream index, which may be nil. The machine must have no streams yet.
 func (m *Machine) UseIndex(index *Index) { m.streams.index = index }
 
 // Err returns an error that wraps ErrIndex if the index is damaged. Existing streams may then appear to be missing, and
@@ -67,7 +68,8 @@ func (m *Machine) EachTable(visit func(t Table, rows int)) {
 	}
 }
 
-// BeginSpill begins to move all idle entries to the index, which the machine must have. It takes constant time.
+// BeginSpill begins to move all idle stream entries to the index. The machine must have an index. It takes constant
+// time.
 func (m *Machine) BeginSpill(o SpillOptions) *Spill {
 	m.generation++
 	return &Spill{SpillOptions: o, owner: m, from: m.streams.frozen(), group: m.Group()}
@@ -76,7 +78,7 @@ func (m *Machine) BeginSpill(o SpillOptions) *Spill {
 // row is a key and its value.
 type row struct{ key, value []byte }
 
-// Write writes the entries that have changed to a new table, and merges the newest tables into it.
+// Write writes a new index table with the changed stream entries, merged with the newest existing tables.
 func (p *Spill) Write() error {
 	if err := p.from.err(); err != nil {
 		return err
@@ -113,11 +115,12 @@ func (p *Spill) Write() error {
 }
 
 // mergeRatio decides which tables a spill merges: a table is merged with the newer ones unless it has more than
-// mergeRatio times their rows. So the number of tables, and the number of times that an entry is rewritten, is
-// logarithmic in the number of streams.
+// mergeRatio times their rows. Table sizes thus grow geometrically. So both the number of tables and the number of
+// times that an entry is rewritten are logarithmic in the number of streams.
 const mergeRatio = 2
 
-// changes lists the idle entries, and returns the rows that bring the index up to date, in order.
+// changes collects the idle stream entries in p.idle, and returns the rows that bring the index up to date, sorted by
+// key.
 func (p *Spill) changes() (rows []row, err error) {
 	p.from.cache.Scan(func(_ Name, s *state) bool {
 		next := s
@@ -142,7 +145,8 @@ func (p *Spill) changes() (rows []row, err error) {
 	return rows, err
 }
 
-// appendChange appends the rows that replace version old of an entry by version next, including its secondary keys.
+// appendChange appends the index rows that replace the old version of a stream entry by the next one: the entry itself,
+// its secondary keys, and tombstones for the secondary keys that it no longer has.
 func appendChange(rows []row, old, next *state) []row {
 	rows = append(rows, row{entryKey(next.name), next.appendRow(make([]byte, 0, 128+len(next.name)))})
 	keys := next.secondaryKeys()
@@ -157,8 +161,9 @@ func appendChange(rows []row, old, next *state) []row {
 	return rows
 }
 
-// merge writes one table with rows, and with the rows of stack that they do not replace. If the table will be the
-// oldest one, tombstones up to Published are dropped, because no older row is left for them to hide.
+// merge writes one table that combines the given rows with those of the tables in stack. The given rows win if a key is
+// in both. If the new table will be the oldest one, tombstones up to log index p.Published are dropped, because no
+// older row is left for them to hide.
 func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged layer, err error) {
 	merged.group = p.group
 	merged.Table, err = p.from.index.Tables.Write(total, func(add func(key, value []byte) error) (err error) {
@@ -232,7 +237,7 @@ func (m *Machine) EndSpill(p *Spill) bool {
 		t.setDisk(p.next)
 		t.stampFloor = max(t.stampFloor, p.stampFloor)
 	} else if t.disk != nil {
-		t.disk = new(*t.disk) // a new pointer invalidates a FetchDue in progress, which relies on the dropped entries
+		t.disk = new(*t.disk) // a new pointer makes Admit reject a FetchDue in progress, which assumes that the dropped entries are cached
 	}
 	l.scanned = scanned{}
 	l.cached.sweep(m.isCached)
@@ -241,8 +246,8 @@ func (m *Machine) EndSpill(p *Spill) bool {
 	return p.written
 }
 
-// DropTombstones drops the tombstones up to log index published from the cache of a machine without tables. For a
-// machine with tables, use a Spill with Rewrite. No spill may be in progress.
+// DropTombstones drops the cached tombstones of streams that were removed up to the given log index. It does nothing if
+// the machine has index tables; in that case, use a Spill with Rewrite. No spill may be in progress.
 func (m *Machine) DropTombstones(published uint64) {
 	if t := &m.streams; t.disk == nil {
 		t.keepCached(func(s *state) bool {
@@ -256,8 +261,8 @@ func (m *Machine) DropTombstones(published uint64) {
 }
 
 // spillBatch spills synchronously if the cache has grown by more than Index.Batch entries since the last call that
-// spilled, or if its excess is over the limit. The caller must have exclusive use of the machine. Err also returns the
-// error afterwards.
+// spilled, or if its large idle entries exceed ExcessLimit. The caller must have exclusive use of the machine. If the
+// spill fails, Machine.Err returns the error from then on.
 func (m *Machine) spillBatch() error {
 	t := &m.streams
 	if t.index == nil || t.cache.Len() <= m.local.unspilled+t.index.Batch && t.excess.Idle <= ExcessLimit(t.index.Batch) {
@@ -273,9 +278,9 @@ func (m *Machine) spillBatch() error {
 	return nil
 }
 
-// update calls change with each stream for which selects returns true, and spills as needed to keep the cache small.
-// The caller must have exclusive use of the machine, and change may modify only the stream that it is given. Check Err
-// afterwards.
+// update calls the change function for each stream that the selects function matches, and spills as needed to keep the
+// cache small. The change function may modify only the stream that it is given. The caller must have exclusive use of
+// the machine, and must check Err afterwards.
 func (m *Machine) update(selects func(*state) bool, change func(*state)) {
 	m.generation++
 	before := m.streams.frozen()
@@ -289,7 +294,7 @@ func (m *Machine) update(selects func(*state) bool, change func(*state)) {
 		}
 		return m.spillBatch() == nil
 	})
-	if err := before.err(); err != nil { // its tables may have been merged since
+	if err := before.err(); err != nil { // m would miss the error if a spill has replaced the damaged table
 		m.streams.broken = err
 	}
 }

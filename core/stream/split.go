@@ -30,8 +30,8 @@ var (
 	ErrIndivisible = errors.New("group has too few slots to split, or the new group's number is taken")
 )
 
-// Child is the immutable initial state of a split's child group. It is shared without reference counting, so its index
-// tables stay until it is garbage collected.
+// Child is the immutable initial state of a split's child group. Nothing releases a Child explicitly, so its index
+// tables stay on disk until it is garbage collected.
 type Child struct {
 	Group  uint32   // the child's number
 	Index  uint64   // log index of the parent's OpSplit; the child's log continues from there
@@ -41,7 +41,7 @@ type Child struct {
 	state *Snapshot
 	live  atomic.Pointer[Machine]
 
-	salvage *Salvage // the salvage's state at the split, if a recovery replayed the split
+	salvage *Salvage // set if a Salvage replayed the split: its state at that point, from which the child's replay continues
 }
 
 // Machine returns a machine with the child's initial state, which the caller owns. The first call is fast; later calls
@@ -102,8 +102,8 @@ func newChild(c *Command, m *Machine) *Child {
 	return h
 }
 
-// newGroup returns an empty machine for a child of this group. The child continues the parent's counters, so it
-// allocates higher incarnations than any that the parent has allocated.
+// newGroup returns an empty machine for a child of this group. The child's counters start from the parent's values, so
+// it allocates higher incarnations than any that the parent has allocated so far.
 func (m *Machine) newGroup(group uint32) *Machine {
 	return &Machine{
 		generation:  m.generation,
@@ -156,7 +156,7 @@ func (m *Machine) Own(share slot.Share) {
 // divided reports whether the group is the parent or the child of a split.
 func (m *Machine) divided() bool { return m.parent != m.Group() || len(m.movedSlots) > 0 }
 
-// Share returns the slots that the group owns. Its listings cover only these slots.
+// Share returns the slots that the group owns. The group lists only streams in these slots.
 func (m *Machine) Share() slot.Share { return m.share }
 
 // Claim returns the group's slots, or nil if it still has exactly its initial slots.
@@ -173,7 +173,7 @@ func (m *Machine) MovedSlots() []MovedSlots { return m.movedSlots }
 // CheckName returns an error that wraps ErrMoved if another group has the slot of a stream.
 func (m *Machine) CheckName(name Name) error { return m.checkKey(name.Affinity()) }
 
-// CheckHome returns an error that wraps ErrMoved if the metadata entries of a home are in
+// CheckHome returns an error that wraps ErrMoved if the metadata entries with the given home (see HomeOf) are in
 // another group.
 func (m *Machine) CheckHome(home string) error {
 	if home == "" {
@@ -187,7 +187,7 @@ func (m *Machine) moved(c *Command) error {
 	if c.Name != "" {
 		return m.checkKey(c.Name.Affinity())
 	}
-	if c.Metadata != nil && len(c.Metadata.Sets) > 0 { // all entries of a batch have the same home
+	if c.Metadata != nil && len(c.Metadata.Sets) > 0 { // all entries of a batch are in one slot, so checking the first is enough
 		return m.CheckHome(HomeOf(c.Metadata.Sets[0].Key))
 	}
 	return nil
@@ -209,7 +209,7 @@ func (m *Machine) checkKey(key string) error {
 // wraps ErrMoved or ErrIndex.
 func (m *Machine) find(name Name) (*state, error) {
 	s, ok := m.streams.Get(name)
-	if err := m.Err(); err != nil { // also for a stream in the cache: the machine applies nothing until it is repaired
+	if err := m.Err(); err != nil { // fail even for a cached stream: it may be stale, because a machine with a damaged index applies no commands
 		return nil, err
 	}
 	if ok {

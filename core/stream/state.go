@@ -8,16 +8,16 @@ import (
 
 // state is the state of one stream.
 //
-// States are copy-on-write. Apply may change a state in place only if it has the machine's current generation. A state
-// of an older generation is shared with a snapshot, and one of generation 0 mirrors an entry in the index. Machine.mutable
-// copies both kinds first.
+// States are copy-on-write. Apply may change a state in place only if its generation equals Machine.generation. A state
+// with an older generation is shared with a Raft snapshot, and generation 0 marks an unmodified copy of an entry in the
+// index. Machine.mutable copies both kinds before they are changed.
 type state struct {
 	generation uint32 // placed next to the flags to avoid padding
 
 	closed  bool
 	deleted bool // soft-deleted: only forks read it
 	pending bool // a fork that waits for its source
-	counted bool // whether records is valid: the number of JSON messages, including inherited ones
+	counted bool // whether the records field holds the number of JSON messages, including inherited ones
 	absent  bool // a tombstone: there is no stream of this name. Only streamSet has these
 
 	changing bool // the command in progress may change it: see streamSet.beginChange
@@ -28,9 +28,9 @@ type state struct {
 
 	tail      uint64
 	records   uint64
-	digest    *Digest // nil for a stream of an earlier build that has not grown since the upgrade
+	digest    *Digest // nil if the stream predates digests and has not grown since
 	hot       ring.Buffer
-	cold      []coldRange // [base, flushed), adjacent and ascending
+	cold      []coldRange // locations of the flushed bytes, adjacent and ascending
 	created   int64
 	touched   int64
 	expiredAt int64 // when the stream was found expired, by the leader's clock; 0: not expired
@@ -70,16 +70,16 @@ func (s *state) readWriters() writers {
 	return *s.writers
 }
 
-// coldRange is a flushed range. Ranges are adjacent: each begins where the one
-// before it ends, the first at base.
+// coldRange is a flushed range. It stores only its end, because each range begins where the previous one ends. The
+// first begins at state.begin.
 type coldRange struct {
 	to      uint64
 	object  uint64
 	offset  uint64
-	records uint64 // number of records that end at or before to, if the stream counts them
+	records uint64 // number of records up to the end of the range, if the stream counts them
 }
 
-// clone returns a copy of s with the given generation. Changing the copy does not affect s.
+// clone returns a copy of s with the given copy-on-write generation. Changing the copy does not affect s.
 func (s *state) clone(generation uint32) *state {
 	c := *s
 	c.generation = generation
@@ -108,7 +108,7 @@ func (s *state) flushed() uint64 {
 	return s.cold[len(s.cold)-1].to
 }
 
-// rangeBytes returns the length of a flushed range.
+// rangeBytes returns the length of the flushed range s.cold[i].
 func (s *state) rangeBytes(i int) uint64 {
 	if i == 0 {
 		return s.cold[0].to - s.begin().Position
@@ -116,12 +116,12 @@ func (s *state) rangeBytes(i int) uint64 {
 	return s.cold[i].to - s.cold[i-1].to
 }
 
-// unflushed is how many bytes only the ring holds.
+// unflushed returns how many of the stream's bytes are not yet in a cold object.
 func (s *state) unflushed() int64 { return int64(s.tail - s.flushed()) }
 
-// slackShare sets the slack of a sliding TTL to TTL/slackShare. Reads renew the TTL in the log at most once per slack,
-// so the latest read can be that much later than the recorded one. A stream therefore outlives its TTL by the slack:
-// expiring late is safe, but expiring early is not.
+// slackShare defines the slack of a sliding TTL as TTL/slackShare. Reads write a renewal to the log at most once in
+// each slack period, so the latest read can be that much later than the recorded one. A stream therefore outlives its
+// TTL by the slack: expiring late is safe, but expiring early is not.
 const slackShare = 8
 
 // deadline returns when the stream expires, in Unix milliseconds. ok is false if it never
@@ -157,7 +157,7 @@ func (s *state) readable(now int64) error {
 	return nil
 }
 
-// infoPointer returns info as a pointer, for a Result.
+// infoPointer returns a pointer to the stream's Info, for use in a Result.
 func (s *state) infoPointer() *Info {
 	info := s.info()
 	return &info
@@ -177,13 +177,13 @@ func (s *state) info() Info {
 
 // extraFields holds the optional fields of a stream. It is nil for most streams, to save memory.
 type extraFields struct {
-	refs     []string   // forks that read this stream, by reference token
+	refs     []string   // the Fork.Ref of each fork that reads this stream
 	before   uint64     // number of records that a fork inherits
 	first    Mark       // the first byte that clients may read
-	start    Mark       // the first retained byte; before first if forks still read trimmed bytes
+	start    Mark       // the first byte still stored; earlier than the above while forks read trimmed bytes
 	snapshot *Published // the current stream snapshot, or nil
 
-	identity   string // empty if it is derived
+	identity   string // empty if the identity is derived from the name and creation time
 	attributes string
 	dates      []Dated // ascending; only in buckets with retention by age
 }
@@ -193,7 +193,7 @@ func (r *extraFields) clone() *extraFields {
 		return nil
 	}
 	c := *r
-	c.refs = slices.Clone(r.refs) // dates are replaced as a whole
+	c.refs = slices.Clone(r.refs) // dates needs no copy, because that slice is never changed in place
 	return &c
 }
 
@@ -214,7 +214,7 @@ func (s *state) readExtra() extraFields {
 	return *s.extra
 }
 
-// refs returns the references of forks, not to be modified.
+// refs returns the references that forks hold to this stream. The caller must not modify the result.
 func (s *state) refs() []string { return s.readExtra().refs }
 
 // Attributes are a small JSON object that applications store with a stream, such as a title. The machine does not parse

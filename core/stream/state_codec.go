@@ -87,8 +87,9 @@ func (s *state) appendLists(dst []byte) []byte {
 	return dst
 }
 
-// appendRefs encodes the references of forks. A stored identity is encoded as an additional first reference, because
-// edges and Lambda functions up to release 0.3 refuse an entry with an unknown field, but ignore its references.
+// appendRefs encodes the references that forks hold to the stream. If the stream stores an identity, that is encoded as
+// an extra first reference and not as a new field. The reason is that edges and Lambda functions up to release 0.3
+// refuse a stream entry with an unknown field, but ignore its references.
 func (s *state) appendRefs(dst []byte) []byte {
 	if identity := s.storedIdentity(); identity != "" {
 		dst = appendBytes(binary.AppendUvarint(dst, uint64(len(s.refs())+1)), identity)
@@ -116,7 +117,7 @@ func (s *state) decodeRefs(d *Decoder, flags uint64) {
 	}
 }
 
-// hotItemBytes is about how many bytes of stream data one item carries.
+// hotItemBytes is about how many bytes of stream data one item of a Raft snapshot carries.
 const hotItemBytes = 1 << 20
 
 // eachHot divides the unflushed bytes into pieces of about hotItemBytes that end on append boundaries, and calls fn
@@ -203,8 +204,8 @@ func (d *Decoder) writers(seq string) *writers {
 	return &writers{seq, t}
 }
 
-// valid reports whether the stream's positions are consistent, as the rules assume. It detects bugs; damage is detected
-// by the checksum of the file that holds the snapshot.
+// valid reports whether the stream's positions are consistent, as the state machine assumes. It is meant to detect
+// bugs. Damage on disk is detected by the checksum of the file that holds the snapshot.
 func (s *state) valid() bool {
 	at := s.begin().Position
 	for _, r := range s.cold {

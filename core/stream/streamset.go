@@ -11,14 +11,15 @@ import (
 //   - the streams that changed since they were last spilled, and tombstones of those that were removed;
 //   - copies of entries in the index, and tombstones for names that it lacks. These have generation 0, and are immutable.
 //
-// Without an Index, all cache entries are of the first kind.
+// Without an Index, the cache has all streams, and no entry has generation 0.
 //
-// If reading the index fails, a method acts as if the index had no further entries, and err returns the error from then
-// on. During Apply it panics with an indexFailure instead, because a rule must not continue with a wrong answer.
+// If reading the index fails, a method acts as if the index had no further entries, and the err method returns the
+// error from then on. During Apply, the failing method panics with an indexFailure instead, because a command must not
+// continue with a wrong answer.
 type streamSet struct {
 	cache btree.Map[Name, *state]
-	disk  *layers   // see setDisk
-	refs  tableRefs // to the tables of disk
+	disk  *layers   // the index's current tables; change it with setDisk
+	refs  tableRefs // references to those tables
 	index *Index
 
 	count int    // of streams
@@ -27,9 +28,9 @@ type streamSet struct {
 	// The following are log indexes, also called stamps.
 	changed    uint64 // of the newest change of an entry
 	flushStamp uint64 // of the newest flush
-	stampFloor uint64 // changes up to this index may have lost their stamps and tombstones
+	stampFloor uint64 // for changes up to this log index, the streams' stamps and tombstones may be missing
 
-	excess    Excess   // of the entries in the cache, except those that are changing
+	excess    Excess   // of the cached entries, except those that the current command is changing
 	changing  []*state // see beginChange
 	inCommand bool
 
@@ -40,8 +41,8 @@ type streamSet struct {
 // indexFailure is the panic value that aborts a command if the index cannot be read. Apply recovers it.
 type indexFailure struct{ err error }
 
-// frozen returns a read-only copy that shares the states. The caller must start a new generation, and later release the
-// copy's refs.
+// frozen returns a read-only copy that shares the stream states with t. The caller must increment Machine.generation,
+// so that the shared states are copied before they change. It must later release the copy's table references (refs).
 func (t *streamSet) frozen() *streamSet {
 	c := *t
 	c.cache, c.refs, c.applying = *t.cache.Copy(), t.disk.retain(), nil
@@ -89,7 +90,8 @@ func (t *streamSet) cached(name Name) (*state, bool) {
 	return s, ok && !s.absent
 }
 
-// admit puts an entry of the index into the cache, which must lack its name.
+// admit puts a stream entry that was read from the index into the cache. The cache must not have an entry of that name
+// yet.
 func (t *streamSet) admit(l *local, s *state) {
 	t.set(s)
 	if s.absent {
@@ -109,7 +111,7 @@ func (t *streamSet) insert(s *state) {
 	}
 }
 
-// replace replaces the current version of a stream by next.
+// replace replaces the current version of a stream's state by a new one.
 func (t *streamSet) replace(old, next *state) {
 	if old.generation == 0 {
 		t.sum -= old.checksum()
@@ -117,7 +119,8 @@ func (t *streamSet) replace(old, next *state) {
 	t.set(next)
 }
 
-// maxTombstones is how many tombstones a set without an Index keeps beyond one for each stream.
+// maxTombstones limits the tombstones of a streamSet without an Index. They are all dropped once they outnumber the
+// streams by more than this.
 const maxTombstones = 1024
 
 // remove replaces a stream by a tombstone.
@@ -159,13 +162,13 @@ func (t *streamSet) eachCached(visit func(*state)) {
 // Scan calls visit with all streams in the order of their names, until it returns false.
 func (t *streamSet) Scan(visit func(Name, *state) bool) { t.Ascend("", visit) }
 
-// Ascend is like Scan, but starts at the name first.
+// Ascend is like Scan, but starts at startName.
 func (t *streamSet) Ascend(startName Name, visit func(Name, *state) bool) {
 	t.ascend(startName, 0, func(s *state) bool { return s.absent || visit(s.name, s) })
 }
 
 // ascend is like Ascend, but includes tombstones. It may skip entries that were last changed or flushed before log
-// index since.
+// index minIndex.
 func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) bool) {
 	if t.disk == nil {
 		t.cache.Ascend(startName, func(_ Name, s *state) bool { return visit(s) })
@@ -174,8 +177,9 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	cache, types := t.cache.Iter(), new(mediaTypes)
 	cached, more := cache.Seek(startName), true
 	var invalid error
-	// A name's stamps never decrease, so skipping an old layer cannot expose an outdated row with a stamp of at least
-	// minIndex.
+	// Skip the tables that have no change at or after minIndex. That can expose an outdated row in an older table. But
+	// such a row is no newer than the skipped row that replaced it, so its log index is also below minIndex, and the
+	// check below ignores it.
 	stack := slices.DeleteFunc(slices.Clone(t.disk.stack), func(in layer) bool { return in.newest < minIndex })
 	err := t.disk.merge(stack, entryKey(startName), []byte{keyEntry + 1}, func(key, value []byte, in *layer) bool {
 		hidden := false
@@ -196,7 +200,7 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 }
 
 // eachKeyed calls visit with the streams that have a secondary key of the given kind, until visit returns false. It
-// first visits the cached streams for which has returns true, and then the others from the index.
+// first visits the cached streams for which hasKey returns true, and then the others from the index.
 func (t *streamSet) eachKeyed(kind byte, hasKey func(*state) bool, visit func(*state) bool) {
 	more := true
 	t.cache.Scan(func(_ Name, s *state) bool {

@@ -1,10 +1,10 @@
 package stream
 
-// tableRefs holds the table references of one owner: a machine, a snapshot, a spill or a fetch. release empties it, so
-// releasing twice cannot close a table that another owner still needs.
+// tableRefs holds the table references of one owner: a machine, a snapshot, a spill or a fetch. The release method
+// empties the list, so a second call does nothing, and cannot close a table that another owner still needs.
 type tableRefs []Table
 
-// retain returns a new reference to each table. The caller must have one already.
+// retain returns a new reference to each index table. The caller must already hold a reference to each.
 func (l *layers) retain() tableRefs {
 	refs := make(tableRefs, len(l.all()))
 	for i, in := range l.all() {
@@ -28,11 +28,12 @@ func (t *streamSet) setDisk(disk *layers) {
 	former.release()
 }
 
-// Release releases the machine's tables. It must not be used afterwards. Snapshots of it stay valid.
+// Release releases the machine's index tables. The machine must not be used afterwards, but its snapshots stay valid.
 func (m *Machine) Release() { m.streams.refs.release() }
 
-// Release releases the snapshot's tables. Its streams must not be read afterwards. It may be called again.
+// Release releases the snapshot's index tables. The snapshot's streams must not be read afterwards. Release is
+// idempotent.
 func (s *Snapshot) Release() { s.streams.refs.release() }
 
-// Release releases the cut's tables, like Snapshot.Release.
+// Release releases the cut's index tables, like Snapshot.Release.
 func (c *Cut) Release() { c.snapshot.Release() }

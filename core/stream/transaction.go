@@ -38,9 +38,9 @@ func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 	return Result{Parts: parts}, events
 }
 
-// checkRepeats refuses a transaction of which only some appends are duplicates. It cannot be the retry
-// of an earlier one, and applying only its new appends would break "all or none". The error wraps
-// ErrSequence, because edges of release 0.2 can decode that.
+// checkRepeats refuses a transaction in which some appends are duplicates and others are new. Such a transaction cannot
+// be the retry of an earlier one, and applying only its new appends would break atomicity. The error wraps ErrSequence,
+// because edges of release 0.2 can decode that error.
 func checkRepeats(parts []Result) error {
 	repeat := slices.IndexFunc(parts, func(r Result) bool { return r.Duplicate })
 	fresh := slices.IndexFunc(parts, func(r Result) bool { return !r.Duplicate })
@@ -58,7 +58,8 @@ func (c *Command) appendAt(i int) *Command {
 	return &one
 }
 
-// trial returns a machine that has copies of the streams of a transaction, without their bytes.
+// trial returns a scratch machine on which a transaction can be tried. It has copies of the transaction's streams,
+// without their bytes.
 func (m *Machine) trial(c *Command) *Machine {
 	t := NewMachine(m.Group())
 	t.level = m.level
@@ -130,7 +131,7 @@ func appendParts(dst []byte, parts []Result) []byte {
 	return dst
 }
 
-// parts decodes the results of a transaction's appends, which have no parts themselves.
+// parts decodes the results of a transaction's appends, and rejects nested Parts.
 func (d *Decoder) parts() []Result {
 	parts := make([]Result, d.Count(3))
 	for i := range parts {

@@ -3,8 +3,8 @@ package stream
 import "slices"
 
 // trim applies OpTrim: clients can no longer read the bytes before c.Position. A client may trim only bytes that the
-// stream snapshot covers. An automatic trim, for a bucket's retention settings, needs no snapshot, but stops at the
-// snapshot if the stream has one.
+// stream snapshot covers. An automatic trim, for a bucket's retention settings, needs no snapshot, but if the stream
+// has one, it trims no further than the snapshot's position.
 func (m *Machine) trim(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
@@ -75,7 +75,8 @@ func (m *Machine) discardTrimmed(s *state) {
 	m.local.trimmed(m, s, unflushed-s.unflushed(), cached-s.cachedRanges())
 }
 
-// trimmed updates the totals and queues after a trim has dropped unflushed bytes and cached ranges.
+// trimmed updates the totals and queues after a trim. The last two arguments say how many unflushed bytes the trim has
+// dropped, and how many flushed ranges that were still in memory.
 func (l *local) trimmed(m *Machine, s *state, unflushed int64, cached int) {
 	l.unflushed -= unflushed
 	l.cached.died(cached, m.isCached)

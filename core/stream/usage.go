@@ -8,9 +8,9 @@ import (
 // Usage is the amount of data in a group.
 type Usage struct {
 	Streams   int   // including soft-deleted streams and pending forks
-	Expired   int   // further streams, kept for their grace period
-	Memory    int64 // bytes of ring memory
-	Unflushed int64 // bytes that only rings hold
+	Expired   int   // expired streams in their grace period; not included in Streams
+	Memory    int64 // memory allocated for hot bytes
+	Unflushed int64 // bytes that are not yet in a cold object
 	Objects   int
 	ColdBytes int64 // bytes of the objects that the state refers to
 }
@@ -41,16 +41,16 @@ func (m *Machine) Expired() int { return m.local.expired }
 // Time is the time of the last applied command, in Unix milliseconds.
 func (m *Machine) Time() int64 { return m.time }
 
-// Memory is how many bytes the rings occupy.
+// Memory returns how much memory, in bytes, is allocated for the hot bytes of all streams.
 func (m *Machine) Memory() int64 { return m.local.memory }
 
-// Unflushed is how many bytes only the rings hold.
+// Unflushed returns how many bytes of all streams are not yet in a cold object.
 func (m *Machine) Unflushed() int64 { return m.local.unflushed }
 
 // LastObject is the greatest object number that the state has seen.
 func (m *Machine) LastObject() uint64 { return m.lastObject }
 
-// Objects returns the numbers of the objects that reads may need, in order.
+// Objects returns the numbers of the cold objects that the state references, in ascending order.
 func (m *Machine) Objects() []uint64 { return m.objects.Keys() }
 
 // Refers reports whether the state references a cold object.
@@ -68,8 +68,8 @@ func (m *Machine) KnowsObject(id uint64) bool {
 // OpReturn instead of being deleted.
 func (m *Machine) Garbage() []uint64 { return slices.Clone(m.garbage) }
 
-// FlushCandidate is a range that should move to the cold store. Parts and Ends
-// stay valid and unchanged.
+// FlushCandidate is a range of a stream's bytes that should be written to a cold object. Parts and Ends stay valid and
+// unchanged while the machine applies further commands.
 type FlushCandidate struct {
 	Name  Name
 	ID    uint64 // incarnation
@@ -100,7 +100,7 @@ func (m *Machine) FlushCandidates(limit int64) []FlushCandidate {
 	return picked
 }
 
-// flushCandidate returns up to limit bytes of memory from an offset on.
+// flushCandidate returns up to limit hot bytes of the stream, starting at the given position.
 func (s *state) flushCandidate(from uint64, limit int64) FlushCandidate {
 	to := min(s.tail, from+uint64(limit))
 	return FlushCandidate{
@@ -116,7 +116,7 @@ func (c *FlushCandidate) size() int64 { return int64(c.To - c.From) }
 type Overhead struct {
 	DeletedStreams int64 `json:",omitempty"` // deleted or expired sources that are kept for their forks
 	Subscriptions  int64 `json:",omitempty"` // only the built-in bucket has any
-	MetadataBytes  int64 `json:",omitempty"` // of attributes, and of subscriptions with their links
+	MetadataBytes  int64 `json:",omitempty"` // size of stream attributes, and of the metadata entries of subscriptions
 }
 
 func (o *Overhead) add(p Overhead, sign int64) {
@@ -154,7 +154,7 @@ func (all *overheads) countStream(s *state, sign int64) {
 	all.count(s.name.Bucket(), o, sign)
 }
 
-// countEntry adds or subtracts a metadata entry, if it belongs to a subscription.
+// countEntry adds or subtracts the overhead of a metadata entry, if the entry belongs to a subscription.
 func (all *overheads) countEntry(key string, value []byte, sign int64) {
 	o := Overhead{MetadataBytes: int64(len(key) + len(value))}
 	switch kind, _, _ := strings.Cut(key, "/"); kind {

@@ -24,7 +24,8 @@ func (m *Machine) Stat(name Name, now int64) (Info, error) {
 	return info, nil
 }
 
-// Touched returns Info.Touched of a stream that Stat has found.
+// Touched returns the time of a stream's last write or TTL renewal, which Stat leaves out of its Info. It returns 0 if
+// there is no such stream.
 func (m *Machine) Touched(name Name) int64 {
 	if s, ok := m.streams.Get(name); ok {
 		return s.touched
@@ -53,9 +54,9 @@ func (m *Machine) NeedsTouch(name Name, now int64) bool {
 	return now-s.touched >= s.expiry.Slack()
 }
 
-// ReadPlan plans a read of up to limit bytes from offset from, which must not
-// be beyond the tail. It returns ErrNotFound, ErrGone, an error that wraps ErrMoved, ErrBeyondTail or
-// ErrTrimmed; with the last two, Info is set.
+// ReadPlan plans a read of up to limit bytes from the given position, which must not be beyond the tail. It returns
+// ErrNotFound, ErrGone, an error that wraps ErrMoved, ErrBeyondTail or ErrTrimmed; with the last two errors, the plan's
+// Info is set.
 func (m *Machine) ReadPlan(name Name, now int64, from uint64, limit int) (Plan, error) {
 	s, err := m.find(name)
 	if err != nil {
@@ -67,9 +68,9 @@ func (m *Machine) ReadPlan(name Name, now int64, from uint64, limit int) (Plan, 
 	return s.visible(from, limit)
 }
 
-// InheritedPlan plans a read of [from, to) of one incarnation of a stream, for a fork or for a response that has pinned
-// the stream. It also works if clients can no longer see the stream. It returns ErrNotFound, ErrTrimmed, or an error
-// that wraps ErrMoved.
+// InheritedPlan plans a read of the range [from, to) in one incarnation of a stream, for a fork or for a response that
+// has pinned the stream. It also works if clients can no longer see the stream. It returns ErrNotFound, ErrTrimmed, or
+// an error that wraps ErrMoved.
 func (m *Machine) InheritedPlan(name Name, id, from, to uint64) (Plan, error) {
 	s, err := m.findForRange(name, id, from, to)
 	if err != nil {
@@ -94,7 +95,7 @@ func (m *Machine) ColdPlan(name Name, id, from, to uint64) (Plan, error) {
 	return p, nil
 }
 
-// visible plans a read by a client.
+// visible plans a read by a client. Unlike a fork, a client cannot read trimmed bytes that are still stored.
 func (s *state) visible(from uint64, limit int) (Plan, error) {
 	if from < s.readExtra().first.Position {
 		return Plan{Info: s.info()}, ErrTrimmed
@@ -119,14 +120,14 @@ func (s *state) plan(from, to uint64, limit int) (Plan, error) {
 	return p, nil
 }
 
-// planInherited adds a span for the inherited bytes from p.To up to end.
+// planInherited extends the plan by a span for the inherited bytes in [p.To, end), if there are any.
 func (s *state) planInherited(p *Plan, end uint64) {
 	if end = min(end, s.base()); p.To < end {
 		p.add(Span{From: p.To, To: end, Inherited: s.fork})
 	}
 }
 
-// planCold adds the flushed ranges from p.To up to end.
+// planCold extends the plan by a span for each flushed range in [p.To, end).
 func (s *state) planCold(p *Plan, end uint64) {
 	for i, start := s.coldFrom(p.To); i < len(s.cold) && p.To < end; i++ {
 		r := s.cold[i]
@@ -150,8 +151,8 @@ func (p *Plan) add(s Span) {
 	p.To = s.To
 }
 
-// RecordEnds returns the offsets in (from, to] at which appends ended, as far
-// as the ring still holds them. It finds the streams that InheritedPlan finds.
+// RecordEnds returns the positions in (from, to] at which appends ended, for the bytes that are still in memory. Like
+// InheritedPlan, it also finds streams that clients can no longer see.
 func (m *Machine) RecordEnds(name Name, id, from, to uint64) []uint64 {
 	s, err := m.findForRange(name, id, from, to)
 	if err != nil {
@@ -160,8 +161,8 @@ func (m *Machine) RecordEnds(name Name, id, from, to uint64) []uint64 {
 	return s.hot.Ends(nil, from, to)
 }
 
-// Each calls fn with every stream that clients can see at now, in name order starting at first, until fn returns false.
-// It can take long, so use List on a machine that serves requests.
+// Each calls fn with every stream that clients can see at now, in name order starting at startName, until fn returns
+// false. It can take long, so use List on a machine that serves requests.
 func (m *Machine) Each(startName Name, now int64, fn func(Info) bool) {
 	m.streams.Ascend(startName, func(_ Name, s *state) bool {
 		info, visible := s.listed(now)
@@ -170,8 +171,8 @@ func (m *Machine) Each(startName Name, now int64, fn func(Info) bool) {
 }
 
 // List returns the streams that clients can see at now and whose names begin with prefix, in name order starting at
-// first. most limits the number of entries examined, including invisible ones, so the result may be shorter. next is
-// the name at which to continue, or "" at the end.
+// startName. It examines at most maxEntries stream entries, including invisible ones, so it may return fewer streams
+// than that. The second result is the name at which to continue, or "" at the end.
 func (m *Machine) List(prefix string, startName Name, now int64, maxEntries int) (found []Info, next Name) {
 	m.streams.ascend(startName, 0, func(s *state) bool {
 		switch {
@@ -221,7 +222,7 @@ func (m *Machine) PendingForks() map[Name]*Fork {
 	return forks
 }
 
-// Releases returns the outbox: references that must be released.
+// Releases returns the outbox: the references of removed forks that must still be released in their sources' groups.
 func (m *Machine) Releases() map[uint64]*Fork {
 	releases := make(map[uint64]*Fork, m.outbox.Len())
 	m.outbox.Scan(func(id uint64, f *Fork) bool {
@@ -231,8 +232,9 @@ func (m *Machine) Releases() map[uint64]*Fork {
 	return releases
 }
 
-// Unsettled reports whether a fork or a release is incomplete.
+// Unsettled reports whether the group has a pending fork, or a removed fork whose reference to its source is not yet
+// released.
 func (m *Machine) Unsettled() bool { return m.pending.Len() > 0 || m.outbox.Len() > 0 }
 
-// Owes reports whether the outbox has references to release.
+// Owes reports whether a removed fork's reference to its source must still be released.
 func (m *Machine) Owes() bool { return m.outbox.Len() > 0 }

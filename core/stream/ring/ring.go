@@ -1,9 +1,8 @@
 // Package ring keeps the newest bytes of one stream in memory.
 //
-// A Buffer owns a contiguous range [Start, End) of a stream as a list of
-// chunks. Invariants: chunks are adjacent and in order; bytes that were handed
-// out by Slice never change, because a chunk is only ever extended past its
-// published length; Start only grows.
+// A Buffer owns a contiguous range [Start, End) of a stream as a list of chunks. Invariants: chunks are adjacent and in
+// order; bytes that were handed out by Slice never change, because appends write only after a chunk's existing bytes;
+// Start never decreases.
 //
 // The package knows nothing of durability. A Buffer is not safe for concurrent use, but the byte slices that it returns
 // are.
@@ -22,10 +21,10 @@ type Buffer struct {
 	chunks []chunk
 }
 
-// New returns an empty buffer whose first byte will have offset start.
+// New returns an empty buffer that starts at the given offset.
 func New(start uint64) Buffer { return Buffer{start: start, end: start} }
 
-// Reset makes the buffer an empty one whose first byte will have offset start.
+// Reset empties the buffer, and makes it start at the given offset.
 func (b *Buffer) Reset(start uint64) { *b = New(start) }
 
 // Start is the offset of the first byte held.
@@ -40,8 +39,8 @@ func (b *Buffer) Len() int { return int(b.end - b.start) }
 // Size returns the memory, in bytes, that the chunks and their record ends occupy. Memory budgets use this value.
 func (b *Buffer) Size() int { return b.size }
 
-// Append copies p to the end of the buffer, and returns the buffer's immutable copy. p is one record, unless ends lists
-// record boundaries inside p, in ascending order.
+// Append copies p to the end of the buffer, and returns the buffer's immutable copy. p is one record, unless the
+// optional arguments give record boundaries inside p, in ascending order.
 func (b *Buffer) Append(p []byte, ends ...uint64) []byte {
 	last := b.last()
 	if last == nil || cap(last.data)-len(last.data) < len(p) {
@@ -113,9 +112,9 @@ func (b *Buffer) Shrunk() Buffer {
 	return shrunk
 }
 
-// Clone returns a buffer with the same content; drops and appends to one do not
-// show in the other. It copies chunk headers, not bytes, and both share the
-// spare capacity of the last chunk: only one of the two may be appended to.
+// Clone returns a buffer with the same content. Calling Drop or Append on one buffer does not change the content of the
+// other. But only one of the two may be appended to, because Clone copies no bytes, and both share the spare capacity
+// of the last chunk.
 func (b *Buffer) Clone() Buffer {
 	c := *b
 	c.chunks = append([]chunk(nil), b.chunks...)
@@ -129,8 +128,8 @@ func (b *Buffer) last() *chunk {
 	return &b.chunks[len(b.chunks)-1]
 }
 
-// grow adds an empty chunk with room for n bytes. The first chunk fits exactly,
-// so that a stream of one append wastes nothing; later ones double.
+// grow adds an empty chunk with room for n bytes. The first chunk fits exactly, so that a stream of one append wastes
+// nothing; each later chunk doubles in size, up to MaxChunk.
 func (b *Buffer) grow(n int) *chunk {
 	want := n
 	if last := b.last(); last != nil {
@@ -142,7 +141,7 @@ func (b *Buffer) grow(n int) *chunk {
 	return b.last()
 }
 
-// find returns the index of the chunk that holds offset, or the first after it.
+// find returns the index of the first chunk that ends after the given offset.
 func (b *Buffer) find(offset uint64) int {
 	lo, hi := 0, len(b.chunks)
 	for lo < hi {

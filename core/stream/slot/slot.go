@@ -22,7 +22,8 @@ func Of(key string, groups uint32) uint32 {
 	return uint32(xxhash.Sum64String(key) % uint64(Count(groups)))
 }
 
-// Home returns the key to pass to Of for the metadata entries with this home. It never equals the key of a stream.
+// Home returns the key to pass to Of for metadata entries, given their home: the string that decides which entries stay
+// in one group (see stream.HomeOf). The result never equals the key of a stream.
 func Home(home string) string { return "\x00record/" + home }
 
 // Share is the set of slots that a group owns: all slots of one initial group, or one of several equal parts of them.
@@ -51,7 +52,7 @@ func (s Share) HasKey(key string) bool { return s.Parts != 0 && s.Has(Of(key, s.
 // Empty reports whether the share has no slots.
 func (s Share) Empty() bool { return s.Parts == 0 }
 
-// Halve divides a share into two. It returns false for one that has a single slot, or none.
+// Halve divides a set of slots into two halves. ok is false if the set has fewer than two slots.
 func (s Share) Halve() (kept, given Share, ok bool) {
 	if s.Parts == 0 || s.Part+s.Parts >= Count(s.Groups)/s.Groups {
 		return s, Share{}, false
