@@ -83,8 +83,9 @@ func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Com
 }
 
 // precheck detects an append that will fail whatever its body is, so that a large body need not be read. For a closed
-// stream it also returns the tail. It never rejects a producer's append as closed, because a closed stream still
-// confirms duplicates. If the stream's state cannot be read in time, it returns nil.
+// stream it also returns the tail. It never rejects a producer's append as closed: that append may be a retry of one
+// that is already stored, and a closed stream answers such a retry with success. If the stream's state cannot be read
+// in time, it returns nil.
 func (a *appender) precheck(ctx context.Context, c *stream.Command) (tail stream.Offset, err error) {
 	ctx, cancel := context.WithTimeout(ctx, a.lookupWait)
 	defer cancel()
@@ -118,8 +119,8 @@ func appendHeaders(c *stream.Command, head http.Header) (err error) {
 	return err
 }
 
-// appendBody sets data and content type. It ignores the content type of a request that
-// only closes.
+// appendBody sets the command's data and content type. It ignores the content type of a request that has no body and
+// only closes the stream.
 func appendBody(c *stream.Command, b *body, r *http.Request) error {
 	if len(b.data) == 0 {
 		if !c.Close {
@@ -185,7 +186,7 @@ func parseContentType(head http.Header) (string, error) {
 	if !isContentType(contentType) {
 		return "", fmt.Errorf("%w: Content-Type %.60q", errHeader, contentType)
 	}
-	for _, other := range head["Content-Type"][1:] { // clients add their own to the one that the caller has set
+	for _, other := range head["Content-Type"][1:] { // some client libraries add a second Content-Type to the application's
 		if stream.MediaType(other) != stream.MediaType(contentType) {
 			return "", fmt.Errorf("%w: Content-Type is given twice, as %.60q and %.60q", errHeader, contentType, other)
 		}
@@ -197,7 +198,7 @@ func isContentType(text string) bool {
 	return len(text) <= maxContentType && isHeaderValue(text) && isMediaType(stream.MediaType(text))
 }
 
-// isMediaType reports whether text is two tokens with a slash between them.
+// isMediaType reports whether text has the form type/subtype.
 func isMediaType(text string) bool {
 	slashes := 0
 	for i, c := range []byte(text) {
@@ -211,14 +212,16 @@ func isMediaType(text string) bool {
 	return slashes == 1
 }
 
-// isLateDuplicate reports whether an append was a duplicate, and later appends of its producer followed the
-// original. The result then has the offset of the producer's newest append, because a stream stores no other.
+// isLateDuplicate reports whether an append repeated one that is older than its producer's newest append. The result
+// then has the offset of the newest append instead of the original's, because a stream remembers only the newest offset
+// of each producer.
 func isLateDuplicate(c *stream.Command, result *stream.Result) bool {
 	return result.Duplicate && c.Producer.Seq < result.Producer.Seq
 }
 
-// alignDuplicate makes the offset of a late duplicate agree with its record numbers, by looking up where
-// its last record ends. If that fails or takes too long, it removes the numbers.
+// alignDuplicate corrects the result of a late duplicate (see isLateDuplicate), whose record numbers are those of the
+// original append but whose offset is that of a newer one. It looks up where the original's last record ends, and uses
+// that offset. If the lookup fails or takes too long, it removes the record numbers instead.
 func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result *stream.Result) {
 	if !isLateDuplicate(c, result) || !result.Records.Known() {
 		return
@@ -235,8 +238,9 @@ func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result
 // parseProducerRange parses the producer headers of an append, which may have Producer-Seq-Range in place of
 // Producer-Seq. p.Seq is the last sequence number of the range, and span is last minus first.
 //
-// The header replaces Producer-Seq so that a server that does not know it must refuse the append
-// (PROTOCOL.md 5.2.1) instead of counting it as one.
+// A client sends the range without Producer-Seq on purpose. A server that does not support ranges then sees incomplete
+// producer headers and must refuse the append (PROTOCOL.md 5.2.1), instead of counting the whole range as one sequence
+// number.
 func parseProducerRange(head http.Header) (p stream.Producer, span uint64, err error) {
 	text, found := header(head, hProducerRange)
 	if !found {

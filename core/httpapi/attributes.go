@@ -90,7 +90,7 @@ func (h *attributeHandler) put(w http.ResponseWriter, r *http.Request, t target)
 	if err != nil {
 		return err
 	}
-	if result.Info != nil { // a leader of release 0.2 sends none
+	if result.Info != nil { // a leader that runs release 0.2 returns no Info
 		setETag(w.Header(), stream.AttributesTag(result.Info.Present(), string(c.Attributes)))
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -99,7 +99,7 @@ func (h *attributeHandler) put(w http.ResponseWriter, r *http.Request, t target)
 
 var errLongAttributes = fmt.Errorf("%w: longer than %d bytes", errAttributes, stream.MaxAttributes)
 
-// knownAttributes are the fields that the extension knows. Others are dropped.
+// knownAttributes are the fields that a stream's attributes may have. Other fields are dropped.
 type knownAttributes struct {
 	Title    *string        `json:"title,omitempty"`
 	Metadata map[string]any `json:"metadata,omitempty"`

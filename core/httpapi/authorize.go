@@ -13,9 +13,9 @@ import (
 	"ursula/core/stream"
 )
 
-// Ask asks policy whether the client that sent r may do op with name. For a name that the policy hides it returns
-// stream.ErrNotFound, as if the stream did not exist. The returned grant always has Client set. The caller must end
-// the grant.
+// Ask asks the policy whether the client that sent r may perform op on the named resource. If the policy hides the
+// resource from the client, Ask returns stream.ErrNotFound, as if the stream did not exist. The returned grant always
+// has Client set. The caller must call its End method.
 func Ask(policy access.Policy, r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	grant, err := ask(policy, r, op, name)
 	if err != nil {
@@ -48,8 +48,9 @@ func ask(policy access.Policy, r *http.Request, op access.Operation, name string
 
 type refusalKey struct{}
 
-// refuseAfterAsk returns a copy of r for which Ask returns err instead of a grant. Every route calls Ask before it
-// acts, so the request changes nothing, while the policy's own errors take precedence and its rate limits still apply.
+// refuseAfterAsk returns a copy of r for which Ask returns err instead of a grant. It rejects an invalid request: every
+// route calls Ask before it acts, so the request changes nothing. Rejecting it there, and not earlier, lets the
+// policy's own errors take precedence and counts the request against the client's rate limits.
 func refuseAfterAsk(r *http.Request, err error) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), refusalKey{}, err))
 }
@@ -62,7 +63,7 @@ func (a authorizer) ask(r *http.Request, op access.Operation, name string) (acce
 	return Ask(a.policy, r, op, name)
 }
 
-// granted authorizes op on t, sets t.client, and calls serve. It ends the grant when serve returns.
+// granted authorizes op on t, sets t.client, and runs the serve callback. It ends the grant when the callback returns.
 func (a authorizer) granted(r *http.Request, op access.Operation, t *target, serve func() error) error {
 	grant, err := a.ask(r, op, string(t.name))
 	if err != nil {
@@ -73,7 +74,8 @@ func (a authorizer) granted(r *http.Request, op access.Operation, t *target, ser
 	return serve()
 }
 
-// allowed asks whether the client may do op with one of several streams that a request names.
+// allowed returns nil if the client may perform op on an additional stream that the request names, such as a fork's
+// source.
 func (a authorizer) allowed(r *http.Request, op access.Operation, name stream.Name) error {
 	grant, err := ask(a.policy, r, op, string(name))
 	if err == nil {
@@ -125,7 +127,8 @@ func (r *revocable) Write(p []byte) (int, error) {
 // Unwrap is for http.ResponseController.
 func (r *revocable) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-// grantedRead is like granted for a read whose response may take long. The response ends if the grant is revoked.
+// grantedRead is the variant of authorizer.granted for a read whose response may take long. The response ends if the
+// grant is revoked.
 func (a authorizer) grantedRead(w http.ResponseWriter, r *http.Request, t *target, serve func(http.ResponseWriter) error) error {
 	grant, err := a.ask(r, access.Read, string(t.name))
 	if err != nil {

@@ -60,7 +60,8 @@ func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
 	return &stream.Command{Op: stream.OpAppend, Name: name, ContentType: contentType, If: condition, Identity: identity}, err
 }
 
-// appendFrames appends the frames of a body that are valid, and releases the body.
+// appendFrames appends the valid frames of a batch, and releases the body. A frame is one append's data, preceded by
+// its length.
 func (a *appender) appendFrames(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
 	results, err := b.unframe(r.Context(), stream.IsJSON(c.ContentType))
 	if err != nil {

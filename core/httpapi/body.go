@@ -28,8 +28,9 @@ type body struct {
 	data []byte
 	mem  reservation
 
-	// appends is the append that the body belongs to, or nil. appender prechecks it before more than smallBody bytes are
-	// read. If the precheck finds the stream closed, tail is the stream's tail.
+	// The following fields are set if the body belongs to an append command. Before more than smallBody bytes are read,
+	// appender.precheck tests whether the command is certain to fail. If that finds the stream closed, b.tail receives
+	// the stream's tail offset.
 	appends  *stream.Command
 	appender *appender
 	tail     stream.Offset
@@ -70,7 +71,7 @@ func (b *body) tooLong(limit int64) error {
 	return fmt.Errorf("%w: this kind of request allows %d bytes", errBodyTooLong, limit)
 }
 
-// readFrom reads length bytes, or to the end if length is negative.
+// readFrom reads the given number of bytes from source, or reads until EOF if length is negative.
 func (b *body) readFrom(ctx context.Context, source io.Reader, length, limit int64) error {
 	for marked := 0; ; {
 		if size := b.sizeFor(length); size > cap(b.data) {
@@ -130,7 +131,8 @@ func bodyReadError(err error) error {
 	return fmt.Errorf("%w: %w", errBodyBroken, err)
 }
 
-// grow moves the data to a buffer of at least size bytes. The body's length is negative if it is unknown.
+// grow moves the data to a buffer of at least size bytes. The length argument is the size of the whole body, or
+// negative if that is unknown.
 func (b *body) grow(ctx context.Context, size int, length int64) error {
 	if max(int64(size), length) > smallBody && !b.mem.isLarge {
 		if err := b.markLarge(ctx); err != nil {

@@ -11,19 +11,21 @@ import (
 	"ursula/core/stream"
 )
 
-// bootstrapTries limits the attempts at a bootstrap while the stream's start stays the same. The count restarts
-// whenever a new snapshot, a trim or a new stream of the same name changes the start.
+// bootstrapTries limits the attempts to prepare a bootstrap response. An attempt can fail because a new snapshot, a
+// trim or a recreation of the stream moved the point where the response starts. The count restarts whenever that point
+// has moved.
 const bootstrapTries = 3
 
-// bootstrap holds the data that a new client of a stream needs: its snapshot, and the messages after it.
+// bootstrap holds the content of a bootstrap response, which gives a new reader of a stream its snapshot, and the
+// messages after it.
 type bootstrap struct {
 	info     stream.Info
 	snapshot *store.Page // nil if there is none
 	updates  *store.Page
-	mem      reservation // memory of the pages' current pieces and of the buffer
+	mem      reservation // covers the loaded piece of each page, and the response buffer
 }
 
-// size is the number of bytes in all parts.
+// size returns the combined size of the snapshot and the messages, in bytes.
 func (b *bootstrap) size() uint64 {
 	size := b.updates.Next - b.updates.From
 	if b.snapshot != nil {
@@ -42,7 +44,7 @@ func (b *bootstrap) release() {
 	b.mem.release()
 }
 
-// bootstrapHandler serves bootstrap requests.
+// bootstrapHandler serves GET {stream}/bootstrap, which returns a stream's snapshot and the messages after it.
 type bootstrapHandler struct {
 	auth       authorizer
 	present    store.Reader
@@ -53,7 +55,7 @@ type bootstrapHandler struct {
 	errs       errorWriter
 }
 
-// serve serves a stream's snapshot and all messages after it, each as a part of one response.
+// serve serves a stream's snapshot and all messages after it, as the parts of one multipart response.
 func (h *bootstrapHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodGet {
 		return notAllowed(w, "GET, OPTIONS")
@@ -87,7 +89,7 @@ func (h *bootstrapHandler) findBootstrap(r *http.Request, t target) (b *bootstra
 	return nil, cmp.Or(r.Context().Err(), err)
 }
 
-// sameStart reports whether bootstraps of the two stream states would start at the same snapshot or offset.
+// sameStart reports whether bootstrap responses for the two stream states would start at the same snapshot or offset.
 func sameStart(a, b *stream.Info) bool {
 	if a.Snapshot != nil && b.Snapshot != nil {
 		return a.Snapshot.ID == b.Snapshot.ID
@@ -101,7 +103,7 @@ func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bo
 		return err
 	}
 	from := b.info.At(b.info.First)
-	if query := r.URL.Query(); query.Has("after") { // the client has everything up to there, and needs no snapshot
+	if query := r.URL.Query(); query.Has("after") { // the client already has the data up to that offset, and needs no snapshot
 		b.info.Snapshot = nil
 		if from, err = stream.ParseOffset(query.Get("after")); err != nil {
 			return err
@@ -122,8 +124,8 @@ func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bo
 	return h.loadBootstrap(r.Context(), b)
 }
 
-// loadBootstrap reserves memory and reads the first piece of each page. Nothing has been sent yet, so the bootstrap
-// can be retried after an error.
+// loadBootstrap reserves memory and reads the first piece of each page. It runs before anything is sent to the client,
+// so the caller can start over after an error.
 func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) error {
 	updates := int64(b.updates.Next - b.updates.From)
 	snapshot := int64(b.size()) - updates
@@ -145,8 +147,8 @@ func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) erro
 	return nil
 }
 
-// writeBootstrap writes a bootstrap piece by piece. It holds at most two pieces in memory, however long the history
-// is.
+// writeBootstrap sends the snapshot and the messages after it as a multipart response. It streams both, so it holds at
+// most two pieces in memory, however long the stream is.
 func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap) error {
 	parts := newMultipartWriter(w, r, &b.mem, int(b.buffer()))
 	defer parts.client.finish(&b.mem)
@@ -166,7 +168,8 @@ func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request
 	return nil
 }
 
-// bootstrap writes the parts.
+// bootstrap writes the multipart body: first the snapshot, or an empty part if there is none, and then one part for
+// each message.
 func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap) error {
 	contentType := stream.DefaultContentType
 	if b.snapshot != nil {
@@ -195,7 +198,7 @@ func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap) error {
 	return p.close()
 }
 
-// page calls add for each piece of a page, starting with the piece that is already loaded.
+// page passes each piece of the given page to the add callback, starting with the piece that is already loaded.
 func (p *multipartWriter) page(r *http.Request, page *store.Page, add func(*store.Piece)) error {
 	for {
 		if add(&page.Piece); p.err != nil {

@@ -31,8 +31,8 @@ type Buckets interface {
 	// List returns the buckets whose names begin with a prefix, in order.
 	List(ctx context.Context, prefix string) ([]namespace.Bucket, error)
 	Usage(ctx context.Context, bucket string) (stream.BucketUsage, error)
-	// Streams returns at most limit streams whose names begin with a prefix and come after a name, in order, and
-	// whether there are more.
+	// Streams lists the streams whose names begin with the given prefix and sort after the given name, in name order.
+	// It returns at most limit streams, and reports whether there are more.
 	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
 }
 
@@ -45,14 +45,14 @@ type bucketHandler struct {
 	public  publicURL
 }
 
-// serve serves a request for a bucket. Errors are as in route.
+// serve serves a request for a bucket. If it returns an error, it has written no response.
 func (h *bucketHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	op, name := access.Manage, t.bucket
 	purges := r.Method == http.MethodDelete && r.URL.Query().Get("purge") == "true"
 	switch {
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:
 		op, name = access.ReadAll, t.bucket+"/**"
-	case purges: // only for administrators of all buckets
+	case purges: // a purge requires the permission to manage all buckets
 		name = "*"
 	}
 	grant, err := h.auth.ask(r, op, name)
@@ -158,10 +158,10 @@ func (h *bucketHandler) listBuckets(w http.ResponseWriter, r *http.Request, _ ta
 type listQuery struct {
 	prefix, after string
 	limit         int
-	client        string // as in access.Grant
+	client        string // the client that is charged (access.Grant.Client)
 }
 
-// maxListed is the greatest number of entries of a list, and the default.
+// maxListed is both the maximum and the default number of items in one response to a list request.
 const maxListed = 1000
 
 // askList authorizes a list request and parses its query.
@@ -180,7 +180,7 @@ func askList(auth authorizer, w http.ResponseWriter, r *http.Request, op access.
 	return q, err
 }
 
-// ParseList returns the parameters that all lists take.
+// ParseList returns the query parameters that all list requests accept.
 func ParseList(values url.Values) (prefix, after string, limit int, err error) {
 	limit = maxListed
 	if text := values.Get("limit"); values.Has("limit") {
@@ -218,7 +218,7 @@ const maxSettings = 4 << 10
 
 // settingsPatch reads the body of a request, a JSON merge patch of settings.
 func (h *bucketHandler) settingsPatch(r *http.Request) ([]byte, error) {
-	b := h.bodies.newBody("") // no client is needed: a body this small is not charged to the budget
+	b := h.bodies.newBody("") // no client name: a body this small is not charged to the memory budget
 	defer b.release(true)
 	err := b.read(r, maxSettings)
 	return bytes.Clone(b.data), err
@@ -284,9 +284,9 @@ func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 	}
 }
 
-// deleteStreams deletes a bucket's streams in passes, until a pass finds none. Within a pass each page starts after
-// the previous one, because deleted fork sources remain in the index and a listing from the start would have to skip
-// them again.
+// deleteStreams lists and deletes a bucket's streams repeatedly, until a listing from the start finds none. After a
+// full batch, the next listing continues after that batch instead of starting over. The reason is that deleted streams
+// that still have forks remain in the stream index, and each listing from the start would have to skip them again.
 func (h *bucketHandler) deleteStreams(ctx context.Context, bucket string) error {
 	for after := stream.Name(""); ; {
 		found, _, err := h.buckets.Streams(ctx, bucket+"/", after, maxListed)

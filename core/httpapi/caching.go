@@ -23,7 +23,8 @@ type caching struct {
 // CloudFront the first directive is not enough.
 const neverStale = ", must-revalidate, stale-if-error=0"
 
-// cachings are the values for responses that anybody may read, and for those that depend on the client's credential.
+// cachings holds two sets of Cache-Control values: one for responses that anybody may read, and one for responses that
+// depend on the client's credential.
 type cachings struct{ open, private caching }
 
 func newCachings(o *Options) *cachings {
@@ -54,8 +55,8 @@ func newCachings(o *Options) *cachings {
 	return c
 }
 
-// of returns the values for a response to q. A browser's cache may later serve another user, so a private response
-// also varies by the credential.
+// of returns the Cache-Control values for a response to q. For a private response it also adds Authorization to the
+// Vary header, because a browser's cache could otherwise serve the response to another user of that browser.
 func (c *cachings) of(head http.Header, q *query) *caching {
 	if !q.grant.Private {
 		return &c.open
@@ -64,14 +65,15 @@ func (c *cachings) of(head http.Header, q *query) *caching {
 	return &c.private
 }
 
-// control returns the value for a page that answers q.
+// control returns the Cache-Control value for a page that answers q.
 //
-// A cache must not mix the bytes of a deleted stream with those of a new stream of the same name. So a page is cached
-// for long only if the offset in the URL contains the stream's own incarnation. That is not so for legacy offsets, or
-// in the inherited part of a fork: those offsets have the source's incarnation, and would also fit a later fork of the
-// same name.
+// A cache must not mix the bytes of a deleted stream with those of a new stream of the same name. So a page gets a long
+// max-age only if the offset in the URL contains the stream's own incarnation, which no later stream can have. Legacy
+// offsets contain no incarnation. Offsets in the inherited part of a fork contain that of the fork's source, and would
+// also be valid for a later fork of the same name.
 //
-// A stream with a sliding TTL lives as long as it is read, so the server has to know of each read.
+// A page of a stream with a sliding TTL must be revalidated on each use, because each read renews the TTL and so has to
+// reach the server.
 func (c *caching) control(q *query, page *store.Page) []string {
 	switch from := page.Info.Resolve(q.from); {
 	case q.now:
@@ -90,7 +92,8 @@ func (c *caching) control(q *query, page *store.Page) []string {
 	return c.page
 }
 
-// Cursors are numbers of intervals since an epoch (PROTOCOL.md 10.1).
+// A cursor (Stream-Cursor) is the number of 20-second intervals since cursorEpoch. Live readers send it back in their
+// next URL, which keeps caches from repeating an old response (PROTOCOL.md 10.1).
 const (
 	cursorInterval = 20 * time.Second
 	maxJitter      = uint64(time.Hour / cursorInterval)
@@ -107,12 +110,13 @@ func (c cursors) interval() uint64 {
 	return uint64(max(0, c.now().Unix()-cursorEpoch)) / uint64(cursorInterval/time.Second)
 }
 
-// next returns the cursor for a client at a stream position. client is the cursor that it sent, or 0. The result is
-// the current interval, or a later one if the client's cursor has already reached it. Otherwise a cache could answer
-// the client with the same response again.
+// next returns the cursor to send to a client at the given stream position. The client argument is the cursor in its
+// request, or 0. The result is the number of the current interval, unless the client's cursor has already reached that
+// number; then it is a number above the client's cursor. With an unchanged cursor, the client could repeat its URL and
+// get the same response from a cache again.
 //
-// How much later depends on the position alone: clients with different cursors soon converge, so that a cache can
-// collapse their requests.
+// In that case the result is the next number that isStop accepts. The accepted numbers depend only on the position, so
+// clients with different cursors soon arrive at the same one, and a cache can collapse their requests.
 func (c cursors) next(client, position uint64) uint64 {
 	now := c.interval()
 	if client < now {

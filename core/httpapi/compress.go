@@ -15,7 +15,8 @@ import (
 // minCompressed is the size above which a page is worth compressing.
 const minCompressed = 1 << 10
 
-// isCompressible reports whether the response with a page depends on Accept-Encoding.
+// isCompressible reports whether the page would be compressed for a client that accepts gzip. If so, the response
+// varies by Accept-Encoding.
 func (p *pageWriter) isCompressible(page *store.Page) bool {
 	return !p.uncompressed && page.Next-page.From > minCompressed && stream.IsText(page.Info.ContentType)
 }
@@ -26,8 +27,8 @@ func (p *pageWriter) compresses(r *http.Request, page *store.Page) bool {
 	return p.isCompressible(page) && r.ProtoAtLeast(1, 1) && acceptsGzip(r.Header["Accept-Encoding"])
 }
 
-// acceptsGzip reports whether Accept-Encoding allows gzip with at least the weight of
-// identity.
+// acceptsGzip reports whether Accept-Encoding allows gzip, with a weight (q value) at least as high as that of
+// "identity", the uncompressed encoding.
 func acceptsGzip(lines []string) bool {
 	weights := weightsOf(lines)
 	gzip, known := weights["gzip"]
@@ -71,7 +72,7 @@ type compressor struct {
 
 func newCompressor() *compressor {
 	c := &compressor{}
-	c.zip, _ = gzip.NewWriterLevel(&c.out, gzip.StatelessCompression) // the level exists
+	c.zip, _ = gzip.NewWriterLevel(&c.out, gzip.StatelessCompression) // fails only for an invalid level
 	return c
 }
 

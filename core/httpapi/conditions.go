@@ -9,14 +9,14 @@ import (
 	"ursula/core/stream"
 )
 
-// Limits of If-Match and If-None-Match, whose tags go into the log.
+// Limits of If-Match and If-None-Match, whose entity tags are stored in the Raft log with the command.
 const (
 	maxTags     = 64
 	maxTagBytes = 128
 )
 
-// parseTags parses the lines of a header that is "*" or a list of entity tags (RFC 9110, 13.1.1).
-// Weak tags keep their prefix. It returns nil without lines, and never an empty list otherwise.
+// parseTags parses the lines of a header that is "*" or a list of entity tags (RFC 9110, 13.1.1). Weak tags keep their
+// W/ prefix. It returns nil if the header is absent, and otherwise at least one tag or an error.
 func parseTags(lines []string) (tags []string, err error) {
 	if lines == nil {
 		return nil, nil
@@ -58,8 +58,9 @@ func ifMatch(head http.Header) (*stream.Condition, error) {
 	return streamCondition(tags), err
 }
 
-// streamCondition returns the condition that a stream's entity tag is one of tags. It returns nil for "*", because a
-// request for a missing stream fails anyway. Weak tags stay in the list, but never match.
+// streamCondition returns the condition that a stream's entity tag is one of the given tags. It returns nil for "*",
+// which only requires that the stream exists: a request for a missing stream fails anyway. Weak tags stay in the list,
+// but never match.
 func streamCondition(tags []string) *stream.Condition {
 	if tags == nil || tags[0] == stream.AnyTag {
 		return nil
@@ -133,7 +134,7 @@ func setETag(head http.Header, tag string) {
 	}
 }
 
-// resultTag returns the stream's entity tag as of a result, or "" if it is unknown.
+// resultTag returns the stream's entity tag right after the command that produced the result, or "" if it is unknown.
 func resultTag(result *stream.Result) string {
 	if v, ok := result.Version(); ok {
 		return v.Tag()
@@ -141,15 +142,15 @@ func resultTag(result *stream.Result) string {
 	return ""
 }
 
-// appendedTag returns the entity tag that a stream had right after an append, or "" if it is unknown. For a duplicate
-// it must not return the stream's current tag: the client's next conditional append would then succeed although others
-// have written since.
+// appendedTag returns the entity tag that a stream had right after an append, or "" if it is unknown. For a producer's
+// retry of an append that is already stored, it must not return the stream's current tag: the client's next conditional
+// append would then succeed although others have written since.
 func appendedTag(c *stream.Command, result stream.Result) string {
 	if isLateDuplicate(c, &result) {
 		return ""
 	}
 	if result.Info == nil && (len(c.Data) == 0 || result.Duplicate) {
-		return "" // from a leader of release 0.2; the offset may have the incarnation of a fork's source
+		return "" // a leader of release 0.2 sends no Info, and in a fork result.Next may have the source's incarnation
 	}
 	result.Closed = result.Closed && c.Close
 	return resultTag(&result)

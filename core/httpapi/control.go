@@ -10,7 +10,7 @@ import (
 	"ursula/core/stream"
 )
 
-// controlHandler passes requests below __ds to the control APIs.
+// controlHandler passes requests below /v1/stream/__ds to the subscription API (package control).
 type controlHandler struct {
 	auth   authorizer
 	bodies *bodyPool
@@ -20,8 +20,9 @@ type controlHandler struct {
 // maxControl bounds the bytes of a control request's body.
 const maxControl = 1 << 20
 
-// maxReport replaces maxControl for an ack or a callback. It has room for the 10,000 streams of a wake, even if each
-// has the longest path and JSON escapes each byte as six.
+// maxReport is the body limit for a subscription's ack and callback requests. It is large enough to acknowledge all
+// 10,000 streams that one wake can list, even if each has the longest possible path and JSON escaping turns each byte
+// into six.
 const maxReport = 64 << 20
 
 // controlLimit returns the limit of the body of a request for a path below Root.
@@ -33,8 +34,8 @@ func controlLimit(method, path string) int64 {
 	return maxControl
 }
 
-// serve serves a request below __ds. It reads the body first, within the limits of all
-// request bodies.
+// serve serves a request below __ds. It reads the whole body before it passes the request on, so that the body counts
+// against the memory budget that all request bodies share.
 func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, path string) error {
 	grant, err := h.auth.ask(r, access.Subscribe, stream.DefaultBucket+"/"+path)
 	if err != nil {
@@ -55,8 +56,9 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, path stri
 	return nil
 }
 
-// withoutQuery returns a copy of a control request whose query has only the list parameters. It moves the token from
-// the query into the Authorization header, because a router may redirect to the URL with its query.
+// withoutQuery returns a copy of a control request whose query has only the list parameters. It moves the access token
+// from the query into the Authorization header. A router may redirect to a URL with the same query, which would expose
+// the token in the Location header.
 func withoutQuery(r *http.Request) *http.Request {
 	token := access.Credential(r)
 	r = r.Clone(r.Context())

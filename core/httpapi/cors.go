@@ -16,7 +16,7 @@ var errOrigin = errors.New("web pages of this origin may not write here; --cors-
 // readOrigins decides which web pages may read responses.
 type readOrigins struct {
 	only        []string    // value of Access-Control-Allow-Origin if it is the same for all requests, or nil
-	several     origins.Set // if only is nil: the origins that are echoed in that header
+	several     origins.Set // otherwise, the request origins that are echoed in that header
 	credentials bool
 }
 
@@ -48,8 +48,8 @@ func (rs *readOrigins) set(head http.Header, r *http.Request) {
 	}
 }
 
-// preflight answers a browser's CORS preflight. It allows all headers that are asked for,
-// because pages send headers of tracing libraries and proxies that no list could name.
+// preflight answers a browser's CORS preflight. It allows all headers that are asked for, because web pages send
+// headers of tracing libraries and proxies that no list could name.
 func preflight(w http.ResponseWriter, r *http.Request) {
 	head := w.Header()
 	head["Access-Control-Allow-Methods"] = corsMethods
@@ -77,16 +77,16 @@ func isFieldList(text string) bool {
 	}) < 0
 }
 
-// writeOrigins decides which web pages may write. CORS does not prevent that: browsers send
-// simple requests without a preflight, and only hide the response from the page. Clients
-// without an Origin header are not browsers and may write.
+// writeOrigins decides which web pages may write. CORS alone does not stop writes from other origins: browsers send
+// simple requests without a preflight, and only hide the response from the web page. Clients without an Origin header
+// are not browsers and may write.
 type writeOrigins struct {
 	protection *http.CrossOriginProtection
 	trusted    origins.Set
 }
 
-// newWriteOrigins allows pages of the server itself, of its public URL, and of the allowed
-// origins. "*" allows all.
+// newWriteOrigins allows writes from web pages of the server itself, of its public URL, and of the allowed origins. "*"
+// allows all.
 func newWriteOrigins(allowed []string, public string) writeOrigins {
 	if slices.Contains(allowed, AllOrigins) {
 		return writeOrigins{}
@@ -102,7 +102,7 @@ func originOf(address string) string {
 	return u.Scheme + "://" + u.Host
 }
 
-// check returns errOrigin for a write by a page that is not allowed.
+// check returns errOrigin for a write from a web page whose origin is not allowed.
 func (ws writeOrigins) check(r *http.Request) error {
 	if ws.protection == nil || ws.protection.Check(r) == nil {
 		return nil

@@ -103,8 +103,8 @@ func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
 	return c, nil
 }
 
-// createBody sets the initial data. A fork without a content type inherits that of its source, which determines how
-// the data is stored.
+// createBody sets the initial data. JSON data is stored differently from other data, so it needs the content type. For
+// a fork whose request names none, it looks up the type that the fork inherits from its source.
 func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error {
 	if len(b.data) == 0 {
 		return nil
@@ -125,13 +125,13 @@ func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error 
 	return nil
 }
 
-// nameTaken reports whether a stream or an incomplete fork has the name.
+// nameTaken reports whether a stream or an incomplete fork already has the given name.
 func (h *creator) nameTaken(r *http.Request, name stream.Name) bool {
 	_, err := h.present.Head(r.Context(), name)
 	return err == nil || errors.Is(err, stream.ErrIncompleteFork)
 }
 
-// maxTTL keeps an expiry in milliseconds below maxInteger.
+// maxTTL is the longest TTL in seconds. Converted to milliseconds, it does not exceed maxInteger.
 const maxTTL = maxInteger / 1000
 
 // parseExpiry parses Stream-TTL or Stream-Expires-At, and refuses both together.
@@ -158,7 +158,8 @@ func parseExpiry(head http.Header) (stream.Expiry, error) {
 	return expiry, nil
 }
 
-// parseFork parses the fork headers of a stream in bucket. It returns nil if the request does not create a fork.
+// parseFork parses the fork headers of a request that creates a stream in the given bucket. It returns nil if the
+// request does not create a fork.
 func parseFork(head http.Header, bucket string) (*stream.Fork, error) {
 	from, isFork := header(head, hForkedFrom)
 	offset, hasOffset := header(head, hForkOffset)
@@ -222,8 +223,8 @@ func forkSourceError(err error) error {
 	return err
 }
 
-// checkAbsent applies If-None-Match to the outcome of a create. A create never changes an existing stream, so the
-// check is atomic although it runs after the create.
+// checkAbsent applies If-None-Match to the outcome of a create. Checking after the create is safe: the condition can
+// fail only if the stream already existed, and in that case the create has changed nothing.
 func (h *creator) checkAbsent(r *http.Request, name stream.Name, tags []string, result stream.Result, err error) (stream.Result, error) {
 	if tags == nil || result.Created {
 		return result, err

@@ -34,7 +34,7 @@ func (h *deleter) delete(w http.ResponseWriter, r *http.Request, t target) error
 	return nil
 }
 
-// deleteIf serves a DELETE with a condition or an identity.
+// deleteIf serves a DELETE with an If-Match or Stream-Identity-Match header.
 func (h *deleter) deleteIf(w http.ResponseWriter, r *http.Request, c *stream.Command) {
 	result, err := h.writer.Change(r.Context(), c)
 	if err != nil {

@@ -6,14 +6,13 @@
 // extensions, such as buckets, snapshots and transactions.
 //
 // Invariants:
-//   - package access is asked before a request reads a body or a stream;
-//   - a live reader watches the stream's tail before it reads the stream, so it misses
-//     no event between the read and the wait;
-//   - every response carries the security headers, problem documents too;
+//   - the access policy (package access) authorizes a request before its body or any stream is read;
+//   - a live reader starts watching for changes before it reads the stream, so it misses no change between the read and
+//     the wait;
+//   - every response carries the security headers, including error responses;
 //   - every wait has a bound: for memory, on a live connection, for a slow reader.
 //     Package pace bounds slow request bodies;
-//   - an event is encoded once and shared by its readers, except for a client's own
-//     cursor.
+//   - an SSE event is encoded once and shared by its readers, except where a client needs its own Stream-Cursor value.
 //
 // The package reads and writes streams through the interfaces of package store, and waits at tails through package
 // feed. It does not know nodes, groups, Raft or S3.

@@ -109,7 +109,8 @@ var errorTable = problem.Access(
 // errorWriter responds with errors, and logs those that are the server's fault.
 type errorWriter struct{ log *slog.Logger }
 
-// fail responds with err. For some errors the protocol requires additional headers, whose values come from result.
+// fail responds with err. For some errors the protocol requires additional headers, whose values come from the given
+// result.
 func (e errorWriter) fail(w http.ResponseWriter, r *http.Request, err error, result stream.Result) {
 	if isTemporary(errorTable.Match(err).Status) && isReconnect(r) {
 		tryLater(w)

@@ -10,7 +10,7 @@ import (
 	"ursula/core/stream"
 )
 
-// eventEncoder encodes a stream as events for one SSE client, and tracks the client's position. It does no I/O.
+// eventEncoder encodes a stream's data as SSE events for one client, and tracks the client's position. It does no I/O.
 //
 // Text is never cut inside a character. The bytes of an incomplete one are held back until
 // the rest has arrived or the stream is closed.
@@ -18,8 +18,8 @@ type eventEncoder struct {
 	frames   *frameEncoders
 	pos      uint64 // end of the bytes that were read
 	limit    uint64 // maximum bytes in one data event; 0 if the client set no limit
-	cursor   uint64 // the client's own cursor; 0 if it uses the current interval
-	nHeld    int    // bytes before pos that are held back
+	cursor   uint64 // Stream-Cursor value for this client alone; 0 if it uses the shared one
+	nHeld    int    // bytes of an incomplete character before pos, not sent yet
 	held     [3]byte
 	encoding sse.Encoding
 	envelope bool // each record is sent with its number
@@ -30,7 +30,7 @@ type eventEncoder struct {
 	info       stream.Info  // the stream's state at the time of the request
 }
 
-// describeData names the content type of the data in events, after any base64 is decoded.
+// describeData sets the header that gives the content type of the data in SSE events, after any base64 is decoded.
 func (enc *eventEncoder) describeData(head http.Header) {
 	contentType := safeContentType(enc.info.ContentType)
 	switch {
@@ -48,20 +48,21 @@ func (enc *eventEncoder) describeData(head http.Header) {
 // sent returns the position after the bytes that were sent, where a reconnect would resume.
 func (enc *eventEncoder) sent() uint64 { return enc.pos - uint64(enc.nHeld) }
 
-// next returns the result of sent as an offset.
+// next returns the position enc.sent() as an offset.
 func (enc *eventEncoder) next() stream.Offset { return enc.info.At(enc.sent()) }
 
-// exceeds reports whether an entry is larger than the client's limit.
+// exceeds reports whether any of the stream changes has more bytes than the client allows in one SSE event.
 func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 	return enc.limit > 0 && slices.ContainsFunc(entries, func(e *feed.Entry) bool {
 		return e.To-e.From+uint64(enc.nHeld) > enc.limit
 	})
 }
 
-// shared returns the frame that all readers share, or nil if this client needs its own encoding. The shared frame fits
-// a single entry, unless bytes are held back, or the client reads records or lines, or needs its own cursor. An entry
-// without data is never shared: it may close a fork at its divergence point, where the offset has the source's
-// incarnation.
+// shared returns the SSE encoding of the given stream changes that all readers share, or nil if this client needs its
+// own. The shared encoding is usable only for a single change, and only if no bytes of a split character are held back,
+// the client reads neither records nor lines, and it has no cursor of its own. A change without data is never shared:
+// it may close a fork that has no bytes of its own, and the offset to send then has the incarnation of the fork's
+// source, which the shared encoding lacks.
 func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil
@@ -79,8 +80,8 @@ func (enc *eventEncoder) frame(e *feed.Entry) *frame {
 	return e.Shared(enc.frames.current[enc.encoding]).(*frame)
 }
 
-// appendEntry appends a data event and the client's own control event. It appends
-// nothing if all of the entry is held back.
+// appendEntry encodes one stream change as an SSE data event and a control event for this client, and appends them to
+// out. It appends nothing if the change has only bytes of an incomplete character, which are held back.
 func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []byte {
 	shared := enc.frame(e)
 	before := enc.sent()
@@ -101,7 +102,7 @@ func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []b
 	return out
 }
 
-// join returns the held-back bytes followed by the event's text. If the text ends inside a character, join holds those
+// join returns the held-back bytes followed by the data of e. If the text ends inside a character, join holds those
 // bytes back instead of returning them.
 func (enc *eventEncoder) join(e *stream.Event) [][]byte {
 	text := append(enc.held[:enc.nHeld:enc.nHeld], e.Data...)
@@ -114,7 +115,8 @@ func (enc *eventEncoder) join(e *stream.Event) [][]byte {
 	return [][]byte{text[:whole]}
 }
 
-// hold returns parts without a trailing incomplete character, and saves the bytes of that character in enc.held.
+// hold returns the given byte slices without a trailing incomplete character, and saves the bytes of that character in
+// enc.held.
 func (enc *eventEncoder) hold(parts [][]byte, end bool) [][]byte {
 	enc.nHeld = 0
 	if enc.encoding != sse.Text || end {
@@ -129,7 +131,8 @@ func (enc *eventEncoder) hold(parts [][]byte, end bool) [][]byte {
 	return dropLast(parts, enc.nHeld)
 }
 
-// dropLast returns parts without their last n bytes. It does not modify parts.
+// dropLast returns the given byte slices without the last n bytes of their concatenation. It does not modify its
+// argument.
 func dropLast(parts [][]byte, n int) [][]byte {
 	if n == 0 {
 		return parts
@@ -147,7 +150,7 @@ func dropLast(parts [][]byte, n int) [][]byte {
 	return parts
 }
 
-// count advances the record number by the records in parts, if the client reads by record.
+// count advances the record number by the number of records in the given bytes, if the client reads by record.
 func (enc *eventEncoder) count(parts ...[]byte) {
 	if enc.records == nil {
 		return
@@ -157,8 +160,8 @@ func (enc *eventEncoder) count(parts ...[]byte) {
 	}
 }
 
-// appendRecords appends data events with the complete records in stored, which starts at position at. Each event has
-// at most enc.maxRecords records.
+// appendRecords encodes whole JSON records as SSE data events, and appends these to out. The records are given in
+// stored form, together with the stream position where they start. Each event has at most enc.maxRecords records.
 func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 	for len(stored) > 0 {
 		length, count := stream.SkipJSON(stored, enc.maxRecords)
@@ -180,8 +183,9 @@ func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 	return out
 }
 
-// sharesCursor reports whether the client can use the cursor of shared frames: it has none of its own, or one that is
-// older than the current interval.
+// sharesCursor reports whether the client can use the Stream-Cursor value in the events that all readers share, which
+// is the number of the current time interval. It can if it has no cursor of its own, or if the current interval has
+// passed that cursor.
 func (enc *eventEncoder) sharesCursor() bool {
 	if enc.cursor > 0 && enc.cursor < enc.frames.cursors.interval() {
 		enc.cursor = 0

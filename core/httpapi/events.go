@@ -31,8 +31,8 @@ type sseHandler struct {
 }
 
 // serve serves a GET in SSE mode. An error before the first byte is sent as an HTTP status. A later one closes the
-// connection, and the client gets the error on its next request. The grant is ended when the response ends, or by the
-// caller if serve returns an error.
+// connection, and the client gets the error on its next request. If serve returns an error, the caller must end
+// q.grant. Otherwise the grant is ended when the response ends.
 func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
 	f, page, err := h.openReader(w, r, name, q)
 	if err != nil {
@@ -74,7 +74,7 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 	var mem reservation
 	if err == nil {
 		if q.lines = q.lines && page.Info.JSON; q.lines {
-			q.records.maxRecords = cmp.Or(q.records.maxRecords, maxInteger) // lines are encoded record by record
+			q.records.maxRecords = cmp.Or(q.records.maxRecords, maxInteger) // NDJSON uses the per-record encoder, which a nonzero maxRecords selects
 		}
 		mem, err = h.pages.loadEvents(r.Context(), q.grant.Client, page, q.records.maxRecords)
 	}
@@ -160,8 +160,8 @@ func (h *sseHandler) serveEvents(w http.ResponseWriter, r *http.Request, f *live
 	served.wait(r.Context())
 }
 
-// resume lets a Last-Event-ID override the offset: an EventSource reconnects with the URL
-// that it began with.
+// resume replaces the query's offset with the one in the Last-Event-ID header, if present. An EventSource reconnects
+// with its original URL, so the offset in that URL is outdated.
 func (q *query) resume(head http.Header) error {
 	id, _ := header(head, hLastEventID)
 	if id == "" {

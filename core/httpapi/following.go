@@ -38,7 +38,7 @@ func newFollowServer(o *Options) *follow.Server {
 	})
 }
 
-// isFollow reports whether a request for the streams of a bucket wants events instead of a page.
+// isFollow reports whether a request for the streams of a bucket asks for SSE events instead of a listing.
 func isFollow(r *http.Request) bool {
 	return r.Method == http.MethodPost || r.Method == http.MethodGet && r.URL.Query().Has("live")
 }
@@ -64,12 +64,13 @@ type followRequest struct {
 	slot     *slot
 	refusals reservation // memory for the error events of a list's unreadable streams, until they are sent
 	client   follow.Client
-	list     *follow.List // nil for a prefix
+	list     *follow.List // nil if the request follows a prefix
 
 	attributes bool // for a prefix: include the attributes of streams
 }
 
-// serve serves a request for a list of streams, or for a prefix. Errors are as in route.
+// serve serves a request to follow a list of streams, or all streams with a name prefix. If it returns an error, it has
+// written no response.
 func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	prefix := t.bucket + "/" + r.URL.Query().Get("prefix")
 	op, name := access.ReadAll, prefix+anySuffix
@@ -112,8 +113,9 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 	return err
 }
 
-// admitList reads the list of streams from the request body, and charges the client for it. Streams that the client
-// may not read take no slot, but the memory for their error events is charged to the budget of responses.
+// admitList reads the list of streams from the request body, and charges the client for it. Streams that the client may
+// not read do not count against the limit on followed streams, but the memory for their error events is charged to the
+// memory budget for responses.
 func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	b := f.h.bodies.newBody(f.grant.Client)
 	defer b.release(true)
@@ -131,8 +133,8 @@ func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	return f.admit(r.Context(), f.list.Size())
 }
 
-// checkList parses a list and authorizes its streams. For a long list that takes milliseconds of CPU time, even
-// without a credential, so only a few are checked at a time.
+// checkList parses a list and authorizes its streams. A long list takes milliseconds of CPU time, and even a client
+// without a credential can send one, so only a few long lists are checked at a time.
 func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) error {
 	if b.mem.all > 0 { // the body is larger than freeBody
 		turn := f.h.listChecks.Claim(f.grant.Client, nil)
@@ -205,7 +207,7 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 	defer to.end()
 	warned := false
 	defer f.grant.Watch(true, func() {
-		if cancel(); warned { // second call: the client is not reading
+		if cancel(); warned { // still running after the first call, so a write is blocked on the client
 			to.Interrupt()
 		}
 		warned = true
@@ -222,7 +224,7 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 	f.list.Run(ctx, f.refusals.release)
 }
 
-// Interrupt ends the request because others need its memory.
+// Interrupt ends the request because other requests need its memory.
 func (f *followRequest) Interrupt() { f.slot.Evict() }
 
 // reserve implements follow.Client.Reserve.
@@ -280,7 +282,8 @@ func parseFollowList(body []byte, bucket string) (starts []follow.Start, err err
 	return starts, nil
 }
 
-// member is a string in a JSON object that must not be repeated: encoding/json would keep only the last one.
+// member is a string field of a JSON object that rejects a repeated key. With a plain string, encoding/json would
+// silently keep the last value.
 type member struct {
 	text string
 	seen bool

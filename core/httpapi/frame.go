@@ -6,15 +6,15 @@ import (
 	"ursula/core/stream"
 )
 
-// frame is an encoded event: a data event and a control event in one slice. All readers
-// share it, so it never changes.
+// frame is the SSE encoding of one stream change: a data event and a control event in one slice. All readers share it,
+// so it must not be modified.
 type frame struct {
 	wire    []byte
-	control int // index of the control event; 0 without data
-	held    int // bytes of an incomplete character at the end of text, left out
+	control int // index in wire where the control event starts; 0 if there is no data event
+	held    int // number of bytes omitted at the end because they are an incomplete character
 }
 
-// encoder returns a *frame.
+// encoder encodes a stream change for SSE. Its result is always a *frame.
 type encoder func(*stream.Event) any
 
 // frameEncoders encodes the frames that live readers share.
@@ -27,8 +27,8 @@ func newFrameEncoders(c cursors) *frameEncoders {
 	return &frameEncoders{current: newEncoders(c.interval, false), legacy: newEncoders(c.interval, true), cursors: c}
 }
 
-// newEncoders returns the encoder of each sse.Encoding. Control events carry the current
-// interval as their cursor, and legacy offsets if the stream has them.
+// newEncoders returns the encoder of each sse.Encoding. The control events that they produce have the number of the
+// current time interval as their Stream-Cursor value. If legacy is true, the events have legacy offsets.
 func newEncoders(interval func() uint64, legacy bool) [3]encoder {
 	var encoders [3]encoder
 	for i := range encoders {
@@ -67,7 +67,7 @@ func frameSize(e *stream.Event, encoding sse.Encoding) int {
 // eventOverhead is about the size of a data event and its control event without data.
 const eventOverhead = 300
 
-// appendData appends a data event, or nothing without bytes.
+// appendData appends an SSE data event to dst. It appends nothing if all parts are empty.
 func appendData(dst []byte, encoding sse.Encoding, parts [][]byte, next stream.Offset) []byte {
 	for _, part := range parts {
 		if len(part) > 0 {

@@ -38,7 +38,7 @@ type Handler struct {
 	control *controlHandler
 
 	// parts maps the name of each subresource to its handler. A handler must ask the access policy before it reads the
-	// body or acts. Errors are as in route.
+	// body or acts. If it returns an error, it has written no response.
 	parts map[string]func(http.ResponseWriter, *http.Request, target) error
 }
 
@@ -188,7 +188,7 @@ func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
 	return h.serveStream(w, r, t)
 }
 
-// servePart serves a request for a subresource. Errors are as in route.
+// servePart serves a request for a subresource. If it returns an error, it has written no response.
 func (h *Handler) servePart(w http.ResponseWriter, r *http.Request, t target) error {
 	serve, found := h.parts[t.part]
 	if !found {
@@ -197,7 +197,7 @@ func (h *Handler) servePart(w http.ResponseWriter, r *http.Request, t target) er
 	return serve(w, r, t)
 }
 
-// serveStreams serves a request for the streams of a bucket: a listing, or their events.
+// serveStreams serves a request for the streams of a bucket: a listing, or SSE events about them.
 func (h *Handler) serveStreams(w http.ResponseWriter, r *http.Request, t target) error {
 	if isFollow(r) {
 		return h.follows.serve(w, r, t)
@@ -205,7 +205,7 @@ func (h *Handler) serveStreams(w http.ResponseWriter, r *http.Request, t target)
 	return h.lists.serve(w, r, t)
 }
 
-// serveStream serves a request for a stream. Errors are as in route.
+// serveStream serves a request for a stream. If it returns an error, it has written no response.
 func (h *Handler) serveStream(w http.ResponseWriter, r *http.Request, t target) error {
 	op := operation(r.Method)
 	if op == "" {
@@ -239,8 +239,8 @@ func operation(method string) access.Operation {
 	return ""
 }
 
-// serveGranted serves a request that the access policy allows, and ends the grant with the
-// response. Errors are as in route.
+// serveGranted serves a request that the access policy allows, and ends the grant when the response ends. If it returns
+// an error, it has written no response.
 func (h *Handler) serveGranted(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
 	t.client = grant.Client
 	if r.Method == http.MethodGet {

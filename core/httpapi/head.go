@@ -32,7 +32,7 @@ func (h *readHandler) head(w http.ResponseWriter, r *http.Request, t target) err
 	return err
 }
 
-// setAge sets the Age header if the state comes from a cache or checkpoint, and no node has confirmed it.
+// setAge sets the Age header if the stream's state comes from a cache or checkpoint, and no node has confirmed it.
 func setAge(head http.Header, info *stream.Info) {
 	if info.Age > 0 {
 		setUint(head, "Age", uint64(info.Age))

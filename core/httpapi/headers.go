@@ -119,7 +119,7 @@ func setContentType(h http.Header, contentType string) {
 	h["Content-Type"] = []string{safeContentType(contentType)}
 	if runsScripts(contentType) {
 		h["Content-Security-Policy"] = sandboxed
-		h["Referrer-Policy"] = noReferrer // the document's URL may contain a token
+		h["Referrer-Policy"] = noReferrer // the document's URL may contain an access token
 	}
 }
 
@@ -144,7 +144,8 @@ func safeContentType(contentType string) string {
 }
 
 // runsScripts reports whether browsers run scripts in content of this type. Without a sandbox such scripts could read
-// and write all other streams. Any type with a comma counts, because browsers use the type after the comma.
+// and write all other streams. Any value with a comma is treated as such a type, because browsers use the type after
+// the comma.
 func runsScripts(contentType string) bool {
 	media := stream.MediaType(contentType)
 	return media == "text/html" || media == "text/xsl" ||

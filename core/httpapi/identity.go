@@ -24,7 +24,8 @@ type identities struct {
 	level func() uint64 // the cluster's feature version
 }
 
-// of returns a stream's identity, or "" while some members of the cluster cannot enforce it.
+// of returns a stream's identity, or "" while some cluster members run a release that cannot check
+// Stream-Identity-Match.
 func (ids identities) of(info *stream.Info) string {
 	if ids.level() < stream.IdentityLevel {
 		return ""

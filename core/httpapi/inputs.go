@@ -10,8 +10,8 @@ import (
 	"ursula/core/stream"
 )
 
-// input is a row of the table of request headers and query parameters that the server knows. On a route
-// that neither honours nor ignores it, a request with the input gets 400. Unknown inputs are ignored.
+// input describes a request header or query parameter that the server knows: which routes use it, and which ignore it.
+// On any other route, a request that has it gets status 400. Unknown headers and parameters are always ignored.
 type input struct {
 	name     string
 	honoured routes
@@ -19,10 +19,11 @@ type input struct {
 	where    string // hint for the error message: where the input is valid
 }
 
-// The TypeScript and Python clients send the headers of a stream handle with each of its requests, and
-// have no other way to send extension headers. Their documentation creates forks and sets TTLs like this.
-// So reads of a stream ignore the headers of writes, and later writes ignore those of the create. The same
-// goes for the parameters of a handle, so writes ignore those that limit its reads.
+// The TypeScript and Python clients have a handle object for each stream, and send the headers configured on it with
+// every request. They have no other way to send extension headers, and their documentation creates forks and sets TTLs
+// this way. To keep these clients working, reads of a stream ignore the headers meant for writes, and appends and
+// deletes ignore the headers meant for the create. A handle's query parameters are also sent with every request, so
+// writes ignore the parameters that limit reads.
 const (
 	streamReads  = readStream | headStream
 	streamWrites = createStream | appendStream | deleteStream
@@ -64,13 +65,14 @@ var knownHeaders = [...]input{
 		hIfMatch, streamReads | appendStream | deleteStream | postBatch | getAttributes | putAttributes, 0,
 		"it belongs on a read, append, batch or delete of a stream, or on its attributes; operations of a transaction have if_match",
 	},
-	{ // caches add it to any read
+	{ // caches may add If-None-Match to any read
 		hIfNoneMatch, streamReads | createStream | getAttributes | putAttributes, getSnapshot | getBootstrap | getBucket | lists | followPrefix | getControl,
 		"it belongs on a read, on the PUT that creates a stream, or on attributes",
 	},
 }
 
-// HEAD describes the whole stream, but may be sent to any URL that GET accepts.
+// A HEAD request may be sent to any URL that GET accepts. It describes the whole stream, so it ignores the parameters
+// of reads.
 var knownParameters = [...]input{
 	{"offset", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention; If-Match makes a write conditional"},
 	{"record", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention"},
@@ -98,8 +100,8 @@ func lookUp(table []input, name string) int {
 	return -1
 }
 
-// checkInputs refuses a request with a known header or parameter that its route would drop: one that
-// has no meaning there, is ambiguous, or does not parse. Handlers check the values.
+// checkInputs refuses a request with a known header or parameter that would otherwise be silently ignored: one that has
+// no meaning there, is ambiguous, or does not parse. Handlers check the values.
 func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
 	on := routeOf(r, t)
 	if on == 0 {
@@ -122,8 +124,8 @@ func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
 	return nil
 }
 
-// reportIgnored lists the inputs that a write ignores in a header of the response. It skips reads, because caches
-// share their responses.
+// reportIgnored sets a response header that lists the request headers or parameters that a write has ignored. It does
+// nothing for reads, because a cache may serve their responses to clients that sent other headers.
 func reportIgnored(response http.Header, header string, names []string, on routes) {
 	if names != nil && on&streamWrites != 0 {
 		slices.Sort(names)
@@ -165,17 +167,17 @@ func checkParameters(response http.Header, query string, on routes) error {
 	var ignored []string
 	for pair := range strings.SplitSeq(query, "&") {
 		i := parameterOf(pair)
-		if i < 0 || pair == "offset=" && on != readStream { // it names no position, so nothing is dropped
+		if i < 0 || pair == "offset=" && on != readStream { // an empty offset has no meaning, so it is safe to ignore
 			continue
 		}
 		known := knownParameters[i]
 		switch {
 		case known.ignored&on != 0:
 			ignored = append(ignored, known.name)
-		case on&wholeReads != 0 && pair == "offset=-1": // they start at the beginning anyway
+		case on&wholeReads != 0 && pair == "offset=-1": // these routes always read from the beginning
 		case known.honoured&on == 0:
 			return fmt.Errorf("%w: %s is not supported on this request: %s", errParameter, known.name, known.where)
-		case known.name == "cursor" && !strings.Contains(pair, ";"): // an invalid one counts as absent
+		case known.name == "cursor" && !strings.Contains(pair, ";"): // an invalid cursor counts as absent
 		case !isEscaped(pair) && known.name == "offset":
 			return fmt.Errorf("%w: %.60q", stream.ErrOffset, pair)
 		case !isEscaped(pair):
@@ -211,7 +213,7 @@ func isEscaped(pair string) bool {
 // checkPosition checks that the URL of a snapshot or of retention names at most one position.
 func checkPosition(query url.Values, t target) error {
 	switch {
-	case query.Get("offset") != "" && t.bucket != stream.DefaultBucket: // an empty one counts as absent
+	case query.Get("offset") != "" && t.bucket != stream.DefaultBucket: // an empty offset counts as absent
 		return fmt.Errorf("%w: in a bucket the offset is part of the path: %s/%s/{offset}", errParameter, t.url, t.part)
 	case query.Has("record") && t.at != "":
 		return fmt.Errorf("%w: record excludes an offset", errParameter)
@@ -222,7 +224,8 @@ func checkPosition(query url.Values, t target) error {
 	return nil
 }
 
-// checkPurge accepts the usual spellings of false, such as Python's, but only one of true.
+// checkPurge validates the purge parameter. It accepts "0" and "false" in any case, such as Python's "False", but only
+// the exact value "true".
 func checkPurge(query url.Values) error {
 	if value := query.Get("purge"); query.Has("purge") && value != "true" && value != "0" && !strings.EqualFold(value, "false") {
 		return fmt.Errorf("%w: purge=%.20q is neither true nor false", errParameter, value)

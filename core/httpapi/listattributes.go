@@ -14,7 +14,7 @@ import (
 	"ursula/core/stream"
 )
 
-// maxListedAttributes bounds the bytes of the attributes in a page of a listing.
+// maxListedAttributes bounds the bytes of the attributes in one response to a list request.
 const maxListedAttributes = 1 << 20
 
 // wantsAttributes parses the parameter attrs.
@@ -26,12 +26,13 @@ func wantsAttributes(query url.Values) (bool, error) {
 	return value == "true", nil
 }
 
-// listWithAttributes responds with as many of the listed streams as fit into a page together with their attributes.
+// listWithAttributes responds with as many of the listed streams as fit into one response together with their
+// attributes.
 func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request, client string, list *streamList, listed []stream.Info) error {
 	limit := min(int64(len(listed))*stream.MaxAttributes, maxListedAttributes)
 	mem := reservation{memory: h.responses, client: client, isLarge: 2*limit > smallBody}
 	defer mem.release()
-	if err := mem.growTo(r.Context(), 2*limit); err != nil { // for the page, plus one batch of lookups or the encoded page
+	if err := mem.growTo(r.Context(), 2*limit); err != nil { // once for the list, and once for a batch of lookups or the list's JSON
 		return err
 	}
 	if err := h.addWithAttributes(r.Context(), access.Further(r), list, listed); err != nil {
@@ -47,8 +48,8 @@ func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request
 	return nil
 }
 
-// addWithAttributes looks up the streams that the client may read, and adds their current states. It adds the others as they
-// were listed, without attributes.
+// addWithAttributes adds the listed streams to the response. It looks up the current state and attributes of each
+// stream that the client may read. It adds the other streams as they were listed, without attributes.
 func (h *streamLister) addWithAttributes(ctx context.Context, r *http.Request, list *streamList, listed []stream.Info) error {
 	bytes := 0
 	for batch := range slices.Chunk(listed, follow.AttributeBatch) {
@@ -84,7 +85,7 @@ func (h *streamLister) addWithAttributes(ctx context.Context, r *http.Request, l
 }
 
 // readable returns the names of those streams that the client may read. It fails if the policy cannot decide, for
-// example because the token cannot be verified now.
+// example because the client's access token cannot be verified now.
 func (h *streamLister) readable(r *http.Request, streams []stream.Info) (names []stream.Name, err error) {
 	for i := range streams {
 		switch err := h.auth.allowed(r, access.Read, streams[i].Name); {

@@ -15,15 +15,15 @@ import (
 	"ursula/core/stream"
 )
 
-// liveReader sends a stream to one SSE client: first pages up to the tail, then events. While there is nothing to send
-// it sleeps (feed.Sleeper) and has no goroutine. The goroutine that woke it owns its fields, except for timer,
-// timerFired, hungUp and revoked.
+// liveReader sends a stream to one SSE client: it reads and sends pages until it reaches the tail, and then sends the
+// changes that the change feed reports. While there is nothing to send, it sleeps (feed.Sleeper) and has no goroutine.
+// The goroutine that woke it owns its fields, except for timer, timerFired, hungUp and revoked.
 type liveReader struct {
 	// The fields that relay uses come first, for CPU cache locality during a fan-out.
 	h           *sseHandler
 	watch       *feed.Watch
-	direct      syscall.RawConn // the socket, for writes that bypass wire; nil with TLS or HTTP/2
-	incarnation uint64          // incarnation of the next bytes
+	direct      syscall.RawConn // the socket, for writes that bypass r.wire; nil with TLS or HTTP/2
+	incarnation uint64          // incarnation in the offsets of newly appended bytes
 	silent      bool
 	timerFired  atomic.Bool // the timer fired
 	hungUp      atomic.Bool // the client hung up
@@ -31,7 +31,7 @@ type liveReader struct {
 	enc         eventEncoder
 
 	wire   wire
-	unsent []byte // rest of an event that relay could not write because the socket buffer was full
+	unsent []byte // rest of an SSE event that relay could not write because the socket buffer was full
 	name   stream.Name
 	grant  access.Grant
 	mem    reservation // memory of the data being sent
@@ -62,7 +62,8 @@ func (r *liveReader) sleepOrClose(idle bool) {
 	r.close()
 }
 
-// resume does the pending work of a reader that was woken. Its result is that of run.
+// resume does the pending work of a reader that was woken. It returns true if the reader is idle again, and false if
+// the connection must end.
 func (r *liveReader) resume() (idle bool) {
 	return r.sendUnsent() && !r.handleSignals() && r.run(r.h.tracker.stop, nil)
 }
@@ -108,8 +109,9 @@ func (r *liveReader) abandon(page *store.Page) {
 	r.h.tracker.endLive()
 }
 
-// run sends all available data: first page and the pages after it, and then events. If page is nil it starts with
-// events. It returns true if the reader must wait for more, and false if the connection must end.
+// run sends all available data. It sends the given page, reads and sends further pages until it reaches the tail, and
+// then sends the changes that the change feed has reported. If page is nil, it starts with those changes. It returns
+// true if the reader must wait for more, and false if the connection must end.
 func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 	for first := true; ; first = false {
 		caughtUp := page == nil
@@ -151,8 +153,8 @@ func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	return page, err
 }
 
-// sendPage sends a page. It sends an empty page only at the end of the stream, or as the first one, to tell the client
-// its offset. It returns false if the connection must end.
+// sendPage sends a page. It skips an empty page, unless the page ends a closed stream, or is the first of the
+// connection and so tells the client its offset. It returns false if the connection must end.
 func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool) bool {
 	end := page.Closed()
 	if r.enc.pos == page.Next && !first && !end {
@@ -174,7 +176,7 @@ func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool)
 	return r.flush(out) && !end
 }
 
-// appendPage appends a data event with a page, or nothing for an empty one.
+// appendPage encodes a page as SSE data and appends it to out. It appends nothing for an empty page.
 func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
 	r.enc.pos = page.Next
 	switch {
@@ -198,9 +200,9 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 	return appendData(out, r.enc.encoding, parts, r.enc.next()), err
 }
 
-// appendMessages appends a data event with JSON messages. A single message may be much
-// larger than a piece; the beginning of such an event is sent at once. If the rest
-// cannot be read, the client drops the incomplete event.
+// appendMessages appends a data event with JSON messages. A single message may be much larger than a piece, so the
+// start of such an event is sent before the rest is read. If the rest cannot be read, the client drops the incomplete
+// event.
 func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
 	body := newPageBody(page, false)
 	for out = sse.AppendBegin(out, r.enc.next()); ; {
@@ -214,7 +216,7 @@ func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store
 			if err := r.wire.begin(out); err != nil {
 				return out, err
 			}
-			if r.mem.endTransfer() { // while a piece is fetched, an interrupt would be lost
+			if r.mem.endTransfer() { // eviction interrupts only writes, so disable it while the next piece is read
 				return out, errEvicted
 			}
 			out = out[:0]
@@ -225,8 +227,8 @@ func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store
 	}
 }
 
-// readWhole returns all parts of a page of up to PieceBytes. It copies them if the page has
-// several pieces.
+// readWhole returns all bytes of a page, which should be small enough to keep in memory. If the page has several
+// pieces, it copies them into one slice.
 func readWhole(ctx context.Context, page *store.Page) ([][]byte, error) {
 	if page.Last() {
 		return page.Parts, nil

@@ -14,8 +14,9 @@ import (
 // ended is the feed.Status of a connection that must end.
 const ended feed.Status = -1
 
-// tail sends events until none is left, and then returns feed.Idle. It returns feed.Stale if the stream must be read
-// instead, because events are missing or exceed the client's limit. It returns ended if the connection must end.
+// tail sends the stream changes that the change feed has buffered, and returns feed.Idle when none is left. It returns
+// feed.Stale if the data must be read from the stream instead, because some changes are missing from the buffer or
+// exceed the client's size limit. It returns the status ended if the connection must end.
 func (r *liveReader) tail(ctx context.Context) feed.Status {
 	var buffer [usualBatch]*feed.Entry
 	for {
@@ -53,7 +54,7 @@ func (r *liveReader) relay() bool {
 	r.enc.pos, r.silent = entries[0].To, false
 	if n < len(shared.wire) {
 		r.unsent = shared.wire[n:]
-		_ = r.wire.begin(nil) // mark the event as partial, so that closing the connection resets it
+		_ = r.wire.begin(nil) // from now on, a close sends a TCP reset, so the client discards the partial event
 		return false
 	}
 	return err == nil && r.sleep()
@@ -110,9 +111,9 @@ func (r *liveReader) revoke() {
 	}
 }
 
-// tick runs twice per heartbeat interval, and after a hang-up or a revocation. It sends a heartbeat if nothing was
-// sent since the last tick, so sends need not read the clock. It returns false if the connection must end: it has
-// reached its lifetime, the client has left, or the grant is revoked.
+// tick runs twice per heartbeat interval, and after a hang-up or a revocation. It sends a heartbeat if nothing was sent
+// since the previous tick. This way a send only clears a flag, and need not read the clock. It returns false if the
+// connection must end: it has reached its lifetime, the client has left, or the grant is revoked.
 func (r *liveReader) tick() bool {
 	r.timerFired.Store(false)
 	left := time.Until(r.rotate)
@@ -139,7 +140,8 @@ func (r *liveReader) askToReconnect() bool {
 	return false
 }
 
-// sendEntries sends entries, which begin at r.enc.pos.
+// sendEntries sends the given stream changes, which must begin at r.enc.pos. It returns false if the connection must
+// end.
 func (r *liveReader) sendEntries(ctx context.Context, entries []*feed.Entry) bool {
 	if shared := r.enc.shared(entries); shared != nil {
 		r.enc.pos, r.silent = entries[0].To, false
@@ -157,7 +159,7 @@ func (r *liveReader) sendEntries(ctx context.Context, entries []*feed.Entry) boo
 	return r.flush(out) && !entries[len(entries)-1].Closed
 }
 
-// batchSize estimates the encoded size of entries.
+// batchSize estimates the size of the given stream changes as SSE events.
 func batchSize(entries []*feed.Entry) int {
 	size := 0
 	for _, e := range entries {
@@ -166,7 +168,8 @@ func batchSize(entries []*feed.Entry) int {
 	return size
 }
 
-// flush sends out and returns it to the pool. It reports whether the client is still there.
+// flush sends the given buffer to the client, and returns the buffer to the pool. It reports whether the client is
+// still there.
 func (r *liveReader) flush(out []byte) bool {
 	r.silent = false
 	err := error(nil)

@@ -11,7 +11,7 @@ import (
 // locator translates the offsets and record numbers in requests into positions of a stream.
 type locator struct {
 	present store.Reader
-	records store.Seeker // nil if reads by record need another server
+	records store.Seeker // nil if this server must forward reads by record number
 }
 
 // position returns a stream's state, and the position of the offset or record that a subresource's URL names.
@@ -48,8 +48,8 @@ func (l *locator) positionOfRecord(r *http.Request, t target, record string) (in
 }
 
 // findRecord sets q.from to the offset of the first record that q asks for. The Last-Event-ID of an EventSource, which
-// is an offset, overrides the record in the URL. current is the stream's state if a trim made an earlier attempt fail,
-// and otherwise nil.
+// is an offset, overrides the record in the URL. When a read is retried after a trim, the caller passes the stream's
+// latest state as current. On the first attempt it passes nil.
 func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, head http.Header, current *stream.Info) (err error) {
 	if l.records == nil {
 		return store.ErrElsewhere
@@ -58,7 +58,7 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	if current != nil {
 		info = *current
 	} else {
-		info, err = l.present.Head(ctx, name) // a checkpoint may lack records that the client has read
+		info, err = l.present.Head(ctx, name) // needs the latest state: a checkpoint may lack records that the client has read
 	}
 	if err == nil && !info.Counted {
 		err = stream.ErrUncounted
@@ -89,7 +89,8 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	return err
 }
 
-// endOfRecords returns the offset after the records of a result, unless the stream no longer has them.
+// endOfRecords returns the offset after the last record that the given append result covers. It returns false if the
+// lookup fails or the stream no longer has that position.
 func (l *locator) endOfRecords(ctx context.Context, name stream.Name, result *stream.Result) (end stream.Offset, ok bool) {
 	if l.records == nil || ctx.Err() != nil {
 		return end, false

@@ -14,7 +14,7 @@ import (
 // maxPoll bounds the bytes of one long-poll. A larger JSON message is sent whole.
 const maxPoll = 1 << 20
 
-// usualBatch is the number of events that a live reader can fetch at once without allocating.
+// usualBatch is the number of stream changes that a live reader can fetch at once without allocating.
 const usualBatch = 8
 
 // longPoller serves long-polls.
@@ -62,9 +62,10 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	return nil
 }
 
-// poll waits for a page with data or the end of the stream. It returns an empty page at the timeout and at a drain. If
-// the client's offset is probably the tail, it waits first and reads afterwards. Either way, the page shows a state
-// that the stream had during the request.
+// poll waits until the stream has data after the client's offset or is closed, and returns that page. It returns an
+// empty page at the timeout and when the server drains. Normally it reads first and then waits. If the client's offset
+// is probably the tail, it waits first, so that readers woken by the same change can share one read. Either way, the
+// page shows a state that the stream had during the request.
 func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time, name stream.Name, read store.ReadRequest) (*store.Page, error) {
 	last := !read.Now && h.isTail(name, read.From) && !h.awaitEvent(ctx, watch, timeout)
 	for {
@@ -77,14 +78,14 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan
 		if !stale || err != nil {
 			return page, err
 		}
-		if !read.Earliest { // the client has nothing yet, so its start may still move
+		if !read.Earliest { // a read from offset -1 stays relative, because a trim may still move its start
 			read.From, read.Now = page.Info.At(page.Next), false
 		}
 		page.Release()
 	}
 }
 
-// awaitEvent waits for any event. It returns false at the timeout and at a drain.
+// awaitEvent waits for any change of the stream. It returns false at the timeout and when the server drains.
 func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time) bool {
 	select {
 	case <-watch.Changed():
@@ -97,8 +98,9 @@ func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, timeout 
 	return true
 }
 
-// await waits at the tail, where page ends, and adds the next events to page. It returns stale = true if the stream
-// must be read instead, because events are missing or have more than maxBytes bytes.
+// await waits for the stream to change after the given empty page, and adds the new data to that page. It returns stale
+// = true if the data must be read from the stream instead, because the change feed lacks some of it or it exceeds
+// maxBytes.
 func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.Page, maxBytes uint64, timeout <-chan time.Time) (stale bool, err error) {
 	var buffer [usualBatch]*feed.Entry
 	for {
@@ -125,7 +127,8 @@ func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.P
 	}
 }
 
-// extend adds events to an empty page. The hub's window bounds their size.
+// extend adds the data of stream changes to an empty page. Their total size is bounded, because feed.Hub buffers only a
+// limited amount for each stream.
 func extend(page *store.Page, entries []*feed.Entry) {
 	for _, e := range entries {
 		page.Extend(e.Data, e.To)

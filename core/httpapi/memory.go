@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	// freeBody is the size up to which bodies are not counted. The number of connections
-	// bounds their memory.
+	// freeBody is the size up to which a body is not charged to the memory budget. The connection limit bounds the
+	// total memory of such bodies.
 	freeBody = 4 << 10
 
-	// smallBody is the size up to which bodies may use all of the memory. Larger ones
-	// together may use three quarters.
+	// smallBody is the size up to which a body may use any part of the memory budget. All larger bodies together may
+	// use only three quarters of it, which leaves room for small ones.
 	smallBody = 64 << 10
 )
 
-// memory is the budget of all request bodies, or of all responses. When it is used up, it evicts transfers that have
-// stalled, and those of the clients that use the most memory.
+// memory is the memory budget of all request bodies, or of all responses. When it is used up, it evicts (aborts)
+// uploads or downloads that have stalled, and those of the clients that use the most memory.
 type memory struct {
 	kind       string
 	stall      time.Duration // a transfer may be evicted after this long without progress
@@ -40,13 +40,14 @@ func newMemory(kind string, size int64, wait, stall time.Duration) *memory {
 // reservation is the memory reserved for one request body or response. The zero value holds none.
 type reservation struct {
 	memory     *memory
-	client     string    // as in access.Grant
-	all, large int64     // taken from each budget
+	client     string    // the client that is charged (access.Grant.Client)
+	all, large int64     // bytes taken from memory.all and memory.large
 	isLarge    bool      // larger than smallBody
-	transfer   *transfer // nil until it needs memory
+	transfer   *transfer // nil until the reservation exceeds freeBody
 }
 
-// transfer is the state of a reservation that other requests use to evict it.
+// transfer is the part of a reservation that other requests can access, in order to abort its upload or download and
+// free its memory.
 type transfer struct {
 	memory     *memory
 	all, large fair.Claim
@@ -145,9 +146,9 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 	return err
 }
 
-// whileWaiting calls wait. The reservation must be larger than freeBody. During the call it does not count as stalled,
-// but an eviction in favour of a client with less memory cancels the context of wait. The error is errEvicted or that
-// of ctx.
+// whileWaiting runs a blocking callback on behalf of a reservation, which must be larger than freeBody. Meanwhile the
+// reservation does not count as stalled. It can still be evicted in favour of a client that uses less memory, which
+// cancels the callback's context. The error is errEvicted or ctx.Err().
 func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Context)) error {
 	evictable, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -160,11 +161,12 @@ func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Contex
 	return ctx.Err()
 }
 
-// evictionRounds is how often a wait for memory looks for transfers to evict.
+// evictionRounds is how many times one wait for memory looks for transfers to evict.
 const evictionRounds = 4
 
-// await waits for n bytes. It evicts stalled transfers at once. In each round it waits a fifth of the round before it
-// evicts the transfers of clients with more memory, because in a burst these soon finish by themselves.
+// await waits until the claim has grown by n bytes, and reports whether it has. The wait is divided into evictionRounds
+// rounds. Each round evicts stalled transfers at once. It evicts the transfers of clients that use more memory only
+// after a fifth of the round, because in a burst these soon finish by themselves.
 func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	for i := 0; i < evictionRounds && ctx.Err() == nil; i++ {
 		m.evictStalled(n)
@@ -178,7 +180,7 @@ func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	return false
 }
 
-// evictStalled interrupts stalled transfers that hold n bytes together.
+// evictStalled interrupts stalled transfers until their memory adds up to n bytes, or none is left.
 func (m *memory) evictStalled(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -194,8 +196,8 @@ func (m *memory) evictStalled(n int64) {
 	}
 }
 
-// markProgress records progress of the transfer. After the first call it may be evicted, if
-// source is an interrupter.
+// markProgress records that the transfer has made progress, and so is not stalled. If the source argument implements
+// interrupter, the transfer can be evicted from then on, by a call of its Interrupt method.
 func (s *reservation) markProgress(source any) {
 	if s.all == 0 {
 		return

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// multipartBuffer is how many bytes of parts are written to the client at a time.
+	// multipartBuffer is how many bytes of a multipart response are written to the client at a time.
 	multipartBuffer = 64 << 10
 	// multipartOverhead estimates the bytes of boundaries and headers around a few parts.
 	multipartOverhead = 1 << 10
@@ -36,7 +36,8 @@ func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation
 	return &multipartWriter{Writer: multipart.NewWriter(out), out: out, client: client}
 }
 
-// sender writes to a client that may be interrupted while it does not read.
+// sender writes a response to the client. A write that blocks on a slow client can be interrupted to free the
+// response's memory.
 type sender struct {
 	w      io.Writer
 	conn   *writev.Conn
@@ -88,8 +89,8 @@ func (p *multipartWriter) close() error {
 	return p.err
 }
 
-// binary adds messages of a stream that is not JSON. The piece starts at position at, and piece.Ends has the message
-// boundaries.
+// binary writes the records in one piece of a non-JSON stream, each as its own part. The second argument is the stream
+// position where the piece starts, and piece.Ends has the record boundaries.
 func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 	ends := piece.Ends
 	for _, part := range piece.Parts {

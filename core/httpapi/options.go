@@ -27,18 +27,19 @@ type Options struct {
 	Writer  store.Writer
 	Reader  store.Reader
 	Tails   Tails
-	Records store.Seeker // finds records by their number; without it, reads by record need another server
+	Records store.Seeker // finds records by their number; if nil, reads by record number are forwarded to Elsewhere
 	Present store.Reader // for reads that need the current state, where Reader may be stale; default: Reader
 	Buckets Buckets
 	Changes follow.Feed  // for requests that follow many streams
 	Control http.Handler // serves requests below __ds; default: 404
 
-	// IsTail reports whether the tail of an open stream is probably at an offset, and Tails will get an event for the next
-	// change. A long-poll from that offset then reads the stream after its wait instead of before, so that readers woken
-	// by one event can share a read. Default: always false.
+	// IsTail reports whether the given offset is probably the tail of an open stream, and Tails will be notified of the
+	// stream's next change. A long-poll from that offset then reads the stream after its wait instead of before, so
+	// that readers woken by one change can share a read. Default: always false.
 	IsTail func(name stream.Name, at stream.Offset) bool
 
-	// Level returns the cluster's feature version. It must not block. Default: that of this build.
+	// Level returns the cluster's feature version. It must not block. Default: the newest version that this build
+	// supports.
 	Level func() uint64
 
 	// Elsewhere forwards a request to another server. It gets all requests except reads of streams, and also the reads for
@@ -68,7 +69,7 @@ type Options struct {
 
 	Origins     []string // of the web pages that may read and write; default: all, "*"
 	Credentials bool     // browsers may send cookies and client certificates; not with "*"
-	PublicURL   string   // of the server, for Location headers; its pages may write, too
+	PublicURL   string   // of the server, for Location headers; web pages of this origin may write, too
 
 	Now    func() time.Time // default time.Now
 	Random func(n int) int  // uniform in [0, n); default math/rand

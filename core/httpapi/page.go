@@ -18,7 +18,8 @@ const responseStall = 5 * time.Second
 // writeDeadline sets the write deadline of a response, to interrupt a client that does not read.
 type writeDeadline func(time.Time) error
 
-// newWriteDeadline returns nil for a response that holds no memory, which is never interrupted.
+// newWriteDeadline returns the writeDeadline of w. It returns nil if the response has reserved no memory, because such
+// a response is never evicted.
 func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
 	if mem.all == 0 {
 		return nil
@@ -29,8 +30,8 @@ func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
 // Interrupt makes writes to the client fail.
 func (set writeDeadline) Interrupt() { _ = set(time.Unix(1, 0)) }
 
-// finish clears the write deadline if the eviction came after the last piece was written, so that the connection stays
-// usable.
+// finish is called after the last write of a response. If the response was evicted too late to interrupt that write,
+// finish clears the write deadline that the eviction set, so that the connection stays usable.
 func (set writeDeadline) finish(mem *reservation) {
 	if mem.endTransfer() {
 		_ = set(time.Time{})
@@ -61,8 +62,9 @@ func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) 
 	return s, nil
 }
 
-// loadEvents is load for SSE. If maxRecords is set, the events are encoded from the whole page at once, which takes
-// three times its size. Such a page is larger than a piece only if it is a single record.
+// loadEvents is the variant of pageWriter.load for SSE. If maxRecords is not 0, the whole page is encoded at once,
+// which needs three times the page's size in memory. loadEvents reserves that much if the page is larger than a piece,
+// which happens only if it is a single large record.
 func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
 	mem, err := p.load(ctx, client, page)
 	if size := page.Next - page.From; err == nil && maxRecords > 0 && size > store.PieceBytes {
@@ -88,8 +90,8 @@ func (p *pageWriter) setTag(head http.Header, r *http.Request, page *store.Page,
 	head["Etag"] = []string{tag}
 }
 
-// writePage writes a page piece by piece, beginning with the loaded one. The length is sent first, and the connection
-// is aborted if the rest cannot be read, so a client never mistakes a partial page for a complete one.
+// writePage streams a page to the client, starting with the piece that is already loaded. The length is sent first, and
+// the connection is aborted if the rest cannot be read, so a client never mistakes a partial page for a complete one.
 func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *store.Page, mem *reservation, lines bool) {
 	body := newPageBody(page, lines)
 	if p.compresses(r, page) {
@@ -121,8 +123,9 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 // messageEnd follows each message in a JSON stream.
 const messageEnd = ",\n"
 
-// pageBody encodes a page as a response body: bytes unchanged, and messages as an array or as lines. The array's
-// brackets take as many bytes as the separator after the last message, which is dropped.
+// pageBody encodes a page as a response body: a non-JSON stream's bytes unchanged, and JSON messages as an array or as
+// lines. For an array it drops the two-byte separator after the last message and adds two brackets, so the body of a
+// nonempty page is as long as its stored bytes.
 type pageBody struct {
 	page *store.Page
 	size uint64
@@ -145,7 +148,8 @@ func newPageBody(page *store.Page, asLines bool) pageBody {
 	return pageBody{page: page, size: left + uint64(len("[]")), left: left, open: []byte{'['}}
 }
 
-// describe sets the headers of the body, whose first parts are given in first.
+// describe sets the response headers for the body. If the page has a single piece, the given first bytes are the whole
+// encoded body, and determine its length.
 func (b *pageBody) describe(head http.Header, first [][]byte) {
 	setContentType(head, b.page.Info.ContentType)
 	if b.lines != nil {
@@ -164,8 +168,7 @@ func (b *pageBody) describe(head http.Header, first [][]byte) {
 	setUint(head, "Content-Length", size)
 }
 
-// parts returns the body's parts for the current piece. They are copied only if they are
-// compressed.
+// parts returns the encoded bytes for the page's current piece. They are copied only if they are compressed.
 func (b *pageBody) parts() [][]byte {
 	parts := b.plain()
 	if b.compressor != nil {

@@ -29,13 +29,13 @@ type query struct {
 	from      stream.Offset
 	now       bool
 	hasOffset bool
-	explicit  bool          // from is an offset that the client sent
+	explicit  bool          // q.from was sent by the client, and is neither -1 nor "now"
 	cursor    uint64        // 0 when absent or invalid
 	timeout   time.Duration // timeout_ms; 0 when absent
 	limit     uint64        // max_bytes; 0 when absent
 	records   recordQuery
 	lines     bool // JSON messages are wanted as lines, and not as an array
-	knowsEnd  bool // the client knows whether the stream ends at from
+	knowsEnd  bool // if the stream is closed at q.from, the client has already been told
 }
 
 // parseQuery parses the query of a GET. It ignores unknown parameters, and refuses an
@@ -139,8 +139,8 @@ func (q *query) request(maxBytes uint64) store.ReadRequest {
 	return r
 }
 
-// unescaped percent-decodes text. It returns malformed text unchanged, which fails later if
-// it matters.
+// unescaped percent-decodes text. It returns malformed text unchanged; if that is the value of a known parameter, the
+// parameter's parser rejects it.
 func unescaped(text string) string {
 	if !strings.ContainsAny(text, "%+") {
 		return text

@@ -30,7 +30,7 @@ type readHandler struct {
 	sse       *sseHandler
 }
 
-// get serves GET, and ends the grant with the response.
+// get serves GET, and ends the grant when the response ends.
 func (h *readHandler) get(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
 	err := h.read(w, r, t, grant)
 	h.advisor.suggestBootstrap(w, r, t, err)
@@ -60,7 +60,8 @@ func (h *readHandler) read(w http.ResponseWriter, r *http.Request, t target, gra
 	return h.followRetention(r, &q, func(current *stream.Info) error { return h.readOnce(w, r, &q, current) })
 }
 
-// admitLive gives a long-poll or an SSE connection its slot, until the grant ends. The error wraps feed.ErrTooManyWaiters.
+// admitLive counts a long-poll or an SSE connection against the server's limit on live reads, until the grant ends. The
+// error wraps feed.ErrTooManyWaiters.
 func (h *readHandler) admitLive(ctx context.Context, grant *access.Grant) error {
 	if !newSlot(h.liveSlots, grant).take(ctx, 1) {
 		return fmt.Errorf("%w: --max-waiters allows %d on this server, and all are in use", feed.ErrTooManyWaiters, h.liveSlots.Size())
@@ -68,7 +69,8 @@ func (h *readHandler) admitLive(ctx context.Context, grant *access.Grant) error 
 	return nil
 }
 
-// readOnce makes one attempt at a GET in any of its three modes. current is as in followRetention.
+// readOnce makes one attempt at a GET in any of its three modes. On a retry after a trim, current holds the stream's
+// latest state; otherwise it is nil.
 func (h *readHandler) readOnce(w http.ResponseWriter, r *http.Request, q *query, current *stream.Info) error {
 	name := q.target.name
 	if q.records.by != byOffset {
@@ -87,7 +89,8 @@ func (h *readHandler) readOnce(w http.ResponseWriter, r *http.Request, q *query,
 	return h.catchUp(w, r, name, q)
 }
 
-// catchUp serves a GET without live mode: a page up to the tail, PageBytes or the client's limit.
+// catchUp serves a GET without live mode: one page, which ends at the tail, or earlier if it reaches Options.PageBytes
+// or the client's limit.
 func (h *readHandler) catchUp(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
 	limit := uint64(h.pageBytes)
 	if q.records.by != byOffset {
@@ -119,7 +122,8 @@ func (h *readHandler) catchUp(w http.ResponseWriter, r *http.Request, name strea
 	return nil
 }
 
-// checkPage checks the If-Match header of a catch-up read. It may list the tag of the page or that of the stream.
+// checkPage checks the If-Match header of a catch-up read. The header matches if it lists the entity tag of the page or
+// that of the whole stream.
 func (h *readHandler) checkPage(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
 	tags, err := headerTags(r.Header, hIfMatch)
 	if err != nil || tags == nil || tags[0] == stream.AnyTag || slices.Contains(tags, pageTag(page, q)) {
@@ -149,7 +153,8 @@ func (h *readHandler) describe(head http.Header, r *http.Request, page *store.Pa
 	}
 }
 
-// setPosition sets the headers about the page's end.
+// setPosition sets the headers that describe where the page ends: the next offset, and whether the stream is up to date
+// or closed there.
 func setPosition(head http.Header, page *store.Page) {
 	setOffset(head, page.Info.At(page.Next))
 	setAge(head, &page.Info)
@@ -196,7 +201,7 @@ func setRetainedOffset(head http.Header, info *stream.Info) {
 }
 
 // describeStart tells a client that reads from offset -1 where its response begins. Other reads do not get the header,
-// because their responses stay in caches while retention moves.
+// because a later trim would make it wrong in their cached responses.
 func describeStart(head http.Header, info *stream.Info, q *query) {
 	if q.earliest() {
 		setRetainedOffset(head, info)
@@ -209,9 +214,10 @@ func (q *query) earliest() bool { return !q.explicit && !q.now && q.records.by =
 // relative reports whether the start of q depends on what the stream retains.
 func (q *query) relative() bool { return q.earliest() || q.records.by == fromTail && !q.explicit }
 
-// followRetention calls serve, which must not have responded if it returns an error. If a trim removed the start of a
-// relative read between planning and reading, it calls serve again with the stream's current state; the first call
-// gets nil. It retries only as long as further trims occur.
+// followRetention runs a read, and retries it if a concurrent trim removed its start. This applies only to reads whose
+// start depends on what the stream retains, such as offset -1. The serve callback gets nil on the first attempt and the
+// stream's current state on retries, and must not have responded if it returns an error. Retries stop once the earliest
+// retained offset no longer moves.
 func (h *readHandler) followRetention(r *http.Request, q *query, serve func(current *stream.Info) error) error {
 	var first stream.Offset
 	for err := serve(nil); ; {
@@ -220,7 +226,7 @@ func (h *readHandler) followRetention(r *http.Request, q *query, serve func(curr
 		}
 		info, failed := h.present.Head(r.Context(), q.target.name)
 		switch {
-		case failed != nil && q.earliest(): // no node is reachable, so keep the 410 from the object store
+		case failed != nil && q.earliest(): // no node is reachable, so report the trim that the checkpoint in the object store shows
 			return err
 		case failed != nil:
 			return failed
@@ -242,13 +248,13 @@ func wantsLines(accept []string) bool {
 	return weights[typeLines] > weights["application/json"]
 }
 
-// lines writes the messages of a JSON stream as lines, piece by piece.
+// lines converts the messages of a JSON stream from their stored form to NDJSON, one piece of a page at a time.
 type lines struct {
 	out  []byte
-	held bool // the last piece ended with a comma, which may end a message
+	held bool // the last piece ended with a comma, which is held back because it may be part of the message separator
 }
 
-// add returns the lines in parts. The result is valid until the next call.
+// add converts the next stored bytes to NDJSON. The result is valid until the next call.
 func (l *lines) add(parts [][]byte) [][]byte {
 	l.out = l.out[:0]
 	for _, part := range parts {

@@ -13,10 +13,10 @@ import (
 	"ursula/core/stream"
 )
 
-// tokenRecords advertises that the records of a stream have numbers.
+// tokenRecords is the Stream-Extensions value that advertises that the records of a stream have numbers.
 const tokenRecords = "json-record-coordinates-v1"
 
-// Refusals of reads by record.
+// Errors of reads by record number.
 var (
 	errTrimmed      = errors.New("record is not kept any more")
 	errBeyondRecord = errors.New("stream does not have so many records")
@@ -56,8 +56,8 @@ func setRecords(head http.Header, r stream.Records) {
 	}
 }
 
-// createdRecords returns the range of records that a create request added. initial is the number of records in its
-// body. The range is empty if the stream already existed.
+// createdRecords returns the range of records that a create request added. The second argument is the number of records
+// in the request body. The range is empty if the stream already existed.
 func createdRecords(result *stream.Result, initial uint64) stream.Records {
 	r := stream.Records{From: result.Info.Records, To: result.Info.Records, Counted: result.Info.Counted}
 	if result.Created && r.Counted {
@@ -91,7 +91,8 @@ func describeHistory(head http.Header, info *stream.Info) {
 	}
 }
 
-// recordMatch parses the number of records that a stream must have for an append.
+// recordMatch parses Stream-Record-Match, the number of records that the stream must have for the append to succeed. It
+// returns nil if the header is absent.
 func recordMatch(head http.Header) (*uint64, error) {
 	text, found := header(head, hRecordMatch)
 	if !found {
@@ -108,8 +109,8 @@ func recordMatch(head http.Header) (*uint64, error) {
 type recordQuery struct {
 	by         recordStart
 	number     uint64 // number of the first record; with fromTail, how many records before the tail
-	maxRecords uint64 // records of a response, or of one SSE event; 0 without a limit
-	envelope   bool   // each record with its number
+	maxRecords uint64 // maximum records in a response, or in one SSE event; 0 without a limit
+	envelope   bool   // each record is wrapped in an object with its number
 	first      uint64 // the record that the read begins with, once it is known
 }
 
@@ -177,7 +178,7 @@ func (q *query) checkRecords() error {
 	return nil
 }
 
-// in returns the first record that a query asks for in a stream.
+// in returns the number of the first record that the query selects in the given stream.
 func (r *recordQuery) in(info *stream.Info) (uint64, error) {
 	first := info.FirstRecord
 	switch {
@@ -201,8 +202,8 @@ const (
 	typeEnvelope  = "application/vnd.durable-stream-record+json"
 )
 
-// writeRecords responds with the whole records of a page, up to the client's limit. It reads the page first, because the
-// headers say how many there are.
+// writeRecords responds with the complete records in a page, up to the client's limit. It reads the page before it
+// responds, because the response headers include the number of records.
 func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
 	size := int64(page.Next - page.From)
 	mem := reservation{memory: p.responses, client: q.grant.Client, isLarge: size > smallBody}
@@ -243,7 +244,7 @@ func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *
 // envelopeBytes estimates the bytes that an envelope adds to its record.
 const envelopeBytes = 32
 
-// size returns about how many bytes render appends.
+// size estimates the size of the given records after recordQuery.render has encoded them.
 func (r *recordQuery) size(stored []byte) int64 {
 	if !r.envelope {
 		return int64(len(stored))
@@ -287,7 +288,8 @@ func recordsOf(ctx context.Context, page *store.Page, maxRecords uint64) (all []
 	return all, err
 }
 
-// render appends records in the view that a client wants.
+// render appends the given records to dst as NDJSON. If the client asked for envelopes, it wraps each record in an
+// object with its number.
 func (r *recordQuery) render(dst, stored []byte) []byte {
 	if !r.envelope {
 		return stream.AppendLines(dst, stored)

@@ -62,7 +62,7 @@ func (a *resumeAdvisor) suggestBootstrap(w http.ResponseWriter, r *http.Request,
 	head["Link"] = []string{"<" + a.public.base(r) + t.subresource(partBootstrap, "", tokenQuery(r)) + `>; rel="alternate"`}
 }
 
-// explainTrimmed sets the next offset to first, the earliest retained one, if err is about trimmed data.
+// explainTrimmed sets Stream-Next-Offset to the given earliest retained offset, if err reports trimmed data.
 func explainTrimmed(head http.Header, err error, first stream.Offset) {
 	if isTrimmed(err) {
 		head["Cache-Control"] = noStore

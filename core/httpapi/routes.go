@@ -41,7 +41,7 @@ const (
 	positioned = getSnapshot | putSnapshot | deleteSnapshot | putRetention
 )
 
-// resource has the route of each method of a resource, or 0 if the method is not allowed.
+// resource maps each HTTP method to its route, for one kind of URL. A method that is not allowed has 0.
 type resource struct{ get, head, put, post, patch, delete routes }
 
 // routeOf returns the route of a request, or 0 if there is none.
@@ -104,13 +104,13 @@ func IsStream(u *url.URL) bool {
 	return err == nil && t.name != "" && t.part == ""
 }
 
-// Tokens of Stream-Extensions for the extensions that a URL's form supports.
+// Values of the Stream-Extensions header for the extensions that can be recognized from the URL alone.
 const (
 	tokenAffinity    = "path-affinity-v1"
 	tokenTransaction = "group-append-transaction-v1"
 )
 
-// advertise adds an extension to those that a response names, once.
+// advertise adds an extension to the response's Stream-Extensions header, unless it is already listed.
 func advertise(head http.Header, token string) {
 	if known := head[hStreamExtensions]; known != nil {
 		if strings.Contains(known[0], token) {
@@ -121,7 +121,8 @@ func advertise(head http.Header, token string) {
 	head[hStreamExtensions] = []string{token}
 }
 
-// advertisePath advertises the extensions that the form of t's URL supports. Error responses get the header too.
+// advertisePath advertises the extensions that t's URL uses: affinity keys and transactions. Error responses get the
+// header too.
 func advertisePath(head http.Header, t target) {
 	if t.affine {
 		head[hStreamExtensions] = byAffinity
@@ -150,7 +151,7 @@ func greet(w http.ResponseWriter, r *http.Request) error {
 	return document(w, r, "text/plain; charset=utf-8", strings.ReplaceAll(text, "BASE", base(r)))
 }
 
-// document serves a text that depends on no stream.
+// document serves a static text, such as the greeting or the OpenAPI description.
 func document(w http.ResponseWriter, r *http.Request, contentType, text string) error {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return errNoRoute

@@ -18,8 +18,9 @@ const (
 	slotWait = 5 * time.Second
 )
 
-// slot is a live read's share of the limit on live reads. An eviction ends the read as a revocation does, and the client
-// resumes at its offset.
+// slot is a live read's share of the server's limit on live reads. At the limit, a read can be evicted in favour of
+// another client. It then ends in the same way as when its permission is revoked, and its client reconnects at its last
+// offset.
 type slot struct {
 	claim   fair.Claim
 	evicted atomic.Bool
@@ -29,7 +30,8 @@ type slot struct {
 	released bool
 }
 
-// newSlot returns an empty slot. It changes the grant, whose Watch then also reports an eviction, and whose End releases the slot.
+// newSlot returns a slot that holds no units of the budget yet. It modifies the grant, so that grant.Watch also reports
+// an eviction, and grant.End releases the slot.
 func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	s := new(slot)
 	s.claim = of.Claim(grant.Client, s)
@@ -50,7 +52,8 @@ func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	return s
 }
 
-// take adds n units to the slot. If none are free, it evicts reads of a client that has more.
+// take adds n units to the slot. If none are free, it evicts live reads of a client that holds more units than this
+// one.
 func (s *slot) take(ctx context.Context, n int) bool {
 	if s.claim.TryGrow(int64(n)) {
 		return true

@@ -171,7 +171,8 @@ func setSnapshot(head http.Header, info *stream.Info) {
 	}
 }
 
-// snapshotPage returns the whole content of a stream's snapshot, or errNoSnapshot if another one has taken its place.
+// snapshotPage returns the whole content of a stream's snapshot, or errNoSnapshot if a newer snapshot has replaced the
+// one in info.
 func snapshotPage(ctx context.Context, present store.Reader, info *stream.Info) (*store.Page, error) {
 	page, err := present.Read(ctx, info.Name.Snapshot(), store.ReadRequest{Max: stream.MaxOffset})
 	switch {

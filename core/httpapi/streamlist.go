@@ -82,7 +82,7 @@ func (h *streamLister) serve(w http.ResponseWriter, r *http.Request, t target) e
 // anySuffix turns a prefix into the pattern of all names that begin with it.
 const anySuffix = "**"
 
-// entryOf returns a stream's entry in a listing.
+// entryOf returns the JSON object that describes a stream in a listing.
 func (h *streamLister) entryOf(i *stream.Info) streamDocument {
 	d := describeStream(i)
 	d.Identity = h.ids.of(i)

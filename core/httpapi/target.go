@@ -21,7 +21,7 @@ type target struct {
 	at     string      // offset of a subresource: in the path, or ?offset= below __ds; "" without one
 	affine bool        // the path has an affinity key
 	url    string      // path of the stream or bucket, percent-encoded
-	client string      // as in access.Grant; set once the request is allowed
+	client string      // the client that is charged (access.Grant.Client); set once the request is allowed
 	signed bool        // the request was allowed by the token of a signed URL; set for PUT of a stream
 }
 
@@ -37,8 +37,8 @@ const (
 	partBuckets     = "buckets"      // of the server
 )
 
-// streamParts are the subresources at the end of a stream's path. No stream below an affinity
-// key has such a name.
+// streamParts are the subresources at the end of a stream's path. They are not allowed as stream names after an
+// affinity key, where /{bucket}/{key}/{name} would be ambiguous.
 var streamParts = []string{partSnapshot, partRetention, partBootstrap, partAttributes, partBatch, partTransaction}
 
 const (
@@ -153,7 +153,8 @@ func bucketTarget(bucket string, path []string) (t target, err error) {
 	return t, err
 }
 
-// cutPart cuts a subresource, and its offset, off the segments of a stream's path.
+// cutPart splits path segments into those of the stream, the subresource's name, and the subresource's offset. The last
+// two are empty if absent.
 func cutPart(path []string) (rest []string, part, at string) {
 	last := len(path) - 1
 	if last >= 2 && (path[last-1] == partSnapshot || path[last-1] == partRetention) {
@@ -216,8 +217,9 @@ func StreamOf(u *url.URL) (stream.Name, error) {
 	return t.name, nil
 }
 
-// tokenQuery returns the query with which a link stays usable for a client that sent its token in the URL, or "".
-// A token from the Authorization header is never copied into a URL. No cache may store the response.
+// tokenQuery returns "token=..." if the request has an access token in its URL, and otherwise "". Links in the response
+// need this query to stay usable for such a client. A token from the Authorization header is never copied into a URL.
+// The caller must forbid caching of a response that contains the token.
 func tokenQuery(r *http.Request) string {
 	token := access.QueryToken(r.URL.RawQuery)
 	if token == "" {
@@ -226,8 +228,9 @@ func tokenQuery(r *http.Request) string {
 	return "token=" + url.QueryEscape(token)
 }
 
-// setLocation sets the URL of a stream that the request has created. It includes the request's token only if that is
-// the token of a signed URL. Backends pass the Location on to their users, who must not get the backend's own token.
+// setLocation sets the Location header to the URL of a stream that the request has created. It includes the request's
+// access token only if the request used a signed URL. Other tokens are left out because application backends pass the
+// Location on to their users, who must not get the backend's own token.
 func setLocation(head http.Header, r *http.Request, base string, t target) {
 	location := base + t.url
 	if t.signed && access.QueryToken(r.URL.RawQuery) == access.Credential(r) { // not if it came in the header
@@ -237,7 +240,7 @@ func setLocation(head http.Header, r *http.Request, base string, t target) {
 	head["Location"] = []string{location}
 }
 
-// streamName returns the name of a percent-decoded path below Root.
+// streamName returns the stream name for a percent-decoded path below Root.
 func streamName(path string) (stream.Name, error) {
 	if len(stream.DefaultBucket)+1+len(path) > stream.MaxNameBytes {
 		return "", errLongName

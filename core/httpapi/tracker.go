@@ -25,7 +25,7 @@ func newRequestTracker(tails Tails) *requestTracker {
 }
 
 // enter registers a request, or returns false during a drain. It increments the count before it checks for a drain, so
-// that no request can enter after wait has seen a count of zero.
+// a concurrent drain either sees this request and waits for it, or is seen by this request, which is then rejected.
 func (g *requestTracker) enter() bool {
 	g.active.Add(1)
 	if g.draining.Load() {

@@ -19,7 +19,8 @@ const maxOperations = 64
 
 var errTransaction = errors.New("invalid transaction")
 
-// transaction serves POST to an affinity key: appends to streams below it, all or none.
+// transaction serves POST /{bucket}/{key}/$transaction, which atomically appends to several streams with that affinity
+// key.
 func (a *appender) transaction(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPost {
 		return notAllowed(w, "POST, OPTIONS")
@@ -42,7 +43,7 @@ func (a *appender) transaction(w http.ResponseWriter, r *http.Request, t target)
 		return nil
 	}
 	results := make([]frameResult, len(result.Parts))
-	ctx, cancel := context.WithTimeout(r.Context(), a.lookupWait) // for all duplicates together
+	ctx, cancel := context.WithTimeout(r.Context(), a.lookupWait) // one timeout for all lookups by alignDuplicate
 	defer cancel()
 	for i := range results {
 		a.alignDuplicate(ctx, &c.Appends[i], &result.Parts[i])
@@ -132,8 +133,8 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 	return all, nil
 }
 
-// expect reads the given tokens from d; a nil token stands for the end of the input. list is the name of the object's
-// only member, for the error message.
+// expect reads the given JSON tokens from d, and fails on any other; a nil token stands for the end of the input. The
+// list argument names the only field of the expected object, for the error message.
 func expect(d *json.Decoder, list string, tokens ...json.Token) error {
 	for _, want := range tokens {
 		token, err := d.Token()
@@ -168,7 +169,8 @@ type producer struct {
 	Seq   uint64 `json:"producer_seq"`
 }
 
-// command returns the append without its data. t is the transaction's affinity key.
+// command returns the append without its data. t is the target of the request, which names the bucket and the affinity
+// key.
 func (o *transactionAppend) command(t target) (c stream.Command, err error) {
 	if strings.Contains(o.Stream, "/") {
 		return c, fmt.Errorf("%w: a slash in %.80q", stream.ErrName, o.Stream)
@@ -196,7 +198,7 @@ func (o *transactionAppend) command(t target) (c stream.Command, err error) {
 	return c, o.check()
 }
 
-// check applies the limits of the headers that an append would have.
+// check validates the operation's fields, with the same limits as for the corresponding headers of a single append.
 func (o *transactionAppend) check() error {
 	switch p := o.Producer; {
 	case len(o.Payload) == 0:

@@ -15,8 +15,8 @@ import (
 type wire interface {
 	// send writes p now. It fails if the client has left or does not read.
 	send(p []byte) error
-	// begin writes the beginning of an event, which send completes. If the connection
-	// ends before that, the client sees an error.
+	// begin writes the first bytes of an SSE event, and a later call of send writes the rest. If the connection ends
+	// before that, the client sees an error.
 	begin(p []byte) error
 	// end ends the response.
 	end()
@@ -33,7 +33,7 @@ func (c rawWire) send(p []byte) error { return c.conn.WriteWhole(p) }
 
 func (c rawWire) begin(p []byte) error { return c.conn.WriteBegun(p) }
 
-// Interrupt makes a send fail that waits for the client.
+// Interrupt makes a write fail if it is blocked on the client.
 func (c rawWire) Interrupt() { _ = c.conn.SetWriteDeadline(time.Unix(1, 0)) }
 
 func (c rawWire) end() {
@@ -43,7 +43,7 @@ func (c rawWire) end() {
 	_ = c.conn.Close()
 }
 
-// awaitEnd drops all bytes that the client sends, and calls gone at the end.
+// awaitEnd discards all bytes that the client sends, and runs the callback when the connection ends.
 func (c rawWire) awaitEnd(gone func()) {
 	defer gone()
 	var scratch [16]byte
@@ -71,7 +71,7 @@ func (s *sseConns) lifetime() time.Duration {
 	return age
 }
 
-// watch arranges for gone to be called when the client closes the connection. One shared goroutine watches all
+// watch arranges for the callback to run when the client closes the connection. One shared goroutine watches all
 // sockets. A connection that is not a socket gets its own goroutine.
 func (s *sseConns) watch(c rawWire, gone func()) rawWire {
 	raw, err := c.conn.Socket()
@@ -84,11 +84,10 @@ func (s *sseConns) watch(c rawWire, gone func()) rawWire {
 	return c
 }
 
-// hijack hijacks the connection and writes the head of a response without chunks, which
-// ends with the connection. If this process dies, the kernel closes the connection, and the
-// client sees a complete response and reconnects. A broken chunked response would look like
-// an error, after which many clients give up. A connection that ends within an event is
-// reset.
+// hijack takes over the connection and writes the response headers. The body is not chunked, and ends when the
+// connection closes. If this process dies, the kernel closes the connection, and the client sees a complete response
+// and reconnects. An unfinished chunked response would look like an error, after which many clients give up. If the
+// connection ends in the middle of an SSE event, it ends with a TCP reset instead.
 //
 // The error is http.ErrNotSupported if the connection cannot be hijacked, as with HTTP/2.
 func (s *sseConns) hijack(w http.ResponseWriter) (c rawWire, err error) {
@@ -136,7 +135,7 @@ func (s *servedWire) begin(p []byte) error {
 	return s.ctl.Flush()
 }
 
-// Interrupt makes a send fail that waits for the client.
+// Interrupt makes a write fail if it is blocked on the client.
 func (s *servedWire) Interrupt() { _ = s.ctl.SetWriteDeadline(time.Unix(1, 0)) }
 
 func (s *servedWire) end() { close(s.ended) }

@@ -2,17 +2,16 @@
 // handlers of nodes, edges and admin ports call a Policy before they read a
 // request's body or act on it.
 //
-// The node that parses a name asks about it, once. For most names that is the node
-// with the client's connection. When it forwards an append to a leader, the leader
-// does not ask again, because it accepts calls from nodes of the cluster only. A
-// subscription request is proxied with the client's headers, because the node that
-// serves it parses the body, and asks about the streams named there.
+// Each name is authorized once, by the node that parses it from the request. Usually that is the node with the client's
+// connection. When it forwards an append to a leader, the leader does not authorize it again, because the leader
+// accepts calls only from nodes of the cluster. A subscription request is proxied with the client's headers, because
+// the node that serves it parses the body, and must authorize the streams named there.
 //
 // The policy is not asked for CORS preflights, the greeting at "/", /healthz and /readyz: their clients send no
 // credentials, and the responses reveal no stream.
 //
-// Two credentials are checked in addition: the cluster's admin secret for changes by
-// the admin API, and the token of a wake for its acks, callback and release.
+// Two credentials are checked outside the Policy: the cluster's admin secret, for changes through the admin API, and
+// the token issued with a subscription's wake, for the worker's ack, callback and release requests.
 package access
 
 import (
@@ -29,7 +28,7 @@ import (
 // Operation is the action that a client wants to perform on a name.
 type Operation string
 
-// The operations, with the kind of name that each is about.
+// The operations. Each comment says what the name passed to Policy.Allow refers to.
 const (
 	Read    Operation = "read"    // a stream, also as a fork's source or linked to a subscription
 	ReadAll Operation = "readall" // a subscription's pattern, or a listing's prefix followed by "**": all streams that it matches, now and later
@@ -38,18 +37,19 @@ const (
 	Delete  Operation = "delete"  // a stream
 	Manage  Operation = "manage"  // a bucket: create, change or delete it; "*" is the list of all buckets
 
-	// Subscribe is any request below __ds; its name is "bucket/__ds/...". The
-	// Authorization header of acks, callbacks and releases is the token of a wake, and
-	// webhook receivers read jwks.json without one.
+	// Subscribe is any request to the subscription API below __ds; its name is "bucket/__ds/...". Some of these
+	// requests carry no client credential: ack, callback and release requests have the token of a subscription's wake
+	// in their Authorization header, and webhook receivers read jwks.json without any token.
 	Subscribe Operation = "subscribe"
 
 	// Scope asks which subscriptions a client may use; the answer is Grant.Subscriptions. Its name is
-	// "bucket/__ds/subscriptions". It follows Subscribe for a request that lists or creates
-	// subscriptions, and does not count as another request.
+	// "bucket/__ds/subscriptions". A request that lists or creates subscriptions is checked for Subscribe first and
+	// then for Scope, and counts only once against the client's limits.
 	Scope Operation = "scope"
 
-	// Follow is a request for a list of streams; its name is "bucket/". It grants access to no stream: each is checked
-	// separately, with Further. It needs no credential, but refuses an invalid one.
+	// Follow is a request to follow a list of streams on one SSE connection; its name is "bucket/". It grants access to
+	// no stream: each stream gets its own Allow call, on a request marked by Further. It needs no credential, but
+	// refuses an invalid one.
 	Follow Operation = "follow"
 
 	// Administer is any request to the admin port; its name is the URL's path.
@@ -58,10 +58,10 @@ const (
 
 // Policy decides about requests. Methods may be called concurrently.
 type Policy interface {
-	// Allow decides whether the client that sent r may do op with name. Streams and
-	// patterns are named "bucket/path". Allow decides by r's headers and query, because
-	// nodes that proxy a request change its addresses. It does not read the body, keep r,
-	// or wait: every request calls it. The errors are those of this package.
+	// Allow decides whether the client that sent r may perform op on the named resource. Streams and patterns are named
+	// "bucket/path". Allow must use only r's headers and query, and not its addresses, which change when a node proxies
+	// the request. It must not read the body, keep r, or block, because it runs for every request. The errors are those
+	// of this package.
 	//
 	// The decision holds for the request. A read may be revoked while it runs (Grant.Watch).
 	Allow(r *http.Request, op Operation, name string) (Grant, error)
@@ -75,7 +75,7 @@ func Further(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), furtherKey{}, true))
 }
 
-// IsFurther reports whether Further has returned r.
+// IsFurther reports whether r was marked by the function Further.
 func IsFurther(r *http.Request) bool { return r.Context().Value(furtherKey{}) != nil }
 
 // AllowAll allows everything.
@@ -100,32 +100,33 @@ type Grant struct {
 	// They must not be modified, and are valid for the operation Scope only.
 	Subscriptions []string
 
-	// Watch watches the permission of a read that may take long. It is nil if the permission cannot be revoked. From a few
-	// seconds after a revocation, the policy calls revoked about once a second until stop is called. The calls do not
-	// overlap, must not block, and are over when stop returns. The expiry at Until counts as a revocation for a live read
-	// only.
+	// Watch registers a callback for the revocation of a read that may take long. It is nil if the permission cannot be
+	// revoked. Starting a few seconds after a revocation, the policy runs the callback about once a second, until stop
+	// is called. The calls do not overlap, must not block, and are over when stop returns. If live is true, reaching
+	// Grant.Until also counts as a revocation.
 	Watch func(live bool, revoked func()) (stop func())
 
-	// Follow sets the number of streams that a request for a list or a prefix follows, until Done; nil: any number is
-	// allowed. A higher number than before may get an error that wraps a *Throttled, and then changes nothing.
+	// Follow sets how many streams the request follows on its SSE connection. They count against the client's limit
+	// until Done is called. Raising the number may fail with an error that wraps a *Throttled, which leaves the number
+	// unchanged. Follow is nil if there is no limit.
 	Follow func(streams int) error
 
-	// Notify watches the permissions for the streams of a list. It is nil if they cannot change. The policy calls changed
-	// within a few seconds after its answers to Further requests may have changed. The calls are like those of Watch.
+	// Notify registers a callback for a request that follows a list of streams. The policy runs the callback within a
+	// few seconds after the client's permission to read any of them may have changed. As with Watch, the calls do not
+	// overlap, must not block, and are over when stop returns. Notify is nil if the permissions cannot change.
 	Notify func(changed func()) (stop func())
 }
 
-// End calls Done. The caller of Allow calls End exactly once: when the response has ended,
-// or at once for the further streams that a request names.
+// End calls Done. The caller of Allow calls End exactly once: when the response has ended, or immediately if the grant
+// is for an additional stream that the request names.
 func (g Grant) End() {
 	if g.Done != nil {
 		g.Done()
 	}
 }
 
-// Credential returns the token of a request, or "" without one: that of an
-// "Authorization: Bearer" header, otherwise the query parameter "token", which is for
-// clients that cannot set headers (EventSource).
+// Credential returns the access token of a request, or "" if it has none. It prefers an "Authorization: Bearer" header
+// to the query parameter "token", which is for clients that cannot set headers (EventSource).
 func Credential(r *http.Request) string {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if strings.EqualFold(scheme, "Bearer") {
@@ -140,7 +141,7 @@ func QueryToken(query string) string {
 	if !found {
 		return ""
 	}
-	token, _ := url.QueryUnescape(query[len(before) : len(query)-len(after)]) // "" is not valid
+	token, _ := url.QueryUnescape(query[len(before) : len(query)-len(after)]) // malformed escapes yield "", which is not a valid token
 	return token
 }
 
@@ -199,8 +200,8 @@ func (*Throttled) Error() string { return ErrThrottled.Error() }
 // Unwrap returns ErrThrottled.
 func (*Throttled) Unwrap() error { return ErrThrottled }
 
-// Explain sets the response headers that tell a client what to do about err:
-// WWW-Authenticate or Retry-After. Other errors than those of this package set none.
+// Explain sets the response headers that tell a client what to do about err: WWW-Authenticate or Retry-After. It does
+// nothing for errors from other packages.
 func Explain(header http.Header, err error) {
 	if u, ok := errors.AsType[*Unauthenticated](err); ok {
 		header.Set("WWW-Authenticate", u.Challenge)

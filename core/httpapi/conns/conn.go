@@ -23,10 +23,10 @@ type Conn struct {
 	listener  *Listener
 	accepted  time.Time
 	address   string                 // of the peer, as the name of an anonymous client
-	refused   atomic.Bool            // it got no slot, or a request was refused before its client was identified
+	refused   atomic.Bool            // it could not be admitted within the limit, or a request was refused before its client was identified
 	index     int                    // in listener.conns, or in listener.spares; guarded by its mutex
-	spare     atomic.Bool            // it is above the limit; changes under that mutex
-	displaced atomic.Bool            // a spare connection has taken its slot
+	spare     atomic.Bool            // it was accepted above the connection limit; changes under listener.mu
+	displaced atomic.Bool            // it is being closed to make room for a connection from above the limit
 	client    atomic.Pointer[string] // of the last request that was charged
 	state     atomic.Int64
 	lingering atomic.Bool
@@ -44,8 +44,8 @@ func (c *Conn) idleSince(moment time.Time) {
 	c.state.CompareAndSwap(active, max(1, int64(moment.Sub(c.listener.began))))
 }
 
-// MarkActive records the arrival of a request. It returns false if the connection was
-// closed or displaced before.
+// MarkActive records the arrival of a request. It returns false if the connection was already closed, or is being
+// closed to make room for another.
 func (c *Conn) MarkActive() bool {
 	for {
 		state := c.state.Load()
@@ -130,15 +130,16 @@ func From(ctx context.Context) *Conn {
 	return c
 }
 
-// Charge attributes the connection to the client of its current request. It returns false if the connection is a spare
-// one and cannot get a slot within the limit; the server must then refuse the request. c may be nil.
+// Charge attributes the connection to the client of its current request. It returns false if the connection was
+// accepted above the connection limit and no room can be made for it; the server must then refuse the request. c may be
+// nil.
 func (c *Conn) Charge(client string) bool {
 	if c == nil {
 		return true
 	}
 	switch last := c.client.Load(); {
 	case last == nil:
-		c.listener.mu.Lock() // until it has a client, takeSlot may make it a spare one
+		c.listener.mu.Lock() // excludes takeSlot, which may move a connection without a client above the limit
 		c.client.Store(new(client))
 		c.listener.mu.Unlock()
 	case *last != client:
@@ -150,15 +151,16 @@ func (c *Conn) Charge(client string) bool {
 	return !c.spare.Load() || c.listener.promote(c, client)
 }
 
-// MarkRefused records that a request was refused before it could be charged. If the connection has no client, it is
-// evicted before those that still wait for their first request. c may be nil.
+// MarkRefused records that a request was refused before its client was identified. If no earlier request identified a
+// client either, the connection is evicted before those that still wait for their first request. c may be nil.
 func (c *Conn) MarkRefused() {
 	if c != nil && c.client.Load() == nil {
 		c.refused.Store(true)
 	}
 }
 
-// Client returns the client that was charged last, or else the one at the remote address. c may be nil.
+// Client returns the client name from the last call of Charge. Before the first call it returns the name of the
+// anonymous client at the remote address. c may be nil.
 func (c *Conn) Client() string {
 	if c == nil {
 		return ""
@@ -169,7 +171,8 @@ func (c *Conn) Client() string {
 	return c.address
 }
 
-// displacedWait is how long the server has to finish a response on a connection that has lost its slot.
+// displacedWait is how long the server has to finish a response on a connection that is being closed to make room for
+// another.
 const displacedWait = time.Second
 
 // displace ends an active connection. To its server it looks as if the client had left.

@@ -5,15 +5,17 @@
 // request are closed first, and those with a very recent request are kept. If none is idle, the new client gets a
 // complete error response. A lack of file descriptors or other resources delays Accept and does not end it.
 //
-// With Options.Spare, the client with the most connections loses one instead. A few spare connections are accepted
-// above the limit. Once the server has identified the client of a spare connection (Charge), the connection swaps
-// slots with an unidentified one, or replaces a connection of a client that has many, or its request is refused. An
-// unidentified connection is closed only if all spare slots are taken.
+// With Options.Spare, the client with the most connections loses one instead. To learn who a new client is, the
+// listener accepts a few "spare" connections above the limit. When a request identifies the client of a spare
+// connection (Charge), the connection moves within the limit: it swaps places with a connection whose client is still
+// unknown, or replaces a connection of a client that has many. If neither is possible, the request is refused. A
+// connection with an unknown client is closed only if there is no room for another spare one.
 //
 // The kernel buffers up to maxUnsent bytes for a client that does not read.
 //
 // Servers report which connections are idle by MarkIdle and MarkActive, or by TrackState
 // as the ConnState of an http.Server.
 //
-// Invariant: only its server closes an active connection, unless that is spare or displaced.
+// Invariant: the listener never closes a connection with a request in progress, unless that connection is spare, or was
+// displaced by a spare one.
 package conns

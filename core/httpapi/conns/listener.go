@@ -28,8 +28,8 @@ type Options struct {
 	// Refusal is the complete HTTP response to a connection above the limit.
 	Refusal []byte
 
-	// Spare accepts up to MaxRefused connections above the limit instead of sending Refusal. Their server must call Charge
-	// for each request.
+	// Spare accepts up to MaxRefused connections above the limit instead of sending Refusal. The server must then call
+	// Conn.Charge for each request.
 	Spare bool
 
 	Log *slog.Logger // nil discards
@@ -53,7 +53,7 @@ type Listener struct {
 	next   int               // index at which the next search for an idle connection begins
 }
 
-// New returns a listener over l, which it closes with itself.
+// New returns a Listener that wraps l. Closing it also closes l.
 func New(l net.Listener, options Options) *Listener {
 	options.Log = cmp.Or(options.Log, slog.New(slog.DiscardHandler))
 	return &Listener{Listener: l, options: options, began: time.Now(), closed: make(chan struct{})}
@@ -109,7 +109,7 @@ func (l *Listener) admit(conn net.Conn) net.Conn {
 		l.admitSpare(c)
 		return c
 	}
-	for !l.add(c) { // more than one must go if the limit has fallen
+	for !l.add(c) { // if the limit was lowered, several connections may have to be evicted
 		if !l.evict() {
 			l.refuse(tcp)
 			return nil
@@ -209,16 +209,16 @@ func (l *Listener) longestIdle() (found *Conn) {
 	return found
 }
 
-// MaxRefused is the highest number of open connections that were refused. A listener
-// needs as many file descriptors in addition to Options.Max.
+// MaxRefused is the highest number of open connections that were refused. A listener needs that many file descriptors
+// in addition to Options.Max.
 const MaxRefused = 32
 
 // refusalWait bounds the time in which a refused client sends its request, and then the
 // time in which it reads the response.
 const refusalWait = time.Second
 
-// refuse sends the refusal in the background. Above MaxRefused it closes the oldest refused
-// connection, whose client is the most likely one to be silent.
+// refuse sends Options.Refusal in the background. If MaxRefused refused connections are open, it closes the oldest,
+// whose client is the least likely to still send a request.
 func (l *Listener) refuse(c *net.TCPConn) {
 	oldest := &l.refused[l.countRefusal()%MaxRefused]
 	if *oldest != nil {
@@ -236,8 +236,8 @@ func (l *Listener) countRefusal() int64 {
 	return n
 }
 
-// sendRefusal waits for the request first, because some clients ignore a response that
-// arrives earlier. It reads the request to its end, so that no reset overtakes the
+// sendRefusal waits for the request first, because some clients ignore a response that arrives earlier. It reads the
+// request to its end, because closing with unread bytes would send a TCP reset, and the client might then lose the
 // response.
 func sendRefusal(c *net.TCPConn, response []byte) {
 	defer func() { _ = c.Close() }()

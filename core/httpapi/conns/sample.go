@@ -13,8 +13,8 @@ type sample struct {
 	now      int64 // nanoseconds since the listener's start, as in Conn.state
 	keepUsed time.Duration
 
-	clients      fair.Sample[*Conn] // of the connections within the limit, except for unidentified
-	idle         []idleConn         // those of them that are idle
+	clients      fair.Sample[*Conn] // connections within the limit, by client; excludes s.unidentified
+	idle         []idleConn         // the idle connections in s.clients
 	unidentified []*Conn            // within the limit, idle, and without a client
 }
 
@@ -24,7 +24,7 @@ type idleConn struct {
 	state  int64
 }
 
-// takeSample examines connections that are spread evenly over l.conns. It needs l.mu.
+// takeSample examines connections that are spread evenly over l.conns. The caller holds l.mu.
 func (l *Listener) takeSample() *sample {
 	s := &sample{now: int64(time.Since(l.began)), keepUsed: l.options.KeepUsed}
 	n := min(searchLimit, len(l.conns))
@@ -46,8 +46,8 @@ func (l *Listener) takeSample() *sample {
 }
 
 // expendable returns the idle connections that may be closed, in eviction order. A connection qualifies if it has been
-// idle for usedBonus, or if it has been idle for keepUsed and its client has more than floor connections and at least
-// half as many as the largest client.
+// idle for the duration usedBonus. It qualifies after only s.keepUsed if its client has many connections: more than the
+// floor argument, and at least half as many as the client with the most.
 func (s *sample) expendable(floor int) (order []*Conn) {
 	_, largest := s.clients.Largest()
 	var found []idleConn
@@ -67,7 +67,7 @@ func (s *sample) expendable(floor int) (order []*Conn) {
 }
 
 // ofLargestUser returns a connection of the client with the most connections, preferably an idle one. It returns nil
-// unless that client has at least two more than the client other.
+// unless that client has at least two more connections than the given client.
 func (s *sample) ofLargestUser(other string) *Conn {
 	first, count := s.clients.Largest()
 	if count <= s.clients.Count(other)+1 {
@@ -81,9 +81,11 @@ func (s *sample) ofLargestUser(other string) *Conn {
 	return first
 }
 
-// evictionOrder returns the connections to evict for a new, unidentified one, in order. All unidentified connections
-// count as one client; among them, the oldest from the address with the most connections goes first. So a flood of new
-// connections evicts its own, and takes only idle connections from other clients.
+// evictionOrder returns the connections that may be evicted for a new one whose client is still unknown, in order:
+// connections that were already refused or displaced, then idle ones that s.expendable selects, and then unidentified
+// ones. Among the last, the oldest from the address with the most connections goes first. Unidentified connections
+// count as one client when compared with other clients. So a flood of new connections mostly evicts its own, and takes
+// only idle connections from other clients.
 func (s *sample) evictionOrder(spares []*Conn) []*Conn {
 	var refused, waiting []*Conn
 	byAddress := make(map[string]int)

@@ -2,8 +2,9 @@ package conns
 
 import "slices"
 
-// admitSpare accepts a connection although the limit is reached, because only its request shows who the client is. It
-// closes another one only if all slots for spare connections are taken, or if the limit has fallen.
+// admitSpare accepts a connection even if the limit is reached, because its client is unknown until it sends a request.
+// A connection above the limit is called spare. admitSpare closes another connection only if l.spares is full, or if
+// the limit was lowered.
 func (l *Listener) admitSpare(c *Conn) {
 	for l.Stats().Open > l.limit() {
 		if !l.evictExpendable() {
@@ -27,7 +28,7 @@ func (l *Listener) addSpare(c *Conn) bool {
 	return true
 }
 
-// evictForSpare closes one connection, unless a slot for a spare one has become free.
+// evictForSpare closes one connection, to make room for a new one, unless l.spares has a free element by now.
 func (l *Listener) evictForSpare() {
 	l.mu.Lock()
 	s, spares := l.takeSample(), l.spares
@@ -67,9 +68,9 @@ func (l *Listener) evictExpendable() bool {
 	return false
 }
 
-// promote moves a spare connection to a slot within the limit, and reports whether it succeeded. It tries a free slot,
-// the slot of an unidentified connection, that of an expendable one, and finally one of a client with more
-// connections.
+// promote moves a connection from above the limit (l.spares) to within it (l.conns), and reports whether it succeeded.
+// If l.conns is full, it tries to take the place of a connection whose client is unknown, then of an idle one that
+// sample.expendable selects, and finally of one whose client has more connections than the given client.
 func (l *Listener) promote(c *Conn, client string) bool {
 	if l.takeSlot(c, client, false) {
 		return true
@@ -85,9 +86,10 @@ func (l *Listener) promote(c *Conn, client string) bool {
 	return false
 }
 
-// takeSlot moves c from l.spares to l.conns. If no slot is free, another connection moves to l.spares in exchange, so
-// the number of descriptors is unchanged. An unidentified connection stays usable there. A connection of the largest
-// client is chosen only if displace is true, and is then closed.
+// takeSlot moves c from l.spares to l.conns. If l.conns is full, another connection moves to l.spares in exchange, so
+// the number of open descriptors is unchanged. It prefers a connection whose client is unknown, which stays usable in
+// l.spares. Otherwise, and only if displace is true, it picks a connection of the client with the most connections, and
+// closes it.
 func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 	limit := l.limit()
 	l.mu.Lock()
@@ -118,7 +120,7 @@ func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 	return true
 }
 
-// swap exchanges the slots of a spare connection and one within the limit. It needs l.mu.
+// swap exchanges a connection in l.spares with one in l.conns. The caller holds l.mu.
 func (l *Listener) swap(spare, other *Conn) {
 	l.spares[spare.index], l.conns[other.index] = other, spare
 	spare.index, other.index = other.index, spare.index

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxUnsent is the number of bytes that the kernel buffers for a client in addition to
-// those in flight. The default is 4 MiB: some hundred clients that do not read would
-// use up the memory for all TCP connections of the machine. Also, a slow client would
-// seem to read nothing for minutes, until a third of the buffer is free.
+// maxUnsent is the number of bytes that the kernel buffers for a client in addition to those in flight. With the
+// kernel's default of 4 MiB, a few hundred clients that do not read would use up the memory for all TCP connections of
+// the machine. Also, a blocked write resumes only when a third of the buffer is free, so a slow client would seem to
+// read nothing for minutes.
 const maxUnsent = 128 << 10
 
 func boundUnsent(c *net.TCPConn) {

@@ -1,10 +1,9 @@
 // Package control serves the paths below "{root}/__ds/": subscriptions, their leases and
 // callbacks, and the public keys of webhook signatures (PROTOCOL.md 6 and 7).
 //
-// It has the JSON forms of requests and responses, and the table from its errors to
-// status and error codes. Every error response is a problem document with the member
-// "error": {"code", "message", ...}. Package subscription stores and drives the
-// subscriptions.
+// It has the JSON forms of requests and responses, and the table from its errors to status and error codes. Every error
+// response is a problem document with the member "error": {"code", "message", ...}. Package subscription stores the
+// subscriptions and delivers their wakes.
 package control
 
 import (
@@ -45,13 +44,13 @@ type Subscriptions interface {
 	Release(ctx context.Context, id string, r subscription.Report) error
 }
 
-// Root is the path of the control root, without a slash at its end.
+// Root is the URL path below which this package serves requests, without a trailing slash.
 const Root = httpapi.Root + "__ds"
 
 // Options configure a handler. Access is required.
 type Options struct {
-	// Access decides about the streams that a request's body names. httpapi.Handler
-	// has asked about the request itself.
+	// Access authorizes the streams that a request's body names. httpapi.Handler has already authorized the request
+	// itself.
 	Access access.Policy
 
 	// PublicURL is the server's origin for clients, such as "https://streams.example".
@@ -61,8 +60,8 @@ type Options struct {
 	// TLS says that clients connect by HTTPS.
 	TLS bool
 
-	// Proxied requests come from other nodes, which set their Host to the result of
-	// Arrival there.
+	// Proxied says that requests are forwarded by other nodes, so their Host header can be trusted: the forwarding node
+	// sets it to the address at which the client reached that node (see Arrival).
 	Proxied bool
 
 	Log *slog.Logger // of the server's own failures; nil discards
@@ -146,9 +145,9 @@ func (h *handler) wrap(serve func(*handler, http.ResponseWriter, *http.Request) 
 	})
 }
 
-// base returns the absolute URL of the control root, for callbacks and the key set. Webhook
-// receivers send their tokens there and trust its keys, so no client may choose the host:
-// Host and X-Forwarded headers do not count.
+// base returns the absolute URL of Root, from which the URLs of callbacks and of jwks.json are built. Webhook receivers
+// send their tokens to these URLs and trust the keys found there, so a client must not be able to choose the host. base
+// therefore ignores a client's Host and X-Forwarded headers.
 func (h *handler) base(r *http.Request) string {
 	if h.options.PublicURL != "" {
 		return strings.TrimSuffix(h.options.PublicURL, "/") + Root
@@ -177,7 +176,7 @@ func Arrival(r *http.Request) string {
 	return address.String()
 }
 
-// Refusals of the handler itself.
+// Errors that the handler detects by itself.
 var (
 	errBody    = errors.New("request body must be one JSON object of the documented form")
 	errTooMany = errors.New("too many streams in one request")
@@ -186,7 +185,7 @@ var (
 	errPath    = errors.New("no such control path")
 )
 
-// errorTable maps errors to statuses and codes. The member "error" has the same code in upper case
+// errorTable maps errors to statuses and codes. The "error" object in the response body has the same code in upper case
 // with underscores, such as TOO_MANY_STREAMS.
 var errorTable = problem.Access(
 	problem.On(errTooMany, http.StatusRequestEntityTooLarge, "too-many-streams"),
@@ -208,8 +207,8 @@ var errorTable = problem.Access(
 	problem.Otherwise(http.StatusServiceUnavailable, "unavailable"),
 )
 
-// refuse responds with the problem for an error. An error that is not in the table is the
-// server's: the response allows a retry, and the log has the reason.
+// refuse responds with the problem for an error. An error that is not in the table counts as a server failure: the
+// response allows a retry, and the log has the reason.
 func (h *handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	rule, detail, members := errorTable.Match(err), err.Error(), make(map[string]any)
 	if held, ok := errors.AsType[*wake.HeldError](err); ok {

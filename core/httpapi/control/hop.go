@@ -12,9 +12,9 @@ import (
 	"ursula/core/subscription"
 )
 
-// Hop passes requests about a subscription to the node that drives it, which has its timers and its
-// pending deliveries. They are few and small, so they travel as HTTP over a stream between the nodes.
-// The receiver serves them itself, so there is never a second hop.
+// Hop forwards requests about a subscription to the leader of the subscription's group, which has its timers and
+// pending deliveries. Such requests are few and small, so they are proxied as plain HTTP over a node-to-node
+// connection. The receiver always serves them itself, so a request is forwarded at most once.
 type Hop struct {
 	leader func(home string) (node string, here bool)
 	proxy  *httputil.ReverseProxy
@@ -22,7 +22,7 @@ type Hop struct {
 
 type driverKey struct{}
 
-// NewHop returns a hop. open opens a stream to another node, and inject writes a request's trace
+// NewHop returns a Hop. The open function connects to another node, and the inject function writes a request's trace
 // context into headers.
 func NewHop(leader func(home string) (node string, here bool),
 	open func(ctx context.Context, node string) (net.Conn, error), inject func(context.Context, http.Header),
@@ -48,8 +48,9 @@ func NewHop(leader func(home string) (node string, here bool),
 	}}
 }
 
-// Or returns a handler that forwards a request if another node drives its subscription, and otherwise calls here. If
-// no leader is known, here serves the request, and its writes wait for a leader.
+// Or returns a handler that forwards a request if another node leads its subscription's group, and otherwise passes it
+// to the given local handler. If no leader is known, the local handler serves the request, and its writes wait for a
+// leader.
 func (h *Hop) Or(here http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rest, about := strings.CutPrefix(r.URL.Path, Root+"/subscriptions/")
@@ -63,8 +64,8 @@ func (h *Hop) Or(here http.Handler) http.Handler {
 	})
 }
 
-// OrAny is Or for an edge, which has no subscriptions. reachable names a node for the requests that
-// have no known driver, or returns "".
+// OrAny is the variant of Hop.Or for an edge, which cannot serve subscriptions itself. Requests without a known leader
+// go to the node that the reachable function returns. If that returns "", they get status 503.
 func (h *Hop) OrAny(reachable func() string) http.Handler {
 	return h.Or(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if node := reachable(); node != "" {

@@ -13,10 +13,10 @@ import (
 	"ursula/core/subscription"
 )
 
-// Limits of a report: the body of a callback, an ack or a release. They bound the memory of decoding it, which precedes the
-// check of its token.
+// Limits of a report: the body of a callback, an ack or a release. They bound the memory for decoding, because a report
+// is decoded before its token is verified.
 const (
-	maxAcks     = 20_000                  // twice the streams of a wake
+	maxAcks     = 20_000                  // twice the most streams that one wake lists
 	maxAckBytes = 2 * stream.MaxNameBytes // of an ack's decoded path and offset
 	maxGap      = 1 << 20                 // bytes of JSON text without a complete ack
 )
@@ -68,7 +68,8 @@ func (d *reportDecoder) object() error {
 	return nil
 }
 
-// member decodes the value of a member. Like json.Unmarshal, it ignores the case of names, and unknown members.
+// member decodes the value of the named JSON field. Like json.Unmarshal, it matches names case-insensitively, and skips
+// unknown fields.
 func (d *reportDecoder) member(name string) error {
 	switch strings.ToLower(name) {
 	case "wake_id":
@@ -101,7 +102,7 @@ func (d *reportDecoder) acks() error {
 func (d *reportDecoder) ack() error {
 	var ack struct {
 		Stream string `json:"stream"`
-		Path   string `json:"path"` // accepted for stream, as the reference server does
+		Path   string `json:"path"` // alias of "stream", which the protocol's reference server also accepts
 		Offset string `json:"offset"`
 	}
 	if err := d.json.Decode(&ack); err != nil {

@@ -10,11 +10,10 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// MaxStreams is how many streams one request may link.
+// MaxStreams is how many streams one request may add to a subscription.
 const MaxStreams = 1000
 
-// createRequest is the body of a PUT (PROTOCOL.md 6.2). Members that are not
-// listed are ignored.
+// createRequest is the body of a PUT (PROTOCOL.md 6.2). JSON fields that are not listed are ignored.
 type createRequest struct {
 	Type    string   `json:"type"`
 	Pattern string   `json:"pattern"`
@@ -37,7 +36,7 @@ func (c createRequest) config() (wake.Config, error) {
 	}
 	if c.LeaseTTL != nil {
 		config.LeaseTTL = *c.LeaseTTL
-		if config.LeaseTTL == 0 { // absent has a default, zero is out of range
+		if config.LeaseTTL == 0 { // an absent field gets the default, but an explicit 0 is invalid
 			return config, fmt.Errorf("%w: lease_ttl_ms must not be 0", wake.ErrInvalid)
 		}
 	}
@@ -47,7 +46,7 @@ func (c createRequest) config() (wake.Config, error) {
 	return config.Normalise()
 }
 
-// streamsRequest is the body that names explicit links.
+// streamsRequest is the body of a request that adds streams to a subscription by name.
 type streamsRequest struct {
 	Streams []string `json:"streams"`
 }

@@ -10,7 +10,8 @@ import (
 	"ursula/core/subscription/wake"
 )
 
-// allow asks whether the client may read and append to the streams that config names.
+// allow checks that the client may read the streams that the subscription's configuration names, and may append to its
+// wake stream.
 func (h *handler) allow(r *http.Request, config wake.Config) error {
 	ask := func(op access.Operation, path string) error {
 		grant, err := httpapi.Ask(h.options.Access, r, op, stream.DefaultBucket+"/"+wake.NormalisePath(path))

@@ -8,16 +8,17 @@ import (
 	"ursula/core/httpapi/sse"
 )
 
-// flushAt is the size from which events are sent without waiting for further ones.
+// flushAt is the number of buffered bytes at which SSE events are sent without waiting for more.
 const flushAt = 16 << 10
 
-// conn batches the events of one client, and ends its context when the connection has to end. It is for one goroutine.
+// conn batches the events of one client, and ends its context when the connection has to end. It is not safe for
+// concurrent use.
 type conn struct {
 	*Client
 	server *Server
 	end    context.CancelFunc
 	tick   *time.Ticker // twice per heartbeat
-	expiry *time.Timer  // nil until the lifetime has begun
+	expiry *time.Timer  // nil until beginLifetime is called
 
 	out    []byte // unsent events, in a pooled buffer; nil if there are none
 	silent bool   // nothing was sent since the last tick
@@ -50,7 +51,8 @@ func (c *conn) beginLifetime() {
 	}
 }
 
-// heartbeat is called at each tick. It also ends the connection of an idle client whose credential is revoked.
+// heartbeat runs at each tick, and buffers an SSE comment if nothing was sent since the previous tick. It also ends the
+// connection of an idle client whose credential is revoked.
 func (c *conn) heartbeat() {
 	if c.MayFollow() != nil {
 		c.end()
@@ -71,7 +73,7 @@ func (c *conn) buffer(n int) []byte {
 }
 
 // begin appends the start of an event with about n bytes of data to the unsent events, and returns the buffer. The
-// caller appends the data and passes the result to finish.
+// caller appends the data and passes the result to conn.finish.
 func (c *conn) begin(event string, n int) []byte {
 	return append(append(append(c.buffer(n), "event: "...), event...), "\ndata:"...)
 }
@@ -97,7 +99,8 @@ func (c *conn) flush() {
 	c.out, c.silent = nil, false
 }
 
-// appendJSON appends a value of this package, on one line.
+// appendJSON appends a value to dst as one line of JSON. It is only for this package's types, whose encoding cannot
+// fail.
 func appendJSON(dst []byte, value any) []byte {
 	text, _ := json.Marshal(value) // strings, numbers and booleans never fail
 	return append(dst, text...)

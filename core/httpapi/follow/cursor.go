@@ -14,8 +14,8 @@ import (
 type Start struct {
 	Name     stream.Name
 	From     stream.Offset
-	Now      bool // at the tail instead
-	Earliest bool // at the earliest retained message instead
+	Now      bool // start at the tail, and ignore From
+	Earliest bool // start at the earliest retained message, and ignore From
 }
 
 // phase is the state of one stream in a list.
@@ -30,7 +30,7 @@ const (
 
 // cursor is a client's position in one stream of its list.
 type cursor struct {
-	Start           // of the next read; the inbox reads its Name concurrently
+	Start           // where the next read begins; the inbox reads Start.Name concurrently
 	id       uint64 // Info.ID; 0 before the first read
 	present  uint64 // Info.Present
 	encoding sse.Encoding
@@ -39,7 +39,7 @@ type cursor struct {
 	again    bool // the stream has changed since the read in progress began
 	tried    bool // at least one read has finished
 	delayed  bool // the client was sent a "delayed" event
-	lagging  bool // its last event was not up to date
+	lagging  bool // the last SSE event did not bring the client up to date
 	flagged  bool // it is in inbox.flagged; guarded by inbox.mu
 }
 
@@ -65,7 +65,7 @@ type part struct {
 	upToDate, closed bool
 }
 
-// held returns how many bytes at the end of a part must wait for the rest of their character.
+// held returns how many bytes at the end of a text part are an incomplete UTF-8 character, and so must not be sent yet.
 func (c *cursor) held(p *part) int {
 	if c.encoding != sse.Text || p.closed {
 		return 0
@@ -77,7 +77,7 @@ func (c *cursor) held(p *part) int {
 func (c *cursor) takeChange(e *stream.Event) part {
 	p := part{data: e.Data, upToDate: true, closed: e.Closed}
 	if p.data = p.data[:len(p.data)-c.held(&p)]; len(p.data) == 0 {
-		return p // the offset may be one of a fork's source
+		return p // keep c.From: in a fork it may have the source's incarnation, and not e.ID
 	}
 	c.From = stream.Offset{Position: e.From + uint64(len(p.data)), Incarnation: e.ID}
 	if c.legacy {
@@ -103,7 +103,7 @@ func (c *cursor) takePage(page *store.Page, data []byte) part {
 // eventOverhead is about the size of a data event without the stream's name and bytes.
 const eventOverhead = 160
 
-// send adds the data event of a part that ends at the cursor.
+// send adds an SSE data event with p to the connection's buffer. The cursor must already have been advanced past p.
 func (c *cursor) send(to *conn, p part) {
 	out := to.begin("data", len(c.Name)+len(p.data)*3/2+eventOverhead)
 	out = appendJSON(append(out, `{"stream_id":`...), c.Name.Path())

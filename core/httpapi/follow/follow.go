@@ -1,16 +1,18 @@
 // Package follow sends many streams to one SSE client: the bytes of a list of streams (List), or the states of all
 // streams with a prefix (Prefix). docs/use/following.md describes the events.
 //
-// Both add their keys to the change feed, wait until the nodes know them, and read afterwards. So every change is
-// either visible in a read, or reported by the feed, or covered by a gap notification, after which everything is read
-// again.
+// Both first register their streams or their prefix with the change feed, wait until the nodes have the registration,
+// and only then read. So no change is missed: a read sees it, or the feed reports it, or the feed reports a gap, after
+// which everything is read again.
 //
 // Invariants:
 //   - a List sends the bytes of each stream once and in order. It uses the data of a change only if that begins at
 //     the client's offset, and otherwise reads the stream;
-//   - a Prefix takes states from linearizable reads only, one read of a name at a time, because changes may be out of order;
-//   - a slow client holds a bounded number of changes and pages. Further changes become a flag, or a gap;
-//   - waiting changes and turns to read are charged to the client. A stream that has left a list costs nothing.
+//   - a Prefix never sends the state in a reported change, because changes may arrive out of order. It looks the stream
+//     up with a linearizable read, and runs only one lookup of a stream at a time;
+//   - a slow client holds a bounded number of changes and pages. Beyond that, a List only flags the stream to be read
+//     again, and a Prefix lists all streams again;
+//   - queued changes and concurrent reads are charged to the client. A stream that has left a list costs nothing.
 //
 // The package does not know HTTP or the access policy.
 package follow
@@ -67,11 +69,12 @@ type Client struct {
 	Send func([]byte) error
 	// Load returns the bytes of a page, and accounts for their memory until release is called.
 	Load func(context.Context, *store.Page) (data []byte, release func(), err error)
-	// Reserve accounts for other memory that waits for the client, in the same way.
+	// Reserve charges the client for other data that waits to be sent, until release is called.
 	Reserve func(ctx context.Context, bytes int64) (release func(), err error)
-	// MayRead returns the error of a GET of a stream that the client may not read now.
+	// MayRead returns nil if the client may read the stream now, and otherwise the error that a GET of the stream would
+	// get.
 	MayRead func(stream.Name) error
-	// MayFollow returns the error of the request itself, if it would no longer be allowed.
+	// MayFollow authorizes the whole request again. It returns an error if the request is no longer allowed.
 	MayFollow func() error
 	// Lifetime is how long the connection lasts after all streams have been reported once.
 	Lifetime time.Duration
@@ -81,9 +84,9 @@ const (
 	// MaxStreams is the length of the longest list.
 	MaxStreams = 10_000
 
-	// maxQueued bounds the bytes of the changes that wait for one request, and maxAllQueued of those for all. The first
-	// freeQueued bytes of a request are not counted, so a request that keeps up takes no shared lock and can always queue
-	// a change.
+	// maxQueued bounds the bytes of changes queued for one request, and maxAllQueued bounds them for all requests
+	// together. The first freeQueued bytes of each request do not count against maxAllQueued. So a request whose client
+	// keeps up never takes the lock of that shared budget, and can queue a change even if the budget is exhausted.
 	freeQueued   = 4 << 10
 	maxQueued    = 256 << 10
 	maxAllQueued = 64 << 20
@@ -120,8 +123,8 @@ func New(o Options) *Server {
 	return &Server{options: o, queued: fair.New(maxAllQueued), turns: fair.New(maxTurns)}
 }
 
-// inTurn calls read when it is the client's turn, or returns the error of ctx. Clients get equal numbers of turns, however
-// many reads they have waiting.
+// inTurn waits until the client may start one of the maxTurns concurrent reads, and then runs the callback. It returns
+// ctx.Err() if ctx ends first. Clients get equal shares of these reads, however many they have waiting.
 func (s *Server) inTurn(ctx context.Context, client *Client, read func() error) error {
 	turn := s.turns.Claim(client.Name, nil)
 	if !turn.Grow(ctx, 1, fair.Patient) {
@@ -134,7 +137,7 @@ func (s *Server) inTurn(ctx context.Context, client *Client, read func() error) 
 
 // allowance is one request's share of the memory for waiting changes. The owner's mutex guards it.
 type allowance struct {
-	claim fair.Claim // of what exceeds freeQueued
+	claim fair.Claim // covers the bytes beyond freeQueued
 	used  int
 }
 

@@ -10,15 +10,15 @@ import (
 	"ursula/core/stream"
 )
 
-// inbox is the feed.Consumer of a list. It keeps changes with their bytes while its memory allowance lasts. Beyond
-// that it only flags their streams to be read again.
+// inbox is the feed.Consumer of a list. It queues changes together with their data. When its memory allowance is used
+// up, it drops further changes, and flags their streams to be read again.
 type inbox struct {
 	signal chan struct{}
 
 	mu      sync.Mutex
 	cursors []*cursor // sorted by name, which takes less memory than a map
 	mem     allowance
-	waiting int // bytes in changes; mem also counts the changes that the list is sending
+	waiting int // bytes in in.changes; in.mem also counts the changes that the list is sending
 	changes []change
 	flagged []*cursor
 	gap     bool
@@ -29,7 +29,7 @@ type change struct {
 	feed.Change
 }
 
-// Changed implements feed.Consumer. The bytes of an event never change, so it keeps them without a copy.
+// Changed implements feed.Consumer. The data of a change is immutable, so the inbox keeps it without copying.
 func (in *inbox) Changed(e *feed.Change) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -69,7 +69,7 @@ func (in *inbox) clear() {
 	in.releaseTaken()
 }
 
-// releaseTaken releases the memory of the changes that were taken.
+// releaseTaken releases the memory of the changes that inbox.take has returned.
 func (in *inbox) releaseTaken() {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -16,20 +16,20 @@ import (
 type List struct {
 	server  *Server
 	client  *Client
-	cursors []*cursor // in the order of the request; up to half of them are done
-	refused []refusal // until they are sent
+	cursors []*cursor // in the order of the request; up to half of them may be finished and not removed yet
+	refused []refusal // unreadable streams, kept until their error events are sent
 	inbox   inbox
 	reads   reads
 	conn    *conn
 	changes *feed.Follower
 
-	open    Size // of the cursors that are not done
+	open    Size // of the streams that are still followed
 	untried int  // cursors whose first read has not ended
 	failed  []*cursor
-	retry   <-chan time.Time // nil while failed is empty
+	retry   <-chan time.Time // nil while l.failed is empty
 
 	recheck chan struct{}
-	overdue atomic.Pointer[time.Timer] // evicts the request unless the recheck comes first
+	overdue atomic.Pointer[time.Timer] // ends the request if a pending Recheck is not handled in time
 }
 
 // refusal is a stream that the client was not allowed to read at the start.
@@ -60,7 +60,7 @@ func (s *Server) List(client *Client, starts []Start) (*List, error) {
 		l.open = Size{l.open.Streams + 1, l.open.NameBytes + len(start.Name)}
 	}
 	if len(l.refused) > 0 {
-		if err := client.MayFollow(); err != nil { // the client keeps its streams, and needs another credential
+		if err := client.MayFollow(); err != nil { // the credential itself is refused, so fail the request instead of each stream
 			return nil, err
 		}
 	}
@@ -70,7 +70,7 @@ func (s *Server) List(client *Client, starts []Start) (*List, error) {
 	return l, nil
 }
 
-// Size returns the size of the streams that the client may read.
+// Size returns the number of streams that the client may read, and the total length of their names.
 func (l *List) Size() Size { return l.open }
 
 // RefusedBytes returns the memory held for the streams that the client may not read.
@@ -81,8 +81,8 @@ func (l *List) RefusedBytes() (bytes int64) {
 	return bytes
 }
 
-// Run sends events until ctx or the connection ends, or every stream is closed or has failed. It reports the refused streams
-// first, and then calls refusalsSent.
+// Run sends events until ctx or the connection ends, or every stream is closed or has failed. It first sends an error
+// event for each stream that the client may not read, and then calls refusalsSent.
 func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	ctx, l.conn = l.server.open(ctx, l.client)
 	l.reads = newReads(l.server, l.client)
@@ -112,8 +112,8 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	}
 }
 
-// recheckWithin is how long a slow client may delay a recheck. Then its request ends, because it may be receiving a
-// stream that it may no longer read.
+// recheckWithin is how long a slow client may delay the permission check that Recheck asks for. After that its request
+// is ended, because the client could be receiving a stream that it is no longer allowed to read.
 const recheckWithin = 3 * time.Second
 
 // Recheck makes the list ask again which of its streams the client may read. It does not wait. It may run concurrently
@@ -141,7 +141,7 @@ func (l *List) checkAll(ctx context.Context) {
 // step starts the reads that are due, and then waits for and handles one event.
 func (l *List) step(ctx context.Context) {
 	for c := l.reads.next(); c != nil && ctx.Err() == nil; c = l.reads.next() {
-		if c.phase != queued { // it has left the list
+		if c.phase != queued { // the stream was dropped while it was queued
 			continue
 		}
 		if c.phase = idle; l.mayRead(c) {
@@ -183,12 +183,12 @@ func (l *List) mayRead(c *cursor) bool {
 	switch {
 	case err == nil:
 		return true
-	case l.conn.MayFollow() != nil: // the client keeps the stream, and learns at its reconnect that it needs another credential
+	case l.conn.MayFollow() != nil: // the credential itself is refused: disconnect, and let the reconnect report that
 		c.phase = queued
 		l.conn.end()
 	case c.phase == idle || !l.server.options.Explain(c.Name, err).Temporary:
 		l.fail(c, err, nil)
-	default: // it is queued or being read, and is checked again then
+	default: // a temporary error; the stream's pending read checks the permission again
 	}
 	return false
 }
@@ -239,7 +239,8 @@ func (l *List) takeResult(r *result) {
 	if c.phase = idle; !l.mayRead(c) {
 		return
 	}
-	// An event without bytes is worth sending if it gives the client its first offset, or ends a backlog or a delay.
+	// An SSE event without data is still sent if it gives the client its first offset, or tells a client that was
+	// behind that it is now up to date.
 	notify := c.id == 0 || c.lagging && r.page.UpToDate()
 	c.delayed, c.lagging = false, !r.page.UpToDate()
 	l.markTried(c)
@@ -248,15 +249,15 @@ func (l *List) takeResult(r *result) {
 	case c.phase == done:
 	case !r.page.AtTail:
 		l.reread(c, &l.reads.backlog)
-	case c.lagging: // the page is stale, and the feed may never report the difference
+	case c.lagging: // the page came from outdated state, and the feed may never report the missing data
 		l.retryLater(c)
 	case c.again:
 		l.reread(c, &l.reads.changed)
 	}
 }
 
-// deliver sends a part that the cursor has taken. It sends an empty part only if the stream is closed, or if always is
-// true.
+// deliver sends the result of cursor.takeChange or cursor.takePage, and drops the stream from the list if it is closed.
+// It skips a part without data, unless the stream is closed or the always argument is true.
 func (l *List) deliver(c *cursor, p part, always bool) {
 	if len(p.data) > 0 || p.closed || always {
 		c.send(l.conn, p)
@@ -273,7 +274,8 @@ type failure struct {
 	Resume string `json:"next_offset,omitempty"`
 }
 
-// fail drops a stream that cannot be read, or schedules a retry. resume is where the client could continue, or nil.
+// fail reports a read error to the client. After a temporary error it schedules a retry, and otherwise it drops the
+// stream from the list. If the resume offset is not nil, it tells the client where it could continue.
 func (l *List) fail(c *cursor, err error, resume *stream.Offset) {
 	f := failure{Stream: c.Name.Path(), Problem: l.server.options.Explain(c.Name, err)}
 	if resume != nil {
@@ -317,7 +319,7 @@ func (l *List) drop(c *cursor) {
 	}
 }
 
-// stillOpen returns a new slice of the cursors that are not done.
+// stillOpen returns a new slice of the cursors whose streams are still followed.
 func stillOpen(cursors []*cursor) (open []*cursor) {
 	for _, c := range cursors {
 		if c.phase != done {

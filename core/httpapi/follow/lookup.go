@@ -12,8 +12,9 @@ import (
 	"ursula/core/stream"
 )
 
-// AttributeBatch is how many streams are looked up together with their attributes, which then take at most 1 MiB.
-// Lists from nodes have no attributes, but nodes of every release include them in a look-up.
+// AttributeBatch is how many streams are looked up together with their attributes, which then take at most 1 MiB. The
+// look-ups are needed because nodes omit attributes from listings. Nodes of every release include them when asked for a
+// single stream.
 const AttributeBatch = 64
 
 // Found is the outcome of a look-up.
@@ -34,7 +35,7 @@ func (f *Found) Since(listed *stream.Info) *stream.Info {
 	return &f.Info
 }
 
-// LookUp calls head for each name, up to maxHeads at once.
+// LookUp fetches the state of each named stream with the given function, with up to maxHeads calls at a time.
 func LookUp(ctx context.Context, names []stream.Name, head func(context.Context, stream.Name) (stream.Info, error)) []Found {
 	found := make([]Found, len(names))
 	var heads errgroup.Group
@@ -45,11 +46,11 @@ func LookUp(ctx context.Context, names []stream.Name, head func(context.Context,
 			return nil
 		})
 	}
-	_ = heads.Wait() // found has the errors
+	_ = heads.Wait() // each error is stored in its element of the result
 	return found
 }
 
-// AttributesOf returns the JSON object of a stream that was looked up.
+// AttributesOf returns a stream's attributes as a JSON object, which is empty if it has none.
 func AttributesOf(info *stream.Info) json.RawMessage {
 	return json.RawMessage(cmp.Or(info.Attributes, "{}"))
 }

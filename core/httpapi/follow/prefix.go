@@ -21,12 +21,13 @@ const (
 	// infoOverhead is about the memory of a listed stream without its name.
 	infoOverhead = 400
 
-	// maxHeads bounds the concurrent look-ups of changed streams. They wait at most headTimeout for a group without a
-	// leader, so that it does not hold up the streams of other groups.
+	// maxHeads bounds the concurrent look-ups of changed streams. Each look-up times out after headTimeout, so that a
+	// group without a leader does not hold up the streams of other groups.
 	maxHeads    = 128
 	headTimeout = 2 * time.Second
 
-	// coalesce is the pause after a batch of reports, in which further changes of a stream become one.
+	// coalesce is the pause after a batch of SSE events. All changes of a stream during the pause are reported as one
+	// event.
 	coalesce = 25 * time.Millisecond
 )
 
@@ -39,7 +40,8 @@ type prefix struct {
 	attributes bool // include attributes in states, and report their changes
 }
 
-// Prefix sends the events of "bucket/prefix" until ctx or the connection ends.
+// Prefix sends SSE events about all streams whose names begin with the given text, which has the form "bucket/prefix",
+// until ctx or the connection ends.
 func (s *Server) Prefix(ctx context.Context, client *Client, text string, attributes bool) {
 	p := &prefix{server: s, attributes: attributes, changed: changedNames{prefix: text, signal: make(chan struct{}, 1), mem: s.allowance(client)}}
 	ctx, p.conn = s.open(ctx, client)
@@ -78,7 +80,7 @@ func (p *prefix) catchUp(ctx context.Context) time.Duration {
 	defer p.changed.releaseTaken()
 	complete := true
 	if gap {
-		p.changed.releaseTaken() // a listing needs no names
+		p.changed.releaseTaken() // a full listing replaces the queued names, so free their memory now
 		p.list(ctx)
 		p.conn.beginLifetime()
 	} else {
@@ -90,7 +92,8 @@ func (p *prefix) catchUp(ctx context.Context) time.Duration {
 	return coalesce
 }
 
-// allowed ends the connection unless the client may still list the prefix.
+// allowed reports whether the connection is still open and the client may still list the prefix. If the client may not,
+// it ends the connection.
 func (p *prefix) allowed(ctx context.Context) bool {
 	if ctx.Err() == nil && p.conn.MayFollow() != nil {
 		p.conn.end()
@@ -120,7 +123,8 @@ func (p *prefix) list(ctx context.Context) {
 	p.conn.event("listed", struct{}{})
 }
 
-// listPage reports the next streams after a name, and returns the last name that it reported, even with an error.
+// listPage sends the states of up to pageStreams streams that sort after the given name. It returns the last name that
+// it handled, even with an error, so that the caller can continue there.
 func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.Name, more bool, err error) {
 	var found []stream.Info
 	err = p.server.inTurn(ctx, p.conn.Client, func() (err error) {
@@ -151,7 +155,7 @@ func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.N
 	return after, more, nil
 }
 
-// attributeBytes returns the maximum memory that attributes need while that number of streams is reported.
+// attributeBytes returns the maximum memory that attributes need while the given number of streams is reported.
 func (p *prefix) attributeBytes(streams int) int64 {
 	if !p.attributes {
 		return 0
@@ -159,8 +163,8 @@ func (p *prefix) attributeBytes(streams int) int64 {
 	return int64(min(streams, AttributeBatch)) * stream.MaxAttributes
 }
 
-// listAttributes reports listed streams with their attributes. It stops at the first that it cannot look up, and returns
-// the name before that.
+// listAttributes reports listed streams with their attributes. It stops at the first stream that it cannot look up, and
+// returns the name of the last stream that it handled.
 func (p *prefix) listAttributes(ctx context.Context, after stream.Name, listed []stream.Info) (last stream.Name, err error) {
 	for batch := range slices.Chunk(listed, AttributeBatch) {
 		names := make([]stream.Name, len(batch))
@@ -181,7 +185,7 @@ func (p *prefix) listAttributes(ctx context.Context, after stream.Name, listed [
 	return after, nil
 }
 
-// head looks up a stream when it is the client's turn.
+// head looks up a stream's state, within the limit on concurrent reads (see Server.inTurn).
 func (p *prefix) head(ctx context.Context, name stream.Name) (info stream.Info, err error) {
 	err = p.server.inTurn(ctx, p.conn.Client, func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, headTimeout)
@@ -202,7 +206,7 @@ func (p *prefix) report(ctx context.Context, names []stream.Name) (complete bool
 	}
 	release, err := p.conn.Reserve(ctx, p.attributeBytes(len(names)))
 	if err != nil {
-		p.conn.end() // the next connection lists them
+		p.conn.end() // the client reconnects, and gets these states in a full listing
 		return true
 	}
 	defer release()
@@ -246,7 +250,8 @@ type state struct {
 	Attributes json.RawMessage `json:"attrs,omitempty"`
 }
 
-// send reports the state of a stream that the client may read; nil means deleted. It returns false if the connection has ended.
+// send reports a stream's state, unless the client may not read the stream. A nil info reports that the stream was
+// deleted. It returns false if the connection has ended.
 func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) bool {
 	switch err := p.conn.MayRead(name); {
 	case ctx.Err() != nil:
@@ -276,22 +281,22 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 	return ctx.Err() == nil
 }
 
-// changedNames is the feed.Consumer of a prefix. If its memory allowance is used up, it records a gap instead of the
-// names, which causes a new listing.
+// changedNames is the feed.Consumer of a prefix. If its memory allowance is used up, it stops recording names, and sets
+// the gap flag, which causes all streams to be listed again.
 type changedNames struct {
 	prefix string
 	signal chan struct{}
 
 	mu      sync.Mutex
 	mem     allowance
-	waiting int // bytes in names; mem also counts the names that are being reported
+	waiting int // bytes in c.names; c.mem also counts the names that are being reported
 	names   map[stream.Name]struct{}
 	gap     bool
 }
 
 // Changed implements feed.Consumer.
 func (c *changedNames) Changed(e *feed.Change) {
-	if !strings.HasPrefix(string(e.Name), c.prefix) || strings.ContainsRune(string(e.Name), 0) { // the names of hidden streams have a NUL
+	if !strings.HasPrefix(string(e.Name), c.prefix) || strings.ContainsRune(string(e.Name), 0) { // only internal streams have a NUL in their names
 		return
 	}
 	c.mu.Lock()
@@ -329,7 +334,7 @@ func (c *changedNames) take() (names map[stream.Name]struct{}, gap bool) {
 	return names, gap
 }
 
-// releaseTaken releases the memory of the names that were taken.
+// releaseTaken releases the memory of the names that changedNames.take has returned.
 func (c *changedNames) releaseTaken() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

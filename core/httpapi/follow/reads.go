@@ -17,8 +17,9 @@ const (
 	maxReads = 16
 )
 
-// reads schedules the reads of a list. It takes streams from its two queues alternately, so that the next change of a
-// stream that was up to date does not wait for a turn of every stream with a backlog. It is for one goroutine.
+// reads schedules the reads of a List. It alternates between two queues: streams that were up to date and have just
+// changed, and streams with a backlog. So a new change need not wait until every stream with a backlog has been served.
+// It is not safe for concurrent use.
 type reads struct {
 	server  *Server
 	client  *Client
@@ -60,7 +61,7 @@ func (rs *reads) next() *cursor {
 	return c
 }
 
-// start begins a read. The caller takes its result from results, and passes it to finish.
+// start begins a read in the background. The caller receives its result from rs.results, and passes that to rs.finish.
 func (rs *reads) start(ctx context.Context, c *cursor) {
 	rs.running++
 	start, id := c.Start, c.id
@@ -89,7 +90,8 @@ func (rs *reads) abandon() {
 	}
 }
 
-// read reads up to turnBytes. It returns stream.ErrNotFound if the stream is no longer incarnation id.
+// read reads up to turnBytes. If id is not 0 and the stream now has another ID, the stream was deleted and created
+// again, and read returns stream.ErrNotFound.
 func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err error) {
 	if r.page, err = rs.server.options.Reader.Read(ctx, s.Name, s.request()); err != nil {
 		return err

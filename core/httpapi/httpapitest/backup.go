@@ -15,7 +15,8 @@ func (s *Store) Backup() ([]byte, error) {
 	return state.Bytes(), err
 }
 
-// Restore returns to a backup, and starts a new history as the restore of a cluster does. Live readers are not notified.
+// Restore replaces the store's state with a backup. As after the restore of a cluster, bytes appended from then on get
+// a new incarnation in their offsets. Live readers are not notified.
 func (s *Store) Restore(backup []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -43,7 +43,7 @@ func (b Buckets) Streams(_ context.Context, prefix string, after stream.Name, li
 	return found, more, nil
 }
 
-// registry is the store as the registry of buckets sees it.
+// registry adapts Store to the interface that namespace.Registry needs.
 type registry struct{ store *Store }
 
 func (r registry) Now() int64 { return r.store.now() }

@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// resolve fills in the fields of a fork that the server determines: the divergence point, and the inherited content
-// type and expiry.
+// resolve fills in the fields of a fork that the server determines: the position at which it leaves its source, and the
+// inherited content type and expiry.
 func (s *Store) resolve(c *stream.Command) error {
 	f := c.Fork
 	source, err := s.machine.Stat(f.Source, s.now())
@@ -72,7 +72,8 @@ func beyond(is bool) error {
 	return nil
 }
 
-// drive retains the source of a pending fork and then activates the fork.
+// drive completes the creation of a fork: it adds a reference to the source stream, which keeps the inherited bytes,
+// and then activates the fork.
 func (s *Store) drive(name stream.Name, f *stream.Fork) (stream.Result, error) {
 	retained := s.apply(&stream.Command{Op: stream.OpRetain, First: s.machine.First(name), Name: f.Source, ID: f.SourceID, Position: f.At, Ref: f.Ref})
 	if retained.Err != nil {

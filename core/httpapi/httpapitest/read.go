@@ -24,7 +24,8 @@ func (s *Store) Read(ctx context.Context, name stream.Name, r store.ReadRequest)
 	})
 }
 
-// Sources is the number of pages with further pieces that were not released.
+// Sources returns the number of unreleased pages that hold a store.Source, from which they fetch more data. Tests use
+// it to detect leaks.
 func (s *Store) Sources() int { return int(s.sources.Load()) }
 
 func (s *Store) first(name stream.Name, r store.ReadRequest) (stream.Plan, error) {
@@ -42,7 +43,7 @@ func (s *Store) first(name stream.Name, r store.ReadRequest) (stream.Plan, error
 
 func (s *Store) pieceBytes() uint64 { return cmp.Or(s.Piece, store.PieceBytes) }
 
-// planner plans in memory, where this store keeps all data.
+// planner builds read plans from the state machine alone, because this store keeps all data in memory.
 type planner struct{ machine *stream.Machine }
 
 // Plan implements page.Planner.
@@ -79,7 +80,7 @@ func (s *Store) seek(ctx context.Context, info *stream.Info, at stream.Seek) (ui
 	return at.Answer(mark), err
 }
 
-// source reads further pieces of a stream for as long as the stream exists.
+// source fetches the remaining pieces of a page. It fails once the stream no longer exists.
 type source struct {
 	store *Store
 	info  stream.Info

@@ -1,6 +1,5 @@
-// Package httpapitest provides a Store for tests of the protocol: one
-// core/stream Machine behind a lock, with a tail hub. It keeps everything in
-// memory, replicates nothing, and can be told to fail.
+// Package httpapitest provides a Store for tests of the protocol: one core/stream Machine behind a lock, with a
+// feed.Hub that wakes live readers. It keeps everything in memory, replicates nothing, and can be told to fail.
 package httpapitest
 
 import (
@@ -19,10 +18,10 @@ import (
 // must not be set while it is in use; methods may be called concurrently.
 type Store struct {
 	Hub  *feed.Hub
-	Feed *feed.Feed // for followers
+	Feed *feed.Feed // for requests that follow many streams
 	Now  func() time.Time
-	// Before, when set, is called before each operation ("create", "append",
-	// "change", "delete", "head", "read", "fetch") without the lock. Its error is the operation's.
+	// Before, when set, is called before each operation ("create", "append", "change", "delete", "head", "read",
+	// "fetch") without the lock. If it returns an error, the operation fails with that error.
 	Before func(op string, name stream.Name) error
 	// Piece is how many bytes a piece of a page has at most; default store.PieceBytes.
 	Piece uint64
@@ -51,7 +50,7 @@ func (s *Store) Watch(name stream.Name) (*feed.Watch, error) { return s.Hub.Watc
 // WakeAll wakes all watches of the store's hub.
 func (s *Store) WakeAll() { s.Hub.WakeAll() }
 
-// Create creates a stream. It completes a fork under the lock.
+// Create creates a stream. It runs all steps of a fork's creation at once, under the lock.
 func (s *Store) Create(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	if err := s.before("create", c.Name); err != nil {
 		return stream.Result{}, err
@@ -138,7 +137,8 @@ func (s *Store) before(op string, name stream.Name) error {
 
 func (s *Store) now() int64 { return s.Now().UnixMilli() }
 
-// apply runs a command, publishes its events and processes the outbox. The machine keeps nothing of c.
+// apply runs a command, publishes its changes, and releases the references that deleted forks held to their sources.
+// The machine keeps no reference to c.
 func (s *Store) apply(c *stream.Command) stream.Result {
 	c.Now = s.now()
 	result, changes := s.machine.Apply(c, nil)

@@ -28,8 +28,7 @@ func newConn(s *Server, tcp *conns.Conn) *conn {
 	return c
 }
 
-// serve serves requests until one needs the fallback, the client leaves or the server
-// stops.
+// serve serves requests until one needs net/http, the client leaves or the server stops.
 func (c *conn) serve() {
 	ctx, cancel := context.WithCancel(c.server.ctx)
 	defer cancel()
@@ -48,7 +47,7 @@ func (c *conn) serve() {
 	c.end()
 }
 
-// serveRequests reports whether it stopped at a request that needs the fallback.
+// serveRequests reports whether it stopped at a request that needs net/http.
 func (c *conn) serveRequests() (fallback bool) {
 	for {
 		size, length, err := c.request.parse(c.input.bytes())
@@ -65,8 +64,8 @@ func (c *conn) serveRequests() (fallback bool) {
 	}
 }
 
-// next waits for the next request, unless its first bytes are there. Like net/http it skips the line ends that old
-// clients send after the body of a POST.
+// next waits for the next request, unless its first bytes have already arrived. Like net/http it skips the line ends
+// that old clients send after the body of a POST.
 func (c *conn) next() bool {
 	limit := 0
 	if c.request.target.method == http.MethodPost {
@@ -98,8 +97,7 @@ func (c *conn) await() bool {
 	return c.input.await(now) == nil && c.tcp.MarkActive()
 }
 
-// handle serves the parsed request, whose body has length bytes. It reports whether
-// another request may follow.
+// handle serves the parsed request, whose body has the given length. It reports whether another request may follow.
 func (c *conn) handle(length int) (ok bool) {
 	defer c.recovered()
 	r := &c.request.current
@@ -130,7 +128,7 @@ func (c *conn) dropBody() bool {
 	return c.body.drop(scratch[:blockSize])
 }
 
-// handOver passes the connection to the fallback, with all bytes of the current request.
+// handOver passes the connection to net/http, together with the bytes of the current request that were already read.
 func (c *conn) handOver() {
 	rest := append([]byte(nil), c.input.bytes()...)
 	c.input.release()
@@ -139,7 +137,7 @@ func (c *conn) handOver() {
 	}
 }
 
-// end closes the connection, unless it is closed.
+// end closes the connection, unless it is already closed.
 func (c *conn) end() {
 	c.input.release()
 	_ = c.tcp.Close()

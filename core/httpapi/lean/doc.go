@@ -1,10 +1,10 @@
 // Package lean is the fast path for small HTTP/1.1 requests. It parses them itself and
 // leaves all other connections to net/http, the fallback. Both call the same handler.
 //
-// A request takes the fast path if its head (request line and headers) arrives in full and is unambiguous; parse.go
-// has the rules. At the first other request the connection moves to net/http and stays there. Nothing of that request
-// has been consumed, so no request is answered twice or in part. TLS, HTTP/2, chunked bodies, heads that arrive in
-// pieces and live reads reach net/http this way.
+// A request takes the fast path if its head (request line and headers) arrives in full and is unambiguous; parse.go has
+// the rules. At the first request that does not qualify, the connection moves to net/http and stays there. net/http
+// receives all bytes of that request, and the handler has not seen it yet, so no request is answered twice or in part.
+// TLS, HTTP/2, chunked bodies, heads that arrive in pieces and live reads reach net/http this way.
 //
 // Invariants:
 //   - the handler sees the same request as from net/http;
@@ -12,13 +12,13 @@
 //   - an idle connection holds no buffer.
 //
 // Rules for handlers:
-//   - keep neither the request, its Header, URL or Body, nor the response's Header after
-//     the return. Strings from them may be kept. Do not change header values in place;
+//   - do not keep the request, its Header, URL or Body, or the response's Header after returning. Strings from them may
+//     be kept. Do not change header values in place;
 //   - the request's context ends with the connection or at Close, not when the client
 //     leaves while the handler runs;
 //   - the ResponseWriter supports Flush and write deadlines, but no hijacking, trailers,
 //     transfer encodings or 1xx responses;
-//   - a body that arrives too slowly (package pace) fails to be read.
+//   - reading a body fails if it arrives too slowly (package pace).
 //
 // The package knows HTTP only, and the query parameter that marks a live read.
 package lean

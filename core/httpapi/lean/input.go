@@ -11,9 +11,8 @@ import (
 	"ursula/core/httpapi/pace"
 )
 
-// input is the receiving side of a connection. It takes a block when the kernel reports
-// bytes to read, and returns it when all of them are consumed. An idle connection holds
-// none.
+// input is the receiving side of a connection. It takes a buffer (block) from the pool when the kernel reports bytes to
+// read, and returns it when all of them are consumed. An idle connection holds none.
 type input struct {
 	conn     *conns.Conn
 	raw      syscall.RawConn
@@ -26,7 +25,7 @@ type input struct {
 	start, end int    // of the unconsumed bytes in block
 	err        error  // of the last attempt to read
 
-	wait, try func(fd uintptr) bool // for raw; fields, to save an allocation for each call
+	wait, try func(fd uintptr) bool // callbacks for in.raw.Read, stored to avoid an allocation per call
 }
 
 func (in *input) open(conn *conns.Conn, s *Server) (err error) {
@@ -109,8 +108,8 @@ func (in *input) compact() {
 	}
 }
 
-// arm sets a read deadline at least the timeout after now. It adds a margin of a quarter, so that most calls need no
-// system call.
+// arm ensures that the read deadline is at least in.timeout in the future. When it has to move the deadline, it adds a
+// quarter of the timeout, so that most later calls find the deadline late enough and leave it alone.
 func (in *input) arm(now time.Time) error {
 	if in.deadline.Sub(now) >= in.timeout {
 		return nil
@@ -125,7 +124,7 @@ func (in *input) setBodyDeadline(deadline time.Time) {
 	_ = in.conn.SetReadDeadline(deadline)
 }
 
-// read copies from the block.
+// read copies buffered bytes into p and consumes them. It does not read from the connection.
 func (in *input) read(p []byte) int {
 	n := copy(p, in.bytes())
 	if n > 0 {

@@ -15,8 +15,8 @@ const (
 	maxBody   = 64 << 10
 )
 
-// liveQuery occurs in the query of a live read, whose handler must notice that the client
-// leaves, or hijack the connection.
+// liveQuery occurs in the query of every live read. Such requests go to net/http, because their handler must detect a
+// disconnect or hijack the connection, and the fast path supports neither.
 const liveQuery = "live"
 
 var (
@@ -26,7 +26,7 @@ var (
 
 // target is a parsed request line. The strings share memory.
 type target struct {
-	line   string // without its end
+	line   string // without the trailing CRLF
 	method string
 	uri    string
 	path   string
@@ -82,7 +82,7 @@ const (
 // field is a parsed header line. The strings share memory, unless the name was not in
 // canonical form.
 type field struct {
-	line    string // without its end
+	line    string // without the trailing CRLF
 	name    string // canonical
 	value   [1]string
 	purpose purpose
@@ -129,8 +129,8 @@ func parseLength(text string) (n int, ok bool) {
 	return int(value), err == nil && value <= maxBody && (text == "0" || text[0] != '0')
 }
 
-// cutLine cuts the first line off head. Lines end with CR LF; a request with a lone LF
-// needs net/http, as does one with a lone CR, which no line may contain.
+// cutLine splits off the first line of a request head. The line must end with CRLF; a lone LF sends the request to
+// net/http. So does a lone CR, which the parsers of the line reject later.
 func cutLine(head []byte) (line, rest []byte, err error) {
 	end := bytes.IndexByte(head, '\n')
 	switch {
@@ -157,20 +157,20 @@ func isAlphanumeric(c byte) bool {
 	return isDigit(c) || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
 }
 
-// isUnreserved is the set of RFC 3986 2.3: the same with and without encoding.
+// isUnreserved reports whether c is an unreserved character (RFC 3986 2.3), which percent-encoding leaves unchanged.
 func isUnreserved(c byte) bool {
 	return isAlphanumeric(c) || c == '-' || c == '.' || c == '_' || c == '~'
 }
 
-// isTokenByte is the set of RFC 9110 5.6.2.
+// isTokenByte reports whether c may occur in a header name (RFC 9110 5.6.2).
 func isTokenByte(c byte) bool {
 	return isAlphanumeric(c) || strings.IndexByte("!#$%&'*+-.^_`|~", c) >= 0
 }
 
-// isValueByte excludes obs-text and all control characters but the tab.
+// isValueByte reports whether the fast path accepts c in a header value: printable ASCII, or a tab.
 func isValueByte(c byte) bool { return ' ' <= c && c < 0x7f || c == '\t' }
 
-// isHostByte is the set of bytes in host names, IP addresses and ports.
+// isHostByte reports whether c may occur in a host name, an IP address or a port.
 func isHostByte(c byte) bool {
 	return isUnreserved(c) && c != '~' || c == ':' || c == '[' || c == ']'
 }

@@ -12,9 +12,9 @@ import (
 	"ursula/core/httpapi/pace"
 )
 
-// request parses the heads of a connection into http.Requests. Clients repeat most header
-// lines, so a line that equals the one at its place in the previous request is not parsed
-// again, and its strings are reused.
+// request parses the request lines and headers that arrive on a connection into http.Requests. Clients repeat most
+// header lines, so a line that equals the line at the same index in the previous request is not parsed again, and its
+// strings are reused.
 type request struct {
 	template *http.Request // template of every request, with the context
 	current  http.Request  // passed to the handler
@@ -31,9 +31,8 @@ func (r *request) start(ctx context.Context, remote string) {
 	r.header = make(http.Header)
 }
 
-// parse parses the head at the beginning of data. It returns the head's size and the length
-// of the body that follows. It returns errIncomplete if data may become such a head, and
-// errFallback if it cannot.
+// parse parses the head at the beginning of data. It returns the head's size and the length of the body that follows.
+// It returns errIncomplete if it needs more bytes, and errFallback if the request must go to net/http.
 func (r *request) parse(data []byte) (size, length int, err error) {
 	line, rest, err := cutLine(data)
 	if err != nil {
@@ -53,7 +52,7 @@ func (r *request) parse(data []byte) (size, length int, err error) {
 	return len(data) - len(rest), length, nil
 }
 
-// reset sets the request to its request line, without fields.
+// reset reinitializes r.current from the parsed request line, with no headers.
 func (r *request) reset() {
 	clear(r.header)
 	r.url = url.URL{Path: r.target.path, RawQuery: r.target.query}
@@ -88,8 +87,8 @@ func (r *request) parseFields(head []byte) (rest []byte, size int, err error) {
 	return head, size, nil
 }
 
-// field returns the i-th field, which may be the previous request's. It returns nil for a
-// field that needs net/http.
+// field parses the i-th header line, or reuses the previous request's result if the line is the same. It returns nil
+// for a field that needs net/http.
 func (r *request) field(i int, line []byte) *field {
 	if i < len(r.fields) && string(line) == r.fields[i].line {
 		return &r.fields[i]
@@ -118,8 +117,8 @@ func (r *request) add(f *field) bool {
 	return len(r.header) > before
 }
 
-// body is a request's body. Read returns the bytes that arrived with the head first, and
-// reads the others from the connection without a buffer in between.
+// body is a request's body. Read first returns the bytes that were received together with the headers, and then reads
+// directly from the connection.
 type body struct {
 	input       *input
 	left        int // bytes still to be read

@@ -13,9 +13,8 @@ import (
 // unknown is the declared length of a body without a Content-Length.
 const unknown = -1
 
-// response is the http.ResponseWriter of one request. It collects head and body in blocks
-// and sends them with one write when the handler returns. A longer body is sent as the
-// handler writes it.
+// response is the http.ResponseWriter of one request. It collects headers and body in pooled buffers, and sends them
+// with one write when the handler returns. A longer body is sent as the handler writes it.
 type response struct {
 	conn   *conn
 	header http.Header
@@ -49,7 +48,7 @@ func (w *response) WriteHeader(status int) {
 	switch {
 	case status < 100 || status > 999:
 		panic("lean: invalid status " + strconv.Itoa(status))
-	case status < 200: // optional for servers
+	case status < 200: // 1xx responses are optional, so none is sent
 		return
 	case w.status != 0:
 		w.conn.server.log.Warn("handler writes a second status", "first", w.status, "second", status)
@@ -83,7 +82,7 @@ func (w *response) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// collect keeps p if the response still fits into one write.
+// collect buffers p and returns true, if nothing has been sent yet and the body still fits into one buffer.
 func (w *response) collect(p []byte) bool {
 	if w.sent || len(w.body)+len(p) > blockSize {
 		return false
@@ -135,8 +134,8 @@ func allowsBody(status int) bool {
 	return status != http.StatusNoContent && status != http.StatusNotModified
 }
 
-// encode begins the head: the status line and the handler's fields without those that
-// frame the message.
+// encode writes the status line and the handler's headers to w.head. It omits Content-Length, Transfer-Encoding and
+// Connection, which encodeRest adds.
 func (w *response) encode() {
 	w.head = w.conn.server.blocks.Get(blockSize)
 	w.head = appendStatusLine(w.head, w.status)
@@ -196,8 +195,8 @@ func (w *response) encodeRest(p []byte) {
 	w.head = append(w.head, "\r\n"...)
 }
 
-// sniff adds a content type by the first bytes of the body, unless the handler has set
-// one or encoded the body.
+// sniff adds a Content-Type that it detects from the first bytes of the body, unless the handler has set one or encoded
+// the body.
 func (w *response) sniff(p []byte) {
 	const enough = 512
 	if w.hasType || w.written == 0 {
@@ -263,7 +262,7 @@ func (d *date) line() string {
 const lastChunk = "0\r\n\r\n"
 
 // sendWhole sends a response that was collected as a whole. Appending the body to the head is cheaper than writing two
-// pieces.
+// buffers.
 func (w *response) sendWhole() {
 	if w.declared == unknown && allowsBody(w.status) && !(w.noBody && w.written == 0) {
 		w.declared = w.written
@@ -300,7 +299,7 @@ func (w *response) sendPart(p []byte) {
 	}
 }
 
-// frame puts parts into one chunk, if the body is chunked.
+// frame wraps the given bytes in one chunk, if the response uses chunked encoding.
 func (w *response) frame(parts ...[]byte) [][]byte {
 	size := 0
 	for _, part := range parts {
@@ -319,7 +318,7 @@ func (w *response) finishHead(p []byte) {
 	w.encodeRest(p)
 }
 
-// write writes head and parts. It does nothing after an error.
+// write writes the given byte slices to the connection. It does nothing after an error.
 func (w *response) write(head []byte, parts ...[]byte) {
 	if w.err != nil {
 		return

@@ -70,9 +70,9 @@ func New(l *conns.Listener, options Options) *Server {
 	return s
 }
 
-// Fallback returns a listener for http.Server.Serve. Its Accept returns the connections
-// that leave the fast path, positioned at the beginning of a request. When it is
-// closed, the server closes such connections.
+// Fallback returns the listener through which net/http receives connections; pass it to http.Server.Serve. Its Accept
+// returns the connections that leave the fast path, positioned at the beginning of a request. After this listener is
+// closed, connections that would leave the fast path are closed instead.
 func (s *Server) Fallback() net.Listener { return s.fallback }
 
 // Serve accepts connections until Shutdown or Close, and returns
@@ -91,7 +91,7 @@ func (s *Server) Serve() error {
 	}
 }
 
-// admit starts a connection's goroutine. Connections without TCP go to the fallback.
+// admit starts a connection's goroutine. Connections other than TCP go to net/http.
 func (s *Server) admit(conn net.Conn) {
 	tcp, ok := conn.(*conns.Conn)
 	if !ok {
@@ -113,7 +113,7 @@ func (s *Server) offer(conn net.Conn) {
 
 func (s *Server) isDraining() bool { return s.draining.Load() }
 
-// forget removes a connection that was closed or passed to the fallback.
+// forget removes a connection that was closed or passed to net/http.
 func (s *Server) forget(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,8 +129,8 @@ func (s *Server) signalIfEmpty() {
 }
 
 // Shutdown stops accepting and closes each connection when it is idle. Responses in progress get "Connection: close".
-// It returns when all connections are closed, or with ctx's error. It neither closes the fallback listener nor waits
-// for the connections that were passed to it.
+// It returns when all connections are closed, or with ctx's error. It neither closes the listener that Fallback returns
+// nor waits for the connections that were passed to it.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop()
 	select {
@@ -186,7 +186,7 @@ type replayed struct {
 	rest []byte
 }
 
-// NetConn returns the connection below, for conns.Of.
+// NetConn returns the wrapped connection, for conns.Of.
 func (h *replayed) NetConn() net.Conn { return h.Conn }
 
 // Read implements net.Conn.
@@ -213,7 +213,7 @@ func (h *replayed) WriteTo(w io.Writer) (int64, error) {
 	return int64(n) + more, err
 }
 
-// fallback is a listener for the connections that the fast path passes on.
+// fallback is a listener through which the fast path passes connections to net/http.
 type fallback struct {
 	addr   net.Addr
 	conns  chan net.Conn
@@ -245,7 +245,7 @@ func (f *fallback) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends Accept and offer.
+// Close makes pending and later calls of Accept and fallback.offer fail.
 func (f *fallback) Close() error {
 	f.once.Do(func() { close(f.closed) })
 	return nil

@@ -73,7 +73,7 @@ func checkWildcard(domain string) error {
 		return errors.New("an IP address has no subdomains")
 	}
 	suffix, icann := publicsuffix.PublicSuffix(domain)
-	if listed := icann || strings.Contains(suffix, "."); listed && suffix == domain { // localhost and internal are not listed
+	if listed := icann || strings.Contains(suffix, "."); listed && suffix == domain { // "localhost" and "internal" are not on the public suffix list
 		return fmt.Errorf("anybody can get a subdomain of %s: name your own domain", domain)
 	}
 	return nil
@@ -105,7 +105,7 @@ func NewSet(allowed ...string) Set {
 	return s
 }
 
-// Only returns the origin of a set that matches exactly one.
+// Only returns the set's origin if the set has exactly one and no wildcards.
 func (s Set) Only() (origin string, ok bool) {
 	if len(s.exact) == 1 && len(s.patterns) == 0 {
 		for origin := range s.exact {

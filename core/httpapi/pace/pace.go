@@ -1,9 +1,10 @@
 // Package pace bounds how slowly a client may send a request body and read a response.
 //
 // Each kilobyte of a body must arrive within 30 seconds, and the whole body within ten minutes. So a short body may
-// arrive slowly, over a bad link or from a program that generates it gradually; a long one needs a higher rate.
-// Handler applies this to any http.Handler, also to the part of a body that the handler did not read. Servers without
-// net/http apply a Deadline. A Pacer also bounds the number of bodies that the server waits for.
+// arrive slowly, over a bad link or from a program that generates it gradually; a long one needs a higher rate to
+// finish in time. Pacer.Handler enforces this for any http.Handler, and also bounds the part of a body that the handler
+// did not read. Servers that do not use net/http enforce it with a Deadline. A Pacer also bounds the number of bodies
+// that the server waits for.
 //
 // Reading a body that is too slow fails with os.ErrDeadlineExceeded.
 //
@@ -39,7 +40,7 @@ type Pacer struct {
 // Interrupter is a body whose reads another goroutine can end. Its methods must not block.
 type Interrupter interface {
 	Interrupt()
-	Client() string // as in conns.Conn
+	Client() string // the client that sends the body, as returned by conns.Conn.Client
 }
 
 // sampleSize is how many of the oldest waiting bodies a Pacer examines to find the client with the most.
@@ -51,8 +52,8 @@ func New(limits Limits, maxBodies int) *Pacer { return &Pacer{limits: limits, ma
 // Begin returns the deadline of a body that begins now.
 func (p *Pacer) Begin(now time.Time) Deadline { return Begin(p.limits, now) }
 
-// Await records that a goroutine waits for more of b, which may be interrupted until the
-// matching Done.
+// Await records that a goroutine waits for more of b, and allows the Pacer to interrupt b until the result is passed to
+// Done.
 func (p *Pacer) Await(b Interrupter) *list.Element {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,8 +86,8 @@ type Limits struct {
 // Default returns the limits of docs/reference/limits.md.
 func Default() Limits { return Limits{Step: 1 << 10, Wait: 30 * time.Second, Total: 10 * time.Minute} }
 
-// Dropped returns the limits of a body that the handler did not read: the time for
-// which its client may still send after the response.
+// Dropped returns the limits for discarding a body that the handler did not read. They determine how long the client
+// may keep sending after the response.
 func Dropped() Limits { return Limits{Step: 1 << 30, Wait: 10 * time.Second, Total: 10 * time.Second} }
 
 // Deadline is the time by which more of a body must arrive. The zero value belongs to a
@@ -95,7 +96,7 @@ type Deadline struct {
 	limits Limits
 	final  time.Time // for the whole body
 	next   time.Time
-	needed int // bytes that must arrive until next
+	needed int // bytes that must arrive before d.next
 }
 
 // Begin returns the deadline of a body that begins now.
@@ -127,8 +128,8 @@ func (d *Deadline) Received(n int) (moved bool) {
 	return true
 }
 
-// Handler wraps the handler of an http.Server. It bounds the time of request bodies and, over HTTP/2, of responses
-// that the client does not read. Over HTTP/1 connections limit slow readers with Send.
+// Handler wraps the handler of an http.Server. It bounds the time of request bodies and, over HTTP/2, of responses that
+// the client does not read. Over HTTP/1, the connection itself limits slow readers, by writing with the function Send.
 //
 // A handler may respond before the body has arrived. Over HTTP/1 the rest is then
 // dropped and the connection closed. Closing it at once would reset it, and a client
@@ -150,14 +151,14 @@ func (p *Pacer) Handler(h http.Handler) http.Handler {
 			return
 		}
 		_ = b.conn.EnableFullDuplex()
-		w.Header().Set("Connection", "close") // until the body has been read
+		w.Header().Set("Connection", "close") // removed again once the body has been read completely
 		h.ServeHTTP(w, paced)
 		b.drop(w, r)
 	})
 }
 
-// drop reads the rest of the body. A client that waits for 100 Continue, and did not
-// get it, sends none.
+// drop reads and discards the rest of the body. It does nothing if the client is still waiting for 100 Continue,
+// because that client sends no body.
 func (b *body) drop(w http.ResponseWriter, r *http.Request) {
 	if b.hasEnded() || !b.begun && r.Header["Expect"] != nil {
 		return
@@ -268,10 +269,9 @@ const (
 	sendWait    = 30 * time.Second
 )
 
-// Send writes parts to a connection and returns the number of bytes written. It returns
-// os.ErrDeadlineExceeded if the client reads too slowly, or if another goroutine sets a
-// write deadline in the past. It consumes parts and replaces the connection's write
-// deadline.
+// Send writes the buffers to a connection and returns the number of bytes written. It returns os.ErrDeadlineExceeded if
+// the client reads too slowly, or if another goroutine sets a write deadline in the past. It modifies the parts slice,
+// and replaces the connection's write deadline.
 func Send(conn net.Conn, parts net.Buffers) (written int64, err error) {
 	defer func() { _ = conn.SetWriteDeadline(time.Time{}) }()
 	for {

@@ -29,8 +29,8 @@ const (
 	readHeaderTimeout = 10 * time.Second
 	idleTimeout       = lean.DefaultIdleTimeout
 
-	// keepUsed is how long after a response a connection is not closed in favour of another. Many
-	// clients report a request on a connection that was just closed as failed.
+	// keepUsed is how long after a response a connection is not closed in favour of another. The client may be about to
+	// reuse it, and many clients do not retry a request that they sent on a connection that had just been closed.
 	keepUsed = 250 * time.Millisecond
 
 	// adminConnections is the limit of the admin port, and of the port for health checks.
@@ -52,8 +52,8 @@ func (p Ports) Admin(address string, h http.Handler) (*http.Server, error) {
 	return p.open("the administrator", address, &http.Server{Handler: pace.New(pace.Default(), 0).Handler(h), ReadHeaderTimeout: readHeaderTimeout})
 }
 
-// Health serves the port for health checks until the returned server is closed. Anybody may reach
-// that port, so it says whether the server is ready, and not why.
+// Health serves the port for health checks until the returned server is closed. Anybody may reach that port, so its
+// responses say only whether the server is ready, without a reason.
 func (p Ports) Health(address string, s *State) (*http.Server, error) {
 	mux := probes(func(w http.ResponseWriter, _ *http.Request) {
 		if s.Unready() != "" {
@@ -209,7 +209,8 @@ func (l *Late) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	problem.Write(w, problem.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: "the node is starting"})
 }
 
-// Under serves the paths with a prefix once Set has been called, and passes all other requests to rest.
+// Under returns a handler that passes requests with the given path prefix to l, once Set has been called. All other
+// requests go to the handler in the second argument.
 func (l *Late) Under(prefix string, rest http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h := l.handler.Load(); h != nil && strings.HasPrefix(r.URL.Path, prefix) {

@@ -23,7 +23,7 @@ type State struct {
 	ready, stopping, closing atomic.Bool
 }
 
-// At records the step that the start has reached.
+// At records the current step of the server's startup.
 func (s *State) At(step string) { s.step.Store(&step) }
 
 func (s *State) currentStep() string {
@@ -39,7 +39,7 @@ const (
 	longestPause = time.Minute
 )
 
-// LogStart logs the current step now and then until ctx is canceled, so that a slow start is visible.
+// LogStart periodically logs the current startup step until ctx is canceled, so that a slow start is visible.
 func (s *State) LogStart(ctx context.Context) {
 	begin := time.Now()
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
@@ -52,7 +52,7 @@ func (s *State) LogStart(ctx context.Context) {
 	}
 }
 
-// SetReady records that the start is complete.
+// SetReady records that startup is complete.
 func (s *State) SetReady() { s.ready.Store(true) }
 
 // SetStopping makes /readyz fail permanently.
@@ -72,9 +72,9 @@ func (s *State) Unready() string {
 	return s.Unserved()
 }
 
-// DelayStop returns a context that is canceled a delay after stop. /readyz fails during the delay,
-// while everything that runs under the returned context keeps serving. A server that was never ready
-// gets no requests from a load balancer, so it does not wait.
+// DelayStop returns a context that is canceled once the given delay has passed since the stop context ended. /readyz
+// fails during the delay, while everything that runs under the returned context keeps serving. A server that was never
+// ready gets no requests from a load balancer, so it does not wait.
 func (s *State) DelayStop(stop context.Context, delay time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(stop))
 	unregister := context.AfterFunc(stop, func() {
@@ -95,8 +95,8 @@ func (s *State) DelayStop(stop context.Context, delay time.Duration) (context.Co
 	}
 }
 
-// WithProbes answers /healthz and /readyz, and passes other requests to rest. Probes come with any
-// Host header and reveal nothing that needs a credential.
+// WithProbes answers /healthz and /readyz, and passes other requests to the given handler. Probes bypass that handler's
+// checks, because they may have any Host header, and their responses reveal nothing that needs a credential.
 func (s *State) WithProbes(rest http.Handler) http.Handler {
 	mux := probes(func(w http.ResponseWriter, r *http.Request) {
 		why := s.Unready()

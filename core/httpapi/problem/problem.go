@@ -44,8 +44,8 @@ func Write(w http.ResponseWriter, p Problem) {
 	_, _ = w.Write(body)
 }
 
-// Response returns a complete HTTP/1.1 response with p, for a connection without a server.
-// The caller closes the connection after it.
+// Response returns a complete HTTP/1.1 response with p, for a connection that no http.Server handles. The caller closes
+// the connection after it.
 func (p Problem) Response(header http.Header) []byte {
 	body := p.encode()
 	header = header.Clone()
@@ -59,8 +59,8 @@ func (p Problem) Response(header http.Header) []byte {
 	return response.Bytes()
 }
 
-// encode returns the document. Keys come out sorted, so equal problems are
-// equal bytes. Extra values that JSON cannot express are dropped with Extra.
+// encode returns the document. Keys are sorted, so equal problems have identical encodings. If a value in Extra cannot
+// be encoded as JSON, all of Extra is omitted.
 func (p Problem) encode() []byte {
 	document := make(map[string]any, 6)
 	maps.Copy(document, p.Extra)

@@ -33,7 +33,7 @@ func (t Table) Match(err error) Rule {
 	return Otherwise(http.StatusInternalServerError, "internal")
 }
 
-// Access returns the rules for the errors of an access policy, followed by more. All APIs share them.
+// Access returns the rules for the errors of an access policy, which all APIs share, followed by the given rules.
 // access.ErrHidden has no rule, because each API reports it as its own "not found".
 func Access(more ...Rule) Table {
 	return append(Table{

@@ -13,7 +13,7 @@ type forwarded struct {
 }
 
 // parseForwarded reads the headers. Forwarded is used only if no X-Forwarded header is present: a proxy that sets
-// those may pass on a Forwarded header from the client.
+// X-Forwarded headers may pass on a Forwarded header that the client has forged.
 func parseForwarded(head http.Header) forwarded {
 	f := forwarded{
 		addresses: list(head["X-Forwarded-For"]),

@@ -22,7 +22,7 @@ import (
 // Trusted are the networks of proxies.
 type Trusted []netip.Prefix
 
-// Parse parses networks or addresses with commas between them. "" is none.
+// Parse parses a comma-separated list of networks or addresses. An empty text trusts no proxy.
 func Parse(text string) (trusted Trusted, err error) {
 	for part := range strings.SplitSeq(text, ",") {
 		part = strings.TrimSpace(part)
@@ -41,8 +41,8 @@ func Parse(text string) (trusted Trusted, err error) {
 	return trusted, nil
 }
 
-// Handler passes requests on as their clients have sent them. Without trusted networks it
-// returns next.
+// Handler wraps a handler so that requests from trusted proxies have the original client's address, scheme and host. If
+// no network is trusted, it returns the given handler unchanged.
 func (t Trusted) Handler(next http.Handler) http.Handler {
 	if len(t) == 0 {
 		return next

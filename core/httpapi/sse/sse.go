@@ -18,7 +18,7 @@ type Encoding uint8
 
 const (
 	Text   Encoding = iota // unchanged, but every kind of line end becomes "\n"
-	JSON                   // framed messages, as one array
+	JSON                   // JSON messages, as one array
 	Base64                 // standard base64 with padding, on one line
 )
 
@@ -40,8 +40,8 @@ const (
 	field        = "data:"
 )
 
-// AppendData appends a data event with the bytes of parts, which end at next. For
-// JSON they must be whole framed messages, at least one.
+// AppendData appends a data event with the given bytes to dst. The event's id is the given offset, which must be the
+// offset after those bytes. For JSON, the bytes must be one or more whole messages in stored form.
 func AppendData(dst []byte, encoding Encoding, parts [][]byte, next stream.Offset) []byte {
 	dst = AppendBegin(dst, next)
 	switch encoding {
@@ -56,7 +56,8 @@ func AppendData(dst []byte, encoding Encoding, parts [][]byte, next stream.Offse
 	return append(dst, End...)
 }
 
-// AppendBegin begins a data event whose data ends at next.
+// AppendBegin appends the start of a data event to dst. The event's id is the given offset, which must be the offset
+// after its data.
 func AppendBegin(dst []byte, next stream.Offset) []byte {
 	return append(appendID(dst, next, "\n"), dataEvent+field...)
 }
@@ -83,7 +84,7 @@ type Control struct {
 	Records  *Records
 }
 
-// Records are the numbers that control events have for clients that read by record.
+// Records holds the record numbers that a control event includes if the client reads by record number.
 type Records struct {
 	First uint64 // first retained record
 	Next  uint64 // record at which to resume
@@ -164,8 +165,8 @@ func cutLine(text []byte) (line, rest []byte, end lineEnd) {
 	return line[:cr], text[cr+1:], lineDone
 }
 
-// appendBase64 encodes parts as one text. The bytes of a part beyond a multiple of
-// three are encoded with the next part.
+// appendBase64 encodes parts as one text. Base64 encodes groups of three bytes, so leftover bytes at the end of one
+// part are carried over to the next.
 func appendBase64(dst []byte, parts [][]byte) []byte {
 	var carry [3]byte
 	held := 0
@@ -189,20 +190,21 @@ func appendBase64(dst []byte, parts [][]byte) []byte {
 // A browser's EventSource reconnects by itself to the URL that it began with. It waits
 // for the milliseconds of the last retry field, and sends the last id as Last-Event-ID.
 const (
-	// First precedes the first event of a connection. The wait applies if the connection
+	// First precedes the first event of a connection. It sets the reconnect delay for the case that the connection
 	// breaks, as when the node dies.
 	First = "retry:1000\n"
-	// Last begins the last block of a connection that the server ends.
+	// Last is sent when the server ends a connection on purpose. It shortens the reconnect delay.
 	Last = "retry:100\n"
 	// Later is a complete response that makes an EventSource reconnect.
 	Later = First + "\n"
 )
 
-// stillOpen ends the ids of readers that do not know whether the stream ends there.
+// stillOpen is a suffix for SSE event ids. It means that the client has not been told that the stream is closed at the
+// id's offset.
 const stillOpen = ":open"
 
-// AppendOpenID appends a block without an event, as a heartbeat. Its id tells the
-// server at a reconnect that the EventSource does not know of a closure yet.
+// AppendOpenID appends an SSE block that has only an id, and so dispatches no event. It serves as a heartbeat. When an
+// EventSource reconnects with this id, its suffix tells the server that the client has not seen the stream close.
 func AppendOpenID(dst []byte, next stream.Offset) []byte {
 	return appendID(dst, next, stillOpen+"\n\n")
 }
@@ -213,8 +215,8 @@ func appendID(dst []byte, next stream.Offset, end string) []byte {
 	return append(dst, end...)
 }
 
-// ParseID returns the offset in a Last-Event-ID, and whether the reader still has to learn
-// that the stream ends there.
+// ParseID returns the offset in a Last-Event-ID, and whether the id has the suffix ":open", which means that the client
+// has not been told of a closure at that offset.
 func ParseID(id string) (next stream.Offset, open bool, err error) {
 	token, open := strings.CutSuffix(id, stillOpen)
 	next, err = stream.ParseOffset(token)

@@ -1,11 +1,10 @@
-// Package writev lets an HTTP handler send many pieces of memory with one system call. net/http makes a system call
-// for each piece, and each one wakes the client: for a page in pieces of 64 KiB that costs 50% more CPU time in the
-// kernel.
+// Package writev lets an HTTP handler send many byte slices with one system call. net/http makes a system call for each
+// slice, and each call wakes the client: for a page in slices of 64 KiB, that costs 50% more CPU time in the kernel.
 //
-// Listener returns connections that can buffer writes. A handler finds its request's connection with Of and calls
-// Send. net/http frames the pieces as usual; the connection buffers net/http's writes, without copying the pieces, and
-// sends everything with one writev. Of returns nil for HTTP/2, where several requests write at a time, and for TLS; a
-// nil Conn does not buffer.
+// Listener returns connections that can buffer writes. A handler gets its request's connection from Of(r) and calls
+// Conn.Send. net/http frames the data as usual; the connection buffers net/http's writes, without copying the handler's
+// slices, and sends everything with one writev. The function Of returns nil for HTTP/2, where several requests write at
+// a time, and for TLS; a nil Conn does not buffer.
 //
 // A write fails if the client does not read for too long (package pace).
 package writev
@@ -38,11 +37,11 @@ func (l listener) Accept() (net.Conn, error) {
 // Conn is a connection that can buffer writes. One goroutine at a time may write.
 type Conn struct {
 	net.Conn
-	direct    syscall.RawConn // for single pieces; nil without a socket
+	direct    syscall.RawConn // for unbuffered writes; nil without a socket
 	buffering bool
-	piece     []byte // passed to net/http now; it does not change until Send returns
+	piece     []byte // the slice that Send is passing to net/http; it does not change until Send returns
 	buffered  net.Buffers
-	partial   bool // WriteWhole must complete a WriteBegun
+	partial   bool // a write was begun, and WriteWhole has not completed it yet
 }
 
 // New returns a Conn that writes to c.
@@ -65,11 +64,12 @@ func Over(c net.Conn) *Conn {
 // NetConn returns the wrapped connection.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 
-// Direct returns the socket for socket.TryWrite between two writes, or nil if the connection has a layer such as TLS.
+// Direct returns the raw socket, which the caller may pass to socket.TryWrite while no other write is in progress. It
+// returns nil if the connection has a layer such as TLS.
 func (c *Conn) Direct() syscall.RawConn { return c.direct }
 
-// Socket returns the socket below the wrapped connection and TLS, to watch and not to read or write. The
-// error is errors.ErrUnsupported if there is none.
+// Socket returns the raw socket below all wrappers, including TLS. The caller may watch it for a disconnect, but must
+// not read or write it. The error is errors.ErrUnsupported if there is none.
 func (c *Conn) Socket() (syscall.RawConn, error) {
 	if socket, ok := innermost(c.Conn).(syscall.Conn); ok {
 		return socket.SyscallConn()
@@ -104,8 +104,8 @@ func Of(r *http.Request) *Conn {
 	return c
 }
 
-// Send writes pieces to w, the ResponseWriter of a request on c. The pieces may be changed
-// after the return. c may be nil.
+// Send writes the given byte slices to w, which must be the ResponseWriter of a request on c. The caller may modify
+// them after Send returns. c may be nil.
 func (c *Conn) Send(w io.Writer, pieces [][]byte) error {
 	if c == nil {
 		return send(w, pieces, func([]byte) {})
@@ -128,8 +128,9 @@ func send(w io.Writer, pieces [][]byte, announce func([]byte)) error {
 	return nil
 }
 
-// Write implements net.Conn. During Send it buffers p: without a copy if p is the end
-// of the current piece, and with one if p is a buffer of net/http.
+// Write implements net.Conn. During Send it buffers p instead of writing it. If p is a suffix of the slice that Send is
+// passing to net/http, it stays valid and is not copied. Otherwise p is a buffer that net/http will reuse, and is
+// copied.
 func (c *Conn) Write(p []byte) (int, error) {
 	switch {
 	case !c.buffering:
@@ -158,7 +159,7 @@ func (c *Conn) tryWrite(p []byte) (int, error) {
 	return socket.TryWrite(c.direct, p)
 }
 
-// isSuffix reports whether p is the end of piece, in the same memory.
+// isSuffix reports whether p is a suffix of the other slice and shares its memory.
 func isSuffix(p, piece []byte) bool {
 	return len(p) > 0 && len(p) <= len(piece) && &p[len(p)-1] == &piece[len(piece)-1]
 }

@@ -6,12 +6,12 @@ import (
 	"ursula/core/httpapi/pace"
 )
 
-// Large is the size from which a part of a response may not fit into a socket at once.
+// Large is the size from which one write might not fit into the socket's buffer.
 const Large = 64 << 10
 
-// WriteWhole writes p, a part of a response that ends with the connection. If the connection ends within p, because
-// the client reads too slowly or the process dies, the client sees a reset. After a normal close it would mistake the
-// partial p for a complete one.
+// WriteWhole writes p, such as an SSE event, to a response whose end is marked only by closing the connection. If the
+// connection ends before all of p is written, because the client reads too slowly or the process dies, the client gets
+// a TCP reset. After a normal close it would mistake the truncated p for a complete one.
 func (c *Conn) WriteWhole(p []byte) error {
 	if len(p) >= Large { // the process may die after the kernel has accepted only part of p
 		c.markPartial()
@@ -27,7 +27,8 @@ func (c *Conn) WriteWhole(p []byte) error {
 	return err
 }
 
-// WriteBegun writes the beginning of a part that the next WriteWhole completes.
+// WriteBegun writes the first bytes of a unit, such as an SSE event, that the next WriteWhole completes. If the
+// connection ends before that, the client gets a TCP reset.
 func (c *Conn) WriteBegun(p []byte) error {
 	c.markPartial()
 	_, err := pace.Send(c.Conn, net.Buffers{p})

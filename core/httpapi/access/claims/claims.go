@@ -22,7 +22,7 @@ import (
 // Set is the payload of a JWT.
 type Set map[string]any
 
-// ErrPayload is the error of Parse. Its text is worded to follow "the token".
+// ErrPayload is the error of Parse. Its text completes a sentence that begins with "the token".
 var ErrPayload = errors.New("has a payload that is not a JSON object with unique names")
 
 // Parse decodes a payload.
@@ -42,8 +42,9 @@ func (s *Set) UnmarshalJSON(payload []byte) (err error) {
 	return err
 }
 
-// find returns the value of a claim. A dot in name is part of a key or leads into a nested
-// object. A key that equals the whole name wins, then the shortest key that leads to a value.
+// find returns the value of a claim. A dot in the name may be part of a key, or may separate the keys of nested
+// objects. A key that equals the whole name takes precedence. Otherwise the name is split at the first dot that leads
+// to a value.
 func find(object map[string]any, name string) (any, bool) {
 	if value, found := object[name]; found {
 		return value, true
@@ -61,8 +62,8 @@ func find(object map[string]any, name string) (any, bool) {
 	return nil, false
 }
 
-// Texts returns the value of a claim, or the values of a list, as text. It leaves out what is
-// not a string, a number or a boolean. Dots in name may lead into nested objects.
+// Texts returns the value of a claim, or the values of a list, as text. It omits values other than strings, numbers and
+// booleans. Dots in the name may separate the keys of nested objects.
 func (s Set) Texts(name string) []string {
 	value, _ := find(s, name)
 	list, isList := value.([]any)
@@ -78,7 +79,7 @@ func (s Set) Texts(name string) []string {
 	return texts
 }
 
-// Text returns the value of a claim that has exactly one.
+// Text returns a claim's value as text. It returns false unless the claim has exactly one value.
 func (s Set) Text(name string) (string, bool) {
 	if texts := s.Texts(name); len(texts) == 1 {
 		return texts[0], true
@@ -94,7 +95,8 @@ func words(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ' ' })
 }
 
-// Members returns the texts of a claim and, for a claim with scopes, each single scope.
+// Members returns a claim's values as text. For a space-separated list of scopes, it also returns each scope on its
+// own.
 func (s Set) Members(name string) []string {
 	members := s.Texts(name)
 	if isScope(name) {
@@ -107,8 +109,8 @@ func (s Set) Members(name string) []string {
 	return members
 }
 
-// Has reports whether a claim has a value, alone or in a list. For a claim with scopes, value may
-// name several scopes, and the claim must have all of them.
+// Has reports whether a claim equals the given value, or is a list that contains it. For a claim with scopes, the given
+// value may name several scopes, and the claim must have all of them.
 func (s Set) Has(name, value string) bool {
 	members, wanted := s.Members(name), []string{value}
 	if scopes := words(value); isScope(name) && len(scopes) > 0 {
@@ -173,8 +175,9 @@ func (s Set) time(name string) (t time.Time, found bool, err error) {
 	return time.Unix(int64(seconds), 0), true, nil
 }
 
-// Until returns when a token expires: its claim exp plus leeway for clock skew. It fails if that time has passed, or
-// if one of the claims named in starts, such as nbf, is in the future. The error text is worded to follow "the token".
+// Until returns when a token expires: its claim exp plus leeway for clock skew. It fails if that time has passed, or if
+// the token is not valid yet according to one of the given start claims, such as nbf. The error text completes a
+// sentence that begins with "the token".
 func (s Set) Until(now time.Time, leeway time.Duration, starts ...string) (time.Time, error) {
 	expiry, found, err := s.time("exp")
 	switch {
@@ -202,8 +205,8 @@ func Times(name string, t, now time.Time) string {
 	return fmt.Sprintf("%s is %s, and the server's time is %s", name, t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 }
 
-// Form says what kind of JWT a token is, for a refusal, or returns "" if it does not look like
-// one. The result contains nothing of the token but its algorithm.
+// Form describes what kind of JWT a token is, for an error message, or returns "" if it does not look like one. The
+// result contains nothing of the token but its algorithm.
 func Form(token string) string {
 	if !strings.HasPrefix(token, "eyJ") { // {" in base64
 		return ""
@@ -228,7 +231,7 @@ func Form(token string) string {
 	return "a JWT with the algorithm " + Quote(header.Texts("alg")...)
 }
 
-// Limits of what Quote shows.
+// Limits on the output of Quote.
 const (
 	maxQuotedBytes  = 200
 	maxQuotedValues = 4

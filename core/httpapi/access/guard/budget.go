@@ -19,7 +19,8 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// account names a budget. A subject has one for each rule, whatever credentials it uses.
+// account is the key of a budget, which tracks the use of one limit. A subject has one account for each [[limit]] rule,
+// however many credentials it uses.
 type account struct {
 	rule   *limitRule
 	holder policy.Identity // zero for a shared limit
@@ -30,9 +31,9 @@ type account struct {
 type budget struct {
 	shard    *budgetShard
 	limit    *policy.Limit // the limit that rate is configured for
-	rate     *rate.Limiter // nil: any
+	rate     *rate.Limiter // nil if the request rate is unlimited
 	open     int           // requests that have not ended
-	followed int           // streams that they follow
+	followed int           // streams that those requests follow
 }
 
 // setLimit applies a new limit to the budget, and keeps its current usage.
@@ -75,7 +76,8 @@ func (e entry) release() {
 	e.budget.followed -= e.followed
 }
 
-// follow changes the number of followed streams. It returns the limit that forbids this, or 0.
+// follow changes the number of followed streams. If the new number would exceed the limit, it changes nothing and
+// returns that limit. Otherwise it returns 0.
 func (e *entry) follow(streams int) (exceeded int) {
 	b := e.budget
 	b.shard.Lock()
@@ -112,8 +114,8 @@ func (all entries) follow(streams int) error {
 }
 
 const (
-	// maxBudgets bounds the budgets without a request in progress. The others are never evicted; the
-	// server's limits on connections and live reads bound them.
+	// maxBudgets bounds the number of idle budgets: those without a request in progress. Budgets in use are never
+	// evicted; the server's limits on connections and live reads bound their number.
 	maxBudgets = 100_000
 
 	// evictionSample is how many budgets an eviction compares.
@@ -123,7 +125,7 @@ const (
 	retryConcurrent = time.Second
 )
 
-// budgets holds all budgets of a guard. It outlives a Reset.
+// budgets holds all budgets of a guard. Guard.Reset does not discard it.
 type budgets struct {
 	seed   maphash.Seed
 	shards [shards]budgetShard
@@ -142,8 +144,8 @@ func newBudgets() *budgets {
 	return all
 }
 
-// acquire charges a request for name to all of the client's accounts that cover its bucket, or to none if one is
-// exhausted. The caller releases the entries when the request has ended.
+// acquire charges a request to all of the client's accounts that apply to the bucket of the named resource. If one
+// account is exhausted, it charges none. The caller releases the entries when the request has ended.
 func (all *budgets) acquire(accounts []account, name string, clock func() time.Time) (entries, error) {
 	if len(accounts) == 0 {
 		return nil, nil
@@ -168,7 +170,7 @@ func (all *budgets) acquire(accounts []account, name string, clock func() time.T
 	return acquired, nil
 }
 
-// refund undoes the entries of a request that another limit has refused.
+// refund undoes the charges of a request that passed these limits but was refused by another one.
 func (all entries) refund(now time.Time) {
 	for _, e := range all {
 		if e.reserved != nil {
@@ -206,8 +208,8 @@ func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
 	return e, 0
 }
 
-// evict deletes the least used of some budgets without a request in progress. It reports whether there
-// was one.
+// evict samples the budgets that have no request in progress, and deletes the one that has used the least of its burst.
+// It returns false if it found none.
 func (s *budgetShard) evict(now time.Time) bool {
 	var victim account
 	least, seen := math.Inf(1), 0
@@ -226,7 +228,7 @@ func (s *budgetShard) evict(now time.Time) bool {
 	return victim.rule != nil
 }
 
-// retain deletes the budgets whose rule is not in rules, and applies the new limits to the others.
+// retain deletes the budgets whose rule is no longer among the given rules, and applies the new limits to the others.
 func (all *budgets) retain(rules limitRules, now time.Time) {
 	for i := range all.shards {
 		s := &all.shards[i]
@@ -242,23 +244,24 @@ func (all *budgets) retain(rules limitRules, now time.Time) {
 	}
 }
 
-// limitRule is the identity of a [[limit]] across reloads. Rules have no names, so a rule is the same
-// as long as it selects the same requests.
+// limitRule identifies a [[limit]] rule across reloads of the policy file, so that its budgets survive them. Rules have
+// no names, so a rule counts as the same as long as it selects the same requests.
 type limitRule struct {
 	selector string
 	position int                          // index in the newest policy file; only Reset uses it
-	limit    atomic.Pointer[policy.Limit] // the newest numbers
+	limit    atomic.Pointer[policy.Limit] // the rule's values in the newest policy file
 }
 
-// limitRules has the identity of each limit of a policy.
+// limitRules maps each limit of a policy file to the limitRule that identifies it across reloads.
 type limitRules map[*policy.Limit]*limitRule
 
 func selectorOf(l *policy.Limit) string {
 	return fmt.Sprintf("%#v %t %t %q", l.Who, l.Public, l.Shared, l.Bucket)
 }
 
-// inherit returns the identities of a new policy's limits, which inherit those of old where they can.
-// Among several rules with one selector, a rule inherits from the one that is most like it.
+// inherit maps the limits of a reloaded policy file to limitRules. It reuses the previous limitRule, and with it the
+// budgets, of a rule that selects the same requests. If there are several, it prefers one with the same values, and
+// then one that limits the same quantities.
 func (old limitRules) inherit(limits []*policy.Limit) limitRules {
 	free := make(map[string][]*limitRule)
 	for _, rule := range slices.SortedFunc(maps.Values(old), func(a, b *limitRule) int { return cmp.Compare(a.position, b.position) }) {
@@ -291,7 +294,7 @@ func sameNumbers(a, b *policy.Limit) bool {
 	return a.Rate == b.Rate && a.Burst == b.Burst && a.Concurrent == b.Concurrent && a.Followed == b.Followed
 }
 
-// sameKind reports whether both limit the same things.
+// sameKind reports whether two rules limit the same quantities: rate, concurrency and followed streams.
 func sameKind(a, b *policy.Limit) bool {
 	return (a.Rate > 0) == (b.Rate > 0) && (a.Concurrent > 0) == (b.Concurrent > 0) && (a.Followed > 0) == (b.Followed > 0)
 }
@@ -319,7 +322,7 @@ type refusals struct {
 	log     *slog.Logger
 	allowed *rate.Limiter
 	total   atomic.Int64
-	skipped atomic.Int64 // since the last line
+	skipped atomic.Int64 // refusals not logged since the last log line
 }
 
 func newRefusals(log *slog.Logger) refusals {

@@ -16,8 +16,8 @@ import (
 // client is the cached identity, permissions and accounts of a credential's holder.
 type client struct {
 	subject  string
-	name     string    // as in access.Grant.Client
-	until    time.Time // zero: for ever
+	name     string    // the value for access.Grant.Client
+	until    time.Time // when the credential expires; zero: never
 	grants   *policy.Grants
 	accounts []account
 }
@@ -29,7 +29,7 @@ func (s *state) client(p *policy.Principal) *client {
 	c := &client{grants: s.rules.Grants(p), accounts: s.accounts(p)}
 	if p != nil {
 		c.subject, c.until = p.Subject, p.Until
-		c.name = string(p.Kind) + " " + p.Subject // no address has a space
+		c.name = string(p.Kind) + " " + p.Subject // the space keeps it distinct from anonymous clients, which are named by address
 	}
 	return c
 }
@@ -47,7 +47,8 @@ func (g *Guard) identify(s *state, r *http.Request) (*client, error) {
 	return g.clientOf(s, credential, g.options.Now())
 }
 
-// clientOf returns the client whose credential is valid at now. Errors are as in identify.
+// clientOf returns the client that holds a credential, if the credential is valid at the given time. It returns the
+// same errors as Guard.identify.
 func (g *Guard) clientOf(s *state, credential string, now time.Time) (*client, error) {
 	if len(credential) > maxCredential {
 		return nil, invalidCredential(fmt.Errorf("the token is too long: it has %d bytes, and the limit is %d", len(credential), maxCredential))
@@ -93,7 +94,7 @@ func (g *Guard) authenticate(credential string, now time.Time) (*policy.Principa
 	return nil, invalidCredential(errors.New("the token is not known"))
 }
 
-// Known clients are spread over shards, so that requests do not wait for each other.
+// The cache of authenticated clients is split into shards with separate locks, to reduce contention.
 const (
 	shards   = 64
 	perShard = 256

@@ -3,7 +3,7 @@
 //
 // An authenticated client is cached until its credential expires or Reset is called. Reset must be called after each
 // change to the rules or to the credentials that the authenticators accept. A request with a known credential costs a
-// hash and two look-ups. Budgets outlive a Reset, and reads in progress are authorized again.
+// hash and two look-ups. Reset keeps each client's usage of its limits, and authorizes the reads in progress again.
 package guard
 
 import (
@@ -20,10 +20,9 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// Authenticator returns the principal of a credential that is valid at now, or nil if it does
-// not know this kind of credential. The error is a reason for the client that does not contain the
-// credential. It means 401, unless it wraps an *access.Throttled or access.ErrUnverifiable. It may be
-// called concurrently.
+// Authenticator returns the principal of a credential that is valid at the given time, or nil if it does not know this
+// kind of credential. The error is a reason for the client that does not contain the credential. It means 401, unless
+// it wraps an *access.Throttled or access.ErrUnverifiable. It may be called concurrently.
 type Authenticator func(credential string, now time.Time) (*policy.Principal, error)
 
 // Options configure a Guard. All but IsPublic are required.
@@ -43,7 +42,7 @@ type Guard struct {
 	refusals refusals
 	budgets  *budgets
 	leases   *leases
-	reset    sync.Mutex // files and keys change independently
+	reset    sync.Mutex // serializes Reset, because policy files and keys are reloaded independently
 }
 
 // state is derived from the current rules and credentials. Reset replaces it.
@@ -124,7 +123,7 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 	return grant, nil
 }
 
-// grantFollowing completes the grant for a list or a prefix.
+// grantFollowing completes the grant of a request that follows a list of streams, or all streams with a prefix.
 func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p permit, acquired entries) {
 	if p.credential != "" {
 		grant.Watch = g.leases.watch(s, p)
@@ -169,7 +168,7 @@ func (g *Guard) isVisibleToAll(s *state, op access.Operation, name string) bool 
 	return g.isPublic(s, access.Read, name) || errors.Is(s.public.grants.Decide(op, name), access.ErrDenied)
 }
 
-// isExempt reports whether a request needs no credential of this guard.
+// isExempt reports whether a request is allowed without authentication by this guard.
 func (g *Guard) isExempt(s *state, r *http.Request, op access.Operation, name string) bool {
 	switch op {
 	case access.Administer:
@@ -185,7 +184,8 @@ func (g *Guard) hasSecret(r *http.Request) bool {
 	return secret != "" && subtle.ConstantTimeCompare([]byte(secret), []byte(access.Credential(r))) == 1
 }
 
-// subscriptions is the path of requests that also ask to append, because of a wake stream.
+// subscriptions is the path prefix of subscription requests. A PUT there can also be checked for access.Append, on the
+// stream that receives the subscription's wakes, and must not be mistaken for the PUT of a snapshot.
 const subscriptions = "/v1/stream/__ds/subscriptions/"
 
 // isSnapshotOrTrim reports whether a request publishes a snapshot of a stream, or trims a stream.
@@ -201,13 +201,13 @@ func isTransactionPart(r *http.Request, name string) bool {
 	return strings.HasSuffix(r.URL.Path, transaction) && !strings.HasSuffix(name, transaction)
 }
 
-// isKeySet reports whether a webhook's receiver reads the keys that sign its wakes.
+// isKeySet reports whether the request reads jwks.json, the public keys with which receivers verify webhook signatures.
 func isKeySet(r *http.Request, name string) bool {
 	return strings.HasSuffix(name, "/__ds/jwks.json") && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
-// hasWakeToken reports whether the credential of a request is the token of a wake, which its
-// handler checks.
+// hasWakeToken reports whether the request is a subscription's ack, callback or release. These carry the token that was
+// issued with the subscription's wake, which their handler checks.
 func hasWakeToken(r *http.Request, name string) bool {
 	action := name[strings.LastIndexByte(name, '/')+1:]
 	return r.Method == http.MethodPost && (action == "ack" || action == "callback" || action == "release")
@@ -232,8 +232,8 @@ const realm = `Bearer realm="ursula"`
 // maxDescription bounds the reason in WWW-Authenticate. Proxies refuse responses with large headers.
 const maxDescription = 800
 
-// missingCredential is the refusal of a request without a credential. It does not show the Authorization
-// header, which may be a bare token.
+// missingCredential returns the error for a request without a credential. The error does not quote the Authorization
+// header, which may hold a secret token that only lacks the "Bearer" prefix.
 func missingCredential(r *http.Request) error {
 	reason := "send a token as the header 'Authorization: Bearer TOKEN', or as the query parameter 'token'"
 	if r.Header.Get("Authorization") != "" {

@@ -14,44 +14,45 @@ const (
 	// sweepPeriod is the time between two checks of all reads in progress.
 	sweepPeriod = time.Second
 
-	// maxUnverified is how many sweeps a read may wait for its credential to be verified again after a
-	// Reset. Then it ends, and the client's next request is decided as any other. Without this bound a
-	// slow identity provider would delay every revocation.
+	// maxUnverified is how many periodic checks (sweeps) a read may continue for while its credential has not been
+	// verified again after Guard.Reset. Then the read is ended, and the client's next request is authorized from
+	// scratch. Without this bound a slow identity provider would delay every revocation.
 	maxUnverified = 4
 )
 
 // permit records how a read was authorized, so that the decision can be repeated.
 type permit struct {
-	op         access.Operation // Read, or Follow or ReadAll for a list or a prefix
+	op         access.Operation // Read for one stream, Follow for a list of streams, ReadAll for a prefix
 	name       string
 	credential string    // "" if the stream is public
 	at         time.Time // of the decision
-	until      time.Time // the expiry that was known then
+	until      time.Time // the credential's expiry as known at that time
 }
 
-// lease is a read in progress.
+// lease tracks a read in progress, so that the read can be ended if its permission is revoked.
 type lease struct {
 	permit
 	live       bool
 	verdict    atomic.Pointer[verdict] // latest verification of the credential
 	unverified atomic.Int32            // sweeps since the verdict became outdated
 	ended      atomic.Bool
-	seen       *revision // last revision, for a lease from notify; otherwise nil. Only sweep uses it
+	seen       *revision // last revision observed; nil unless leases.notify created the lease. Only sweep uses it
 
 	mu      sync.Mutex
 	revoked func()    // nil after the read has ended
-	called  time.Time // when revoked was called last
+	called  time.Time // when the callback was last called
 }
 
-// verdict says whether a credential permits a read, according to one generation of the guard's state.
+// verdict says whether a credential permits a read, under one version of the rules and credentials (state.generation).
 type verdict struct {
 	generation uint64
 	allowed    bool
 	until      time.Time
 }
 
-// leases ends the reads whose permission is gone. One timer serves all of them, and runs only while
-// there are any. A sweep compares a few words for each read; credentials are verified only after a Reset.
+// leases ends the reads whose permission is gone. One timer serves all of them, and runs only while there are any. Its
+// periodic check (sweep) only compares a few fields of each read; credentials are verified again only after
+// Guard.Reset.
 type leases struct {
 	guard     *Guard
 	verifying atomic.Bool
@@ -61,7 +62,7 @@ type leases struct {
 	armed bool // a sweep is due or running
 }
 
-// watch returns the access.Grant.Watch of a read that s has allowed.
+// watch returns the function for access.Grant.Watch, for a read that was allowed under state s.
 func (ls *leases) watch(s *state, p permit) func(live bool, revoked func()) (stop func()) {
 	generation := s.generation
 	return func(live bool, revoked func()) func() {
@@ -71,7 +72,8 @@ func (ls *leases) watch(s *state, p permit) func(live bool, revoked func()) (sto
 	}
 }
 
-// revision identifies the inputs that determine which streams of a bucket a valid credential may read.
+// revision captures everything that determines which streams of a bucket a valid credential may read: the version of
+// the rules, and whether the bucket is public. While it is unchanged, so are the permissions.
 type revision struct {
 	generation uint64
 	public     bool
@@ -81,7 +83,8 @@ func (ls *leases) revision(s *state, name string) revision {
 	return revision{s.generation, ls.guard.inPublicBucket(name)}
 }
 
-// notify returns the access.Grant.Notify of a list that s has allowed.
+// notify returns the function for access.Grant.Notify, for a request that follows a list of streams and was allowed
+// under state s.
 func (ls *leases) notify(s *state, name string) func(changed func()) (stop func()) {
 	seen := ls.revision(s, name)
 	return func(changed func()) func() {
@@ -100,7 +103,8 @@ func (ls *leases) add(l *lease) (stop func()) {
 	return func() { ls.remove(l) }
 }
 
-// observe calls the callback of a lease from notify if the revision has changed.
+// observe runs the lease's callback if the revision differs from the last one observed. It is only for leases that
+// leases.notify created.
 func (l *lease) observe(now revision) {
 	if *l.seen == now {
 		return
@@ -122,7 +126,8 @@ func (ls *leases) remove(l *lease) {
 	l.mu.Unlock()
 }
 
-// revoke ends a read. The calls are a period apart, because a read has until the second one to end cleanly.
+// revoke ends a read by running its callback. The first call asks the read to finish cleanly and the second aborts it,
+// so calls are at least sweepPeriod apart, to give the read time to finish.
 func (l *lease) revoke() {
 	l.ended.Store(true)
 	l.mu.Lock()
@@ -166,21 +171,24 @@ func (ls *leases) reverifyAll() {
 	ls.startVerifying(slices.DeleteFunc(all, func(l *lease) bool { return l.credential == "" || l.ended.Load() }))
 }
 
-// startVerifying does nothing while other reads are being verified. The next sweep then tries again.
+// startVerifying authorizes the given reads again in the background. It does nothing if a verification is already
+// running; the next sweep then tries again.
 func (ls *leases) startVerifying(outdated []*lease) {
 	if len(outdated) > 0 && ls.verifying.CompareAndSwap(false, true) {
 		go ls.verify(outdated)
 	}
 }
 
-// mayContinue reports whether a read may continue, and counts the sweep if its verdict is outdated.
+// mayContinue reports whether a read may continue, and increments l.unverified if the read has not been authorized
+// again since the last Guard.Reset.
 func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 	if l.credential == "" {
 		return ls.guard.isPublic(s, access.Read, l.name)
 	}
 	v := l.verdict.Load()
-	// The content of a response that is not live was fixed while the credential was valid. If the known
-	// expiry cut it off, a slow client with short-lived tokens could never complete it.
+	// A read that is not live may outlast the expiry that its credential had at the start, because its content was
+	// determined while the credential was valid. Otherwise a slow client with short-lived tokens could never complete a
+	// download. An expiry that has changed since the start does apply.
 	expires := !v.until.IsZero() && (l.live || !v.until.Equal(l.until))
 	if !v.allowed || expires && !now.Before(v.until) {
 		return false
@@ -192,7 +200,7 @@ func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 // are refused.
 func (ls *leases) verify(outdated []*lease) {
 	defer ls.verifying.Store(false)
-	refusedBy := make(map[string]*state) // by credential: the guard itself remembers only valid ones
+	refusedBy := make(map[string]*state) // caches refused credentials, because the guard caches only valid ones
 	for _, l := range outdated {
 		s := ls.guard.state.Load()
 		v := &verdict{generation: s.generation}

@@ -18,8 +18,7 @@ const (
 	manage
 )
 
-// operation returns the set with one operation, or none for those that are not about a
-// stream or bucket.
+// operation returns the set that contains only op. The set is empty if op does not apply to a stream or bucket.
 func operation(op access.Operation) operations {
 	switch op {
 	case access.Read, access.ReadAll:
@@ -44,7 +43,7 @@ type grant struct {
 // Grants are the permissions of one principal.
 type Grants struct {
 	streams       []grant
-	prefix        grant    // of a signed URL: all names that begin with its name, whatever the segments
+	prefix        grant    // of a signed URL for a prefix, which may end in the middle of a path segment
 	subscriptions []string // ids, or beginnings of ids that end in "*"
 	administer    bool
 	single        bool // the grants are for one stream, whose name may look like a pattern
@@ -53,8 +52,9 @@ type Grants struct {
 // Decide returns nil, access.ErrDenied or access.ErrHidden. Op and name are as for
 // access.Policy.
 //
-// A principal that may do anything with a stream may know that it exists. Create, ReadAll and Manage are denied rather
-// than hidden, because their refusal reveals nothing about any stream.
+// The error is ErrDenied if the principal has at least one permission on the stream, and so may know that it exists,
+// and otherwise ErrHidden. Create, ReadAll and Manage never get ErrHidden, because their refusal reveals nothing about
+// any stream.
 func (g *Grants) Decide(op access.Operation, name string) error {
 	switch op {
 	case access.Administer:
@@ -92,7 +92,8 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 	return access.ErrHidden
 }
 
-// seesTransaction reports whether name is the transaction of an affinity key below which the principal may use a stream.
+// seesTransaction reports whether the name has the form "bucket/key/$transaction", and the principal has a permission
+// on some stream with that affinity key.
 func (g *Grants) seesTransaction(name string) bool {
 	key, found := strings.CutSuffix(name, "/$transaction")
 	if !found || bucketOf(name) == DefaultBucket {
@@ -106,8 +107,8 @@ func (g *Grants) seesTransaction(name string) bool {
 }
 
 // mayConfigureBuiltIn reports whether the principal may change the settings of the built-in bucket, which can make all
-// its streams public or trim them. In release 0.2 a rule to manage all buckets gave no access to those streams, so
-// such a rule suffices only if the principal may also read and delete them.
+// its streams public or trim them. In release 0.2, a rule to manage all buckets gave no access to those streams, and an
+// upgrade must not widen it. So such a rule suffices only if the principal may also read and delete the streams.
 func (g *Grants) mayConfigureBuiltIn() bool {
 	var may operations
 	for _, granted := range g.streams {
@@ -130,7 +131,8 @@ func allowedIf(allowed bool) error {
 	return access.ErrDenied
 }
 
-// maySubscribe decides about "bucket/__ds/subscriptions/ID" and what is below it, and about the list of subscriptions.
+// maySubscribe reports whether the principal may use the named path: the list of subscriptions, or
+// "bucket/__ds/subscriptions/ID" or a path below it.
 func (g *Grants) maySubscribe(name string) bool {
 	if name == DefaultBucket+"/__ds/subscriptions" {
 		return len(g.subscriptions) > 0

@@ -11,7 +11,8 @@ import (
 	"github.com/pelletier/go-toml/v2"
 )
 
-// maxAlternatives limits how many tables one table with arrays may stand for.
+// maxAlternatives limits how many rules one TOML table may expand to. A table with arrays of alternatives becomes one
+// rule for each combination.
 const maxAlternatives = 1000
 
 // Lists says which keys of a file's tables take both a string and an array of strings.
@@ -20,7 +21,8 @@ type Lists struct {
 	Alternatives []string // keys of strings: an array repeats the table for each item
 }
 
-// Numbers maps the index of each decoded table to its number in the file, by the name of the tables.
+// Numbers lets error messages refer to a TOML table by its position in the file, although one table may have been
+// expanded into several. For each table name, it maps the index of a decoded table to that position.
 type Numbers map[string][]int
 
 // Of returns the number in the file, starting at 1, of the decoded table i.
@@ -31,9 +33,9 @@ func (n Numbers) Of(kind string, i int) int {
 	return i + 1
 }
 
-// DecodeLists is Decode for a file that consists of arrays of tables, in which the keys named in lists may be a string
-// or an array. The TOML library has one type for each key, so tables in another notation are rewritten first. Their
-// errors name the table, not the line.
+// DecodeLists is like Decode, for a file that consists of arrays of TOML tables. The keys that the lists argument names
+// may each hold a string or an array. The TOML library accepts only one type for each key, so tables that use the other
+// type are rewritten first. Errors in such a file name the table instead of the line.
 func DecodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err error) {
 	plainErr := Decode(raw, &file)
 	if plainErr == nil {
@@ -84,7 +86,9 @@ func withoutLine(err error) error {
 	return at
 }
 
-// rewrite returns the tables in plain notation that a table stands for, and whether it uses another notation.
+// rewrite converts a TOML table to the types that the decoder expects. It wraps a single string in an array for the
+// keys in l.Items, and repeats the table for each array item of the keys in l.Alternatives. It also reports whether it
+// changed anything.
 func (l Lists) rewrite(table map[string]any) (tables []map[string]any, changed bool, err error) {
 	for _, key := range l.Items {
 		if item, ok := table[key].(string); ok {

@@ -36,7 +36,7 @@ func Parse(text []byte) (*Rules, error) {
 			return
 		}
 		err = fmt.Errorf("[[%s]] %d: %w", kind, numbers.Of(kind, i), err)
-		if !slices.ContainsFunc(problems, func(other error) bool { return other.Error() == err.Error() }) { // alternatives repeat it
+		if !slices.ContainsFunc(problems, func(other error) bool { return other.Error() == err.Error() }) { // a table may expand to many rules
 			problems = append(problems, err)
 		}
 	}
@@ -61,7 +61,8 @@ func Parse(text []byte) (*Rules, error) {
 	return r, errors.Join(problems...)
 }
 
-// Decode reads TOML in any encoding and refuses unknown keys. Errors say where they are.
+// Decode reads TOML in any text encoding that package textfile supports, and refuses unknown keys. Errors include the
+// line number.
 func Decode(raw []byte, into any) error {
 	text, err := textfile.Decode(raw)
 	if err != nil {
@@ -141,8 +142,8 @@ func (l *Limit) check() error {
 	return nil
 }
 
-// Warnings lists the rules that probably do not do what their author meant. They are no errors,
-// because earlier releases accept them.
+// Warnings lists the rules that probably do not do what their author meant. They are not errors, because earlier
+// releases accept them.
 func (r *Rules) Warnings() []string { return r.warnings }
 
 func (f *file) warnings(numbers Numbers) (all []string) {
@@ -151,7 +152,7 @@ func (f *file) warnings(numbers Numbers) (all []string) {
 			return
 		}
 		text := fmt.Sprintf("[[%s]] %d: ", kind, numbers.Of(kind, i)) + fmt.Sprintf(format, args...)
-		if !slices.Contains(all, text) { // alternatives repeat it
+		if !slices.Contains(all, text) { // a table may expand to many rules
 			all = append(all, text)
 		}
 	}

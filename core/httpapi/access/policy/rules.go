@@ -1,12 +1,12 @@
-// Package policy decides who may do what: from the rules of a policy file and a
-// principal, without a clock, a request or the network.
+// Package policy decides who may do what. It uses only the rules of a policy file and the principal (the authenticated
+// client), and needs no clock, request or network.
 //
 // Parse reads the rules. Rules.Grants selects those that apply to a principal, once for each credential. Grants.Decide
 // then answers for each request.
 //
-// Names are those that package access passes to a Policy: decoded, and compared byte by byte. Names of streams have no
-// empty segments and no dots as segments, so a prefix of whole segments defines a subtree that no alternative spelling
-// of a name can escape or enter.
+// Names are those that package access passes to a Policy: decoded, and compared byte by byte. Stream names have no
+// empty, "." or ".." segments, so each stream has only one spelling. A client therefore cannot bypass a rule for a path
+// prefix by spelling a name differently.
 package policy
 
 import (
@@ -34,8 +34,8 @@ type allowRule struct {
 	administer    bool
 }
 
-// Default returns the rules without a policy file: each principal may do everything with
-// streams, buckets and subscriptions.
+// Default returns the rules that apply if there is no policy file: each principal may do everything with streams,
+// buckets and subscriptions.
 func Default() *Rules {
 	all := []grant{{streamSet{anyBucket, true}, read | appends | create | remove | manage}}
 	return &Rules{allow: []allowRule{{who: Who{Subject: Everyone}, streams: all, subscriptions: []string{"*"}}}}
@@ -113,16 +113,16 @@ type Limit struct {
 	Bucket     string  `toml:"bucket"`              // empty: all buckets together; see BucketOf
 	Shared     bool    `toml:"shared"`              // one budget for all matching principals, instead of one for each subject
 	Rate       float64 `toml:"requests-per-second"` // 0: any
-	Burst      int     `toml:"burst"`               // requests at once; default: those of a second
+	Burst      int     `toml:"burst"`               // largest burst of requests; default: one second's worth
 	Concurrent int     `toml:"concurrent"`          // requests at a time, live reads included; 0: any
-	Followed   int     `toml:"followed-streams"`    // streams in the lists that are followed at a time, a prefix counting as one; 0: any
+	Followed   int     `toml:"followed-streams"`    // streams followed at a time by multi-stream requests; a prefix counts as one; 0: any
 }
 
 // Only holds the permissions of a signed URL.
 type Only struct {
 	Bucket string // "" is the default bucket
 	Stream string // path in the bucket, with the affinity key if there is one
-	Prefix bool   // Stream is the beginning of the paths of many streams. It has no "*"
+	Prefix bool   // Stream is a path prefix, without a trailing "*"
 	May    []string
 }
 
@@ -144,11 +144,12 @@ func (o *Only) grants() []grant {
 // Signed reports whether these are the grants of a signed URL, for a stream or a prefix.
 func (g *Grants) Signed() bool { return g.single || g.prefix.may != 0 }
 
-// EachBucket is the bucket of a limit that has a separate budget for each bucket.
+// EachBucket is the value of Limit.Bucket for a limit that has a separate budget for each bucket.
 const EachBucket = anyBucket
 
 // BucketOf returns the bucket in which a limit applies to a principal, who may be nil: a name, EachBucket, or "" for
-// all buckets together. A variable without a value stays as it is, and is no bucket's name.
+// all buckets together. If the bucket is a variable such as {claims.tenant} and the principal has no value for it, the
+// variable is returned unexpanded, and so matches no bucket.
 func (l *Limit) BucketOf(who *Principal) string {
 	if who == nil {
 		return l.Bucket

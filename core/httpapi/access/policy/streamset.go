@@ -22,9 +22,9 @@ type streamSet struct {
 	tree bool
 }
 
-// covers reports whether the set contains a stream. If name is a pattern, it reports whether the set contains every
-// stream that the pattern matches. The same comparison works for both, because wildcards are whole segments and the
-// set's path has none.
+// covers reports whether the set contains a stream. If the name is a pattern with wildcards, it reports whether the set
+// contains every stream that the pattern matches. One prefix comparison handles both cases: the set's path has no
+// wildcards, so a pattern begins with that path only if all its wildcards lie below it.
 func (p streamSet) covers(name string) bool {
 	path := p.name
 	if below, found := strings.CutPrefix(path, anyBucket); found {
@@ -39,7 +39,7 @@ func bucketOf(name string) string {
 	return bucket
 }
 
-// parseStreamSet reads "a/b" or "a/b/**" or "**". Variables stay as they are.
+// parseStreamSet reads "a/b" or "a/b/**" or "**". It does not expand variables such as {subject}.
 func parseStreamSet(bucket, text string) (streamSet, error) {
 	if bucket == "" {
 		bucket = DefaultBucket
@@ -108,7 +108,7 @@ func (p streamSet) resolve(who *Principal) (streamSet, bool) {
 			continue
 		}
 		value := who.valueOf(segment)
-		// The built-in bucket has the streams of all users, so it is no tenant's bucket.
+		// The built-in bucket has the streams of all users, so a variable must never expand to its name.
 		if !isPlain(value) || i == 0 && value == DefaultBucket {
 			return streamSet{}, false
 		}
@@ -127,15 +127,17 @@ func (p *Principal) valueOf(variable string) string {
 	return value
 }
 
-// isPlain reports whether a value is one segment that has no special meaning in a name or a pattern.
-// JSON decoding replaces invalid text with U+FFFD, so a value with it may be that of several principals.
+// isPlain reports whether a value is one segment that has no special meaning in a name or a pattern. JSON decoding
+// replaces invalid text with U+FFFD, so values with that character are refused: different principals could end up with
+// the same one.
 func isPlain(value string) bool {
 	special := func(r rune) bool { return r == '/' || r == '*' || r == unicode.ReplacementChar || r < ' ' }
 	return value != "" && value != "." && value != ".." && value != controlSegment && !strings.ContainsFunc(value, special)
 }
 
-// An id pattern of a rule may begin with a variable, as in "{claims.tenant}:*". The character after the variable
-// separates it from the rest of the id. A value that contains the separator gets no ids, since they could be another's.
+// A rule's pattern for subscription ids may begin with a variable, as in "{claims.tenant}:*". The character after the
+// variable separates it from the rest of the id. If a principal's value contains that separator, the pattern grants
+// nothing: otherwise tenant "a:b" would get the ids "a:b:*", which also belong to tenant "a".
 
 // cutVariable splits an id pattern after the variable that it begins with. variable is "" if there is none.
 func cutVariable(pattern string) (variable, rest string) {
@@ -146,7 +148,8 @@ func cutVariable(pattern string) (variable, rest string) {
 	return pattern[:end], pattern[end:]
 }
 
-// checkIDPattern returns why the variables of a pattern cannot be filled in. Such a pattern is taken literally, as in release 0.2.
+// checkIDPattern returns an error if a pattern for subscription ids uses variables in a way that cannot be expanded.
+// Such a pattern is taken literally, as in release 0.2.
 func checkIDPattern(pattern string) error {
 	variable, rest := cutVariable(pattern)
 	switch {
@@ -168,5 +171,5 @@ func resolveIDPattern(pattern string, who *Principal) (string, bool) {
 	return value + rest, isPlain(value) && (rest == "" || !strings.Contains(value, rest[:1]))
 }
 
-// Subscriptions returns the ids that the principal may use, as in access.Grant.
+// Subscriptions returns the subscription ids that the principal may use, in the format of access.Grant.Subscriptions.
 func (g *Grants) Subscriptions() []string { return g.subscriptions }

@@ -41,7 +41,7 @@ type Who struct {
 	Credential Kind           `toml:"credential"`
 	Subject    string         `toml:"subject"` // Everyone: each valid credential
 	Group      string         `toml:"group"`
-	Claims     map[string]any `toml:"claims"` // after check, all values are strings
+	Claims     map[string]any `toml:"claims"` // Who.check converts all values to strings
 }
 
 // Everyone is the subject that stands for all principals.
@@ -86,7 +86,8 @@ func (w *Who) check() error {
 	return err
 }
 
-// flatten adds the values of a TOML table to texts. Nested tables give names with dots.
+// flatten converts the values of a TOML table to strings, and adds them to the texts map. The keys of nested tables are
+// joined with dots.
 func flatten(texts map[string]any, prefix string, table map[string]any) error {
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		name := prefix + key

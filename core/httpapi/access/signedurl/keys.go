@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	minSecret  = 32 // bytes, as the hash
+	minSecret  = 32 // bytes; the size of a SHA-256 hash
 	maxSecrets = 8
 )
 
@@ -20,10 +20,11 @@ var ErrNoSecret = errors.New("0 secrets")
 // Keys are the secrets of a key file. The first one signs; all are accepted for verification.
 type Keys [][]byte
 
-// ParseKeys reads a key file in any encoding: a secret in each line. The text itself is the secret.
+// ParseKeys reads a key file in any supported text encoding, with one secret on each line. The line's text is used as
+// the secret, without hex or base64 decoding.
 //
 // Earlier releases treated a BOM before a secret as part of the secret, and so may a backend that reads the same file.
-// The secret with its BOM is therefore accepted too, and never signs.
+// Tokens signed with the secret and its BOM are therefore accepted too, but that form is never used to sign.
 func ParseKeys(raw []byte) (Keys, error) {
 	text, err := textfile.DecodeSecrets(raw)
 	if err != nil {

@@ -2,8 +2,9 @@
 // servers share with an application's backend. A token permits some operations on one stream, or on all with a prefix,
 // until it expires, whatever the policy file says.
 //
-// The claims are "may", "exp", for logs and limits "sub", and the name of the stream: "stream" in the built-in
-// bucket, or "bucket" and "path" in any other. "prefix" takes the place of "stream" or "path". Any JWT library can make them.
+// The claims are "may" (the operations), "exp", "sub" (used for logs and limits), and the name of the stream. That name
+// is in "stream" for the built-in bucket, and in "bucket" and "path" for any other. A token for a prefix has "prefix"
+// instead of "stream" or "path". Any JWT library can create such tokens.
 //
 // A token for a bucket has no claim "stream" on purpose. Servers that predate "bucket" ignore unknown claims, so they
 // would open the stream with the same path in the built-in bucket. Without "stream" they refuse the token.
@@ -67,7 +68,7 @@ func (p *Permission) check() error {
 	return nil
 }
 
-// principal returns the holder of a token that has passed check.
+// principal returns the holder of a token. p.check must have succeeded.
 func (p *Permission) principal() *policy.Principal {
 	only, name := &policy.Only{Stream: p.Stream, May: p.May}, p.Stream
 	switch {
@@ -80,7 +81,7 @@ func (p *Permission) principal() *policy.Principal {
 	return &policy.Principal{Kind: policy.SignedURL, Subject: cmp.Or(p.Subject, "url:"+name), Until: p.Expiry.Time(), Only: only}
 }
 
-// Sign returns a token that is valid until expiry, to the second.
+// Sign returns a token that is valid until the given time, truncated to seconds.
 func (k Keys) Sign(p Permission, expiry time.Time) (string, error) {
 	p.Expiry = jwt.NewNumericDate(expiry)
 	if err := p.check(); err != nil {
@@ -93,8 +94,8 @@ func (k Keys) Sign(p Permission, expiry time.Time) (string, error) {
 	return jwt.Signed(signer).Claims(p).Serialize()
 }
 
-// Verify returns the principal of a token that is valid at now, or nil if the token is no JWT
-// with an HMAC. The error is for the client.
+// Verify returns the principal of a token that is valid at the given time, or nil if the token is not a JWT signed with
+// HS256. The error is for the client.
 func (k Keys) Verify(token string, now time.Time) (*policy.Principal, error) {
 	parsed, err := jwt.ParseSigned(token, []jose.SignatureAlgorithm{jose.HS256})
 	if err != nil {
@@ -115,8 +116,8 @@ func (k Keys) Verify(token string, now time.Time) (*policy.Principal, error) {
 	return p.principal(), nil
 }
 
-// permission returns what the claims of a token permit, if they are complete and valid at now.
-// A number is accepted where a name is expected, because backends often have numeric ids.
+// permission returns what the claims of a token permit, if they are complete and valid at the given time. A number is
+// accepted where a name is expected, because backends often have numeric ids.
 func permission(all claims.Set, now time.Time) (*Permission, error) {
 	var p Permission
 	for _, claim := range []struct {
@@ -124,7 +125,7 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 		into *string
 	}{{"stream", &p.Stream}, {"bucket", &p.Bucket}, {"path", &p.Path}, {"prefix", &p.Prefix}, {"sub", &p.Subject}} {
 		if claim.name == "prefix" && (p.Stream != "" || p.Path != "") {
-			continue // releases ignored the claim, and their tokens keep granting one stream
+			continue // earlier releases ignored "prefix", so a token that also names a stream still grants only that stream
 		}
 		text, ok := all.Text(claim.name)
 		_, isList := all[claim.name].([]any)
@@ -151,8 +152,9 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 	return &p, p.check()
 }
 
-// signatureError is the refusal of a token that no secret has signed. Some identity providers sign
-// with HS256 too, and their users have never heard of signed URLs.
+// signatureError returns the error for a token that none of the secrets has signed. Some identity providers also sign
+// with HS256. A token that seems to come from one gets a different message, because an error about signed URLs would
+// confuse its user.
 func signatureError(token *jwt.JSONWebToken) error {
 	var unverified claims.Set
 	if token.UnsafeClaimsWithoutVerification(&unverified) == nil && unverified["iss"] != nil && unverified["may"] == nil {

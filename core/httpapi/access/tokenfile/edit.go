@@ -19,8 +19,8 @@ func (t *Tokens) Entries() (all []Entry) {
 
 var errLayout = errors.New("the file does not have one [[token]] table for each entry: delete the entry with an editor")
 
-// Without returns decoded text without the entries for which remove is true. It keeps all other entries as they are written,
-// and every line that is only a comment.
+// Without takes the decoded text of a token file, and returns it without the [[token]] entries that the remove function
+// selects. It keeps all other entries as they are written, and every line that is only a comment.
 func Without(text []byte, remove func(Entry) bool) ([]byte, error) {
 	before, err := Parse(text)
 	if err != nil {

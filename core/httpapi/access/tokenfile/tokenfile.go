@@ -1,5 +1,5 @@
-// Package tokenfile authenticates clients by random tokens. Its file has their hashes, so that nobody who reads the
-// file can use them.
+// Package tokenfile authenticates clients by random tokens. The token file stores only their hashes, so reading the
+// file does not reveal the tokens.
 package tokenfile
 
 import (
@@ -39,7 +39,7 @@ func (e Entry) TOML() ([]byte, error) {
 		return nil, err
 	}
 	text, err := toml.Marshal(file{[]Entry{e}})
-	if !e.Expires.IsZero() { // go-toml omits every time
+	if !e.Expires.IsZero() { // with omitempty, go-toml omits even a nonzero time.Time
 		text = fmt.Appendf(text, "expires = %s\n", e.Expires.UTC().Format(time.RFC3339))
 	}
 	return append([]byte("\n"), text...), err
@@ -82,7 +82,7 @@ func Parse(text []byte) (*Tokens, error) {
 	return t, nil
 }
 
-// Warnings lists the entries that have no effect. They are no errors, because earlier releases accept them.
+// Warnings lists the entries that have no effect. They are not errors, because earlier releases accept them.
 func (t *Tokens) Warnings() (all []string) {
 	numbers := map[[sha256.Size]byte]int{}
 	for i, known := range t.known {
@@ -107,7 +107,7 @@ func (e *Entry) token() (t token, err error) {
 	return t, nil
 }
 
-// Find returns the client with a token, or nil. Its running time reveals nothing about the tokens.
+// Find returns the principal that holds the given token, or nil. Its running time reveals nothing about the tokens.
 func (t *Tokens) Find(text string) *policy.Principal {
 	hash := sha256.Sum256([]byte(text))
 	var found *policy.Principal
