@@ -46,9 +46,9 @@ type Files interface {
 // Certificates manages the TLS files for connections between nodes.
 type Certificates interface {
 	// Refresh renews the files that are due, using the CA in the secret that all nodes share.
-	Refresh(ctx context.Context, secret string) error
+	Refresh(ctx context.Context, caSecret string) error
 	// RefreshEdges renews the edges' certificate in the secret named edges if it is due, using the same CA.
-	RefreshEdges(ctx context.Context, secret, edges string) error
+	RefreshEdges(ctx context.Context, caSecret, edgeSecret string) error
 	// Complete reports whether all files exist.
 	Complete() bool
 	// Settings returns the server settings that point to the files.

@@ -19,11 +19,11 @@ import (
 // Builder creates the data directory that starts the new cluster.
 type Builder interface {
 	// Check returns why Build cannot succeed, as far as it can tell without changing anything.
-	Check(ctx context.Context, s Settings, r Request, into string) error
+	Check(ctx context.Context, s Settings, r Request, newDir string) error
 	// Build fills a new directory and returns its id. own is this machine's old directory, or "" if that must not be
 	// used. All nodes are stopped during the call, which can be repeated after an error. If Build moves the store's
 	// objects aside, it calls retiring with their new location before it deletes any.
-	Build(ctx context.Context, s Settings, r Request, own, into string, retiring func(to string) error) (disk string, err error)
+	Build(ctx context.Context, s Settings, r Request, oldDir, newDir string, onRetire func(to string) error) (disk string, err error)
 	// StoreIdentity returns a non-empty string that changes when the object store is taken over or claimed again.
 	StoreIdentity(ctx context.Context, s Settings) (string, error)
 }

@@ -134,9 +134,9 @@ func (b *balancer) shiftLoad(from, to int, why string) bool {
 // best returns the group whose move between two nodes reduces the squared deviations most, relative to the size of
 // the moved load. In a swap, back is the load that moves in the opposite direction. helps reports whether the gain
 // exceeds minGain without creating another imbalance.
-func (b *balancer) best(from, to int, back amounts) (best int, helps bool) {
+func (b *balancer) best(from, to int, reverseLoad amounts) (best int, helps bool) {
 	move := newMoveCost(&b.loads[from], &b.loads[to])
-	returned := move.size(&back)
+	returned := move.size(&reverseLoad)
 	best = noIndex
 	least := math.Inf(1)
 	for _, g := range b.movable[from] {
@@ -146,7 +146,7 @@ func (b *balancer) best(from, to int, back amounts) (best int, helps bool) {
 		}
 		net := group.weight
 		for kind := range net {
-			net[kind] -= back[kind]
+			net[kind] -= reverseLoad[kind]
 		}
 		cost := move.cost(&net) / (move.size(&group.weight) + returned)
 		if helps && cost >= least {
@@ -179,16 +179,16 @@ func (l *load) deviation(kind int) float64 { return (l.actual[kind] - l.target[k
 
 func (l *load) unit(kind int) float64 { return max(l.target[kind], minShares()[kind]) }
 
-func (l *load) add(more amounts, sign float64) {
-	for kind := range more {
-		l.actual[kind] += sign * more[kind]
+func (l *load) add(delta amounts, sign float64) {
+	for kind := range delta {
+		l.actual[kind] += sign * delta[kind]
 	}
 }
 
 // cost returns the change in the sum of squared deviations if more is added (sign 1) or removed (sign -1).
-func (l *load) cost(more amounts, sign float64) (cost float64) {
-	for kind := range more {
-		by := sign * more[kind] / l.unit(kind)
+func (l *load) cost(delta amounts, sign float64) (cost float64) {
+	for kind := range delta {
+		by := sign * delta[kind] / l.unit(kind)
 		cost += by * (2*l.deviation(kind) + by)
 	}
 	return cost
@@ -229,9 +229,9 @@ func (w *moveCost) size(of *amounts) (size float64) {
 
 // fits reports whether each deviation stays within the tolerance, or at least does not grow, if more is added (sign
 // 1) or removed (sign -1). The replica count may always deviate by less than one group.
-func (l *load) fits(more amounts, sign float64) bool {
-	for kind := range more {
-		off := math.Abs(l.deviation(kind) + sign*more[kind]/l.unit(kind))
+func (l *load) fits(delta amounts, sign float64) bool {
+	for kind := range delta {
+		off := math.Abs(l.deviation(kind) + sign*delta[kind]/l.unit(kind))
 		if off > tolerance && off > math.Abs(l.deviation(kind)) && (kind > 0 || off*l.unit(kind) >= 1) {
 			return false
 		}

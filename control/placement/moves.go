@@ -203,9 +203,9 @@ func (p *movePlanner) promote(g Group) bool {
 // joining. Writes of cold objects do not count a member until it is active, so two joining voters could form a
 // majority that lacks the newest objects. Joining members are promoted in id order, so that no two wait for each
 // other.
-func (p *movePlanner) waitsForJoiner(g Group, next Member) bool {
+func (p *movePlanner) waitsForJoiner(g Group, learner Member) bool {
 	return slices.ContainsFunc(p.Members, func(m Member) bool {
-		return m.State == membership.Joining && m.Reachable && m.ID < next.ID && g.votes(m.ID)
+		return m.State == membership.Joining && m.Reachable && m.ID < learner.ID && g.votes(m.ID)
 	})
 }
 

@@ -10,20 +10,20 @@ import (
 // Plan returns the next placement, and its changes with their reasons. If nothing needs to change, it returns the
 // current placement, now. A replica set changes by one node at a time, and only when the group's voters match it,
 // so most nodes in a set always know the group's leader.
-func Plan(v Input, now Placement) (next Placement, why []Change) {
-	next = now
-	if now.Groups != nil {
-		next.Groups = v.appendSets(now.Groups)
+func Plan(v Input, current Placement) (next Placement, why []Change) {
+	next = current
+	if current.Groups != nil {
+		next.Groups = v.appendSets(current.Groups)
 	} else if next.Groups = v.initialSets(); next.Groups == nil {
-		return now, nil
+		return current, nil
 	}
 	p := newPlanner(v, next.Groups)
 	for g := range p.groups {
 		p.repair(g)
 	}
 	p.balance()
-	if len(now.Groups) == len(next.Groups) && len(p.changes) == 0 {
-		return now, nil
+	if len(current.Groups) == len(next.Groups) && len(p.changes) == 0 {
+		return current, nil
 	}
 	next.Version++
 	next.Groups = slices.Clone(next.Groups)
@@ -36,11 +36,11 @@ func Plan(v Input, now Placement) (next Placement, why []Change) {
 // Extend adds a replica set for each group that the placement lacks, using the group's current voters. It leaves a
 // placement without replica sets unchanged. Unlike Plan it moves no replica, so it is safe while the members use
 // different stores.
-func Extend(v Input, now Placement) Placement {
-	if lists := v.appendSets(now.Groups); now.Groups != nil && len(lists) > len(now.Groups) {
-		return Placement{Version: now.Version + 1, Groups: lists}
+func Extend(v Input, current Placement) Placement {
+	if lists := v.appendSets(current.Groups); current.Groups != nil && len(lists) > len(current.Groups) {
+		return Placement{Version: current.Version + 1, Groups: lists}
 	}
-	return now
+	return current
 }
 
 // initialSets returns the first replica sets for a cluster that has none: the current voters of each group. It
@@ -288,15 +288,15 @@ func (p *planner) canExchange(g, out int) bool {
 // Forecast simulates planning until the placement is stable, assuming that nothing else changes. It returns the
 // final cluster state and placement, and all splits and changes that lead there. Changes in progress count as
 // complete.
-func Forecast(v Input, now Placement) (later Input, end Placement, why []fmt.Stringer) {
+func Forecast(v Input, current Placement) (later Input, end Placement, why []fmt.Stringer) {
 	v.Groups, v.Splitting = slices.Clone(v.Groups), false
 	for {
 		for i := range v.Groups {
-			if g := &v.Groups[i]; now.Groups != nil && g.Voters != nil && i < len(now.Groups) {
-				g.Voters, g.Settled = now.Of(g.ID, nil), true
+			if g := &v.Groups[i]; current.Groups != nil && g.Voters != nil && i < len(current.Groups) {
+				g.Voters, g.Settled = current.Of(g.ID, nil), true
 			}
 		}
-		next, changes := Plan(v, now)
+		next, changes := Plan(v, current)
 		for _, c := range changes {
 			why = append(why, c)
 		}
@@ -304,9 +304,9 @@ func Forecast(v Input, now Placement) (later Input, end Placement, why []fmt.Str
 		switch {
 		case due:
 			v, why = v.AfterSplit(split), append(why, split)
-		case next.Version == now.Version:
-			return v, now, why
+		case next.Version == current.Version:
+			return v, current, why
 		}
-		now = next
+		current = next
 	}
 }

@@ -67,19 +67,19 @@ func (p *planner) leaving(nodes []int) []int {
 
 // choose plans the best exchange of a node from the list out for a node from the list in. It only considers
 // exchanges that add fewer than crowding pairs of replicas in the same zone.
-func (p *planner) choose(g int, out, in []int, crowding int, why func(exchange) string) {
-	best := exchange{crowding: crowding}
+func (p *planner) choose(g int, out, in []int, crowdingLimit int, why func(exchange) string) {
+	best := exchange{crowding: crowdingLimit}
 	for _, o := range out {
 		if !p.canExchange(g, o) {
 			continue
 		}
 		for _, i := range in {
-			if x := p.exchange(g, o, i); x.crowding < crowding && (best.crowding == crowding || x.better(best)) {
+			if x := p.exchange(g, o, i); x.crowding < crowdingLimit && (best.crowding == crowdingLimit || x.better(best)) {
 				best = x
 			}
 		}
 	}
-	if best.crowding < crowding {
+	if best.crowding < crowdingLimit {
 		p.do(best, why(best))
 	}
 }

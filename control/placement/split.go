@@ -29,18 +29,18 @@ const (
 // must be reachable, because a split finishes only when all of them have the child's state on disk. No split starts
 // while members migrate between object stores: the child would get no replica set, and nodes would not know where
 // to find its objects.
-func NextSplit(v Input, now Placement) (next Split, due bool) {
-	if v.Splitting || len(v.Groups) >= membership.MaxGroups || now.Groups != nil && !v.Shared {
+func NextSplit(v Input, current Placement) (next Split, due bool) {
+	if v.Splitting || len(v.Groups) >= membership.MaxGroups || current.Groups != nil && !v.Shared {
 		return next, false
 	}
-	groups := slices.DeleteFunc(slices.Clone(v.Groups), func(g GroupLoad) bool { return !v.divisible(g, now) })
+	groups := slices.DeleteFunc(slices.Clone(v.Groups), func(g GroupLoad) bool { return !v.divisible(g, current) })
 	slices.SortStableFunc(groups, func(a, b GroupLoad) int {
 		return cmp.Or(cmp.Compare(b.Slots, a.Slots), cmp.Compare(b.Streams, a.Streams))
 	})
-	for _, why := range []func(GroupLoad) string{now.separate, tooLarge, v.tooFew(now)} {
+	for _, why := range []func(GroupLoad) string{current.separate, tooLarge, v.tooFew(current)} {
 		for _, g := range groups {
 			if reason := why(g); reason != "" {
-				return Split{Group: g.ID, All: g.ID == 0 && now.Groups != nil, Why: reason}, true
+				return Split{Group: g.ID, All: g.ID == 0 && current.Groups != nil, Why: reason}, true
 			}
 		}
 	}
@@ -49,11 +49,11 @@ func NextSplit(v Input, now Placement) (next Split, due bool) {
 
 // divisible reports whether the group can be split now: it has more than one slot, and its voters are reachable and
 // match the placement.
-func (v Input) divisible(g GroupLoad, now Placement) bool {
+func (v Input) divisible(g GroupLoad, current Placement) bool {
 	answers := func(id string) bool {
 		return slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.ID == id && n.Ready })
 	}
-	return g.Slots > 1 && g.Settled && len(g.Voters) > 0 && slices.Equal(sorted(g.Voters), now.Of(g.ID, sorted(g.Voters))) &&
+	return g.Slots > 1 && g.Settled && len(g.Voters) > 0 && slices.Equal(sorted(g.Voters), current.Of(g.ID, sorted(g.Voters))) &&
 		!slices.ContainsFunc(g.Voters, func(id string) bool { return !answers(id) })
 }
 
@@ -79,7 +79,7 @@ func tooLarge(g GroupLoad) string {
 // tooFew returns a function that gives a reason to split a group, or "", depending on whether the group has too
 // many slots for the cluster to have PerNode groups per node. When the cluster outgrows its number of groups, all
 // groups thus split, which doubles their number.
-func (v Input) tooFew(now Placement) func(GroupLoad) string {
+func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {
 		if n.holdsGroups() {
@@ -91,7 +91,7 @@ func (v Input) tooFew(now Placement) func(GroupLoad) string {
 	}
 	most := 1.1 * float64(slots) / float64(cmp.Or(v.PerNode, perNode)*nodes) // 10% slack, because the halves of a split may differ by one slot
 	return func(g GroupLoad) string {
-		if now.Groups == nil || float64(g.Slots) <= most {
+		if current.Groups == nil || float64(g.Slots) <= most {
 			return ""
 		}
 		return fmt.Sprintf("%d nodes need more groups", nodes)

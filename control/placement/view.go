@@ -131,8 +131,8 @@ func (v View) FullyRemoved(id string) bool {
 }
 
 // all reports whether every group is settled and satisfies holds. It returns false for a view without groups.
-func (v View) all(holds func(Group) bool) bool {
-	fails := func(g Group) bool { return !g.Settled || !holds(g) }
+func (v View) all(cond func(Group) bool) bool {
+	fails := func(g Group) bool { return !g.Settled || !cond(g) }
 	return len(v.Groups) > 0 && !slices.ContainsFunc(v.Groups, fails)
 }
 
@@ -213,11 +213,11 @@ func (a *assembly) group(own Replica) Group {
 }
 
 // behind returns leader minus at, or 0 if at is not smaller.
-func behind(at, leader uint64) uint64 {
-	if at >= leader {
+func behind(followerIndex, leaderIndex uint64) uint64 {
+	if followerIndex >= leaderIndex {
 		return 0
 	}
-	return leader - at
+	return leaderIndex - followerIndex
 }
 
 // Slots describes how the slots are divided among the groups.
@@ -232,8 +232,8 @@ func (s Slots) splitting() bool {
 
 // groups returns the number of groups: the initial number first, or more if the slot map, a local replica or a
 // report shows more. The child of a split in progress counts only once a replica or report shows it.
-func (s Slots) groups(first int, own []Replica, reports map[string]Report) int {
-	n := max(first, len(s.Of))
+func (s Slots) groups(initialCount int, own []Replica, reports map[string]Report) int {
+	n := max(initialCount, len(s.Of))
 	if s.splitting() {
 		n--
 	}

@@ -42,7 +42,7 @@ type Verdict struct {
 }
 
 // Evaluate returns the verdict for step v of node n. command is true if the plan has a command that starts nodes.
-func Evaluate(v Verb, n Node, command bool, s Observation) Verdict {
+func Evaluate(v Verb, n Node, hasCommand bool, s Observation) Verdict {
 	switch v {
 	case Drain, Undrain:
 		if s.ClusterErr != nil {
@@ -61,7 +61,7 @@ func Evaluate(v Verb, n Node, command bool, s Observation) Verdict {
 	case Stop:
 		return stopped(s, n)
 	case Start:
-		return started(s, n, command)
+		return started(s, n, hasCommand)
 	case CatchUp: // use the node's own status: other members may still report its previous process
 		ok, why := admin.Restarted(n.ID)(s.Node)
 		return Verdict{Done: ok, Why: why}
@@ -108,9 +108,9 @@ func stopped(s Observation, n Node) Verdict {
 	return Verdict{Act: Stop, Why: fmt.Sprintf("node %s runs", n.ID)}
 }
 
-func started(s Observation, n Node, command bool) Verdict {
+func started(s Observation, n Node, hasCommand bool) Verdict {
 	switch {
-	case s.down(n) && command:
+	case s.down(n) && hasCommand:
 		return Verdict{Act: Start, Why: fmt.Sprintf("node %s is down", n.ID)}
 	case s.down(n):
 		return Verdict{Why: fmt.Sprintf("node %s is down: it is to be started by its supervisor, or by hand", n.ID)}

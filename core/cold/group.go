@@ -37,7 +37,7 @@ type Publishable interface {
 	Lineage() manifest.Lineage
 	// Claimed is called after this replica has claimed the group's root for a term. replaced is the ID of the newest
 	// lineage span in the previous root.
-	Claimed(ctx context.Context, term uint64, replaced string)
+	Claimed(ctx context.Context, term uint64, replacedID string)
 	// Confirm returns nil if this replica is still the leader.
 	Confirm(ctx context.Context) error
 	// Cut returns the frozen state, with the changes since the checkpoint that base identifies.

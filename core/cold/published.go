@@ -62,7 +62,7 @@ type published struct {
 
 // advance records that a new root was written from cut. Objects that neither the root nor the cut's state references
 // may be deleted after the time from.
-func (p *published) advance(root manifest.Root, cut *stream.Cut, from time.Time) {
+func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.Time) {
 	old := p.root.Keys()
 	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
 	named := root.Keys()
@@ -71,7 +71,7 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, from time.Time)
 	}
 	for _, key := range append(old, p.unproposed...) {
 		if id, ok := coldobject.ParseKey(key); !slices.Contains(named, key) && !(ok && cut.Refers(id.In(root.Group))) {
-			p.release(key, from)
+			p.release(key, deleteAt)
 		}
 	}
 	p.unproposed = nil
@@ -84,25 +84,25 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, from time.Time)
 }
 
 // releaseGarbage schedules the deletion of a cut's garbage. The cut must have the same streams as the current root.
-func (p *published) releaseGarbage(cut *stream.Cut, from time.Time) {
+func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	named := p.root.Keys()
 	for _, object := range cut.Garbage() {
 		if key := coldobject.Of(p.root.Group, object).Key(); !slices.Contains(named, key) {
-			p.release(key, from)
+			p.release(key, deleteAt)
 		}
 	}
 }
 
 // orphan schedules the deletion of an object that no state knows, unless the root references it.
-func (p *published) orphan(key string, from time.Time) {
+func (p *published) orphan(key string, deleteAt time.Time) {
 	if !slices.Contains(p.root.Keys(), key) {
-		p.release(key, from)
+		p.release(key, deleteAt)
 	}
 }
 
-func (p *published) release(key string, from time.Time) {
+func (p *published) release(key string, deleteAt time.Time) {
 	if _, ok := p.unneeded[key]; !ok {
-		p.unneeded[key] = from
+		p.unneeded[key] = deleteAt
 	}
 }
 
@@ -117,9 +117,9 @@ func tablesOf(r *manifest.Root) (objects []uint64) {
 }
 
 // deletable returns at most most keys of objects whose grace period has ended and that no backup needs.
-func (p *published) deletable(now time.Time, pinned backupPins, most int) (keys []string) {
-	for key, from := range p.unneeded {
-		if !now.Before(from) && len(keys) < most && !pinned.keeps(key) {
+func (p *published) deletable(now time.Time, pinned backupPins, limit int) (keys []string) {
+	for key, deleteAt := range p.unneeded {
+		if !now.Before(deleteAt) && len(keys) < limit && !pinned.keeps(key) {
 			keys = append(keys, key)
 		}
 	}

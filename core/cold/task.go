@@ -21,9 +21,9 @@ type taskRunner struct {
 func (t *taskRunner) busy() bool { return t.task != nil }
 
 // start runs requests on a new goroutine. A later poll calls then with the result. The runner must not be busy.
-func (t *taskRunner) start(requests func() error, then func(error)) {
+func (t *taskRunner) start(requests func() error, onDone func(error)) {
 	invariants.Check(!t.busy(), "one background task runs at a time")
-	started := &task{make(chan error, 1), then}
+	started := &task{make(chan error, 1), onDone}
 	t.task = started
 	go func() {
 		started.ended <- requests()

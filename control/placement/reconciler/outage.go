@@ -21,8 +21,8 @@ type outage struct {
 // observe records the unserved groups of a round. A slow move or disk can delay a round. If more than gap has
 // passed since the last observation, the timers restart: a group may have been served in between, which would be
 // two elections rather than one outage.
-func (o *outage) observe(own []placement.Replica, v placement.View, now time.Time, gap time.Duration) {
-	if now.Sub(o.polled) > gap {
+func (o *outage) observe(own []placement.Replica, v placement.View, now time.Time, maxGap time.Duration) {
+	if now.Sub(o.polled) > maxGap {
 		o.since = nil
 	}
 	since := make(map[uint32]time.Time)

@@ -342,8 +342,8 @@ type silence struct {
 
 // observe records the unreachable members of a round, and sets Gone on those that have been unreachable for at
 // least limit. As in outage.observe, the timers restart if more than gap has passed since the last observation.
-func (s *silence) observe(members []placement.Member, now time.Time, limit, gap time.Duration) {
-	if now.Sub(s.polled) > gap {
+func (s *silence) observe(members []placement.Member, now time.Time, limit, maxGap time.Duration) {
+	if now.Sub(s.polled) > maxGap {
 		s.since = nil
 	}
 	since := make(map[string]time.Time)

@@ -128,7 +128,7 @@ func ReadBackupParts(ctx context.Context, b objstore.Conditional, id BackupID) (
 
 // Backups lists the backups that have at least groups parts, sorted by name and time. It does not check that the parts
 // cover all slots, which a complete backup requires.
-func Backups(ctx context.Context, b objstore.Store, groups int) (found []BackupID, err error) {
+func Backups(ctx context.Context, b objstore.Store, minParts int) (found []BackupID, err error) {
 	parts := make(map[BackupID]int)
 	for object, err := range b.List(ctx, BackupsPrefix) {
 		if err != nil {
@@ -139,7 +139,7 @@ func Backups(ctx context.Context, b objstore.Store, groups int) (found []BackupI
 			continue
 		}
 		id := BackupID{names[1], names[2]}
-		if parts[id]++; parts[id] == groups {
+		if parts[id]++; parts[id] == minParts {
 			found = append(found, id)
 		}
 	}

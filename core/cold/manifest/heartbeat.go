@@ -106,7 +106,7 @@ func NewHeartbeatWriter(b objstore.Conditional, store Identity) *HeartbeatWriter
 // asked. A group whose status is zero or missing keeps its previous status, with a greater age. The error wraps
 // ErrFenced or ErrForeign if another node now writes the heartbeat. After an error of the object store, Write can be
 // retried.
-func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []GroupStatus, asked time.Time) error {
+func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []GroupStatus, askedAt time.Time) error {
 	if w.term != term || w.version == "" {
 		w.term = term
 		if err := w.reload(ctx); err != nil {
@@ -122,14 +122,14 @@ func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []Group
 	}
 	next.encode = func() ([]byte, error) {
 		now = time.Now()
-		h = Heartbeat{Store: w.store.Store, Epoch: w.store.Epoch, Term: term, Nonce: next.nonce, Level: w.Level, Groups: w.complete(groups, asked, now)}
+		h = Heartbeat{Store: w.store.Store, Epoch: w.store.Epoch, Term: term, Nonce: next.nonce, Level: w.Level, Groups: w.complete(groups, askedAt, now)}
 		return h.encode()
 	}
 	return next.run()
 }
 
 // complete returns the status of each group with its age.
-func (w *HeartbeatWriter) complete(groups []GroupStatus, asked, now time.Time) []GroupStatus {
+func (w *HeartbeatWriter) complete(groups []GroupStatus, askedAt, now time.Time) []GroupStatus {
 	all := make([]GroupStatus, max(len(groups), len(w.present.Groups)))
 	copy(all, groups)
 	for i, g := range slices.Backward(all) {
@@ -138,7 +138,7 @@ func (w *HeartbeatWriter) complete(groups []GroupStatus, asked, now time.Time) [
 			before = w.present.Groups[i]
 		}
 		if g.Term != 0 && w.store.replaces(uint32(i), &g, &before, all[i+1:]) {
-			all[i].Age = now.Sub(asked).Milliseconds()
+			all[i].Age = now.Sub(askedAt).Milliseconds()
 		} else if before.Term != 0 {
 			all[i] = before
 			all[i].Age += now.Sub(w.written).Milliseconds()

@@ -81,10 +81,10 @@ func (l Lineage) Extend(next Span) Lineage {
 // Pin returns the lineage after the leader of term has claimed a root: that term's span is pinned, and the span with
 // the ID replaced, the newest in the old root, is unpinned. Pins for stores that are no longer in use stay, so that the
 // cluster can return to them.
-func (l Lineage) Pin(term uint64, replaced string) Lineage {
+func (l Lineage) Pin(term uint64, replacedID string) Lineage {
 	pinned := slices.Clone(l)
 	for i, s := range pinned {
-		pinned[i].Pinned = s.ID != "" && (s.Term == term || s.Pinned && s.ID != replaced)
+		pinned[i].Pinned = s.ID != "" && (s.Term == term || s.Pinned && s.ID != replacedID)
 	}
 	return pinned
 }

@@ -187,14 +187,14 @@ func putNext(ctx context.Context, b objstore.Conditional, key string, present ob
 
 // mayReplace returns an error unless the leader of term may replace a stored document. store, epoch and by are the
 // store ID, epoch and term of that document's writer.
-func (id *Identity) mayReplace(key string, term uint64, store string, epoch, by uint64) error {
+func (id *Identity) mayReplace(key string, term uint64, storedID string, storedEpoch, storedTerm uint64) error {
 	switch {
-	case store != id.Store:
-		return fmt.Errorf("%w: %s is of store %s, and this is %s", ErrForeign, key, store, id.Store)
-	case epoch > id.Epoch:
-		return fencedByRestore(key, epoch, id.Epoch)
-	case epoch == id.Epoch && by > term:
-		return fmt.Errorf("%w: %s is of term %d, and this leader of term %d", ErrFenced, key, by, term)
+	case storedID != id.Store:
+		return fmt.Errorf("%w: %s is of store %s, and this is %s", ErrForeign, key, storedID, id.Store)
+	case storedEpoch > id.Epoch:
+		return fencedByRestore(key, storedEpoch, id.Epoch)
+	case storedEpoch == id.Epoch && storedTerm > term:
+		return fmt.Errorf("%w: %s is of term %d, and this leader of term %d", ErrFenced, key, storedTerm, term)
 	}
 	return nil
 }

@@ -36,9 +36,9 @@ func NewReader(roots objstore.Conditional, objects objstore.Store, store Identit
 
 // Root returns the cached root of a group. If none is cached, or the cached one is stale, it fetches the root, once for
 // all concurrent callers. The caller must not modify the root.
-func (r *Reader) Root(ctx context.Context, group uint32, stale *Root) (*Root, error) {
+func (r *Reader) Root(ctx context.Context, group uint32, staleRoot *Root) (*Root, error) {
 	k := r.of(group)
-	if root := k.root.Load(); root != stale {
+	if root := k.root.Load(); root != staleRoot {
 		return root, nil
 	}
 	select {
@@ -47,7 +47,7 @@ func (r *Reader) Root(ctx context.Context, group uint32, stale *Root) (*Root, er
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if root := k.root.Load(); root != stale {
+	if root := k.root.Load(); root != staleRoot {
 		return root, nil
 	}
 	root, err := ReadRoot(ctx, r.roots, group)

@@ -165,9 +165,9 @@ func (w *TableWriter) Finish() (blocks [][]byte, size uint64, t Table) {
 }
 
 // separator returns the shortest prefix of name that sorts after last.
-func separator(last, name string) string {
+func separator(prevName, name string) string {
 	n := 0
-	for n < len(last) && last[n] == name[n] {
+	for n < len(prevName) && prevName[n] == name[n] {
 		n++
 	}
 	for n++; n < len(name) && !utf8.RuneStart(name[n]); n++ {
@@ -232,13 +232,13 @@ func (e *entries) next() bool {
 }
 
 // take consumes a length-prefixed byte string. The stored prefix is the length plus added.
-func (e *entries) take(added uint64) []byte {
+func (e *entries) take(bias uint64) []byte {
 	length, n := binary.Uvarint(e.rest)
-	if n <= 0 || length < added || length-added > uint64(len(e.rest)-n) {
+	if n <= 0 || length < bias || length-bias > uint64(len(e.rest)-n) {
 		e.fail()
 		return nil
 	}
-	end := n + int(length-added)
+	end := n + int(length-bias)
 	taken := e.rest[n:end:end]
 	e.rest = e.rest[end:]
 	return taken
