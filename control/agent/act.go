@@ -52,7 +52,8 @@ func (a *Agent) identify(ctx context.Context, v View) error {
 	return nil
 }
 
-// newIdentity returns the identity of the cluster that a directory belongs to, or will start.
+// newIdentity returns the identity of the cluster that a data directory belongs to or, if it belongs to none, of the
+// cluster that it would bootstrap.
 func newIdentity(node string, d Directory) Identity {
 	id := Identity{Node: node, Disk: d.Disk, Cluster: d.Cluster}
 	if id.Cluster == "" {
@@ -61,8 +62,8 @@ func newIdentity(node string, d Directory) Identity {
 	return id
 }
 
-// install installs the desired release and restarts the process without draining it. A serving member is restarted
-// by roll instead. A rollout plan left over from an earlier data directory is deleted.
+// install installs the desired release and restarts the process without draining it. For a serving member, the agent
+// uses the roll method instead. A rollout plan left over from an earlier data directory is deleted.
 func (a *Agent) install(ctx context.Context, v View) error {
 	want := v.release()
 	if v.Rolling && v.Directory.Cluster == "" {

@@ -39,15 +39,18 @@ type Files interface {
 	Fetch(ctx context.Context, p Program) error
 	// Install installs a fetched binary and the settings. If sha256 is "", the current binary stays.
 	Install(sha256 string, s Settings) error
-	// Renew replaces the agent's own process if a different binary has been installed. Otherwise it returns.
+	// Renew re-executes the agent if a different binary has been installed, and does not return then. Otherwise it does
+	// nothing.
 	Renew() error
 }
 
 // Certificates manages the TLS files for connections between nodes.
 type Certificates interface {
-	// Refresh renews the files that are due, using the CA in the secret that all nodes share.
+	// Refresh renews the node's TLS files if they are due. caSecret names the shared secret that holds the cluster's
+	// CA.
 	Refresh(ctx context.Context, caSecret string) error
-	// RefreshEdges renews the edges' certificate in the secret named edges if it is due, using the same CA.
+	// RefreshEdges renews the edges' certificate if it is due. The certificate is stored in edgeSecret, and signed by
+	// the CA in caSecret.
 	RefreshEdges(ctx context.Context, caSecret, edgeSecret string) error
 	// Complete reports whether all files exist.
 	Complete() bool
@@ -72,7 +75,7 @@ type Options struct {
 	Files   Files
 	Service Service
 	Stop    func(context.Context) error // stops the service, and returns when the process has exited
-	Data    datadir.Dir                 // the directory of Disk
+	Data    datadir.Dir                 // the same directory as Disk, for replacing its contents in a recovery
 	Cold    ColdStore
 	Certificates
 	FS         vfs.FS
@@ -91,10 +94,10 @@ type Agent struct {
 	lease   observedLease // the lease as last read
 	alarm   atomic.Bool
 
-	halted       string    // the recovery attempt that the process was stopped for
+	halted       string    // id of the recovery attempt that the process was stopped for
 	fetchFailed  time.Time // when fetching the binary last failed
 	renewed      time.Time // when the node's certificates were last refreshed
-	edges        string    // the secret in which the edges' certificate was last refreshed
+	edges        string    // name of the secret that the edges' certificate was last written to
 	edgesRenewed time.Time // when the edges' certificate was last refreshed
 	decision     string    // the latest decision
 	since        time.Time // when that decision was first made
@@ -149,7 +152,7 @@ func (a *Agent) step(ctx context.Context) (Step, error) {
 	return s, nil
 }
 
-// startIfDown starts a member's process if it is down. It is the fallback for when observe fails, for example
+// startIfDown starts a member's process if it is down. The agent calls it when the observe method fails, for example
 // because the object store cannot be read.
 func (a *Agent) startIfDown(ctx context.Context) error {
 	if j, err := a.journal(); err != nil || j.Stage != "" || a.halted != "" {
@@ -246,8 +249,8 @@ func (a *Agent) plan() (p rollout.Plan, unfinished bool, err error) {
 	return p, err == nil && p.Next() >= 0, err
 }
 
-// observedLease is a version of the lease and the time at which this agent first saw it. The lease's age is thus
-// measured on the agent's own clock.
+// observedLease is a version of the lease and the time at which this agent first saw it. The agent measures the lease's
+// age from that time, so it does not depend on other machines' clocks.
 type observedLease struct {
 	version objstore.Version
 	since   time.Time

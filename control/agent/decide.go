@@ -8,15 +8,15 @@ type Verb string
 // The verbs.
 const (
 	Idle      Verb = "idle"      // nothing to do
-	Wait      Verb = "wait"      // wait for the condition in Why
+	Wait      Verb = "wait"      // wait for the condition in Step.Why
 	Claim     Verb = "claim"     // give the data directory an id
 	Identify  Verb = "identify"  // create identity.json
 	Bootstrap Verb = "bootstrap" // create the cluster with this node as its only member
 	Install   Verb = "install"   // install the binary and settings, and restart the process
 	Start     Verb = "start"     // start the process
-	Add       Verb = "add"       // add node Peer to the cluster
-	Replace   Verb = "replace"   // replace the disk of member Peer
-	Remove    Verb = "remove"    // remove member Peer
+	Add       Verb = "add"       // add node Step.Peer to the cluster
+	Replace   Verb = "replace"   // replace member Step.Peer with a new data directory of the same node id
+	Remove    Verb = "remove"    // remove member Step.Peer
 	Take      Verb = "take"      // acquire the restart lease
 	Roll      Verb = "roll"      // restart the process without downtime
 	Yield     Verb = "yield"     // release the restart lease
@@ -64,8 +64,8 @@ func misplaced(v View) *Step {
 	return nil
 }
 
-// join returns the next step for a data directory that is not in the cluster yet: bootstrap the cluster, or wait
-// until the member list expects the directory.
+// join returns the next step for a data directory that is not in the cluster yet: bootstrap the cluster, or wait until
+// the member list has an entry for this node that the directory can take.
 func join(v View) *Step {
 	switch d := v.Directory; {
 	case d.Disk == "":
@@ -76,7 +76,7 @@ func join(v View) *Step {
 		return &Step{Do: Identify, Why: "there is no identity.json"}
 	case d.Cluster != "":
 		return nil
-	case v.Lease.Holder == v.Node: // the other agents do not replace a member that holds the lease
+	case v.Lease.Holder == v.Node: // held by this node's previous disk; the other agents would not replace that member meanwhile
 		return &Step{Do: Yield, Why: "the machine that had the restart lease is gone"}
 	case v.Identity.Disk == d.Disk:
 		return &Step{Do: Bootstrap, Why: "identity.json names this data directory"}

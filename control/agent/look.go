@@ -25,12 +25,12 @@ type View struct {
 	Lease    Lease
 	Expired  bool // the holder has not renewed the lease within leaseTimeout
 
-	Record Record   // the recovery record
-	Halted string   // the recovery attempt that the process was stopped for
-	Store  StoreUse // set only if mayBootstrap is true
+	Record Record   // the last recovery, and any that is in progress
+	Halted string   // id of the recovery attempt that the process was stopped for
+	Store  StoreUse // what the object store holds; set only if mayBootstrap is true
 
 	Directory Directory
-	Journal   datadir.Journal // non-zero while the directory's contents are being replaced
+	Journal   datadir.Journal // progress of replacing the directory's contents; zero if none is under way
 	Fetched   string          // SHA-256 of the last downloaded binary, "" for none
 	Secured   bool            // the cluster uses certificates, and this node has them
 	Installed Release         // the release that the next process will run; zero if none was installed
@@ -43,7 +43,7 @@ type View struct {
 
 // Directory describes the node's data directory.
 type Directory struct {
-	Disk    string // its id, "" until it is claimed
+	Disk    string // its data directory id; "" until the agent assigns one
 	Cluster string // "" until it belongs to a cluster
 	HasData bool   // it has held streams
 }
@@ -86,9 +86,11 @@ func (v View) peerWithData() string {
 // foreign reports whether a machine's directory belongs to a cluster other than the current one.
 func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v.Identity.Cluster }
 
-// memberEntry returns this node's entry in the newest reported member list of the current cluster. It ignores the
-// lists of former clusters, which may have higher versions. A report without a cluster id is ignored only if the
-// newest list with the current cluster's id lacks the reporter's directory.
+// entry returns this node's entry in the newest member list that a machine of the current cluster has reported. Reports
+// from former clusters are ignored, although their lists may have higher versions.
+//
+// Agents of earlier releases report no cluster id. Such a report counts if its data directory is in the newest list
+// that was reported with the current cluster's id, or if there is no such list.
 func (v View) entry() (entry MemberEntry, known bool) {
 	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
 	newest := v.newestList(func(id string, m Machine) bool {
@@ -178,8 +180,9 @@ func (a *Agent) observe(ctx context.Context) (v View, err error) {
 // storeTimeout bounds the check of the object store for cold objects.
 const storeTimeout = 15 * time.Second
 
-// storeUse checks whether the object store is in use. An unreadable store counts as unused, so that a cluster can
-// start during a store outage. This is safe because nodes refuse another cluster's store themselves.
+// storeUse checks whether the object store is in use. An unreadable store counts as unused, so that a cluster can start
+// during a store outage. This is safe because a node checks the store's owner itself, and refuses another cluster's
+// store.
 func (a *Agent) storeUse(ctx context.Context, s Settings) StoreUse {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -232,7 +235,8 @@ func (a *Agent) fetch(ctx context.Context, p Program) {
 	}
 }
 
-// certificatePeriod is the time between polls of the CA's secret. Each poll costs a request.
+// certificatePeriod is the time between reads of the secret that holds the CA. It is long because each read costs a
+// request.
 const certificatePeriod = time.Hour
 
 // refreshCertificates renews the node's certificates when due, if the cluster uses certificates.

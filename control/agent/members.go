@@ -19,8 +19,8 @@ func changeMembers(v View) *Step {
 	return nil
 }
 
-// awaitSettled returns a Wait step while a membership change is blocked, the cluster is unhealthy, or a node lacks
-// the desired binary.
+// awaitSettled returns a Wait step while a membership change is blocked, the cluster is unhealthy, or a node has not
+// downloaded the desired binary.
 func awaitSettled(v View) *Step {
 	if s := nextMemberStep(v); s != nil {
 		return s
@@ -100,9 +100,9 @@ func (v View) missing(id string) *Step {
 	machine := v.Machines[id]
 	m, member := v.Status.Member(id)
 	switch {
-	case machine.Disk == "" || v.Wanted.Nodes[id].Leaving: // no machine has reported, or the node is leaving
+	case machine.Disk == "" || v.Wanted.Nodes[id].Leaving: // the node's agent has published no report, or the node is leaving
 		return nil
-	case v.foreign(machine): // it can join once its agent has set that directory aside
+	case v.foreign(machine): // its directory is from another cluster; it can join once its agent has set that aside
 		return nil
 	case !member:
 		return &Step{Do: Add, Peer: id, Why: "it has come, and is no member"}

@@ -11,8 +11,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// recordKey is under nodes/ because the machines' IAM role may write there. The role may neither replace nor delete
-// identity.json.
+// recordKey is the key of the recovery record. A recovery stores the new cluster's identity there, because the
+// machines' IAM role may write under nodes/, but may neither replace nor delete identity.json.
 const recordKey = "nodes/recovery/state.json"
 
 // maxReplaced is how many former clusters the record remembers.
@@ -20,11 +20,13 @@ const maxReplaced = 100
 
 // Record is the content of nodes/recovery/state.json: the last recovery, and the one under way.
 type Record struct {
-	// Identity overrides identity.json as long as that file names the cluster in Overrides.
+	// Identity is that of the recovered cluster. It takes precedence over identity.json for as long as the cluster id
+	// in that file equals Overrides.
 	Identity  Identity `json:"identity,omitzero"`
 	Overrides string   `json:"overrides,omitempty"`
 	Source    string   `json:"source,omitempty"` // what the cluster was recovered from
-	// Replaced lists former clusters, oldest first. Their data directories are set aside.
+	// Replaced lists former clusters, oldest first. An agent sets its data directory aside if it belongs to one of
+	// them.
 	Replaced []string `json:"replaced,omitempty"`
 	Pending  Attempt  `json:"pending,omitzero"`
 }
@@ -33,8 +35,8 @@ type Record struct {
 type Attempt struct {
 	ID   string `json:"id"` // random
 	Node string `json:"node"`
-	// Store is the object store's identity before the first build. Retired is the location to which the old cluster's
-	// objects are moved. An attempt inherits both from the attempt that it repeats or takes over.
+	// Store is the object store's identity before the recovery first changed anything. Retired is the location to which
+	// the old cluster's objects are moved. If an attempt repeats or takes over an earlier one, it inherits both.
 	Store   string `json:"store,omitempty"`
 	Retired string `json:"retired,omitempty"`
 }
@@ -47,7 +49,7 @@ func (r Record) identity(file Identity) Identity {
 	return file
 }
 
-// replaces reports whether a recovery has replaced a cluster.
+// replaces reports whether the given cluster was replaced by a recovery.
 func (r Record) replaces(cluster string) bool { return slices.Contains(r.Replaced, cluster) }
 
 // replace records the clusters as replaced.
@@ -74,8 +76,8 @@ func (o objects) identity(ctx context.Context) (Identity, Record, error) {
 // maxConflicts bounds the attempts of one update.
 const maxConflicts = 10
 
-// updateRecord applies a change to the latest record, and retries after a conflict. change may be called several
-// times, and may receive its own earlier result if the response to a write was lost.
+// updateRecord applies a change to the latest record, and retries after a conflict. The callback may run several times,
+// and may receive its own earlier result if the response to a write was lost.
 func (o objects) updateRecord(ctx context.Context, change func(*Record) error) error {
 	for range maxConflicts {
 		var r Record
@@ -115,11 +117,11 @@ type Identity struct {
 type Machine struct {
 	Disk    string                 `json:"disk"`              // id of the data directory
 	Cluster string                 `json:"cluster,omitempty"` // the directory's cluster; agents of earlier releases omit it
-	Halted  string                 `json:"halted,omitempty"`  // the recovery attempt that the node is stopped for
+	Halted  string                 `json:"halted,omitempty"`  // id of the recovery attempt that the node is stopped for
 	HasData bool                   `json:"begun,omitempty"`   // the directory has held streams
 	Program string                 `json:"program,omitempty"` // SHA-256 of the last binary that it downloaded
 	List    uint64                 `json:"member_list,omitempty"`
-	Members map[string]MemberEntry `json:"members,omitempty"` // the member list at version List
+	Members map[string]MemberEntry `json:"members,omitempty"` // the member list as this node knows it; List is its version
 }
 
 // MemberEntry is a member's data directory id and state in the member list.
@@ -152,7 +154,7 @@ func (o objects) read(ctx context.Context, key string, into any) (objstore.Versi
 	return version, nil
 }
 
-// write replaces version old of an object, or creates the object if old is "".
+// write replaces the given version of an object, or creates the object if the version is "".
 func (o objects) write(ctx context.Context, key string, old objstore.Version, value any) error {
 	text, err := json.MarshalIndent(value, "", "  ")
 	if err != nil {

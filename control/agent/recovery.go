@@ -18,11 +18,11 @@ import (
 
 // Builder creates the data directory that starts the new cluster.
 type Builder interface {
-	// Check returns why Build cannot succeed, as far as it can tell without changing anything.
+	// Check returns an error if it can tell, without changing anything, that Build would fail.
 	Check(ctx context.Context, s Settings, r Request, newDir string) error
-	// Build fills a new directory and returns its id. own is this machine's old directory, or "" if that must not be
-	// used. All nodes are stopped during the call, which can be repeated after an error. If Build moves the store's
-	// objects aside, it calls retiring with their new location before it deletes any.
+	// Build fills newDir and returns its data directory id. oldDir is this machine's old directory, or "" if that must
+	// not be used. All nodes are stopped during the call, which can be repeated after an error. If Build moves the
+	// store's objects aside, it calls onRetire with their new location before it deletes any.
 	Build(ctx context.Context, s Settings, r Request, oldDir, newDir string, onRetire func(to string) error) (disk string, err error)
 	// StoreIdentity returns a non-empty string that changes when the object store is taken over or claimed again.
 	StoreIdentity(ctx context.Context, s Settings) (string, error)
@@ -38,11 +38,13 @@ type Recovery struct {
 }
 
 const (
-	// commandLock, in the agent's directory, is held by a running Recovery.
+	// commandLock is the lock file, in the agent's directory, that a running Recovery holds.
 	commandLock = "recover.lock"
-	// agentTimeout bounds each wait for an agent. Waits for its next poll add one idle interval.
+	// agentTimeout limits each wait for an agent. When waiting for something that an agent notices only at its next
+	// poll, Options.Interval is added.
 	agentTimeout = 3 * time.Minute
-	// gracePolls is how many Busy intervals to wait for an abandoned node to stop, in case it is still running.
+	// gracePolls is how long to wait, in units of Options.Busy, for a node in Request.Without to stop, in case it is
+	// still running.
 	gracePolls = 6
 	// undoTimeout bounds the cleanup after a failure, which also runs after an interrupt.
 	undoTimeout = 30 * time.Second
@@ -66,7 +68,8 @@ func (r *Recovery) Run(ctx context.Context, request Request) error {
 	return nil
 }
 
-// Cancel abandons an interrupted recovery. If a lost machine started that recovery, without must name it.
+// Cancel abandons an interrupted recovery. If that recovery was started on another machine, which is now lost, the
+// given node ids must include that machine's.
 func (r *Recovery) Cancel(ctx context.Context, without []string) error {
 	return r.exclusively(ctx, func() error {
 		j, err := r.Data.Journal()
@@ -103,7 +106,7 @@ func (r *Recovery) Cancel(ctx context.Context, without []string) error {
 
 func (r *Recovery) objects() objects { return objects{r.Bucket} }
 
-// exclusively runs do while this machine's agent is paused.
+// exclusively runs the given function while this machine's agent is paused.
 func (r *Recovery) exclusively(ctx context.Context, do func() error) error {
 	command, err := r.FS.Lock(path.Join(r.State, commandLock))
 	if errors.Is(err, vfs.ErrLocked) {
@@ -146,7 +149,7 @@ func (r *Recovery) replace(ctx context.Context, request Request) error {
 		}
 		r.Say("finishing the interrupted recovery")
 		return r.finish(ctx, j)
-	case j.Stage != "": // the other nodes stay stopped
+	case j.Stage != "": // undo the interrupted build locally and start over; the other nodes stay stopped
 		if err := r.Data.Undo(j); err != nil {
 			return err
 		}
@@ -209,7 +212,8 @@ func (r *Recovery) machines(ctx context.Context, w Wanted) (map[string]Machine, 
 	return all, nil
 }
 
-// prepare checks the request, asks the operator for confirmation, and saves the journal.
+// prepare checks the request, asks the operator for confirmation, and records the start of the recovery in the data
+// directory.
 func (r *Recovery) prepare(ctx context.Context, v View, request Request) (j datadir.Journal, err error) {
 	if err := r.Builder.Check(ctx, v.Settings, request, r.Data.Scratch()); err != nil {
 		return j, err
@@ -258,7 +262,7 @@ func (r *Recovery) build(ctx context.Context, v View, request Request, j datadir
 	return r.Builder.Build(ctx, v.Settings, request, own, r.Data.Scratch(), retiring)
 }
 
-// awaitHalt stops this node, and waits until the agents of the survivors have stopped theirs.
+// awaitHalt stops this node, and waits until the other nodes that have data have been stopped by their agents.
 func (r *Recovery) awaitHalt(ctx context.Context, v View, request Request, attempt string) error {
 	if err := r.Stop(ctx); err != nil {
 		return err
@@ -318,10 +322,11 @@ func (r *Recovery) finish(ctx context.Context, j datadir.Journal) error {
 	return r.Data.Finish()
 }
 
-// publish makes the new directory the effective identity, and completes the attempt.
+// publish records the newly built directory as the one that bootstraps the cluster, overriding identity.json, and ends
+// the pending recovery attempt.
 func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 	next, o := newIdentity(r.Node, Directory{Disk: j.Disk}), r.objects()
-	// A recovery on another machine must count the new directory as a survivor from now on.
+	// Report the new directory as holding data, so that a later recovery on another machine does not overlook it.
 	version, err := o.read(ctx, machineKey(r.Node), new(Machine))
 	if err == nil {
 		err = o.write(ctx, machineKey(r.Node), version, Machine{Disk: j.Disk, HasData: true})
@@ -351,7 +356,7 @@ func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 	})
 }
 
-// poll reports whether done became true in time.
+// poll calls the given function repeatedly, and reports whether it returned true before the timeout.
 func (r *Recovery) poll(ctx context.Context, timeout time.Duration, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

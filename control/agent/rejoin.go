@@ -11,14 +11,16 @@ import (
 	"ursula/control/agent/datadir"
 )
 
-// This file has the agent's side of a recovery. Recovery is the operator's side.
+// This file has the agent's side of a recovery. The type Recovery implements the operator's side.
 
-// lockFile, in the agent's directory, is held during each step of the agent and during a recovery.
+// lockFile is the lock file in the agent's directory. The agent holds it during each step, and a Recovery holds it to
+// pause the agent.
 const lockFile = "LOCK"
 
 // ColdStore is the object store that cluster.json names for cold objects.
 type ColdStore interface {
-	// Use reports what the store holds. A store that the nodes do not share is StoreUnused.
+	// Use reports what a former cluster has left in the store. It returns StoreUnused if the nodes have no shared
+	// store.
 	Use(ctx context.Context, s Settings) (StoreUse, error)
 	// Retire moves the objects of a former cluster aside, so that a new cluster can claim the store. It returns their
 	// new location, or "" if there were none. It can be repeated after an error.
@@ -28,14 +30,15 @@ type ColdStore interface {
 // StoreUse describes what a former cluster has left in the object store.
 type StoreUse int
 
-// The uses of a store.
+// The values of StoreUse.
 const (
 	StoreUnused  StoreUse = iota // a new cluster can claim it
 	StoreClaimed                 // claimed by a cluster that has no streams or backups in it
 	StoreHasData
 )
 
-// recovering keeps the node stopped during a recovery, and empties its directory after one.
+// recovering returns the step that a recovery requires, or nil. It keeps the node stopped while a recovery runs, and
+// afterwards sets the old cluster's data directory aside.
 func recovering(v View) *Step {
 	switch pending := v.Record.Pending; {
 	case v.Journal.Stage == datadir.Retiring:
@@ -61,8 +64,8 @@ func (v View) mayBootstrap() bool {
 	return v.Identity.Disk == d.Disk || v.Identity == Identity{} && v.peerWithData() == ""
 }
 
-// occupied prevents bootstrapping an empty cluster on a former cluster's object store, which the new nodes would
-// refuse.
+// occupied returns a step if this node is about to bootstrap an empty cluster on an object store that a former cluster
+// has claimed, because the new nodes would refuse that store.
 func occupied(v View) *Step {
 	switch {
 	case !v.mayBootstrap():
@@ -114,7 +117,7 @@ func (a *Agent) vacate(ctx context.Context, v View) error {
 	return err
 }
 
-// journal returns the data directory's journal, which is zero unless a replacement is in progress.
+// journal returns the progress of replacing the data directory's contents, or zero if no replacement is under way.
 func (o *Options) journal() (datadir.Journal, error) {
 	if o.Data.Path == "" {
 		return datadir.Journal{}, nil
@@ -135,8 +138,8 @@ func (o *Options) dropPlan() error {
 
 var errTakenOver = errors.New("another machine has taken the recovery over, or canceled it: run the command with --cancel here")
 
-// recordStore saves the store's identity in the attempt, unless an earlier attempt has done so. It returns a
-// callback that records the location to which the old objects are moved.
+// recordStore saves the object store's identity in the pending recovery attempt, unless an earlier attempt has done so.
+// It returns a callback that records the location to which the old objects are moved.
 func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journal) (retiring func(to string) error, err error) {
 	store, err := r.Builder.StoreIdentity(ctx, s)
 	if err != nil {
@@ -167,13 +170,14 @@ func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journa
 	return retiring, update(func(a *Attempt) { a.Store = cmp.Or(a.Store, store) })
 }
 
-// owns reports whether the pending attempt belongs to this journal or this node, so that undo would cancel it.
+// owns reports whether the pending recovery attempt is the one that j records, or was started by this node. The undo
+// method cancels only such an attempt.
 func (r *Recovery) owns(j datadir.Journal, pending Attempt) bool {
 	return pending.ID == j.Attempt || pending.Node == r.Node
 }
 
-// reversible returns an error if undo would start the old nodes on a store that is no longer
-// theirs, or if that cannot be ruled out.
+// reversible returns an error unless it is safe to undo the recovery. It is unsafe if the object store has been taken
+// over or its objects moved, or if that cannot be ruled out, because the old nodes could not start on that store.
 func (r *Recovery) reversible(ctx context.Context, j datadir.Journal) error {
 	_, record, err := r.objects().identity(ctx)
 	pending := record.Pending

@@ -18,7 +18,7 @@ type Request struct {
 	From   string // an object store to recover from instead of the cluster's
 	Empty  bool   // start again without streams
 
-	Also    []Copy   // data directories of other survivors
+	Also    []Copy   // copies of the data directories of other surviving nodes
 	Without []string // nodes whose machines or disks are abandoned
 	Force   bool     // proceed even if the cluster has a quorum, or data on its disks would go unused
 }
@@ -26,11 +26,11 @@ type Request struct {
 // Copy is a copy of another node's data directory on this machine.
 type Copy struct {
 	Path, Disk string
-	Written    time.Time // when its journal was last modified; zero if that is unknown
+	Written    time.Time // when its Raft journal was last modified; zero if that is unknown
 }
 
-// copies describes the copies for the confirmation prompt. A disk id does not distinguish an old copy from a
-// current one, and nodes do not report their log positions, so the operator has to decide.
+// copies describes the copies for the confirmation prompt. The operator has to decide whether each copy is current: an
+// old copy has the same data directory id, and the agents' reports contain no log positions to compare with.
 func (r Request) copies() string {
 	if len(r.Also) == 0 {
 		return ""
@@ -46,7 +46,8 @@ func (r Request) copies() string {
 		"Later appends are not recovered from that node: its own directory moves to previous/ there, unread."
 }
 
-// newest reports whether the request continues the cluster's own history.
+// newest reports whether the request recovers the cluster's own latest state, rather than starting from a backup,
+// another store or nothing.
 func (r Request) newest() bool { return r.Backup == "" && r.From == "" && !r.Empty }
 
 // Source describes the state that the new cluster starts from.
@@ -81,7 +82,7 @@ func (r Request) check(v View) error {
 		return err
 	}
 	if pending := v.Record.Pending; pending.Retired != "" && r.From == "" && !r.Empty {
-		return pending.retiredError() // the recovery would treat the moved objects as lost
+		return pending.retiredError() // an earlier attempt moved the objects away, and this one would treat them as lost
 	}
 	quorum, d := v.quorum(), v.Directory
 	founded := d.Disk != "" && v.Identity == v.Record.Identity && v.Identity.Disk == d.Disk && v.Record.Source == r.Source()
@@ -112,7 +113,8 @@ func (r Request) mayTakeOver(node string, pending Attempt) error {
 	return fmt.Errorf("node %s is recovering the cluster: continue there, or add --without %[1]s if that machine is lost", pending.Node)
 }
 
-// checkSurvivors refuses to leave out a disk that may have newer appends.
+// checkSurvivors returns an error if the request would ignore another node's disk, which may have newer appends,
+// without explicitly abandoning it.
 func (r Request) checkSurvivors(v View) error {
 	others := r.awaited(v)
 	switch {
@@ -126,13 +128,14 @@ func (r Request) checkSurvivors(v View) error {
 		"or add --without %s if that data is lost", nodes(others), strings.Join(others, ","))
 }
 
-// hasOwnData reports whether this machine's directory has data that is neither abandoned nor from a replaced
-// cluster.
+// hasOwnData reports whether this machine's data directory has usable data: it has held streams, its cluster was not
+// replaced by an earlier recovery, and the request does not abandon it.
 func (r Request) hasOwnData(v View) bool {
 	return v.Directory.HasData && !v.Record.replaces(v.Directory.Cluster) && !slices.Contains(r.Without, v.Node)
 }
 
-// awaited lists the survivors that the request neither abandons (Without) nor has a copy of (Also).
+// awaited lists the other nodes with data, except those that the request abandons (Request.Without) or has a copy of
+// (Request.Also). A recovery waits for these nodes to stop.
 func (r Request) awaited(v View) []string {
 	return slices.DeleteFunc(v.survivors(), func(id string) bool {
 		return slices.Contains(r.Without, id) || slices.ContainsFunc(r.Also, func(c Copy) bool { return c.Disk == v.Machines[id].Disk })

@@ -23,8 +23,8 @@ type Wanted struct {
 	Program Program         `json:"program"`
 	Nodes   map[string]Node `json:"nodes"`            // by node id
 	Serve   Settings        `json:"serve"`            // settings of `ursula serve`
-	Secret  string          `json:"secret,omitempty"` // names the secret with the nodes' CA
-	Edges   string          `json:"edges,omitempty"`  // names the secret that receives the edges' certificate
+	Secret  string          `json:"secret,omitempty"` // name of the secret that holds the nodes' CA
+	Edges   string          `json:"edges,omitempty"`  // name of the secret that the edges' certificate is written to
 }
 
 // Program locates an ursula binary. If URL is empty, the installed binary stays.
@@ -139,7 +139,7 @@ func (s Settings) validate() error {
 	return nil
 }
 
-// Settings returns the settings of one node. own holds the machine's settings, which override the cluster's.
+// Settings returns the settings of one node. The given machine-specific settings override the cluster's.
 func (w Wanted) Settings(node string, own Settings) Settings {
 	s := Settings{
 		"listen": "0.0.0.0:4437", "admin-listen": "127.0.0.1:4438", "health-listen": "0.0.0.0:4440",
@@ -154,8 +154,9 @@ func (w Wanted) Settings(node string, own Settings) Settings {
 	return s
 }
 
-// sum returns a checksum of the settings. It omits the peers, so that adding a node restarts no other node. A
-// member reads that setting only if it has lost its member list.
+// sum returns a checksum of the settings. A changed checksum restarts the node, so the "peers" setting is left out;
+// otherwise adding a node would restart all others. That is safe because a member reads "peers" only if it has lost its
+// member list.
 func (s Settings) sum() string {
 	hash := sha256.New()
 	for _, key := range slices.Sorted(maps.Keys(s)) {

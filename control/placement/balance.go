@@ -16,13 +16,14 @@ type balancer struct {
 	*planner
 	thresholds
 	movable [][]int            // indexes of the groups that may move, by node
-	stuck   map[imbalance]bool // imbalances that no exchange reduces
+	stuck   map[imbalance]bool // imbalances that no move or swap reduces
 }
 
-// thresholds decide when an exchange is worthwhile. They provide hysteresis: the first exchange of a plan must pass
-// high thresholds, and the following ones lower thresholds, so that the next small change in load moves nothing.
+// thresholds decide when moving a replica is worthwhile. They provide hysteresis: balancing starts only if high
+// thresholds are exceeded, but then continues down to lower ones. That leaves a margin, so that the next small change
+// in load moves nothing.
 type thresholds struct {
-	deviation float64 // a larger deviation from the target, as a fraction of it, is an imbalance
+	deviation float64 // a node is imbalanced if it is off its target by more than this fraction
 	minGain   float64 // required reduction of the squared deviations, relative to the size of the moved load
 }
 
@@ -47,10 +48,12 @@ func (p *planner) balance() {
 	}
 }
 
-// maxMoving is the number of groups in transit at which the balancer stops starting new moves.
+// maxMoving limits concurrent moves: the balancer starts no new ones while this many groups are changing their replica
+// sets.
 const maxMoving = 256
 
-// movable reports whether all nodes of the group are voters and reachable. Only such groups are moved for balance.
+// movable reports whether all nodes in the group's replica set are reachable and are already voters. Only such groups
+// are moved for balance.
 func (p *planner) movable(g int) bool {
 	return p.canExchange(g, noIndex) && !slices.ContainsFunc(p.groups[g].nodes, func(n int) bool { return !p.nodes[n].Ready })
 }
@@ -95,8 +98,8 @@ func (b *balancer) worst() (worst imbalance, found bool) {
 	return worst, found
 }
 
-// partners returns the nodes to exchange groups with: the least loaded first if w is an excess, and the most loaded
-// first otherwise.
+// partners returns the nodes that w.node could exchange groups with. They are sorted least loaded first if w.node is
+// above its target, and most loaded first otherwise.
 func (b *balancer) partners(w imbalance) (others []int) {
 	for n, node := range b.nodes {
 		if n != w.node && node.holdsGroups() && node.Ready && (!w.excess || node.acceptsGroups()) {
@@ -131,9 +134,9 @@ func (b *balancer) shiftLoad(from, to int, why string) bool {
 	return helps
 }
 
-// best returns the group whose move between two nodes reduces the squared deviations most, relative to the size of
-// the moved load. In a swap, back is the load that moves in the opposite direction. helps reports whether the gain
-// exceeds minGain without creating another imbalance.
+// best chooses the group to move from one node to another: the one that most reduces the nodes' squared deviations from
+// their targets, relative to the size of the moved load. In a swap, reverseLoad is the load that moves in the opposite
+// direction. The boolean result is true if the gain exceeds minGain and the move creates no other imbalance.
 func (b *balancer) best(from, to int, reverseLoad amounts) (best int, helps bool) {
 	move := newMoveCost(&b.loads[from], &b.loads[to])
 	returned := move.size(&reverseLoad)
@@ -166,8 +169,8 @@ type amounts [4]float64
 // kinds names the elements of amounts: replicas, bytes, streams, and appends per second.
 var kinds = [...]string{"groups", "bytes", "streams", "appends"}
 
-// minShares returns the smallest targets that deviations are measured against. Smaller loads, such as fewer than
-// 2,500 streams, vary by more than the tolerance by chance alone.
+// minShares returns, for each kind of load, the minimum denominator of a relative deviation. Smaller loads, such as
+// fewer than 2,500 streams, vary by more than the tolerance by chance alone, which should not cause moves.
 func minShares() amounts { return amounts{1, 1 << 30, 2500, 100} }
 
 // load is a node's actual load and its target, which is its fair share of the total.
@@ -185,7 +188,8 @@ func (l *load) add(delta amounts, sign float64) {
 	}
 }
 
-// cost returns the change in the sum of squared deviations if more is added (sign 1) or removed (sign -1).
+// cost returns the change in the sum of squared deviations if delta is added to the load (sign 1) or removed from it
+// (sign -1).
 func (l *load) cost(delta amounts, sign float64) (cost float64) {
 	for kind := range delta {
 		by := sign * delta[kind] / l.unit(kind)
@@ -227,8 +231,8 @@ func (w *moveCost) size(of *amounts) (size float64) {
 	return math.Sqrt(size)
 }
 
-// fits reports whether each deviation stays within the tolerance, or at least does not grow, if more is added (sign
-// 1) or removed (sign -1). The replica count may always deviate by less than one group.
+// fits reports whether each deviation stays within the tolerance, or at least does not grow, if delta is added to the
+// load (sign 1) or removed from it (sign -1). The replica count may always deviate by less than one group.
 func (l *load) fits(delta amounts, sign float64) bool {
 	for kind := range delta {
 		off := math.Abs(l.deviation(kind) + sign*delta[kind]/l.unit(kind))
@@ -292,7 +296,7 @@ func replicasPerZone(sizes []int, replicas int) []float64 {
 	for sum(sizes, func(size int) float64 { return float64(min(size, base+1)) }) <= float64(replicas) && base < replicas {
 		base++
 	}
-	share := 0.0 // per node, found by bisection; equal in all zones where the bounds allow
+	share := 0.0 // replicas per node, found by bisection; the same in all zones, unless clamped below
 	part := func(size int) float64 {
 		return min(max(share*float64(size), float64(min(size, base))), float64(min(size, base+1)))
 	}

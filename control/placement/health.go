@@ -6,11 +6,12 @@ import "time"
 // it, so theirs is the zero value.
 type Health struct {
 	Store        StoreState `json:"store,omitempty"`
-	StoreError   string     `json:"store_error,omitempty"`  // the latest one, while the store is failing
+	StoreError   string     `json:"store_error,omitempty"`  // the latest error, while the store is failing
 	FailingSince time.Time  `json:"failing_since,omitzero"` // start of the current failure
 
 	// Lag is the age in seconds of the oldest change that is not yet in the object store, among the groups that the
-	// member leads or that have no leader. LagLimit is the highest normal Lag, or 0 if checkpoints are off.
+	// member leads or that have no leader. LagLimit is the value of Lag above which checkpoints count as overdue, or 0
+	// if checkpoints are off.
 	Lag      int64 `json:"store_lag_seconds"`
 	LagLimit int64 `json:"store_lag_limit_seconds,omitempty"`
 
@@ -53,8 +54,9 @@ type Stored struct {
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
 }
 
-// Avoided reports whether a member should not get leaderships because of its store. Only a shared
-// store counts: without one, a leader also writes cold objects to the disks of the others.
+// Avoided reports whether a member should not become a leader, because its object store is failing or has only just
+// recovered. This applies only to a shared store. Without one, a leader also writes its cold objects to the other
+// members' disks.
 func Avoided(c Cold, h Health) bool {
 	return c.Store != "" && (h.Store == StoreFailing || h.Store == StoreRecovering)
 }
@@ -63,8 +65,8 @@ func (m Member) avoided() bool { return Avoided(m.Cold, m.Health) }
 
 func (m Member) storeFails() bool { return m.avoided() && m.Health.Store == StoreFailing }
 
-// handOff plans transfers from leaders whose object store fails to voters whose store works. If
-// the store fails for all of them, nothing moves.
+// handOff plans leadership transfers from leaders whose object store fails to voters whose store works. If the store
+// fails for all of them, nothing moves.
 func (p *movePlanner) handOff() {
 	trustSilent := p.storeMayWork()
 	works := func(m Member) bool { return m.Health.Store == StoreVerified || m.Health.Store == "" && trustSilent }
@@ -78,8 +80,9 @@ func (p *movePlanner) handOff() {
 	}
 }
 
-// storeMayWork reports whether to try handing groups to members that report no health. That is the case if some
-// member has verified the store, or if at most one member reports on it.
+// storeMayWork reports whether leaderships may go to members that do not report store health, because they run an
+// earlier release. That is worth trying unless the store seems to be down for everyone: so if some member has verified
+// the store, or if at most one member reports store health.
 func (p *movePlanner) storeMayWork() bool {
 	reporting := 0
 	for _, m := range p.Members {
@@ -109,8 +112,8 @@ func (m MemberStatus) LockedOut() bool {
 	return m.Cold.Store != "" && m.Cold.Unseen > 0 && m.Health.Store == StoreFailing
 }
 
-// StoreLag is the age of the oldest change in the cluster that is not in the object store. It
-// reports false if no member writes checkpoints.
+// StoreLag returns the age of the oldest change in the cluster that is not in the object store. The second result is
+// false if no member writes checkpoints.
 func (s Status) StoreLag() (lag time.Duration, known bool) {
 	for _, m := range s.Members {
 		lag, known = max(lag, time.Duration(m.Health.Lag)*time.Second), known || m.Health.LagLimit > 0

@@ -32,7 +32,8 @@ func reason(m Member) string {
 	return m.ID + " gives the group up"
 }
 
-// candidate returns the member with the fewest leaderships among the suitable ones that can lead the group now.
+// candidate chooses a new leader for the group. Among the members that can lead it now and that pass the given filter,
+// it returns the one that leads the fewest groups.
 func (p *movePlanner) candidate(g Group, suitable func(Member) bool) (id string, ok bool) {
 	for _, m := range p.Members {
 		if p.canLead(g, m) && suitable(m) && (!ok || p.leads[m.ID] < p.leads[id]) {
@@ -47,8 +48,9 @@ func (p *movePlanner) canLead(g Group, m Member) bool {
 	return m.ID != g.Leader && m.mayLead() && g.votes(m.ID) && p.wants(g, m) && g.caughtUp(m.ID, p.limits.Lag)
 }
 
-// transfer plans a leadership transfer, unless the leader has reached its limit of concurrent transfers. The leader
-// counts are updated either way, so that the limit does not affect how the remaining groups are assigned.
+// transfer plans a leadership transfer, unless the leader has reached its limit of concurrent transfers. It updates
+// p.leads even for a postponed transfer, so that the leaders of the remaining groups are chosen as if there were no
+// limit.
 func (p *movePlanner) transfer(g Group, to, why string) {
 	p.leads[g.Leader]--
 	p.leads[to]++
@@ -67,11 +69,11 @@ func (p *movePlanner) balance() {
 	}
 }
 
-// leaderBalancer evens out leaderships. It refers to members by their index in eligible.
+// leaderBalancer evens out leaderships. It refers to members by their index in the eligible slice.
 type leaderBalancer struct {
 	*movePlanner
 	eligible []string    // members that may lead
-	groups   [][][]Group // groups[from][to] lists the groups that from leads and to could lead
+	groups   [][][]Group // groups[i][j] lists the groups that member i leads and member j could lead
 	moved    map[uint32]bool
 }
 
@@ -99,8 +101,8 @@ func newBalancer(p *movePlanner) *leaderBalancer {
 	return b
 }
 
-// step plans the transfers along one chain, starting at the member with the most leaderships that has a chain. It
-// returns false if there is no chain.
+// step plans one chain of transfers that evens out the leaderships. It tries the members that lead the most groups
+// first. It returns false if no chain helps.
 func (b *leaderBalancer) step() bool {
 	from := make([]int, len(b.eligible))
 	for i := range from {
@@ -122,8 +124,9 @@ func (b *leaderBalancer) step() bool {
 
 func (b *leaderBalancer) leading(i int) int { return b.leads[b.eligible[i]] }
 
-// chain returns the shortest path of transfers from first to a member that leads at least two groups fewer, or nil
-// if there is none. Among equally short paths it picks the one to the member with the fewest leaderships.
+// chain returns the shortest path of leadership transfers from the given member to a member that leads at least two
+// groups fewer, or nil if there is none. Among equally short paths it picks the one to the member with the fewest
+// leaderships.
 func (b *leaderBalancer) chain(first int) []int {
 	before := map[int]int{first: first}
 	for layer := []int{first}; len(layer) > 0; {
@@ -159,7 +162,8 @@ func chain(before map[int]int, to int) []int {
 	return way
 }
 
-// hasGroup reports whether a group remains that can be transferred between the two members.
+// hasGroup reports whether the first member leads a group that the second could lead and that has no planned transfer
+// yet.
 func (b *leaderBalancer) hasGroup(from, to int) bool {
 	left := b.groups[from][to]
 	for len(left) > 0 && b.moved[left[0].ID] {

@@ -150,7 +150,8 @@ func (p *movePlanner) changeMembers() {
 	}
 }
 
-// placed reports whether the group's target replica set is known.
+// placed reports whether the group's target replica set is known. It is not for a new group that the placement does not
+// list yet.
 func (p *movePlanner) placed(g Group) bool {
 	return p.Placement.Groups == nil || int(g.ID) < len(p.Placement.Groups)
 }
@@ -166,7 +167,8 @@ func (p *movePlanner) changeGroup(g Group) {
 	}
 }
 
-// removeNonVoting removes an unwanted member that casts no votes, because it is unreachable or a learner.
+// removeNonVoting plans to remove a member that is outside the group's target replica set and casts no votes, because
+// it is unreachable or a learner.
 func (p *movePlanner) removeNonVoting(g Group) bool {
 	for _, id := range slices.Concat(g.Voters, g.Learners) {
 		m := p.member(id)
@@ -199,17 +201,18 @@ func (p *movePlanner) promote(g Group) bool {
 	return false
 }
 
-// waitsForJoiner reports whether the promotion of next must wait for another voter of the group that is still
-// joining. Writes of cold objects do not count a member until it is active, so two joining voters could form a
-// majority that lacks the newest objects. Joining members are promoted in id order, so that no two wait for each
-// other.
+// waitsForJoiner reports whether the learner's promotion must wait, because another voter of the group is still joining
+// the cluster. A write of a cold object does not wait for members that are still joining, so two such voters could form
+// a majority that lacks the newest objects. A learner waits only for voters with a lower id, so that no two wait for
+// each other.
 func (p *movePlanner) waitsForJoiner(g Group, learner Member) bool {
 	return slices.ContainsFunc(p.Members, func(m Member) bool {
 		return m.State == membership.Joining && m.Reachable && m.ID < learner.ID && g.votes(m.ID)
 	})
 }
 
-// add adds a wanted member as a learner, once that member has opened a replica to receive the log.
+// add plans to add a member of the target replica set as a learner, once that member has opened a replica to receive
+// the log.
 func (p *movePlanner) add(g Group) bool {
 	for _, id := range p.wanted(g) {
 		m := p.member(id)
@@ -228,9 +231,9 @@ func (p *movePlanner) lacksVoter(g Group) bool {
 	return slices.ContainsFunc(p.wanted(g), func(id string) bool { return !g.votes(id) })
 }
 
-// removeVoter removes an unwanted voter once all wanted members are voters, and the remaining voters have a quorum
-// and the cold objects. It removes none during a split: a voter needs the parent group until the child's initial
-// state is on its disk.
+// removeVoter plans to remove a voter that is outside the target replica set. It waits until all members of that set
+// are voters, and the remaining voters have a quorum and the cold objects. It removes no voter during a split, because
+// a voter needs its replica of the parent group until the child's initial state is on its disk.
 func (p *movePlanner) removeVoter(g Group) bool {
 	if p.lacksVoter(g) || g.Into != 0 {
 		return false

@@ -16,8 +16,8 @@ type Placement struct {
 	Groups  [][]string // node ids by group, sorted by membership.CompareIDs; nil if every member has every group
 }
 
-// Of returns the target replica set of the group, or members if the placement has no replica sets. The caller must
-// not modify the result.
+// Of returns the target replica set of the group, or all the given members if the placement has no replica sets (every
+// member has every group). The caller must not modify the result.
 func (p Placement) Of(group uint32, members []string) []string {
 	switch {
 	case p.Groups == nil:
@@ -172,7 +172,7 @@ func (e encoded) validate() error {
 	return nil
 }
 
-// ascending reports whether the list is non-empty and strictly ascending, with all values in [0, limit).
+// ascending reports whether the given list is non-empty and strictly ascending, with all values in [0, limit).
 func ascending(list []int, limit int) bool {
 	last := -1
 	for _, position := range list {

@@ -8,8 +8,8 @@ import (
 )
 
 // Plan returns the next placement, and its changes with their reasons. If nothing needs to change, it returns the
-// current placement, now. A replica set changes by one node at a time, and only when the group's voters match it,
-// so most nodes in a set always know the group's leader.
+// current placement. A replica set changes by one node at a time, and only when the group's voters match it, so most
+// nodes in a set always know the group's leader.
 func Plan(v Input, current Placement) (next Placement, why []Change) {
 	next = current
 	if current.Groups != nil {
@@ -34,8 +34,8 @@ func Plan(v Input, current Placement) (next Placement, why []Change) {
 }
 
 // Extend adds a replica set for each group that the placement lacks, using the group's current voters. It leaves a
-// placement without replica sets unchanged. Unlike Plan it moves no replica, so it is safe while the members use
-// different stores.
+// placement without replica sets unchanged. Unlike Plan it moves no replica, so it is safe while the members are
+// migrating between object stores.
 func Extend(v Input, current Placement) Placement {
 	if lists := v.appendSets(current.Groups); current.Groups != nil && len(lists) > len(current.Groups) {
 		return Placement{Version: current.Version + 1, Groups: lists}
@@ -82,7 +82,7 @@ func (v Input) appendSets(lists [][]string) [][]string {
 type Input struct {
 	Replicas int  // replicas per group
 	Shared   bool // all members use one object store, so a node need not hold every group
-	PerNode  int  // groups split when there are fewer than this many per node; 4 if 0
+	PerNode  int  // target number of groups per node; with fewer, groups are split; 4 if 0
 	Nodes    []Node
 	Groups   []GroupLoad
 
@@ -102,7 +102,7 @@ type Node struct {
 // GroupLoad is a group as its leader reports it. The load is that of one replica.
 type GroupLoad struct {
 	ID      uint32
-	Settled bool     // the configuration is committed
+	Settled bool     // its latest Raft configuration is committed
 	Voters  []string // nil if the leader is unreachable
 	Slots   int      // number of slots that the group owns; 0 if it holds no streams
 	Bytes   int64    // total size of its streams
@@ -127,8 +127,8 @@ func (c Change) String() string {
 	return fmt.Sprintf("group %d: node %s instead of node %s (%s)", c.Group, c.Add, c.Remove, c.Why)
 }
 
-// planner changes replica sets and tracks the resulting load of each node. It refers to nodes by their index in
-// nodes.
+// planner changes replica sets and tracks the resulting load of each node. It refers to nodes by their index in the
+// nodes slice.
 type planner struct {
 	nodes    []Node
 	position map[string]int
@@ -143,7 +143,7 @@ type planner struct {
 
 type group struct {
 	nodes   []int // target replica set
-	voters  []int // nil unless the configuration is committed
+	voters  []int // current voters; nil unless the group's Raft configuration is committed
 	weight  amounts
 	changed bool
 }
@@ -211,10 +211,11 @@ func (p *planner) nodeIDs(g int) []string {
 	return sorted(ids)
 }
 
-// noIndex stands for no node, in an exchange that only adds or only removes, or for no group.
+// noIndex is the index that means "none". It is used for groups, and for the missing node in an exchange that only adds
+// or only removes one.
 const noIndex = -1
 
-// exchange is the replacement of node out by node in within a group's replica set, with its effects.
+// exchange describes replacing one node (out) by another (in) in a group's replica set, and the effects of doing so.
 type exchange struct {
 	group, out, in int
 	crowding       int     // change in the number of replica pairs that share a zone
@@ -236,8 +237,8 @@ func (p *planner) exchange(g, out, in int) exchange {
 	return x
 }
 
-// crowding returns the change in the number of the group's replica pairs that share a zone, if node in replaces
-// node out.
+// crowding returns how the number of the group's replica pairs that share a zone would change if one node (out) were
+// replaced by another (in).
 func (p *planner) crowding(g, out, in int) (more int) {
 	for _, n := range p.groups[g].nodes {
 		if n == out || !p.nodes[n].holdsGroups() {
@@ -271,9 +272,9 @@ func (p *planner) do(x exchange, why string) {
 	p.changes = append(p.changes, c)
 }
 
-// canExchange reports whether the group's replica set may change now, which requires the voters to match the set.
-// As an exception, a node out that is not a voter yet can be replaced as soon as all other nodes of the set are
-// voters.
+// canExchange reports whether the group's replica set may change now, which requires the voters to match the set. There
+// is one exception: if the node to remove (out) has not become a voter yet, it suffices that all other nodes of the set
+// are voters.
 func (p *planner) canExchange(g, out int) bool {
 	group := &p.groups[g]
 	for _, n := range group.nodes {

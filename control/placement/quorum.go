@@ -12,13 +12,13 @@ import (
 // Until it does, the cluster tolerates one failure less than the number of running members suggests.
 type Startup struct {
 	Member  string
-	NewDisk bool // it started with an empty directory, so it may replace a member that had any of the groups
+	NewDisk bool // it started with an empty directory, perhaps in place of a lost replica of any group
 
-	caughtUp map[uint32]bool // Under load, a member need not be caught up in all groups in the same view.
+	caughtUp map[uint32]bool // groups in which it has caught up in any view; under load, no single view may show all
 }
 
-// Pending describes what the member is still waiting for, or returns "" if it is ready. replicas is the minimum
-// number of voters per group. Call it with successive views.
+// Pending describes what the member is still waiting for, or returns "" if it is ready. The replicas argument is the
+// minimum number of voters per group. Call it with successive views.
 func (s *Startup) Pending(v View, replicas int, l Limits) string {
 	if len(v.Groups) == 0 {
 		return "waiting for the reports of the other members"
@@ -50,15 +50,16 @@ func (s *Startup) Pending(v View, replicas int, l Limits) string {
 		return fmt.Sprintf("joining the cluster: a voter of %d of %d groups", votes, len(v.Groups))
 	case short > 0:
 		return fmt.Sprintf("waiting for %d under-replicated groups to get their voters", short)
-	case behind > 0 && self.Unfit == "": // a full disk cannot catch up, and the member still forwards requests
+	case behind > 0 && self.Unfit == "": // with a full disk it cannot catch up, but it can still forward requests
 		return fmt.Sprintf("catching up in %d of %d groups", behind, votes)
 	}
 	return ""
 }
 
-// RolloutBlocked returns the reason why a rolling update must not proceed from a member to the members before it,
-// or "" if it may. Members are ordered like the pods of a StatefulSet, which are updated from last to first. The
-// first running member is never blocked, so that one member always takes requests.
+// RolloutBlocked returns why a Kubernetes rolling update must not continue past the given member, or "" if it may. A
+// StatefulSet updates its pods from the highest ordinal to the lowest, so the update is blocked if restarting any
+// member with a lower ordinal would cost a group its quorum. The lowest running member is never blocked, so that one
+// member always takes requests.
 func (v View) RolloutBlocked(from string, l Limits) string {
 	for _, m := range v.Members {
 		if !m.Reachable || cmp.Or(cmp.Compare(len(m.ID), len(from)), cmp.Compare(m.ID, from)) >= 0 {
@@ -71,7 +72,7 @@ func (v View) RolloutBlocked(from string, l Limits) string {
 	return ""
 }
 
-// needs reports whether the group could not commit without the voter id.
+// needs reports whether the group could not commit without the given voter.
 func (g Group) needs(id string, l Limits) bool {
 	others := 0
 	for _, voter := range g.Voters {

@@ -34,7 +34,7 @@ type Report struct {
 	Placement  uint64   `json:"placement,omitempty"` // version of the placement that it uses, 0 for none
 	Unserved   int      `json:"unserved,omitempty"`  // number of groups whose leader it could not reach in its last round
 	Unfit      string   `json:"unfit,omitempty"`     // why it must not lead; "" if it may
-	Cold       Cold     `json:"cold,omitzero"`       // its copies of cold objects
+	Cold       Cold     `json:"cold,omitzero"`       // how complete its copies of the cold objects are
 	Bill       Bill     `json:"bill,omitzero"`       // its object store usage
 	Volume     Volume   `json:"volume,omitzero"`
 	Health     Health   `json:"health,omitzero"`
@@ -46,7 +46,7 @@ type Report struct {
 // Features are the feature versions of a member's running process. Releases up to 0.3 report none.
 type Features struct {
 	Supported uint64 `json:"supported"`
-	Recorded  uint64 `json:"recorded,omitempty"` // in its data directory, which earlier releases then refuse
+	Recorded  uint64 `json:"recorded,omitempty"` // version recorded in its data directory; releases that lack it refuse the directory
 }
 
 // Log is the log position of a replica: its last index and its applied index.
@@ -117,7 +117,7 @@ func DecodeReport(data []byte) (Report, error) {
 // Cold describes how complete a node's copies of the cold objects are. The zero value means that it has all of
 // them.
 type Cold struct {
-	Unseen  int64 `json:"unseen,omitempty"`  // groups whose objects it has not checked yet
+	Unseen  int64 `json:"unseen,omitempty"`  // groups whose objects it has not checked yet; all, until a shared store is writable
 	Missing int64 `json:"missing,omitempty"` // objects that it lacks
 	Lost    int64 `json:"lost,omitempty"`    // missing objects that no member has; the node does not wait for these
 

@@ -20,7 +20,7 @@ func (s Split) String() string { return fmt.Sprintf("group %d: split (%s)", s.Gr
 // Thresholds for splitting a group.
 const (
 	maxStreams = 250_000 // per group; splitting this many streams pauses writes for about 0.1 s
-	maxBytes   = 1 << 40 // per group with at least fewStreams streams; a single large stream cannot be split
+	maxBytes   = 1 << 40 // per group; applies only from fewStreams streams on, since a split cannot divide a stream
 	fewStreams = 100
 	perNode    = 4 // minimum groups per node; with fewer, the load cannot be spread evenly
 )
@@ -57,8 +57,9 @@ func (v Input) divisible(g GroupLoad, current Placement) bool {
 		!slices.ContainsFunc(g.Voters, func(id string) bool { return !answers(id) })
 }
 
-// separate returns a reason to split group 0 once the placement has replica sets. That split moves all slots out,
-// which leaves the member list in a group of its own. It returns "" for other groups.
+// separate returns a reason to split group 0 if the placement has replica sets. That split moves all of the group's
+// slots to the child, so that group 0 keeps only cluster metadata such as the member list. For other groups it returns
+// "".
 func (p Placement) separate(g GroupLoad) string {
 	if g.ID != 0 || p.Groups == nil {
 		return ""
@@ -76,9 +77,9 @@ func tooLarge(g GroupLoad) string {
 	return ""
 }
 
-// tooFew returns a function that gives a reason to split a group, or "", depending on whether the group has too
-// many slots for the cluster to have PerNode groups per node. When the cluster outgrows its number of groups, all
-// groups thus split, which doubles their number.
+// tooFew returns a function that gives a reason to split a group if the cluster has too few groups for its nodes, and
+// "" otherwise. A group is split if it has more slots than it would with PerNode equal groups per node. Groups have
+// similar numbers of slots, so when the cluster grows they all exceed that limit together, and their number doubles.
 func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {

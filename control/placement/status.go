@@ -17,7 +17,7 @@ type Status struct {
 	Groups     []GroupStatus  `json:"groups"`
 	Moves      []string       `json:"moves"`               // moves in progress on the reporting node
 	Placement  uint64         `json:"placement,omitempty"` // version of the placement, 0 for none
-	PerGroup   int            `json:"replicas,omitempty"`  // target replicas per group; 0 means one on every member, without a shared store
+	PerGroup   int            `json:"replicas,omitempty"`  // target replicas per group; 0 without a shared store, when every member has every group
 
 	FeatureVersion uint64 `json:"feature_version,omitempty"` // the cluster's current feature version
 }
@@ -53,7 +53,7 @@ type GroupStatus struct {
 	Voters   []string `json:"voters"`
 	Learners []string `json:"learners,omitempty"`
 	Nodes    []string `json:"nodes,omitempty"` // target replica set; absent if every member has the group
-	Settled  bool     `json:"settled"`         // the leader reports that the configuration is committed
+	Settled  bool     `json:"settled"`         // the leader reports that the Raft configuration is committed
 	Lag      uint64   `json:"lag"`             // largest lag of a reachable voter, in log entries
 	Bytes    int64    `json:"bytes"`           // total size of its streams
 	Streams  int64    `json:"streams"`
@@ -63,7 +63,7 @@ type GroupStatus struct {
 	Stored   Stored   `json:"stored,omitzero"`
 }
 
-// Summarize turns a view into a status. The caller adds the moves.
+// Summarize turns a view into a status. The caller fills in Status.Moves.
 func Summarize(r membership.List, v View, l Limits) Status {
 	s := Status{Cluster: r.Cluster, MemberList: r.Version, Roster: r.Version, Groups: make([]GroupStatus, 0, len(v.Groups)), Moves: []string{}, Placement: v.Placement.Version}
 	s.FeatureVersion = r.FeatureVersion()
@@ -119,7 +119,7 @@ func (s *MemberStatus) count(g *Group, maxLag uint64) {
 	s.Lag = max(s.Lag, g.Lag[s.ID])
 }
 
-// Replicas returns the group's target replica set, or all members if the placement has none.
+// Replicas returns the group's target replica set, or all members if the placement has no replica sets.
 func (s Status) Replicas(g GroupStatus) []string {
 	if g.Nodes != nil {
 		return g.Nodes
@@ -141,7 +141,7 @@ func (s Status) Member(id string) (MemberStatus, bool) {
 	return MemberStatus{}, false
 }
 
-// wanted is like Replicas, but omits leaving members if the placement has no replica sets.
+// wanted is like the Replicas method, but omits leaving members if the placement has no replica sets.
 func (s Status) wanted(g GroupStatus) (ids []string) {
 	if g.Nodes != nil {
 		return g.Nodes

@@ -14,7 +14,7 @@ type Member struct {
 	Reachable bool   // it returned a report
 	Gone      bool   // unreachable for so long that its groups are reassigned
 	Unfit     string // why it must not lead, such as disk pressure; "" if it may
-	Cold      Cold   // its copies of cold objects
+	Cold      Cold   // how complete its copies of the cold objects are
 	Health    Health // state of its object store and certificates
 	Bill      Bill   // informational; planning ignores it
 	Volume    Volume // informational; planning ignores it
@@ -50,7 +50,8 @@ type Group struct {
 	// Settled is true if the leader reported that Voters and Learners are committed. Every later leader then starts
 	// from the same configuration.
 	Settled bool
-	// Lag is the number of log entries by which each member trails the leader. The lag of an absent member is unknown.
+	// Lag is the number of log entries by which each member trails the leader. If a member is not in the map, its lag
+	// is unknown.
 	Lag map[string]uint64
 }
 
@@ -130,15 +131,16 @@ func (v View) FullyRemoved(id string) bool {
 	return v.all(func(g Group) bool { return !g.votes(id) && !g.learns(id) && !named(g) })
 }
 
-// all reports whether every group is settled and satisfies holds. It returns false for a view without groups.
+// all reports whether every group has a committed configuration and satisfies cond. It returns false for a view without
+// groups.
 func (v View) all(cond func(Group) bool) bool {
 	fails := func(g Group) bool { return !g.Settled || !cond(g) }
 	return len(v.Groups) > 0 && !slices.ContainsFunc(v.Groups, fails)
 }
 
 // Assemble builds a view from the member list, the slots and the members' reports, including this node's. Members
-// without a report are unreachable. own describes the local replicas. It must be read before the reports are
-// requested, so that a follower that keeps up does not appear to lag.
+// without a report are unreachable. The state of the local replicas must be read before the reports are requested, so
+// that a follower that keeps up does not appear to lag.
 func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]Report) View {
 	v := View{Splitting: slots.splitting()}
 	for _, m := range r.Members {
@@ -212,7 +214,7 @@ func (a *assembly) group(own Replica) Group {
 	return g
 }
 
-// behind returns leader minus at, or 0 if at is not smaller.
+// behind returns how far followerIndex trails leaderIndex, or 0 if it does not.
 func behind(followerIndex, leaderIndex uint64) uint64 {
 	if followerIndex >= leaderIndex {
 		return 0
@@ -230,8 +232,8 @@ func (s Slots) splitting() bool {
 	return slices.ContainsFunc(s.Into, func(group uint32) bool { return group != 0 })
 }
 
-// groups returns the number of groups: the initial number first, or more if the slot map, a local replica or a
-// report shows more. The child of a split in progress counts only once a replica or report shows it.
+// groups returns the number of groups: initialCount, or more if the slot map, a local replica or a report shows more.
+// The child of a split in progress counts only once a replica or report shows it.
 func (s Slots) groups(initialCount int, own []Replica, reports map[string]Report) int {
 	n := max(initialCount, len(s.Of))
 	if s.splitting() {
@@ -258,8 +260,8 @@ func (s Slots) of(group uint32) (slots int, into uint32) {
 	return slots, into
 }
 
-// Input converts the view to the input of Plan. replicas is the number of replicas per group, and shared is true if
-// all members use the same object store.
+// Input converts the view to the input of Plan. The arguments are the number of replicas per group, and whether all
+// members use the same object store.
 func (v View) Input(replicas int, shared bool) Input {
 	p := Input{Replicas: replicas, Shared: shared, Splitting: v.Splitting}
 	for _, m := range v.Members {

@@ -36,7 +36,8 @@ type Nodes interface {
 type Executor struct {
 	Cluster Cluster
 	Nodes   Nodes
-	// Save persists the plan. It is called before any action that depends on the saved state.
+	// Save persists the plan. It is called after each step, and after recording a boot id, before that process is
+	// stopped.
 	Save     func(Plan) error
 	Progress func(progress string)
 	Timeout  time.Duration // for each step
@@ -131,7 +132,8 @@ func (e *Executor) act(ctx context.Context, p Plan, v Verb, id string) (err erro
 	return err
 }
 
-// recordBoot saves the boot id of the process to stop, so that a resumed plan does not stop its successor.
+// recordBoot saves the boot id of the process to stop. The id differs for each process, so a resumed plan cannot stop
+// the restarted node a second time.
 func (e *Executor) recordBoot(ctx context.Context, p Plan, n *Node) error {
 	if n.Boot != "" {
 		return nil
@@ -178,7 +180,7 @@ func (p Processes) Stop(ctx context.Context, n Node) error {
 	return c.Stop(ctx, n.Boot)
 }
 
-// Start implements Nodes. Ids contain only letters, digits, _ and -, so they need no shell quoting.
+// Start implements Nodes. Node ids contain only letters, digits, _ and -, so they need no shell quoting.
 func (Processes) Start(ctx context.Context, n Node, command string) error {
 	line := strings.ReplaceAll(command, "{id}", n.ID)
 	if out, err := exec.CommandContext(ctx, "sh", "-c", line).CombinedOutput(); err != nil {

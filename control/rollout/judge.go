@@ -41,7 +41,7 @@ type Verdict struct {
 	Why  string
 }
 
-// Evaluate returns the verdict for step v of node n. command is true if the plan has a command that starts nodes.
+// Evaluate returns the verdict for step v of node n. hasCommand is true if the plan has a command that starts nodes.
 func Evaluate(v Verb, n Node, hasCommand bool, s Observation) Verdict {
 	switch v {
 	case Drain, Undrain:

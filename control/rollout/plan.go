@@ -32,7 +32,8 @@ func verbs() []Verb { return []Verb{Verify, Drain, Stop, Start, CatchUp, Undrain
 type Node struct {
 	ID    string `json:"id"`
 	Admin string `json:"admin"` // URL of its admin port
-	// Boot is the boot id of the process to stop. It is recorded before the stop is requested.
+	// Boot is the boot id of the process to stop, which distinguishes it from the node's later processes. It is
+	// recorded before the stop is requested.
 	Boot string `json:"boot,omitempty"`
 }
 

@@ -12,7 +12,7 @@ import (
 	"ursula/core/objstore"
 )
 
-// backupWriter writes and deletes a group's parts of named backups.
+// backupWriter writes and deletes a group's parts of named backups. A group's part is a copy of its root.
 type backupWriter struct {
 	store       objstore.Store
 	claim       *atomic.Pointer[claim]
@@ -38,7 +38,7 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 				return false
 			}
 		} else if n.Term != r.published.term {
-			n.Term = r.published.term // record the term first, so that an earlier leader can no longer update the note
+			n.Term = r.published.term // commit the new term to the note first, so that an earlier leader can no longer update it
 		} else if n.To, n.BackupDamage = w.backUpTo(ctx, r, n.BackupID); n.To == 0 {
 			return false
 		}
@@ -47,17 +47,17 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 			r.commitFailed(err)
 			return false
 		}
-		w.kick() // for the next step, or for garbage that the backup was blocking
+		w.kick() // wake the flusher for the backup's next step, or to delete garbage that the backup kept
 	}
 	return true
 }
 
-// backUpTo writes the group's part of a backup. It returns an upper bound on the numbers of the objects that the part
-// needs, or 0 after a failure, and which of those objects are missing from the store.
+// backUpTo writes the group's part of a backup. It returns an upper bound on the object numbers that the part needs, or
+// 0 after a failure. It also reports any needed objects that are missing from the store.
 func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.BackupID) (uint64, manifest.BackupDamage) {
 	missing, ok := w.checkedCheckpoint(ctx, r)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {
-		r.rewriteTables, r.published.metadata = true, unknownVersion // tables and metadata entries can be written again
+		r.rewriteTables, r.published.metadata = true, unknownVersion // unlike stream data, these can be rewritten from the state
 		missing, ok = w.checkedCheckpoint(ctx, r)
 	}
 	if !ok {
@@ -84,7 +84,8 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 // unknownVersion matches no real version of a group's metadata entries, which forces the next checkpoint to write them.
 const unknownVersion = ^uint64(0)
 
-// checkedCheckpoint writes a checkpoint, and returns the keys of the objects that it needs and the store lacks.
+// checkedCheckpoint writes a checkpoint, and returns the keys of any objects that the checkpoint references but that
+// are missing from the store.
 func (w *backupWriter) checkedCheckpoint(ctx context.Context, r *replica) (missing []string, ok bool) {
 	if !w.checkpoints.checkpoint(ctx, r) {
 		return nil, false

@@ -18,7 +18,7 @@ type BackupNote struct {
 	manifest.BackupID
 	Version uint64 `json:"-"`              // version of the metadata entry; 0 for a new one
 	Term    uint64 `json:"term"`           // term of the leader that writes the part
-	To      uint64 `json:"to"`             // upper bound on the numbers of needed objects; 0 until the part is written
+	To      uint64 `json:"to"`             // the part needs no object numbered above this; 0 until the part is written
 	Gone    bool   `json:"gone,omitempty"` // the backup is being deleted
 	manifest.BackupDamage
 }
@@ -32,7 +32,8 @@ func (n BackupNote) Entry() stream.MetadataSet {
 	return stream.MetadataSet{Key: BackupNotes + n.Name, Value: value}
 }
 
-// Command returns the command that sets the note's entry, unless that has changed since it was read.
+// Command returns a compare-and-set command that writes the given metadata entry. The command fails if the entry has
+// changed since the note was read.
 func (n BackupNote) Command(entry stream.MetadataSet) *stream.Command {
 	return &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
 		Checks: []stream.MetadataCheck{{Key: entry.Key, Version: n.Version}}, Sets: []stream.MetadataSet{entry},
@@ -54,8 +55,8 @@ type BackupReader struct {
 	notes  []BackupNote // decoded from values
 }
 
-// Notes returns a state's backup notes. A note that cannot be decoded is returned as an unwritten backup, which keeps
-// all objects.
+// Notes returns a state's backup notes. A note that cannot be decoded is returned as a zero note. That looks like a
+// backup that is not written yet, which prevents the deletion of any object.
 func (r *BackupReader) Notes(m *stream.Machine) (notes []BackupNote) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -16,29 +16,30 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// backupPin holds the keys of the objects that one backup needs, as far as the group's leader has read them.
+// backupPin holds the keys of the objects that one backup needs. The group's leader learns them by reading the backup.
 type backupPin struct {
 	keys   map[string]bool // nil until the backup has been read
 	readAt time.Time       // earliest time of the next attempt to read it
 	err    error           // why the last attempt failed
 }
 
-// backupPins decides which unreferenced objects of a group stay for named backups.
+// backupPins decides which of a group's unreferenced objects must not be deleted, because a named backup may need them.
 type backupPins struct {
 	notes []BackupNote
 	read  map[manifest.BackupID]*backupPin
 }
 
-// pinned returns the pins of the group's current backups.
+// pinned returns the backupPins for the group's current backups.
 func (r *replica) pinned() backupPins { return backupPins{r.Backups(), r.published.backups} }
 
-// keeps reports whether any backup may need the object under a key.
+// keeps reports whether any backup may need the object with the given key.
 func (p backupPins) keeps(key string) bool {
 	return slices.ContainsFunc(p.notes, func(n BackupNote) bool { return p.keptBy(n, key) })
 }
 
-// keptBy reports whether one backup may need an object. A backup that is not written yet keeps all objects. One that is
-// written but not read yet keeps every object up to the bound in its note.
+// keptBy reports whether the backup with note n may need an object. Until the backup is written, it may need any
+// object. Once it is written, but before this leader has read its list of objects, it may need any object numbered up
+// to n.To.
 func (p backupPins) keptBy(n BackupNote, key string) bool {
 	if n.To == 0 {
 		return true
@@ -53,7 +54,7 @@ func (p backupPins) keptBy(n BackupNote, key string) bool {
 // backupLoader reads named backups in the background, to learn which objects they need.
 type backupLoader struct {
 	store    objstore.Store
-	manifest *Manifest // nil without a manifest: no group has a claimed root then
+	manifest *Manifest // nil if the store has no manifest; no backups are read then
 	claim    *atomic.Pointer[claim]
 	replicas *replicaSet
 	tasks    *taskRunner
@@ -74,11 +75,11 @@ func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	return next
 }
 
-// nextUnread returns the group's backup to read next, or a nil pin. A backup is read only if it blocks the deletion of
-// an object.
+// nextUnread returns the group's next backup to read, or a nil pin if there is none. A backup is read only if it blocks
+// the deletion of an object.
 //
-// The first attempt waits for the grace period, because a former leader of release 0.2 may still overwrite the group's
-// part with an earlier root, which needs other objects.
+// The first read is delayed by the grace period. Until then, a former leader that runs release 0.2 may still overwrite
+// the group's part of the backup with an earlier root, which needs different objects.
 func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
 	pins := r.pinned()
 	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
@@ -132,9 +133,9 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 	return false
 }
 
-// hasOnlyLiveDigests reports whether all digests in a group's part of a backup contain only bytes that state still
-// keeps. It returns false after an error. It reads each table separately, because rows that newer tables replace count
-// too.
+// hasOnlyLiveDigests reports whether the stream digests in a group's part of a backup are free of bytes that have since
+// been deleted from the given state. (A digest holds up to 63 stream bytes in clear text.) It returns false after an
+// error. It reads each table separately, because an entry that a newer table supersedes is still stored.
 func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, group uint32, state *stream.Snapshot) bool {
 	if l.parts.load(ctx, l.claim.Load(), n, group) != nil {
 		return false
@@ -161,8 +162,8 @@ func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, gro
 
 var errIncomplete = errors.New("the store does not have all parts of the backup")
 
-// backupParts caches the parts of the backup that was read last, because a node's groups ask for the same backup in
-// succession. Only the running task uses it.
+// backupParts caches the parts of the most recently read backup, because a node's groups ask for the same backup one
+// after another. Only the current background task uses it.
 type backupParts struct {
 	id    manifest.BackupID
 	parts []*manifest.BackupPart
@@ -172,9 +173,12 @@ type backupParts struct {
 // partsCacheTime is how long cached parts are used.
 const partsCacheTime = time.Minute
 
-// neededOf returns the keys that a group must keep for a backup: all objects that its own part needs, including those
-// shared by its parent, and its own objects that the parts of its descendants need. A descendant holds shared object
-// references for those, but a restore drops the references that no live stream uses.
+// neededOf returns the keys of the objects that a group must keep for a backup. These are all objects that the group's
+// own part needs, including those inherited from its parent, and those of the group's objects that its descendants'
+// parts need.
+//
+// Normally a descendant's shared object references protect the latter. But a restore drops every such reference that no
+// live stream uses, even if a backup still needs the object.
 func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, n BackupNote, group uint32) (map[string]bool, error) {
 	if err := c.load(ctx, of, n, group); err != nil {
 		return nil, err
@@ -230,7 +234,8 @@ func (c *backupParts) part(group uint32) *manifest.BackupPart {
 	return nil
 }
 
-// mayBorrow reports whether a group may have been split from another one, directly or not.
+// mayBorrow reports whether the group of the borrower root may descend from the group of the lender root by one or more
+// splits, and so may reference the lender's objects.
 func mayBorrow(store *manifest.Identity, borrower, lender *manifest.Root) bool {
 	if borrower.Group <= lender.Group || int(borrower.Group) < store.Groups {
 		return false

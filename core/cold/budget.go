@@ -14,9 +14,9 @@ var ErrOverBudget = errors.New("hot byte budget is exhausted")
 
 // Watermarks are the thresholds of hot bytes for flushing, evicting and rejecting appends.
 type Watermarks struct {
-	Flush  int64 // unflushed bytes beyond it are moved to the object store
-	Evict  int64 // flushed bytes beyond it leave memory
-	Reject int64 // appends beyond it are refused
+	Flush  int64 // above this many unflushed bytes, they are written to the object store
+	Evict  int64 // above this many hot bytes, flushed ones are dropped from memory
+	Reject int64 // above this many hot bytes, appends are rejected
 }
 
 // Validate returns an error unless 0 < Flush < Evict < Reject.
@@ -34,7 +34,7 @@ type Budget struct {
 	watermarks Watermarks
 	hot        atomic.Int64
 	grown      atomic.Int64 // sum of all increases; never decreases
-	alarm      atomic.Int64 // value of grown at which to wake the flusher
+	alarm      atomic.Int64 // the flusher is woken when b.grown reaches this value
 	wake       chan struct{}
 	full       chan struct{} // signaled when hot bytes are above the evict watermark
 }
@@ -85,8 +85,9 @@ func (b *Budget) Admit(n int64) error {
 // Wake returns a channel that is signaled when the flusher should check the budget.
 func (b *Budget) Wake() <-chan struct{} { return b.wake }
 
-// alarmAt requests a wake-up once grown reaches at. It uses cumulative growth rather than the current level, because
-// growth bounds the rise of both hot and unflushed bytes, regardless of evictions and deletions.
+// alarmAt arranges to wake the flusher when b.grown reaches the given value. The alarm uses cumulative growth rather
+// than the current number of hot bytes, because evictions and deletions can lower that number while unflushed bytes
+// still rise. Neither hot nor unflushed bytes can rise by more than the cumulative growth.
 func (b *Budget) alarmAt(at int64) {
 	b.alarm.Store(at)
 	if b.grown.Load() >= at {

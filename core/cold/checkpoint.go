@@ -34,8 +34,9 @@ func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, co
 	}
 }
 
-// checkpoint writes a group's changes since the last checkpoint: first the unflushed bytes and the changed entries, as
-// cold objects, then the root that references them. It reports whether the manifest is now up to date.
+// checkpoint writes a group's changes since the last checkpoint: it uploads the unflushed bytes and the changed stream
+// entries as cold objects, then writes the root that references them. It reports whether the manifest is now up to
+// date.
 func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	p := r.published
 	p.due = time.Now().Add(cp.manifest.Interval)
@@ -57,7 +58,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	unchanged := p.root.Applied != 0 && p.root.Applied == cut.Next().Index || cut.Empty() && cut.MetadataVersion() == p.metadata
 	if unchanged && !r.rewriteTables && !r.isFinal() {
 		p.base, p.current = cut.Next(), true
-		p.releaseGarbage(cut, time.Now().Add(cp.manifest.Grace)) // garbage of streams that moved to other groups
+		p.releaseGarbage(cut, time.Now().Add(cp.manifest.Grace)) // objects may have become garbage because a split moved their streams
 		r.Published(p.term, p.root.Applied)
 		return true
 	}
@@ -105,7 +106,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// layout packs ranges into a sequence of cold objects.
+// layout packs stream ranges into a sequence of cold objects.
 type layout struct {
 	uploads *uploader
 	replica *replica
@@ -114,7 +115,7 @@ type layout struct {
 	size    uint64 // payload bytes in that object
 }
 
-// add appends a stream's unflushed bytes, storing each object that fills up, and returns their locations.
+// add appends a stream's unflushed bytes and returns their locations. It uploads each object as soon as it is full.
 func (l *layout) add(ctx context.Context, s *stream.Changed) (places []stream.Extent, err error) {
 	most := l.uploads.objectBytes
 	for from := uint64(0); ; {
@@ -152,7 +153,8 @@ func (l *layout) store(ctx context.Context) error {
 	return err
 }
 
-// storeMetadata writes the metadata entries of a cut, and returns the number of their object.
+// storeMetadata uploads the checkpoint's metadata entries as one object, and returns that object's number, or 0 if
+// there are no entries.
 func (cp *checkpointer) storeMetadata(ctx context.Context, r *replica, cut *stream.Cut) (uint64, error) {
 	data := cut.Metadata()
 	if len(data) == 0 {
@@ -200,15 +202,15 @@ func ReadMetadata(ctx context.Context, b objstore.Store, root *manifest.Root) ([
 // childRootPoll is how often a group that was split checks whether its children have roots.
 const childRootPoll = time.Second
 
-// mayPublish reports whether a group may write a root without the slots that it has moved to a child since its last
-// root. The old root is the only checkpoint of those streams until the child has a root and the heartbeat announces it
-// to readers.
+// mayPublish reports whether a group may write its next root. After a split, that root omits the slots that moved to
+// the child group, and the old root is the only checkpoint of their streams. So the parent must wait until the child
+// has its own root, and the heartbeat announces that root to readers.
 func (cp *checkpointer) mayPublish(ctx context.Context, r *replica, cut *stream.Cut) bool {
 	c, root := cp.claim.Load(), &r.published.root
 	if len(cut.MovedSlots()) == 0 || c.store.ShareOf(r.ID(), cut.Claim()) == c.store.ShareOf(r.ID(), root.Share) {
 		return true
 	}
-	if r.isFinal() { // no heartbeat may follow, and a restore only needs the roots
+	if r.isFinal() { // on shutdown there may be no further heartbeat; the children's roots suffice for a restore
 		return !slices.ContainsFunc(cut.MovedSlots(), func(g stream.MovedSlots) bool {
 			child, err := manifest.ReadRoot(ctx, c.roots, g.Group)
 			return err != nil || child.Epoch != c.store.Epoch || child.Applied == 0

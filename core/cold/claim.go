@@ -12,21 +12,23 @@ import (
 	"ursula/core/objstore"
 )
 
-// claim is the permission to write a store's manifest, with the store's identity.
+// claim holds what is needed to write the manifest: the store and its identity. A node has one only after verifying
+// that the store belongs to its cluster.
 type claim struct {
 	roots objstore.Conditional
 	store manifest.Identity
 }
 
-// rootClaimer claims the roots of the groups that this node leads, and drops a claim when a write to the manifest fails.
+// rootClaimer claims the roots of the groups that this node leads: it rewrites each root with the current term, which
+// fences earlier leaders. It gives up a root when a write to the manifest fails.
 type rootClaimer struct {
 	claim    *atomic.Pointer[claim]
 	puts     *storeGate
 	outdated func(error) // see Manifest.Outdated
 }
 
-// tryClaim claims the root of a group, and reports whether this node may write it. Until then the node must neither
-// write nor delete, because another node may still lead.
+// tryClaim claims the root of a group, and reports whether this node may write it. Until the claim succeeds, the node
+// must neither write nor delete the group's objects, because another node may still lead.
 func (rc *rootClaimer) tryClaim(ctx context.Context, r *replica, term uint64) bool {
 	return rc.claimRoot(ctx, r, term) == nil
 }
@@ -48,14 +50,15 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 		return err
 	}
 	buggify.Delay("cold: after the claim of a root")
-	p.base.Index = p.root.Applied // 0 if this history has no checkpoint yet
+	p.base.Index = p.root.Applied // 0 if the group has no checkpoint in this store epoch yet
 	r.published, r.sweep.scanned, r.sweep.scans = p, false, 0
 	r.Claimed(ctx, term, p.writer.Replaced())
 	return nil
 }
 
-// publishFailed drops the claim of the root and starts a backoff. If the store has fenced this node although it still
-// leads in the same term, the node's state is outdated, and publishFailed reports that.
+// publishFailed handles a failed write to the manifest: it gives up the claim on the group's root and starts a backoff.
+// If the store has fenced this node although Raft confirms that it still leads in the same term, the node's state must
+// be outdated, and publishFailed calls rc.outdated.
 func (rc *rootClaimer) publishFailed(ctx context.Context, r *replica, term uint64, err error) {
 	r.published = nil
 	final := errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, manifest.ErrBehind)

@@ -22,12 +22,12 @@ const idlePlanInterval = time.Hour
 
 // Compaction configures compaction for a Flusher without a manifest.
 type Compaction struct {
-	Interval time.Duration // between plans for a group that changes; 0: DefaultInterval
-	Shared   bool          // other nodes read the objects, too, and hold no pins here
+	Interval time.Duration // time between compaction plans for a group that changes; 0 means DefaultInterval
+	Shared   bool          // other nodes also read the objects, and this node's pins do not cover their reads
 }
 
-// movedGrace is how long an object is kept after its ranges were copied, if there is no manifest. Followers and edges
-// may still have read plans that name it.
+// movedGrace is how long an object is kept after compaction has copied its ranges elsewhere, in a store without a
+// manifest. Followers and edges may still have read plans that refer to the old object.
 const movedGrace = time.Minute
 
 func compactionOf(o *Options) Compaction {
@@ -40,7 +40,8 @@ func compactionOf(o *Options) Compaction {
 	return Compaction{}
 }
 
-// compactor copies live ranges out of small, sparse and stale objects into new ones.
+// compactor copies live ranges into new objects, from objects that are small, sparse (mostly unused) or stale (holding
+// deleted bytes).
 type compactor struct {
 	settings    Compaction // zero: no compaction
 	hasManifest bool
@@ -58,7 +59,7 @@ type compactor struct {
 // compactionState is the compactor's state for one group.
 type compactionState struct {
 	due        time.Time // when to plan the next compaction
-	planned    uint64    // log index at which the last plan was empty
+	planned    uint64    // applied log index when a plan last found nothing to compact
 	plannedAt  time.Time
 	examined   examined
 	plainSizes plainSizes
@@ -72,7 +73,7 @@ func (c *compactor) nextDue(now time.Time) (at time.Time) {
 	return at
 }
 
-// nextToCompact returns the group whose turn is next, if there is one.
+// nextToCompact returns the group with the earliest compaction deadline among those that can be compacted now, or nil.
 func (c *compactor) nextToCompact(now time.Time) (next *replica) {
 	if c.settings.Interval == 0 || c.uploads.putsBlocked(now) {
 		return nil
@@ -85,15 +86,17 @@ func (c *compactor) nextToCompact(now time.Time) (next *replica) {
 	return next
 }
 
-// frozenGroup is a group's frozen state, with a pin that keeps its objects until they have been read.
+// frozenGroup is an immutable view of a group's state, with a pin that prevents the deletion of its objects while they
+// are read.
 type frozenGroup struct {
 	at      time.Time
-	applied uint64 // the state has at least these commands
+	applied uint64 // the state includes at least the commands up to this log index
 	pin     *Pin
 	state   *stream.Snapshot
 }
 
-// beginCompaction starts to examine or compact the group that has been due longest, if any.
+// beginCompaction starts a background task for the most overdue group, if any. The task examines the group's objects
+// for deleted bytes or, if none are left to examine, compacts them.
 func (c *compactor) beginCompaction(ctx context.Context) {
 	now := time.Now()
 	r := c.nextToCompact(now)
@@ -118,7 +121,7 @@ func (c *compactor) beginCompaction(ctx context.Context) {
 	c.copyRanges(ctx, r, l)
 }
 
-// copyRanges plans the next object of a group, and reads its ranges.
+// copyRanges starts a background task that plans a group's next compacted object and reads the ranges for it.
 func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	term, marks := r.Term(), r.compaction.examined.marks
 	if !c.hasManifest { // with a manifest, an object that looks sparse may hold a large live table
@@ -144,7 +147,7 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
-		// Plans choose stale objects first, so a plan without any shows that none is left.
+		// A plan takes stale objects before all others. So if this plan took none, none is left to compact.
 		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		if err == nil && len(ranges) == 0 {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
@@ -159,8 +162,9 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 
 var errNoDiskSpace = errors.New("the disk lacks space for the entries of the streams that would move")
 
-// limitToDiskSpace returns the part of a plan whose entry updates fit on the disk. Only plans for stale objects are
-// shortened: shortening other plans would create small objects, which the next plan would copy again.
+// limitToDiskSpace shortens a plan to fit the local disk, where each moved range takes space for an updated stream
+// entry. Only a plan that empties stale objects is shortened. Any other plan fails with errNoDiskSpace, because
+// shortening it would create a small object, which the next plan would copy again.
 func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale map[uint64]bool) ([]compaction.Copy, error) {
 	if c.movable == nil || len(plan) == 0 {
 		return plan, nil
@@ -174,7 +178,7 @@ func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale
 	return nil, errNoDiskSpace
 }
 
-// sizesIn returns the sizes of the objects that a plan needs.
+// sizesIn returns the sizes of the objects that a plan reads from.
 func sizesIn(state *stream.Snapshot, plan []compaction.Copy) map[uint64]int64 {
 	sizes := make(map[uint64]int64)
 	for _, c := range plan {
@@ -185,8 +189,9 @@ func sizesIn(state *stream.Snapshot, plan []compaction.Copy) map[uint64]int64 {
 	return sizes
 }
 
-// putRanges uploads a compaction's object in the background, then commits it. In between, no other object of the group
-// may be numbered, because the state accepts objects only in increasing order of their numbers.
+// putRanges uploads a compaction's object in the background, then commits it. Until that commit, the group must not
+// allocate another object number: the state accepts objects only in increasing order of their numbers, and would reject
+// this one after a later one.
 func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobject.Range, sources []uint64) {
 	object, command, err := c.uploads.pack(coldobject.ID{Group: r.ID(), Object: r.NextObject()}, ranges)
 	if err != nil {
@@ -207,7 +212,8 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 	})
 }
 
-// keepMoved delays the deletion of objects whose ranges move. A manifest has a grace period of its own.
+// keepMoved delays the deletion of a compaction's source objects, which other nodes may still be reading. It is not
+// needed with a manifest, whose grace period has the same effect.
 func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	now := time.Now()
 	maps.DeleteFunc(r.sweep.moved, func(_ uint64, until time.Time) bool { return until.Before(now) })
@@ -219,7 +225,7 @@ func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	}
 }
 
-// commitRanges commits the new locations, and wakes the flusher for the next compaction.
+// commitRanges commits the new locations of the copied ranges, and wakes the flusher for the next compaction.
 func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream.Flush) {
 	if err := r.commitObject(ctx, command); err != nil {
 		r.commitFailed(err)
@@ -228,14 +234,14 @@ func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream
 	r.backoff.Succeed()
 	c.count.Compactions.Add(1)
 	c.count.CompactedBytes.Add(payload(command))
-	if !r.Refers(command.Object) { // all its streams were deleted, so the next compaction can wait
+	if !r.Refers(command.Object) { // the copied streams were all deleted meanwhile, so do not compact again at once
 		r.compaction.due = time.Now().Add(c.settings.Interval)
 	}
 	c.kick()
 }
 
-// pauseCompaction postpones a group's compaction by one interval. If err is a damaged or missing object, it instead
-// excludes that object and retries at once.
+// pauseCompaction postpones a group's compaction by one interval. If err reports a damaged or missing object, it
+// instead excludes that object from compaction and retries at once.
 func (c *compactor) pauseCompaction(ctx context.Context, r *replica, err error) {
 	bad := (*unreadable)(nil)
 	switch {

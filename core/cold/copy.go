@@ -12,10 +12,12 @@ import (
 	"ursula/core/objstore"
 )
 
-// maxGap is the largest gap between two pieces of an object that is read and discarded to save a request.
+// maxGap is the largest gap, in bytes, between two needed ranges of an object that are still read with one request. The
+// bytes in the gap are discarded.
 const maxGap = 256 << 10
 
-// piece is a range of a stream that is stored in one object.
+// piece is a range of a stream in one source object. A compaction joins adjacent pieces of a stream into one output
+// range.
 type piece struct {
 	copied   int // index of the output range that the piece belongs to
 	nth      int // position among that range's pieces
@@ -91,7 +93,7 @@ func (c *copier) read(ctx context.Context, plan []compaction.Copy) ([]coldobject
 	return ranges, nil
 }
 
-// layOut returns the output ranges of a plan, with empty buffers, and the pieces that will fill them.
+// layOut allocates the output ranges of a plan, and lists the source ranges (pieces) from which they will be filled.
 func layOut(plan []compaction.Copy) (ranges []coldobject.Range, pieces []piece) {
 	for i, c := range plan {
 		data, at := make([]byte, c.To()-c.From), c.From
@@ -106,7 +108,7 @@ func layOut(plan []compaction.Copy) (ranges []coldobject.Range, pieces []piece) 
 	return ranges, pieces
 }
 
-// readObject reads the pieces of one object, which must be sorted by offset.
+// readObject reads the given pieces, which must all be in the given object and be sorted by offset.
 func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobject.Range, pieces []piece) error {
 	index, err := c.index(ctx, object, c.sizes[object])
 	if err != nil {
@@ -115,7 +117,7 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 	for _, p := range pieces {
 		r := &ranges[p.copied]
 		e, ok := index.Find(r.Name, p.offset)
-		if !ok || e.From > p.from || e.To != p.to || e.Offset+p.from-e.From != p.offset { // the stream may have been trimmed since, so e may start earlier
+		if !ok || e.From > p.from || e.To != p.to || e.Offset+p.from-e.From != p.offset { // the stream may have been trimmed since, so the index entry may start before p
 			return fmt.Errorf("%w: [%d, %d) of %s in %s", ErrNoRange, p.from, p.to, r.Name, c.id(object).Key())
 		}
 		r.Copied[p.nth] = e.After(p.from)
@@ -138,8 +140,8 @@ func piecesInRequest(pieces []piece) int {
 	return n
 }
 
-// readAround is like readPieces, but avoids damaged blocks between the pieces by splitting the request. Damage fails it
-// only if a piece itself is hit.
+// readAround is like readPieces, but tolerates damage in the unneeded blocks between the pieces: after such an error it
+// splits the request in two and retries. It reports damage only if a needed block is affected.
 func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) error {
 	err := c.readPieces(ctx, object, pieces)
 	if len(pieces) == 1 || !isLost(err) {
@@ -152,7 +154,7 @@ func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) 
 	return c.readAround(ctx, object, pieces[half:])
 }
 
-// readPieces reads pieces with one request, or one piece that is larger than a request with several.
+// readPieces reads the given pieces with one request. A single piece that exceeds coldobject.MaxRead takes several.
 func (c *copier) readPieces(ctx context.Context, object uint64, pieces []piece) error {
 	for at, end := pieces[0].offset, pieces[len(pieces)-1].end(); at < end; {
 		length := min(end-at, coldobject.MaxRead)
@@ -170,8 +172,8 @@ func (c *copier) readPieces(ctx context.Context, object uint64, pieces []piece) 
 	return nil
 }
 
-// scatter copies part, which starts at object offset at, into the pieces that it overlaps. It returns the pieces that
-// are still incomplete.
+// scatter copies bytes that were read from an object, starting at the given offset, into the buffers of the pieces that
+// they overlap. It returns the pieces that are still incomplete.
 func scatter(part []byte, at uint64, pieces []piece) []piece {
 	end := at + uint64(len(part))
 	for len(pieces) > 0 {

@@ -19,8 +19,8 @@ type evictor struct {
 	next   atomic.Uint64 // index of the group at which the next round starts
 }
 
-// run keeps hot bytes below the evict watermark while Flusher.Run waits for the object store. Eviction
-// needs no request, so appends are refused only if flushing falls behind.
+// run keeps hot bytes below the evict watermark while Flusher.Run waits for the object store. Because eviction never
+// waits for the store, flushed bytes cannot fill the budget, and appends are rejected only if flushing falls behind.
 func (e *evictor) run(ctx context.Context) {
 	for {
 		select {
@@ -38,8 +38,9 @@ func (e *evictor) run(ctx context.Context) {
 // requests to all groups.
 const smallestEviction = 64 << 10
 
-// free calls Group.Evict or Group.Shrink if hot bytes exceed the evict watermark. It aims halfway between the flush and
-// evict watermarks, so that the limit is not hit again at once. It reports whether it freed any memory.
+// free calls the given method, Group.Evict or Group.Shrink, if hot bytes exceed the evict watermark. It tries to reduce
+// them to halfway between the flush and evict watermarks, so that the limit is not hit again at once. It reports
+// whether it freed any memory.
 func (e *evictor) free(method func(Group, int64) int64) (some bool) {
 	watermarks := e.budget.watermarks
 	if e.budget.Hot() <= watermarks.Evict {
@@ -58,8 +59,8 @@ func (e *evictor) free(method func(Group, int64) int64) (some bool) {
 	return some
 }
 
-// freeRound asks each group once for its share of the excess, resuming where the previous round stopped. It returns the
-// number of bytes freed.
+// freeRound asks each group once to free its share of the excess bytes, resuming where the previous round stopped. It
+// returns the number of bytes freed.
 func (e *evictor) freeRound(groups []Group, method func(Group, int64) int64, excess int64) int64 {
 	share := max(excess/int64(max(len(groups), 1)), smallestEviction)
 	freed := int64(0)

@@ -15,22 +15,22 @@ import (
 const (
 	// examineDays is the period, in days, in which each object is examined once for deleted bytes.
 	examineDays = 3
-	// maxExamined bounds the objects that are examined with the same frozen state.
+	// maxExamined is the maximum number of objects that one background task examines.
 	maxExamined = 64
 )
 
-// examined is the progress and the result of the daily examination of a group's objects.
+// examined holds the progress and results of the daily examination, which searches a group's objects for deleted bytes.
 type examined struct {
 	day   int64    // day of the last examination, in days since 1970; 0 before the first
 	left  []uint64 // objects still to examine today
 	marks compaction.Marks
-	all   bool // the next examination covers all objects, not only those of the day
-	clean bool // the examination is done, and no readable stale object has live bytes
+	all   bool // the next examination covers all objects, not only that day's subset
+	clean bool // the examination is done, and compaction has emptied all readable stale objects
 }
 
 func dayOf(now time.Time) int64 { return now.Unix() / (24 * 60 * 60) }
 
-// due reports whether a new day has begun since the last examination, or all objects are to be examined.
+// due reports whether an examination should start: a new day has begun since the last one, or examineAll was called.
 func (e *examined) due(now time.Time) bool { return e.all || e.day != 0 && e.day != dayOf(now) }
 
 // examineAll schedules an examination of all the group's objects, as soon as this node leads it.
@@ -44,8 +44,8 @@ func (r *replica) tables() []uint64 {
 	return tablesOf(&r.published.root)
 }
 
-// begin selects the objects to examine today. The choice depends only on the day and the object's number, so leaders
-// need not share their progress.
+// begin selects the objects to examine today. The choice depends only on the day and the object's number, so a new
+// leader keeps the same schedule without any handover.
 func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64) {
 	day := dayOf(now)
 	if day == e.day && !e.all {
@@ -59,15 +59,15 @@ func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64)
 		return !e.all && !late && object%examineDays != uint64(day%examineDays)
 	})
 	e.day, e.all, e.clean = day, false, false
-	e.marks.Unreadable = make(map[uint64]bool) // they may have been repaired
+	e.marks.Unreadable = make(map[uint64]bool) // retry unreadable objects, which may have been repaired
 	stale := make(map[uint64]bool)
 	maps.Copy(stale, e.marks.Stale)
 	maps.DeleteFunc(stale, func(object uint64, _ bool) bool { return state.ObjectSize(object) == 0 })
 	e.marks.Stale = stale
 }
 
-// examine looks for objects with deleted or trimmed bytes, or with a table that the manifest does
-// not need any more.
+// examine starts a background task that checks the next batch of objects, and records which are stale: they hold
+// deleted or trimmed bytes, or a table that the root no longer references.
 func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	tables, from := r.tables(), source{c.store, r.ID()}
 	objects := r.compaction.examined.left[:min(len(r.compaction.examined.left), maxExamined)]
@@ -106,8 +106,8 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	})
 }
 
-// isStale reports whether an object holds deleted or trimmed bytes, or an obsolete table. hasTable is true if its table
-// is in use.
+// isStale reports whether an object holds deleted or trimmed bytes, or an obsolete table. hasTable says that the
+// current root references the table in the object, if there is one.
 func isStale(index *coldobject.Index, state *stream.Snapshot, hasTable bool) bool {
 	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
 		if e.Name == tableName {

@@ -16,21 +16,22 @@ import (
 )
 
 const (
-	// finalAtOnce bounds the groups whose final checkpoints are written at the same time. Each holds
-	// one object in memory.
+	// finalAtOnce limits how many groups write their final checkpoint concurrently. Each of them holds one object in
+	// memory.
 	finalAtOnce = 8
-	// finalAttempts bounds the attempts for one group, so that a store that refuses does not delay
-	// the stop until its time limit.
+	// finalAttempts limits the attempts at one group's final checkpoint, so that a failing store does not delay the
+	// shutdown until its timeout.
 	finalAttempts = 4
 )
 
 var errUnverified = errors.New("the object store has not answered since this node started")
 
-// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned. terms maps each group
-// that this node was the last to lead to the term of that leadership.
+// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned. The terms map has an
+// entry for each group whose last leader was this node; its value is the term of that leadership.
 //
-// It needs no quorum and proposes nothing, so the root may reference objects that the group's state does not know. The
-// next leader treats them as orphans once it has written its own checkpoint.
+// Finish needs no quorum, because it does not commit the uploaded objects through Raft. So the root may reference
+// objects that the group's state does not know. The next leader treats those as orphans once it has written its own
+// checkpoint.
 func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 	if f.options.Manifest == nil || len(terms) == 0 {
 		return nil
@@ -43,7 +44,7 @@ func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 	all.SetLimit(finalAtOnce)
 	var mu sync.Mutex
 	var failed []uint32
-	for _, r := range slices.Backward(f.replicas.all) { // a group that was split waits for the root of its child
+	for _, r := range slices.Backward(f.replicas.all) { // highest group first, because the parent of a split waits for its child's root
 		if term := terms[r.ID()]; term != 0 {
 			all.Go(func() error {
 				if !f.finish(ctx, r, term) {
@@ -93,7 +94,7 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 type stoppedGroup struct {
 	Group
 	term    uint64
-	objects []uint64 // objects with stream bytes that the current attempt has uploaded
+	objects []uint64 // data objects uploaded by the current checkpoint attempt
 }
 
 var errStopped = errors.New("the node is stopping")
@@ -119,11 +120,12 @@ func (r *replica) isFinal() bool {
 	return stopped
 }
 
-// markFinal marks the root of a final checkpoint as stopped. It leaves other roots unchanged.
+// markFinal sets Stopped in the next root if it belongs to a final checkpoint. It leaves other roots unchanged.
 //
-// A leader of release 0.2 keeps a root whose log index equals its own, and deletes all orphans except those with the
-// root's tables. If the root needs other uncommitted objects, markFinal lowers its index, so that such a leader
-// replaces it first.
+// A final root may reference stream data in objects that were never committed, which look like orphans to the next
+// leader. If that leader runs release 0.2 and has the same log index as the root, it writes no new checkpoint, yet
+// deletes all orphans except those that hold the root's tables. To prevent that, markFinal lowers the root's log index
+// by one, so that such a leader replaces the root before it deletes anything.
 func (r *replica) markFinal(next *manifest.Root) {
 	g, stopped := r.Group.(*stoppedGroup)
 	if !stopped {

@@ -1,5 +1,4 @@
-// Package cold moves a node's older bytes to an object store and reads them
-// back.
+// Package cold moves a node's older stream data to an object store and reads it back.
 //
 // It has three parts. The Budget counts the stream bytes in memory against three watermarks, and wakes the Flusher when
 // one is near. The Flusher packs unflushed bytes into cold objects, uploads them, commits their locations to the
@@ -42,21 +41,21 @@ type Options struct {
 	Store  objstore.Store
 	Reader *Reader // for the same object store; its pins delay deletions
 	Budget *Budget
-	Logger *slog.Logger // nil discards
+	Logger *slog.Logger // nil disables logging
 
-	Manifest    *Manifest     // nil: the object store gets cold objects only
-	Compact     *Compaction   // used only without a manifest; nil disables compaction then
+	Manifest    *Manifest     // if nil, no checkpoints are written, only cold objects
+	Compact     *Compaction   // ignored if Manifest is set; if both are nil, compaction is off
 	ObjectBytes int64         // target payload size of an object; 0 means DefaultObjectBytes
 	ScanEvery   time.Duration // interval between scans for orphans; 0 means DefaultScanEvery
 
 	// Compress reports whether all readers of a group's objects support compression. Nil disables compression. It must
 	// not block, and may be called concurrently.
 	Compress func(group uint32) bool
-	// Movable returns how many ranges of a group a compaction may move now. Each move changes a stream's entry, which takes space
-	// on the node's disk. Nil sets no limit. It may be called concurrently.
+	// Movable returns how many of a group's ranges a compaction may move now. Each move rewrites a stream entry, which
+	// takes space on the node's disk. Nil means no limit. It may be called concurrently.
 	Movable func(group uint32) int
-	// ScrubDigests removes trimmed bytes from the digests of a group's streams, and calls left for each stream whose
-	// digest still has some. It runs on a background goroutine. Optional.
+	// ScrubDigests removes trimmed bytes from the digests of a group's streams. It passes to the callback each stream
+	// whose digest still holds trimmed bytes afterwards. It runs on a background goroutine, and may be nil.
 	ScrubDigests func(ctx context.Context, group uint32, left func(stream.Name)) error
 	// Trace starts the trace of a group's flush, and returns a function that ends it. Nil disables tracing.
 	Trace func(ctx context.Context, group uint32) (context.Context, func())
@@ -80,8 +79,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Flusher runs the jobs that write to and delete from a node's object store. Run calls them in turn on one goroutine, so they
-// need no locks, and evicts on a second. The other methods may be called concurrently with Run.
+// Flusher runs the jobs that write to and delete from a node's object store. Run calls the jobs in turn on one
+// goroutine, so they need no locks. Eviction also runs on a second goroutine. The other methods may be called
+// concurrently with Run.
 type Flusher struct {
 	options  Options               // with defaults
 	claim    atomic.Pointer[claim] // nil until the object store is verified to belong to this cluster
@@ -253,12 +253,12 @@ func (f *Flusher) pauses() []*backoff.Gate {
 
 // FlushStats holds a Flusher's cumulative counters.
 type FlushStats struct {
-	Objects        stats.Counter // objects put and committed
-	ObjectBytes    stats.Counter // their sizes
+	Objects        stats.Counter // objects uploaded and committed
+	ObjectBytes    stats.Counter // total size of those objects
 	StreamBytes    stats.Counter // stream bytes in them
 	EvictedBytes   stats.Counter // memory freed
-	CommitFailures stats.Counter // flushes and sweeps with an unknown or bad outcome
-	Checkpoints    stats.Counter // written to the manifest
+	CommitFailures stats.Counter // flushes and deletions whose commit failed or has an unknown outcome
+	Checkpoints    stats.Counter // checkpoints written to the manifest
 	Compactions    stats.Counter // objects written by compaction
 	CompactedBytes stats.Counter // stream bytes in them
 	Deleted        stats.Counter // objects deleted as garbage

@@ -15,11 +15,11 @@ type Group interface {
 	// Leads reports whether this replica may propose. It is only a hint: Commit and Sweep check the leadership
 	// themselves.
 	Leads() bool
-	// Evict drops up to about max flushed bytes from memory, reports the change
-	// to the Budget, and returns how many bytes of memory that freed.
+	// Evict drops flushed bytes from memory, up to about the given maximum. It reports the change to the Budget, and
+	// returns the number of bytes freed.
 	Evict(max int64) int64
-	// Shrink is like Evict, but frees the memory that unflushed bytes occupy
-	// beyond their size. It is expensive: it copies them.
+	// Shrink is like Evict, but frees the unused capacity of buffers that hold unflushed bytes. It is expensive,
+	// because it copies those bytes to smaller buffers.
 	Shrink(max int64) int64
 
 	Flushable
@@ -31,69 +31,74 @@ type Group interface {
 type Publishable interface {
 	// Term is the term in which this replica leads, 0 when it does not.
 	Term() uint64
-	// Applied is a position in the group's log. The state has all commands up to it.
+	// Applied returns a log index such that the state includes all commands up to it.
 	Applied() uint64
-	// Lineage identifies the history of the state.
+	// Lineage returns the sequence of leaderships that led to the current state.
 	Lineage() manifest.Lineage
-	// Claimed is called after this replica has claimed the group's root for a term. replaced is the ID of the newest
-	// lineage span in the previous root.
+	// Claimed is called after this replica has claimed the group's root for a term. replacedID identifies the newest
+	// leadership in the previous root's lineage.
 	Claimed(ctx context.Context, term uint64, replacedID string)
 	// Confirm returns nil if this replica is still the leader.
 	Confirm(ctx context.Context) error
-	// Cut returns the frozen state, with the changes since the checkpoint that base identifies.
+	// Cut freezes the state for a checkpoint. The result has the changes since the earlier checkpoint that base
+	// identifies.
 	Cut(base stream.Base) *stream.Cut
-	// Published is called once the object store has the state of the last Cut, with the term and log index of the
-	// group's root.
+	// Published is called once the checkpoint from the last call of Cut is in the object store. Its arguments are the
+	// term and log index of the group's root.
 	Published(term, applied uint64)
-	// Urgent reports that the next checkpoint should not wait until it is due.
+	// Urgent reports whether the next checkpoint should be written now, ahead of schedule.
 	Urgent() bool
-	// Freeze returns the state at this moment. The caller releases it.
+	// Freeze returns an immutable view of the current state. The caller must release it.
 	Freeze() *stream.Snapshot
 	// Refers reports whether the state references an object.
 	Refers(object uint64) bool
 	// Backups returns the state's notes of named backups.
 	Backups() []BackupNote
-	// NoteBackup replaces a note, or removes it if n.Gone is set. It fails if the state no longer has n.Version of the
-	// note.
+	// NoteBackup replaces a backup's note in the state, or removes it if n.Gone is set. It fails if the stored note's
+	// version is no longer n.Version.
 	NoteBackup(ctx context.Context, n BackupNote) error
 }
 
 // Flushable is the part of Group that flushes use.
 type Flushable interface {
-	// Unflushed returns how many stream bytes are in no object yet. It may report more, to account for the memory of
-	// their streams' entries.
+	// Unflushed returns the number of stream bytes that are not in a cold object yet. It may report a higher number, to
+	// account for the stream entries that those bytes keep in memory.
 	Unflushed() int64
 
-	// Candidates returns the ranges to flush next: about max bytes in total, and never more than coldobject.MaxData.
-	// There is at most one range per stream, starting where the stream's flushed bytes end. The group chooses the
-	// streams, and must not starve any. The bytes must not change until Commit returns.
+	// Candidates returns the ranges to flush next: about the given maximum of bytes in total, and never more than
+	// coldobject.MaxData. There is at most one range per stream, starting where the stream's flushed bytes end. The
+	// group chooses the streams, and must not starve any. The bytes must not change until Commit returns.
 	Candidates(max int64) []Chunk
 
-	// NextObject returns a number that no replica of the group has ever returned, even before a restart. Two objects of
-	// a group must never share a key: a late Put of a deposed leader would overwrite bytes that the state references.
-	// (A Raft term and a counter suffice, if it is the term in which this replica leads, not merely the latest term.)
+	// NextObject returns an object number that no replica of the group has ever returned, even before a restart. Two
+	// objects of a group must never share a key: a late Put of a deposed leader would overwrite bytes that the state
+	// references. (Combining a Raft term with a counter suffices, provided that this replica is the leader of that
+	// term.)
 	NextObject() uint64
 
-	// Commit proposes that the ranges of f are now stored in its object, and returns nil once that is applied. After an
-	// error the outcome is unknown: the proposal may still be applied. Commit times out by itself when the group has no
-	// quorum.
+	// Commit proposes a command which records that f.Ranges are now stored in f.Object, and returns nil once it is
+	// applied. After an error the outcome is unknown: the proposal may still be applied. Commit times out by itself
+	// when the group has no quorum.
 	Commit(ctx context.Context, f stream.Flush) error
 }
 
 // Sweepable is the part of Group that the deletion of objects uses.
 type Sweepable interface {
-	// Garbage returns the objects that the state no longer references and whose deletion it has not recorded. No later
-	// read plan names them. Some may belong to the group that this one was split from.
+	// Garbage returns the objects that no stream references any more, and that Sweep has not yet recorded as deleted.
+	// New read plans never refer to them. Some may belong to the group that this one was split from.
 	Garbage() []uint64
 
-	// Sweep proposes to record that garbage was deleted. Objects of another group are not deleted here: Sweep notifies
-	// that group that this one no longer needs them. After an error the outcome is unknown.
+	// Sweep proposes a command that removes deleted objects from the state's garbage list. Objects that belong to
+	// another group have not been deleted; for those, Sweep notifies the owning group that this one no longer needs
+	// them. After an error the outcome is unknown.
 	Sweep(ctx context.Context, objects []uint64) error
 
-	// Abandoned reports whether the state does not know an object, not even as garbage, and never will, because no
-	// proposal that names it can still commit. When in doubt it returns false. (A leader that has applied an entry of
-	// its own term may return true for objects numbered in earlier terms. It must read the term first, then check that
-	// it leads, then read the state: any other order can combine an old state with a new term.)
+	// Abandoned reports whether an object is certainly an orphan: the state neither references it nor lists it as
+	// garbage, and no proposal that names it can still commit. When in doubt it returns false.
+	//
+	// A leader that has applied a log entry of its own term may return true for unknown objects from earlier terms. It
+	// must read the term first, then check that it leads, then read the state: any other order can combine an old state
+	// with a new term.
 	Abandoned(object uint64) bool
 }
 

@@ -13,8 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// NeededBy returns the keys of all objects that a root needs: its tables, its metadata entries and the
-// bytes of its streams. It reads the tables.
+// NeededBy returns the keys of all objects that a root needs: those that hold its tables, its metadata entries and its
+// streams' bytes. It has to read the root's tables.
 func NeededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) (map[string]bool, error) {
 	numbers := make(map[uint64]bool)
 	err := manifest.Each(objstore.ReadOnce(ctx), objects, root, func(name string, entry []byte) error {
@@ -40,12 +40,12 @@ func NeededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) 
 	return keys, nil
 }
 
-// Inventory finds the objects that a store lacks. It lists each group's objects once, so it is only valid for
-// roots that were written before its first use.
+// Inventory finds objects that are missing from a store. It lists each group's objects only once and caches the result,
+// so use it only for roots that were written before its first use.
 type Inventory struct {
 	objects objstore.Store
-	listed  map[string]bool // prefixes
-	present map[string]bool // keys
+	listed  map[string]bool // key prefixes that have been listed
+	present map[string]bool // keys known to exist
 }
 
 // NewInventory returns an inventory of a store. It makes no request yet.
@@ -54,7 +54,7 @@ func NewInventory(objects objstore.Store) *Inventory {
 }
 
 // Missing returns the sorted keys of the objects that a root needs and the store lacks. If a table is missing or
-// damaged, the objects that it names are unknown, and only the root's own objects are returned.
+// damaged, the objects with stream data cannot be determined, and the result has only keys from root.Keys.
 func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string, error) {
 	own := slices.Compact(slices.Sorted(slices.Values(root.Keys())))
 	if missing, err := v.absent(ctx, own); err != nil || len(missing) > 0 {
@@ -70,9 +70,9 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 	return v.absent(ctx, slices.Sorted(maps.Keys(needed)))
 }
 
-// absent returns the keys that the store lacks. It uses listings, because a request per object would stall the flusher.
-// A listing can miss an object that is being migrated between stores, so absent confirms each miss with Stat until one
-// proves real.
+// absent returns those of the given keys that are missing from the store. It lists the store, because one request per
+// object would stall the flusher. A listing can omit an object that is being migrated between stores, so unlisted keys
+// are checked with Stat, until the first one turns out to be really missing.
 func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		id, _ := coldobject.ParseAnyKey(key)

@@ -7,12 +7,13 @@ import (
 	"ursula/core/objstore"
 )
 
-// plainSizes remembers how large a group's objects would be without compression. Compaction
-// compares that with their live bytes; the state only knows the stored size. One task at a time uses it.
+// plainSizes caches the uncompressed sizes of a group's objects; the state knows only their stored sizes. Compaction
+// compares an object's uncompressed size with its live bytes to find sparse objects. Only one task at a time uses it.
 type plainSizes struct{ known map[uint64]int64 }
 
-// lookup returns a size function for one plan. The function reads the footer of each object that the previous plan did
-// not ask about. If that read fails, it returns the stored size, which makes the object look less sparse.
+// lookup returns a function that gives an object's uncompressed size, for use in one compaction plan. Sizes that the
+// previous plan used are cached; any other is read from the object's footer. If that read fails, the function returns
+// the stored size, which makes the object look less sparse.
 func (p *plainSizes) lookup(ctx context.Context, from source, stored func(object uint64) int64) func(object uint64) int64 {
 	ctx, before, failing := objstore.ReadOnce(ctx), p.known, false
 	known := make(map[uint64]int64, len(before))
@@ -20,7 +21,7 @@ func (p *plainSizes) lookup(ctx context.Context, from source, stored func(object
 	return func(object uint64) int64 {
 		size, ok := before[object]
 		if !ok {
-			if failing { // do not wait for the store once for each object
+			if failing { // the store has already failed; do not wait for another failure per object
 				return stored(object)
 			}
 			var err error

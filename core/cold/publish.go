@@ -16,9 +16,9 @@ type publisher struct {
 	first       int // index of the group at which the next round starts
 }
 
-// publish writes the checkpoints that are due. A failed upload blocks all groups, so the next round starts with the
-// group that failed, or with the one after it if it was already first. Otherwise a store that fails often would starve
-// the later groups.
+// publish writes the checkpoints that are due. A failed upload starts a backoff that skips all remaining groups. If
+// every round began with the same group, a store that fails often would starve the later ones. So the next round starts
+// with the group that failed or, if that group was already first, with the one after it.
 func (p *publisher) publish(ctx context.Context) {
 	first := p.first
 	for i := range p.replicas.all {

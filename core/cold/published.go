@@ -21,14 +21,15 @@ const (
 // Manifest configures the checkpoints that a Flusher writes to the object store. They allow groups to be read and
 // rebuilt without their nodes.
 type Manifest struct {
-	Interval time.Duration // between checkpoints of a group that changes; 0: DefaultInterval
-	Grace    time.Duration // delay before unreferenced objects are deleted, for readers of older roots; 0: DefaultGrace
-	// Rewrite is the age at which a full table is rewritten if there are later changes; 0: DefaultRewrite. Until then
-	// the table keeps the entries of deleted streams, whose digests hold up to 63 bytes of stream data.
+	Interval time.Duration // time between checkpoints of a group that changes; 0 means DefaultInterval
+	Grace    time.Duration // how long unreferenced objects are kept for readers of older roots; 0 means DefaultGrace
+	// Rewrite is the age at which a root's full table is rewritten, if streams have changed since; 0 means
+	// DefaultRewrite. It limits how long that table keeps the entries of deleted streams, whose digests hold up to 63
+	// bytes of stream data.
 	Rewrite time.Duration
 
-	// Outdated is called when this node leads but lacks history that the object store has: the node's disk was rolled
-	// back, or the store was restored. The node must stop.
+	// Outdated is called when this node leads a group but the object store has a later or diverged state: the node's
+	// disk was rolled back, or the store was restored. The node must then stop.
 	Outdated func(error)
 }
 
@@ -50,18 +51,18 @@ type published struct {
 	term     uint64
 	root     manifest.Root
 	metadata uint64      // version of the metadata entries that the root has
-	base     stream.Base // base of the next checkpoint
-	current  bool        // this leader has checkpointed its state, so the root references no orphans
+	base     stream.Base // the checkpoint that the next, incremental one builds on
+	current  bool        // the root matches a state of this leader, and so references no uncommitted objects
 	due      time.Time
 
-	unproposed []string             // keys of uploaded objects that were never proposed: tables and metadata
+	unproposed []string             // keys of table and metadata objects, which are uploaded but not committed through Raft
 	unneeded   map[string]time.Time // unreferenced objects, and when each may be deleted
 
 	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
 }
 
-// advance records that a new root was written from cut. Objects that neither the root nor the cut's state references
-// may be deleted after the time from.
+// advance records that a new root was written from the given cut. It schedules the objects that neither the new root
+// nor the cut references for deletion at deleteAt.
 func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.Time) {
 	old := p.root.Keys()
 	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
@@ -83,7 +84,8 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.T
 	}
 }
 
-// releaseGarbage schedules the deletion of a cut's garbage. The cut must have the same streams as the current root.
+// releaseGarbage schedules the deletion of the objects that the cut lists as garbage, without a new root. The cut's
+// streams must be unchanged since the current root, which might otherwise still need those objects.
 func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	named := p.root.Keys()
 	for _, object := range cut.Garbage() {
@@ -93,7 +95,7 @@ func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	}
 }
 
-// orphan schedules the deletion of an object that no state knows, unless the root references it.
+// orphan schedules the deletion of an object that the group's state does not know, unless the root references it.
 func (p *published) orphan(key string, deleteAt time.Time) {
 	if !slices.Contains(p.root.Keys(), key) {
 		p.release(key, deleteAt)
@@ -116,7 +118,7 @@ func tablesOf(r *manifest.Root) (objects []uint64) {
 	return objects
 }
 
-// deletable returns at most most keys of objects whose grace period has ended and that no backup needs.
+// deletable returns up to limit keys of objects whose grace period has ended and that no backup needs.
 func (p *published) deletable(now time.Time, pinned backupPins, limit int) (keys []string) {
 	for key, deleteAt := range p.unneeded {
 		if !now.Before(deleteAt) && len(keys) < limit && !pinned.keeps(key) {

@@ -17,8 +17,7 @@ import (
 	"ursula/core/stream"
 )
 
-// DefaultIndexMemory bounds the object indexes that a Reader keeps by default,
-// in bytes.
+// DefaultIndexMemory is the default size, in bytes, of a Reader's cache of object indexes.
 const DefaultIndexMemory = 16 << 20
 
 // ErrNoRange means that a cold object does not hold the requested range.
@@ -60,13 +59,13 @@ type Pin struct {
 	era    *era
 }
 
-// Release ends the read. Bytes that were read stay valid until they are
-// released themselves.
+// Release ends the read and allows deletions again. The Bytes that ReadSpan returned stay valid until their own
+// Release.
 func (p *Pin) Release() { p.reader.pins.leave(p.group, p.era) }
 
-// ReadSpan reads and verifies length bytes, at most coldobject.MaxRead, at a location from a read plan. It returns a
-// *coldobject.CorruptionError, coldobject.ErrLimit, or an error of the object store. After objstore.ErrNotFound the
-// plan is outdated, and the caller should make a new one.
+// ReadSpan reads and verifies the given number of bytes, which must not exceed coldobject.MaxRead, from a location in a
+// read plan. It returns a *coldobject.CorruptionError, coldobject.ErrLimit, or an error of the object store. After
+// objstore.ErrNotFound the plan is outdated, and the caller should make a new one.
 func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes, error) {
 	r, size := p.reader, uint64(max(length, 0))
 	if size > coldobject.MaxRead {
@@ -85,7 +84,7 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 	return &Bytes{Parts: parts, buf: buf, pool: &r.buffers}, nil
 }
 
-// Ahead prefetches length bytes at a location that will be read soon. It does not block.
+// Ahead prefetches a range of a cold object that will be read soon. It does not block.
 func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	r, id := p.reader, p.id(at.Object)
 	prefetch := func() bool {
@@ -103,8 +102,9 @@ func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	}
 }
 
-// RecordEnds returns the offsets within (from, to] at which a stream's records end. at is the location of from. It
-// returns ErrNoRange if the object does not hold all of [from, to), and otherwise fails like ReadSpan.
+// RecordEnds returns the offsets within (from, to] at which a stream's records end. The stream.Cold argument is the
+// location of the first byte of that range. It returns ErrNoRange if the object does not hold all of [from, to), and
+// otherwise fails like ReadSpan.
 func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, from, to uint64) (iter.Seq[uint64], error) {
 	id := p.id(at.Object)
 	index, err := p.reader.index(ctx, id)
@@ -150,7 +150,7 @@ func (r *Reader) source(id coldobject.ID) coldobject.Source {
 	return objstore.Source{Store: r.store, Key: id.Key()}
 }
 
-// Bytes are the bytes of a span.
+// Bytes holds the result of ReadSpan, in a pooled buffer.
 type Bytes struct {
 	Parts [][]byte // in order; valid until Release
 
@@ -167,17 +167,18 @@ func (b *Bytes) Release() {
 	}
 }
 
-// pins lets the sweeper wait, per group, until all reads that began before a given moment have ended. Reads are counted
-// by era. retire closes the current era, and waits for its readers and those of all earlier eras.
+// pins lets the sweeper wait until all reads of a group that began before a given moment have ended. It counts reads by
+// era, the interval between two calls of the retire method. That method closes the current era, and signals when the
+// reads of that era and of all earlier ones have ended.
 type pins struct {
 	mu     sync.Mutex
 	groups map[uint32][]*era // oldest first; the last one is open
 }
 
-// era counts the reads that began between two calls of retire.
+// era counts the unfinished reads that began between two calls of pins.retire.
 type era struct {
 	readers int
-	drained chan struct{} // closed when no reader of it or an earlier era is left
+	drained chan struct{} // closed when all reads of this and earlier eras have ended
 	notify  func()
 }
 
@@ -201,8 +202,8 @@ func (p *pins) leave(group uint32, e *era) {
 	p.settle(group)
 }
 
-// retire returns a channel that is closed once all reads that have already begun have ended. notify is called then too;
-// it must not block or use p.
+// retire returns a channel that is closed once all reads that have already begun have ended. The notify callback runs
+// at the same moment; it must not block or call methods of p.
 func (p *pins) retire(group uint32, notify func()) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -237,9 +238,9 @@ func newEra() *era { return &era{drained: make(chan struct{})} }
 
 // ReadStats holds a Reader's cumulative counters.
 type ReadStats struct {
-	Reads    stats.Counter // ranges
+	Reads    stats.Counter // ranges read successfully
 	Bytes    stats.Counter // stream bytes in them
-	Indexes  stats.Counter // loaded from the object store
+	Indexes  stats.Counter // object indexes loaded from the object store
 	Failures stats.Counter // failed reads of ranges or indexes
 }
 
@@ -263,7 +264,8 @@ func (c *ReadStats) index(err error) {
 	c.Indexes.Add(1)
 }
 
-// Damage identifies a cold object that could not be read and, unless the object is missing, the read that failed.
+// Damage identifies a cold object that is damaged or missing. For a damaged object, it also says which part could not
+// be read.
 type Damage struct {
 	Key    string `json:"key"`
 	Index  bool   `json:"index,omitempty"`  // the read was of the object's index
@@ -271,10 +273,10 @@ type Damage struct {
 	Length uint64 `json:"length,omitempty"`
 }
 
-// maxDamage limits the reports that a Reader keeps between calls of TakeDamage.
+// maxDamage limits the number of Damage values that a Reader keeps between calls of TakeDamage.
 const maxDamage = 64
 
-// damageLog counts reads of damaged objects, and remembers the latest.
+// damageLog counts reads of damaged objects, and remembers where they failed until TakeDamage is called.
 type damageLog struct {
 	mu     sync.Mutex
 	reads  int64
@@ -304,8 +306,8 @@ func (r *Reader) Damaged() int64 {
 	return r.damage.reads
 }
 
-// CountMissing counts a read whose object is missing although its plan is current. The Reader
-// cannot tell that from an outdated plan.
+// CountMissing counts a read that found its object missing although its read plan was up to date. The caller has to
+// report this, because the Reader cannot distinguish it from a read with an outdated plan.
 func (r *Reader) CountMissing() {
 	r.damage.mu.Lock()
 	defer r.damage.mu.Unlock()

@@ -22,7 +22,7 @@ type reclaimer struct {
 	uploads  *uploader
 	roots    *rootClaimer // nil without a manifest
 	trace    traceFunc
-	stalled  backoff.Gate // closed while memory is over a watermark and nothing can be flushed
+	stalled  backoff.Gate // backs off while memory is over a watermark and nothing can be flushed
 }
 
 // reclaim evicts and flushes until memory is below the watermarks or no progress is possible. It then sets the budget's
@@ -49,16 +49,16 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 	}
 }
 
-// shrink is the last resort when this node can neither evict nor flush. It reports whether it brought memory down to
-// the evict watermark. Partly filled chunks differ between replicas, so the leaders may see no pressure and never
-// flush. Failed attempts are spaced out by backOff.
+// shrink frees unused buffer capacity, as a last resort when this node can neither evict nor flush. That capacity
+// differs between replicas, so a follower can be short of memory while the leaders are not, and therefore never flush.
+// shrink reports whether memory is now at or below the evict watermark. backOff spaces out failed attempts.
 func (c *reclaimer) shrink() bool {
 	return !c.stalled.Closed(time.Now()) && c.evictor.free(Group.Shrink) && c.budget.Hot() <= c.budget.watermarks.Evict
 }
 
-// backOff starts a backoff while the flusher can do nothing, because the object store fails or other nodes lead the
-// groups. Kick wakes the flusher earlier. The timer guards against a missed Kick: above the reject watermark, no growth
-// would wake the flusher again.
+// backOff starts a backoff when the flusher cannot free memory, because the object store fails or other nodes lead the
+// groups. Usually a Kick wakes the flusher before the backoff ends. The timer is a safeguard against a missed Kick:
+// above the reject watermark no appends are accepted, so the budget would never wake the flusher again.
 func (c *reclaimer) backOff() {
 	if now := time.Now(); !c.stalled.Closed(now) {
 		c.stalled.Fail(now)
@@ -71,8 +71,8 @@ func (c *reclaimer) overWatermark(unflushed int64) bool {
 	return unflushed > c.budget.watermarks.Flush || c.budget.Hot() > c.budget.watermarks.Evict
 }
 
-// fillsObject reports whether a group has enough unflushed bytes for a whole object. With a manifest, such a group is
-// flushed even without memory pressure.
+// fillsObject reports whether a group has enough unflushed bytes for a whole object. Such a group is flushed even
+// without memory pressure. The result is always false if the store has no manifest.
 func (c *reclaimer) fillsObject(r *replica) bool {
 	return c.roots != nil && r != nil && r.Unflushed() >= c.uploads.objectBytes
 }
@@ -82,14 +82,15 @@ func (c *reclaimer) headroom(unflushed int64) int64 {
 	watermarks := c.budget.watermarks
 	headroom := min(watermarks.Flush-unflushed, watermarks.Evict-c.budget.Hot()) + 1
 	if c.roots != nil {
-		headroom = min(headroom, c.uploads.objectBytes) // a group may fill an object
+		headroom = min(headroom, c.uploads.objectBytes) // by then, one group may have enough bytes for a whole object
 	}
 	return headroom
 }
 
-// pickGroup returns the node's total of unflushed bytes, and the group with the most of them among those that this node
-// can flush, or nil. It skips groups far below an even share: they would yield tiny objects, and the pressure then
-// comes from groups that other nodes lead.
+// pickGroup returns the node's total of unflushed bytes, and the group to flush next, or nil. That is the group with
+// the most unflushed bytes among those that this node can flush. Groups with far less than an even share of the flush
+// watermark are skipped: they would yield tiny objects, and not relieve pressure that comes from groups led by other
+// nodes.
 func (c *reclaimer) pickGroup() (int64, *replica) {
 	now, total := time.Now(), int64(0)
 	most, fullest := c.budget.watermarks.Flush/int64(4*max(len(c.replicas.all), 1)), (*replica)(nil)
@@ -118,19 +119,19 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 	}
 	ctx, end := c.trace(ctx, r.ID())
 	defer end()
-	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // the order in which compaction reads them
+	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // compaction reads them in name order
 	_ = c.uploads.storeObject(ctx, r, r.NextObject(), chunks)                                                // storeObject handles errors; reclaim retries
 }
 
-// mayFlush reports whether a leader may upload objects. It claims the root first, because a diverged history (after a
-// disk rollback) has different objects under the same keys. A damaged root needs the operator, but does not block
-// flushes.
+// mayFlush reports whether a leader may upload objects. It first claims the group's root, which fails after a disk
+// rollback. Without that check, the rolled-back node would reuse object numbers and overwrite existing objects. A
+// damaged root has to be repaired by an operator, but does not block flushes.
 func (c *reclaimer) mayFlush(ctx context.Context, r *replica) bool {
 	if c.roots == nil {
 		return true
 	}
-	// Always claim the first group first. If two copies of a data directory are running, one of them then wins all
-	// groups.
+	// Claim the root of the lowest-numbered group before any other. If two copies of a data directory are running, they
+	// then compete for the same root, and one copy wins all groups instead of each winning some.
 	if first := c.replicas.all[0]; first != r && !first.backoff.Closed(time.Now()) {
 		if term := first.Term(); term != 0 {
 			c.roots.tryClaim(ctx, first, term)

@@ -21,25 +21,25 @@ type replica struct {
 	log   *slog.Logger
 	count *FlushStats
 
-	backoff           backoff.Gate // closed after a failed proposal
+	backoff           backoff.Gate // pauses the group's jobs after a failed proposal
 	published         *published   // nil while this node may not write the manifest
 	compactionPending bool         // a compaction's object is numbered but not committed yet
-	rewriteTables     bool         // the next checkpoint must write a full table, as when the old ones hold deleted bytes
+	rewriteTables     bool         // the next checkpoint must write a full table, e.g. because the old tables hold deleted bytes
 
 	sweep      sweepState
 	compaction compactionState
 	scrub      *scrub // nil if no scrub is running
-	scrubbed   uint64 // ticket of the last completed scrub
+	scrubbed   uint64 // request number (see Flusher.Scrub) of the last completed scrub
 }
 
 func newReplica(g Group, log *slog.Logger, count *FlushStats) *replica {
 	return &replica{Group: g, log: log, count: count, sweep: sweepState{moved: make(map[uint64]time.Time)}}
 }
 
-// errInjected is the error of the failure points that model a proposal with an unknown outcome.
+// errInjected is returned by fault injection in tests, to simulate a proposal with an unknown outcome.
 var errInjected = errors.New("injected failure of a proposal")
 
-// commitObject proposes the locations of an uploaded object's ranges. After an error they may still be applied.
+// commitObject proposes the locations of an uploaded object's ranges. After an error the proposal may still be applied.
 func (r *replica) commitObject(ctx context.Context, command stream.Flush) error {
 	buggify.Delay("cold: between an upload and its commit")
 	if buggify.Fail("cold: the commit of an object is lost") && !r.isFinal() {
@@ -65,14 +65,14 @@ func (r *replica) canPublish(now time.Time) bool {
 	return r.published != nil && !r.backoff.Closed(now) && !r.compactionPending
 }
 
-// replicaSet holds the groups of a Flusher. add, remove and known are safe for concurrent use.
+// replicaSet holds the groups of a Flusher. Its methods add, remove and known are safe for concurrent use.
 type replicaSet struct {
 	log   *slog.Logger
 	count *FlushStats
 
 	mu     sync.Mutex
 	groups map[uint32]Group
-	dirty  bool // groups changed since refresh
+	dirty  bool // the map has changed since the last call of refresh
 
 	all []*replica // sorted by ID, as of the last refresh; belongs to the goroutine of Flusher.Run
 }

@@ -11,10 +11,12 @@ import (
 	"ursula/core/stream"
 )
 
-// scrubPause is the time between attempts at a step of a scrub. It also replaces the grace period of objects.
+// scrubPause is the time between attempts at a step of a scrub. During a scrub, it is also the delay before
+// unreferenced objects are deleted, instead of the usual grace period.
 const scrubPause = time.Second
 
-// scrubber runs the scrubs of the groups that this node leads. It mostly moves the deadlines of the other jobs forward and waits for them.
+// scrubber runs the scrubs of the groups that this node leads. It does little work itself: it makes checkpoints,
+// compactions and deletions due early, and waits for them.
 type scrubber struct {
 	store       objstore.Store
 	requests    *scrubs
@@ -27,8 +29,9 @@ type scrubber struct {
 	reclaim     func(context.Context)
 }
 
-// scrub is a forced removal of deleted bytes from the objects of a group that this node leads. It runs the checkpoints,
-// examinations, compactions and sweeps at once that would otherwise take days.
+// scrub is a forced removal of deleted bytes from the objects of a group that this node leads. It triggers the
+// necessary checkpoints, examinations, compactions and deletions immediately; on their normal schedule they would take
+// days.
 type scrub struct {
 	report    ScrubReport
 	term      uint64
@@ -40,7 +43,7 @@ type scrub struct {
 	digestsScrubbed, tablesRead bool // the tasks of scrubDigests and findBackupsByTables are done
 }
 
-// scrubStep returns the step that follows, or false if this one has to be repeated.
+// scrubStep runs one step of a scrub. It returns the next step, or false if this step has to be repeated.
 type scrubStep func(ctx context.Context, r *replica) (next scrubStep, ok bool)
 
 var errNotPublished = errors.New("the checkpoint was not written; see the node's log")
@@ -94,7 +97,7 @@ func (s *scrub) wait(what string) (scrubStep, bool) {
 	return nil, false
 }
 
-// fail is like wait for a failed request: it also delays the next attempt.
+// fail records an error as the reason for waiting, and repeats the step after scrubPause.
 func (s *scrub) fail(err error) (scrubStep, bool) {
 	s.retryAt = time.Now().Add(scrubPause)
 	return s.wait(err.Error())
@@ -127,7 +130,7 @@ func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool
 	return sc.awaitCopies, true
 }
 
-// awaitCopies waits until compaction has copied the live bytes out of all stale objects.
+// awaitCopies waits until compaction has copied the live bytes out of all objects that hold deleted bytes.
 func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool) {
 	if r.compaction.examined.all || !r.compaction.examined.clean {
 		if soon := time.Now().Add(scrubPause); r.compaction.due.After(soon) {
@@ -143,7 +146,7 @@ func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, b
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
 	}
-	state := r.Freeze() // before the checkpoint, so that objects reported as no longer shared are garbage in it
+	state := r.Freeze() // freeze first: an object that the report no longer counts as shared is then garbage in the checkpoint
 	r.scrub.report.describe(state, r.compaction.examined.marks.Unreadable)
 	state.Release()
 	if sc.checkpoints != nil && !sc.checkpoints.checkpoint(ctx, r) {
@@ -172,7 +175,7 @@ func (sc *scrubber) shortenGrace(_ context.Context, r *replica) (scrubStep, bool
 			r.published.unneeded[key] = soon
 		}
 	}
-	sc.backups.nextUnread(r, time.Now()) // so that each backup has a pin
+	sc.backups.nextUnread(r, time.Now()) // called for its side effect: it adds each backup to r.published.backups
 	for _, pin := range r.published.backups {
 		pin.readAt, pin.err = soon, nil
 	}
@@ -209,8 +212,8 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 	return sc.findBackupsByObjects, true
 }
 
-// findBackupsByObjects reports the backups that keep objects with deleted bytes. It ignores kept objects that hold only
-// old tables or copies of live bytes.
+// findBackupsByObjects adds to the scrub's report the backups that prevent the deletion of objects with deleted bytes.
+// Objects that hold only old tables or copies of live bytes do not count.
 func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrubStep, bool) {
 	s := r.scrub
 	if len(s.unneeded) == 0 {
@@ -238,13 +241,13 @@ func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrub
 	return s.wait("reading the objects of backups")
 }
 
-// withDeletedBytes returns the keys of the objects that hold bytes which state no longer needs. Damaged objects are
-// included, because their content is unknown.
+// withDeletedBytes returns the keys of those objects that hold bytes which the given state no longer needs. Damaged
+// objects are included, because their content is unknown.
 func withDeletedBytes(ctx context.Context, from source, keys []string, state *stream.Snapshot) (found []string, err error) {
 	for _, key := range keys {
 		id, ok := coldobject.ParseKey(key)
 		if !ok {
-			continue // metadata entries
+			continue // an object with metadata entries holds no stream bytes
 		}
 		index, err := from.index(objstore.ReadOnce(ctx), id.In(from.group), 0)
 		switch {

@@ -8,10 +8,11 @@ import (
 	"ursula/core/stream"
 )
 
-// A stream's digest holds up to 63 of the stream's last bytes in clear text. The scrub steps in this file handle
-// deleted bytes in digests.
+// A stream's digest is the state of a running SHA-256, which holds up to 63 of the stream's last bytes in clear text.
+// The scrub steps in this file handle deleted bytes in digests.
 
-// scrubDigests removes trimmed bytes from the group's digests, and reports the streams whose digests still have some.
+// scrubDigests removes trimmed bytes from the group's digests, and lists in the scrub's report the streams whose
+// digests still hold trimmed bytes.
 func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	if s.digestsScrubbed || sc.digests == nil {
@@ -30,8 +31,8 @@ func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bo
 	return s.wait("removing trimmed bytes from digests")
 }
 
-// findBackupsByTables reports the backups whose tables have deleted bytes in digests. Such a backup may keep no object
-// with those bytes, so findBackupsByObjects can miss it.
+// findBackupsByTables adds to the scrub's report the backups whose tables hold deleted bytes inside stream digests.
+// findBackupsByObjects can miss such a backup, because it looks only at stream data.
 func (sc *scrubber) findBackupsByTables(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	notes := slices.DeleteFunc(r.Backups(), func(n BackupNote) bool {

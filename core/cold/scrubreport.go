@@ -14,12 +14,12 @@ type ScrubReport struct {
 	Done    bool
 	Waiting string // the reason for waiting, while not Done
 
-	Forked  Sample   // deleted or trimmed streams whose bytes forks keep
-	Expired Sample   // streams in their grace period
-	Digests Sample   // streams whose digest keeps trimmed bytes, because not all members can remove them
+	Forked  Sample   // deleted or trimmed streams whose bytes are kept for their forks
+	Expired Sample   // expired streams whose bytes are kept until their grace period ends
+	Digests Sample   // streams whose digest keeps trimmed bytes, because some member's release cannot remove them
 	Damaged Sample   // keys of objects that cannot be read, and therefore not rewritten
 	Backups []string // names of the backups that keep objects with deleted bytes
-	Lent    int      // references that other groups hold to this group's objects; once they drop some, another scrub deletes more
+	Lent    int      // references from other groups to this group's objects, which block their deletion until dropped
 
 	ticket uint64
 }
@@ -55,7 +55,7 @@ func (r *ScrubReport) describe(state *stream.Snapshot, unreadable map[uint64]boo
 	}
 }
 
-// addBackups adds to the report each backup that keeps one of the keys.
+// addBackups adds to the report each backup that may need one of the objects with the given keys.
 func (r *ScrubReport) addBackups(pins backupPins, keys []string) {
 	for _, n := range pins.notes {
 		if !slices.Contains(r.Backups, n.Name) && slices.ContainsFunc(keys, func(key string) bool { return pins.keptBy(n, key) }) {

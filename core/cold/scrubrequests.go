@@ -7,20 +7,22 @@ import (
 	"time"
 )
 
-// scrubLease is how long after the last call of Scrub or Scrubbed a node that becomes a group's leader still starts a scrub.
+// scrubLease is how long a scrub request stays active after the last call of Scrub or Scrubbed. While it is active,
+// this node also scrubs the groups whose leader it becomes.
 const scrubLease = time.Minute
 
-// scrubs passes scrub requests to the flusher's goroutine, and reports back to the callers.
+// scrubs passes scrub requests to the flusher's goroutine, and progress reports back to the callers.
 type scrubs struct {
 	mu         sync.Mutex
-	ticket     uint64 // of the newest request
+	ticket     uint64 // sequence number of the newest request
 	until      time.Time
 	examineAll bool
 	reports    map[uint32]ScrubReport
 }
 
-// Scrub asks for the removal of all deleted bytes from the objects of the groups that this node leads, without waiting for the
-// grace period of objects. It returns at once, with a ticket for Scrubbed.
+// Scrub requests the removal of all deleted bytes from the objects of the groups that this node leads, without the
+// usual grace period before objects are deleted. It returns at once. The ticket identifies the request in calls of
+// Scrubbed.
 func (f *Flusher) Scrub() (ticket uint64) {
 	defer f.Kick()
 	s := &f.scrubs
@@ -31,8 +33,8 @@ func (f *Flusher) Scrub() (ticket uint64) {
 	return s.ticket
 }
 
-// Scrubbed returns the reports of the scrubs that began after a ticket was issued, sorted by group. While the caller
-// keeps polling, groups whose leadership moves to this node are scrubbed too.
+// Scrubbed returns the reports of the scrubs that began after Scrub returned the given ticket, sorted by group. While
+// the caller keeps polling, groups whose leadership moves to this node are scrubbed too.
 func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
 	defer f.Kick()
 	s := &f.scrubs
@@ -47,8 +49,9 @@ func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
 	return reports
 }
 
-// ExamineAll schedules an examination of all objects of each group, not only today's, for when this node leads the
-// group. Call it when the node may have missed days. It never blocks.
+// ExamineAll makes the next search for deleted bytes cover all objects of each group, not only that day's subset. The
+// search starts as soon as this node leads the group. Call it when the node may have been down for days. It never
+// blocks.
 func (f *Flusher) ExamineAll() {
 	defer f.Kick()
 	f.scrubs.mu.Lock()
@@ -56,7 +59,8 @@ func (f *Flusher) ExamineAll() {
 	f.scrubs.examineAll = true
 }
 
-// wanted returns the ticket of the active scrub request, or 0, and whether ExamineAll was called since the last call.
+// wanted returns the ticket of the active scrub request, or 0, and whether ExamineAll was called since the previous
+// call of this method.
 func (s *scrubs) wanted(now time.Time) (ticket uint64, examineAll bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

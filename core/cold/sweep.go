@@ -21,7 +21,7 @@ const (
 // sweeper deletes garbage and orphans.
 type sweeper struct {
 	store     objstore.Store
-	manifest  *Manifest // nil without one
+	manifest  *Manifest // nil if the store has no manifest
 	reader    *Reader
 	replicas  *replicaSet
 	scanEvery time.Duration
@@ -29,7 +29,8 @@ type sweeper struct {
 	reclaim   func(context.Context)
 	kick      func()
 
-	// Puts and deletions back off separately, because deletions help when the disk is full.
+	// Uploads and deletions have separate backoffs: when uploads fail because the store is full, deletions must
+	// continue.
 	puts    *storeGate
 	deletes storeGate
 	scanAt  time.Time // time of the next scan for orphans
@@ -40,7 +41,7 @@ type sweepState struct {
 	retired *retired
 	scanned bool                 // this leader has scanned for orphans
 	scans   int                  // number of scans by this leader
-	fenced  uint64               // object number of the last fence
+	fenced  uint64               // object number committed by the last call of replica.fence
 	moved   map[uint64]time.Time // without a manifest: earliest deletion time of objects that compaction has emptied
 }
 
@@ -69,7 +70,8 @@ func (s *sweeper) sweep(ctx context.Context) {
 	}
 }
 
-// nextDue returns the time of the next scan for orphans, or the end of an unneeded object's grace period if that is earlier.
+// nextDue returns when the sweeper next has work: at the next scan for orphans, or when an unreferenced object's grace
+// period ends, whichever is earlier.
 func (s *sweeper) nextDue(now time.Time) time.Time {
 	next := s.scanAt
 	for _, r := range s.replicas.all {
@@ -89,7 +91,7 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 // sweepOne deletes garbage and orphans of one group, and reports whether it called the object store.
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
-	// A flush between the deletions may have dropped the claim of the root.
+	// The collect method runs flushes between deletions, and a failed flush may have set r.published to nil.
 	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
 		return collected
 	}
@@ -97,8 +99,8 @@ func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// resetScans schedules another scan for orphans. Listing a store with a manifest costs money, so each leadership scans
-// it only twice. The second scan finds late uploads of the former leader.
+// resetScans schedules another scan for orphans in each group. If the store has a manifest, listing it costs money, so
+// a group is scanned only twice per leadership. The second scan finds uploads of the former leader that arrived late.
 func (s *sweeper) resetScans() {
 	for _, r := range s.replicas.all {
 		r.sweep.scanned = r.sweep.scanned && s.manifest != nil && r.sweep.scans > 1
@@ -106,8 +108,8 @@ func (s *sweeper) resetScans() {
 }
 
 // collect advances a batch of garbage through its steps: select it, wait for its readers, delete it, and remove it from
-// the state. The deletion precedes the proposal, so that after a crash the state still lists the objects left to
-// delete. It reports whether it called the object store.
+// the state. Objects are deleted before they are removed from the state, so that after a crash the state still lists
+// the objects left to delete. It reports whether it called the object store.
 func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	if r.sweep.retired == nil && !s.retire(r) {
 		return false
@@ -139,7 +141,8 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 func (r *replica) checkUnneeded(key string) {
 	invariants.Check(!slices.Contains(r.published.root.Keys(), key), "the root names no object that is deleted")
 	if id, ok := coldobject.ParseKey(key); ok {
-		// Only a leader's state is known to be current, so the term is checked before and after reading it.
+		// A former leader's state may be outdated, so check both before and after reading it that this node still leads
+		// in the same term.
 		term := r.published.term
 		needed := r.Term() == term && r.Refers(id.In(r.ID())) && r.Term() == term
 		invariants.Check(!needed, "no stream has bytes in an object that is deleted")
@@ -170,7 +173,7 @@ func (s *sweeper) forget(ctx context.Context, r *replica) {
 		return
 	}
 	r.backoff.Succeed()
-	s.kick() // there may be more
+	s.kick() // there may be more garbage
 }
 
 // retire selects the next batch of garbage, and reports whether there is one.
@@ -200,8 +203,9 @@ func (s *sweeper) deletable(r *replica) (keys []string) {
 	return keys
 }
 
-// scan finds objects that an earlier leader left behind. It deletes them, or with a manifest schedules their deletion.
-// One scan per leadership would suffice, except for uploads that arrive late; Options.ScanEvery covers those.
+// scan lists the store to find orphans, such as uploads that an earlier leader never committed. Without a manifest it
+// deletes them; with one, it schedules their deletion. A former leader's upload can arrive after the first scan, so the
+// scan is repeated after Options.ScanEvery.
 func (s *sweeper) scan(ctx context.Context, r *replica) {
 	orphans, err := s.orphans(ctx, r)
 	if err != nil {
@@ -261,10 +265,12 @@ func (s *sweeper) remove(ctx context.Context, key string) bool {
 	return true
 }
 
-// fence commits a flush without an object, and schedules a scan for orphans. The state accepts objects only in
-// increasing order of their numbers, so afterwards every unknown object with a lower number is an orphan. Without a
-// fence, an orphan of this term would stay until the next term, and an orphan on a follower's disk until the group
-// flushes again.
+// fence turns this leader's uncommitted uploads into recognizable orphans, and schedules a scan for them. It commits an
+// empty flush with a new object number. The state accepts objects only in increasing order of their numbers, so no
+// object numbered below the new one can be committed afterwards.
+//
+// Without this, an orphan of the current term would stay until the next term, and an orphan on a follower's disk until
+// the group flushes again.
 func (r *replica) fence(ctx context.Context) error {
 	object := r.NextObject()
 	if err := r.Commit(ctx, stream.Flush{Object: object}); err != nil {
@@ -277,6 +283,7 @@ func (r *replica) fence(ctx context.Context) error {
 
 // isOrphan reports whether the state does not know an object, and never will.
 func (r *replica) isOrphan(object uint64) bool {
-	// An object goes from referenced to garbage and never back, so checking in this order cannot miss it.
+	// An object can change from referenced to garbage between the two checks, but never the other way. Calling Refers
+	// before Garbage therefore finds every known object.
 	return r.Abandoned(object) || object < r.sweep.fenced && !r.Refers(object) && !slices.Contains(r.Garbage(), object)
 }

@@ -11,16 +11,17 @@ import (
 	"ursula/core/stream"
 )
 
-// maxDeltas is the maximum number of delta tables in a root, besides the full table. A lookup reads each of them.
+// maxDeltas is the maximum number of delta tables in a root. A delta table has the stream entries that changed since
+// the previous table. A lookup reads each of them, and the full table.
 const maxDeltas = 8
 
-// tableName is the range name of a manifest table in a cold object. It cannot collide with a stream name, which
-// contains a slash.
+// tableName takes the place of a stream name for the range of a cold object that holds a manifest table. It cannot
+// collide with a stream name, because those always contain a slash.
 const tableName = "table"
 
 // keptTables returns how many of a root's oldest tables the next root keeps. The others are merged into the new table.
-// A table is merged once the newer ones together are as large as it is, so all entries are rewritten only after as many
-// have changed.
+// A table is merged only when the newer tables together are at least as large. So the full table is rewritten only
+// after the changes have grown to its size.
 func keptTables(tables []manifest.Table) int {
 	if len(tables) <= maxDeltas {
 		return len(tables)
@@ -46,15 +47,15 @@ func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool
 	return true
 }
 
-// storeCut uploads a cut's unflushed bytes and a table with its entries. The table also includes the rows of the merged
-// tables that the cut does not replace.
+// storeCut uploads a checkpoint's unflushed bytes and a new table with its stream entries. The new table also takes
+// over the entries of the given older tables, except for streams that have a newer entry in the cut.
 func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cut, merged []manifest.Table) (manifest.Table, error) {
 	t := tableBuilder{layout: layout{uploads: cp.uploads, replica: r}}
 	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), merged))
 	defer stop()
 	old, err, more := next()
-	// copyOld adds the merged tables' rows that sort before name, or all remaining rows. It skips the row of name
-	// itself.
+	// copyOld copies entries from the older tables into the new one: those that sort before the given name or, if its
+	// second argument is true, all that remain. It drops the old entry for the given name itself.
 	copyOld := func(name stream.Name, all bool) {
 		for more && err == nil && (all || old.Name <= string(name)) {
 			if old.Name != string(name) {
@@ -87,8 +88,8 @@ func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cu
 	return t.table, t.layout.store(ctx)
 }
 
-// tableBuilder writes a table. Whenever the pending blocks fill an object, they are uploaded separately. The remainder
-// shares an object with the streams' bytes.
+// tableBuilder writes a manifest table. Whenever its buffered blocks are enough for a whole object, they are uploaded
+// as an object of their own. The last blocks share an object with stream data.
 type tableBuilder struct {
 	layout layout
 	writer manifest.TableWriter
@@ -105,7 +106,7 @@ func (t *tableBuilder) add(ctx context.Context, name string, entry []byte) error
 	return own.store(ctx)
 }
 
-// place appends the pending blocks to l and records their locations.
+// place moves the table's buffered blocks into the object that l is filling, and records their locations.
 func (t *tableBuilder) place(l *layout) {
 	if blocks, size, part := t.writer.Finish(); size > 0 {
 		part.Place(l.append(Chunk{Name: tableName, To: size, Parts: blocks}))

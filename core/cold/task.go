@@ -4,8 +4,8 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// task is background work: requests to the object store on another goroutine, and a callback that then runs on the
-// flusher's.
+// task is background work. Its requests to the object store run on a separate goroutine, and its completion callback
+// runs on the flusher's goroutine.
 type task struct {
 	ended chan error
 	then  func(error)
@@ -20,7 +20,8 @@ type taskRunner struct {
 // busy reports whether a task has been started and not yet completed by poll.
 func (t *taskRunner) busy() bool { return t.task != nil }
 
-// start runs requests on a new goroutine. A later poll calls then with the result. The runner must not be busy.
+// start calls the requests function on a new goroutine. When it has returned, a later call of poll passes its result to
+// onDone. The runner must not be busy.
 func (t *taskRunner) start(requests func() error, onDone func(error)) {
 	invariants.Check(!t.busy(), "one background task runs at a time")
 	started := &task{make(chan error, 1), onDone}
@@ -43,7 +44,8 @@ func (t *taskRunner) poll() {
 	}
 }
 
-// abandon waits for the requests of the task, if any, and discards the result. An object that they put is an orphan.
+// abandon waits for the requests of the task, if any, and discards the result. Any object that the task uploaded
+// becomes an orphan.
 func (t *taskRunner) abandon() {
 	if t.task != nil {
 		<-t.task.ended

@@ -18,7 +18,7 @@ import (
 // uploader builds cold objects, puts them into the object store and commits their locations.
 type uploader struct {
 	store       objstore.Store
-	claim       *atomic.Pointer[claim] // nil without a manifest: puts need no claim then
+	claim       *atomic.Pointer[claim] // nil without a manifest; uploads then need not wait for the store to be verified
 	objectBytes int64                  // target payload of an object
 	compress    func(group uint32) bool
 	count       *FlushStats
@@ -69,7 +69,7 @@ func (u *uploader) put(ctx context.Context, key string, o *coldobject.Object) er
 }
 
 // commit makes the group's state reference an object. If that fails, the object is kept, because the proposal may still
-// be applied. The next leader can tell whether it was.
+// be applied. If it never is, the next leader deletes the object as an orphan.
 func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush) error {
 	if err := r.commitObject(ctx, command); err != nil {
 		invariants.Mark("cold: the commit of an uploaded object fails")

@@ -43,8 +43,8 @@ type Authorities []Authority
 
 var errNone = errors.New("there is no authority that is valid now")
 
-// Renew drops expired authorities, and adds a new one if rotation is due. It returns the resulting list and whether
-// it differs from a.
+// Renew drops expired authorities, and adds a new one if rotation is due. It returns the resulting list and whether it
+// has changed.
 func (a Authorities) Renew(now time.Time) (next Authorities, changed bool, err error) {
 	newest := time.Time{}
 	for _, authority := range a {

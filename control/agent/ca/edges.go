@@ -19,7 +19,8 @@ type Edges struct {
 	Unit        string // the organizational unit by which nodes recognize edges
 }
 
-// Refresh renews the secret if it is due, and creates it if there is none.
+// Refresh writes a new edge certificate to e.Secret if there is none, the current one is due for renewal, or the list
+// of authorities has changed.
 func (e Edges) Refresh(ctx context.Context, now time.Time) error {
 	value, _, err := e.Authorities.Read(ctx)
 	if err != nil {

@@ -20,8 +20,8 @@ import (
 type Secret interface {
 	// Read returns the value and its version, or an error that wraps objstore.ErrNotFound.
 	Read(ctx context.Context) ([]byte, objstore.Version, error)
-	// Write replaces version old, or creates the value if old is "". The error wraps objstore.ErrConflict if the
-	// current version differs.
+	// Write replaces the given version, or creates the value if the version is "". The error wraps objstore.ErrConflict
+	// if the current version differs.
 	Write(ctx context.Context, old objstore.Version, value []byte) error
 }
 
@@ -43,8 +43,8 @@ type Files struct {
 
 var errGone = errors.New("the secret with the CA is gone, and this node has certificates of it: restore the secret")
 
-// Refresh renews the authorities in the secret and the node's files, if they are due. It creates the secret if it
-// does not exist.
+// Refresh renews both the authorities, which are kept in the secret, and the node's TLS files, if they are due. It
+// creates the secret if it does not exist.
 func (f Files) Refresh(ctx context.Context, s Secret, now time.Time) error {
 	all, err := f.renewAuthorities(ctx, s, now)
 	if errors.Is(err, objstore.ErrConflict) {

@@ -1,8 +1,8 @@
 // Package datadir replaces the contents of a node's data directory without deleting the old ones.
 //
-// The directory is usually a mount point, so it cannot be renamed. Its entries move one by one into a subdirectory,
-// and a journal in the directory records the progress. Every operation can be repeated after a crash. No node may
-// be started while the journal exists.
+// The directory is usually a mount point, so it cannot be renamed. Its entries move one by one into a subdirectory, and
+// a small file in the directory, the Journal, records the progress. (It is unrelated to the node's Raft journal.) Every
+// operation can be repeated after a crash. No node may be started while that file exists.
 //
 // The package does not know what the entries mean, or how a new directory is built.
 package datadir
@@ -29,8 +29,9 @@ const (
 
 const maxJournal = 64 << 10
 
-// reserved reports whether an entry is never moved, because it belongs to the volume or to this package rather than
-// to the node's state. The cache is reserved too, because a node empties it at every start.
+// reserved reports whether a directory entry stays in place when the contents are replaced, because it belongs to the
+// volume or to this package rather than to the node's state. The cache stays too, because a node empties it at every
+// start.
 func reserved(name string) bool {
 	return slices.Contains([]string{previousDir, scratchDir, journalFile, journalFile + ".tmp", lockFile, "cache", "lost+found"}, name)
 }
@@ -44,7 +45,7 @@ const (
 	Retiring   Stage = "retiring"   // the old contents are being set aside
 	Building   Stage = "building"   // the old contents are or will be set aside; the scratch directory is incomplete
 	Built      Stage = "built"      // the scratch directory is complete
-	Installing Stage = "installing" // its entries are being moved in; this cannot be undone
+	Installing Stage = "installing" // the scratch directory's entries are being moved in; this cannot be undone
 )
 
 // Journal describes a replacement that is under way. The zero value means that there is none.
@@ -72,7 +73,8 @@ func (d Dir) Scratch() string { return filepath.Join(d.Path, scratchDir) }
 // Aside is where the old contents are kept.
 func (d Dir) Aside(j Journal) string { return filepath.Join(d.Path, previousDir, j.Aside) }
 
-// FreeName returns a name for Journal.Aside that starts with stem and has no contents yet.
+// FreeName returns a name for Journal.Aside that starts with the given stem, and whose subdirectory is missing or
+// empty.
 func (d Dir) FreeName(stem string) (string, error) {
 	for n, name := 2, stem; ; n, name = n+1, fmt.Sprintf("%s-%d", stem, n) {
 		if entries, err := d.list(d.Aside(Journal{Aside: name})); err != nil || len(entries) == 0 {
@@ -101,7 +103,7 @@ func (d Dir) Journal() (j Journal, err error) {
 	return j, nil
 }
 
-// Save writes the journal, durably.
+// Save durably records the progress of a replacement.
 func (d Dir) Save(j Journal) error {
 	text, err := json.MarshalIndent(j, "", "  ")
 	if err != nil {
@@ -113,7 +115,7 @@ func (d Dir) Save(j Journal) error {
 	return vfs.ReplaceFile(d.FS, filepath.Join(d.Path, journalFile), append(text, '\n'))
 }
 
-// Finish deletes the journal.
+// Finish ends a replacement by deleting its Journal file.
 func (d Dir) Finish() error {
 	if err := d.FS.Remove(filepath.Join(d.Path, journalFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -121,7 +123,7 @@ func (d Dir) Finish() error {
 	return d.FS.SyncDir(d.Path)
 }
 
-// SetAside moves the contents into their subdirectory. The journal must have been saved. It
+// SetAside moves the directory's contents into the subdirectory d.Aside(j). The caller must have saved j first. It
 // fails while a node runs on the directory.
 func (d Dir) SetAside(j Journal) error {
 	lock, err := d.FS.Lock(filepath.Join(d.Path, lockFile))
@@ -143,10 +145,10 @@ func (d Dir) SetAside(j Journal) error {
 	return d.move(d.Path, d.Aside(j))
 }
 
-// Undo moves the old contents back and deletes the scratch directory and the journal. It is
-// for the stages Building and Built.
+// Undo moves the old contents back and deletes the scratch directory and the Journal file. Call it only in the stages
+// Building and Built.
 func (d Dir) Undo(j Journal) error {
-	if j.Stage == Built { // the scratch directory is about to be incomplete
+	if j.Stage == Built { // step back first, so that a half-deleted scratch directory is not installed after a crash
 		j.Stage = Building
 		if err := d.Save(j); err != nil {
 			return err
@@ -162,7 +164,7 @@ func (d Dir) Undo(j Journal) error {
 	return d.Finish()
 }
 
-// Install moves the entries of the scratch directory in. It is for the stage Installing.
+// Install moves the contents of the scratch directory into the data directory. Call it only in the stage Installing.
 func (d Dir) Install() error {
 	if err := d.move(d.Scratch(), d.Path); err != nil {
 		return err

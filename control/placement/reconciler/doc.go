@@ -14,8 +14,8 @@
 // A reconciler does not act while another member knows a newer member list or placement, because it would undo that
 // member's work.
 //
-// The same reports determine this node's readiness, without further requests: the node is not ready if it has long
-// been unable to reach a group's leader while other members do better.
+// The same reports determine this node's readiness, without further requests: the node is not ready if it has long been
+// unable to reach some group's leader, while other members can serve more groups.
 //
 // The package uses Raft, the network and the stored records only through interfaces.
 package reconciler

@@ -10,9 +10,10 @@ import (
 
 // Directory is this node's data directory.
 type Directory interface {
-	// FeatureVersion returns the recorded version, or 0. It does not wait.
+	// FeatureVersion returns the recorded version, or 0. It does not block.
 	FeatureVersion() uint64
-	// RecordFeatureVersion durably makes programs that do not support the version refuse the directory.
+	// RecordFeatureVersion durably records a feature version in the directory. From then on, releases that do not
+	// support that version refuse to open it.
 	RecordFeatureVersion(version uint64) error
 }
 
@@ -31,7 +32,8 @@ func (k *Reconciler) features() placement.Features {
 func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List, reports map[string]placement.Report, decides bool) (progress bool) {
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })
-	// l.Decided can exceed the recorded version after a disk rollback.
+	// After a disk rollback, the cluster's version (l.Decided) can exceed the one in this data directory, which must
+	// then be raised again.
 	if due := min(max(supported, l.Decided), own.Supported); due > own.Recorded {
 		err := k.Directory.RecordFeatureVersion(due)
 		if err != nil {

@@ -44,7 +44,8 @@ func (k *Reconciler) bootstrapPlacement(ctx context.Context) (known bool) {
 	return err == nil
 }
 
-// updateTraits updates this node's traits in the member list if they are out of date.
+// updateTraits updates this node's traits (such as its zone and object store) in the member list if they are out of
+// date.
 func (k *Reconciler) updateTraits(ctx context.Context, r membership.List) (progress bool) {
 	m, known := r.Find(k.Self)
 	if k.Traits == nil || !known || m.Disk == "" {

@@ -14,13 +14,13 @@ import (
 type outage struct {
 	since  map[uint32]time.Time // when each unserved group was first seen unserved
 	polled time.Time            // time of the last observation
-	worse  bool                 // another member can serve more groups, or this one can serve none
+	worse  bool                 // another member can serve more groups than this node, or this node can serve none
 	logged bool                 // the outage has been logged
 }
 
-// observe records the unserved groups of a round. A slow move or disk can delay a round. If more than gap has
-// passed since the last observation, the timers restart: a group may have been served in between, which would be
-// two elections rather than one outage.
+// observe records the unserved groups of a round. A slow move or disk can delay a round. If more than maxGap has passed
+// since the last observation, the timers restart. A group may have had a leader in between, and two short elections
+// must not count as one long outage.
 func (o *outage) observe(own []placement.Replica, v placement.View, now time.Time, maxGap time.Duration) {
 	if now.Sub(o.polled) > maxGap {
 		o.since = nil
@@ -64,16 +64,18 @@ func (k *Reconciler) worse(v placement.View, reports map[string]placement.Report
 	return unserved == len(v.Groups)
 }
 
-// Unserved returns the reason why this node is not ready, or "" if it is. The node is not ready if it could not
-// reach some group's leader for longer than longestOutage, which a normal election does not take, and clients would
-// do better with another member. One round in which all groups are served makes it ready again.
+// Unserved returns the reason why this node is not ready, or "" if it is. The node is not ready if two conditions hold:
+// it has been unable to reach some group's leader for longer than longestOutage, which exceeds a normal election; and
+// another member serves more groups, or this one serves none. One round in which all groups are served makes it ready
+// again.
 func (k *Reconciler) Unserved() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.unserved()
 }
 
-// longestOutage is how long a group may be without a leader. At least two rounds in a row must see it.
+// longestOutage returns how long a group may be without a reachable leader before this node becomes unready. It spans
+// several rounds, so that a single observation never suffices.
 func (k *Reconciler) longestOutage() time.Duration { return max(k.Outage, 4*k.interval(k.status)) }
 
 func (k *Reconciler) unserved() string {
@@ -98,7 +100,7 @@ func (k *Reconciler) watch(own []placement.Replica, v placement.View, reports ma
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // the gap allows for a slow round
+	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // the last argument allows for a slow round
 	k.outage.observe(k.voting(own), v, now, k.longestOutage()/2)
 	k.outage.worse = k.worse(v, reports)
 	why := k.unserved()

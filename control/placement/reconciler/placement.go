@@ -51,9 +51,9 @@ func (r records) setsUnneeded() bool {
 	return r.placement.Groups != nil && !r.list.Spread() && r.placement.Everywhere(r.list.Settled())
 }
 
-// reconcileSplits requests the next split, if a group is too large or the nodes need more groups. The group's
-// leader performs it when it reads the slot map. No split is requested during an upgrade in which some members
-// could not read its result.
+// reconcileSplits requests the next split, if a group is too large or the nodes need more groups. The request is
+// recorded in the slot map, where the group's leader finds it and performs the split. No split is requested while some
+// member runs a release that does not support splits.
 func (k *Reconciler) reconcileSplits(ctx context.Context, r records, v placement.View) (progress bool) {
 	input := v.Input(r.list.Replicas(), r.list.Shared())
 	input.PerNode = k.PerNode
@@ -119,8 +119,9 @@ func (r records) assigned(id string) func(group uint32) bool {
 	return func(uint32) bool { return every }
 }
 
-// released reports whether the group's leader confirms that the member is not in the committed configuration.
-// Without replica sets it is always false: a leaving member keeps its replicas until it exits.
+// released reports whether the member may drop its replica: the group's leader confirms that the member is not in the
+// committed configuration. If the placement has no replica sets, the result is always false, and a leaving member keeps
+// its replicas until it exits.
 func (r records) released(g placement.Group, id string) bool {
 	_, known := r.list.Find(id)
 	return known && r.placement.Groups != nil && g.LeaderReported && g.Settled && !slices.Contains(g.Voters, id) && !slices.Contains(g.Learners, id)

@@ -8,11 +8,12 @@ import (
 	"ursula/core/base/backoff"
 )
 
-// AwaitVoting returns once this node counts towards the quorums of its groups: see placement.Startup.
-// It calls step with what it is waiting for. The reconciler must be running.
+// AwaitVoting returns once this node counts towards the quorums of its groups: see placement.Startup. Meanwhile it
+// passes a description of what it is waiting for to the callback. The reconciler must be running.
 func (k *Reconciler) AwaitVoting(ctx context.Context, newDisk bool, step func(string)) error {
 	startup := placement.Startup{Member: k.Self, NewDisk: newDisk}
-	// Extra rounds keep a quick start from waiting for the interval. A slow one needs none.
+	// At first, trigger extra rounds, so that a node that catches up quickly need not wait for the next regular round.
+	// Once the pause has grown to the interval, the regular rounds suffice.
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, k.Interval) {
 		finished := k.nextRound()
 		why := startup.Pending(k.lastView(), k.Members.List().Replicas(), k.Limits)
@@ -34,7 +35,7 @@ func (k *Reconciler) AwaitVoting(ctx context.Context, newDisk bool, step func(st
 	}
 }
 
-// RolloutBlocked is placement.View.RolloutBlocked for this node, as of the last round.
+// RolloutBlocked returns the result of placement.View.RolloutBlocked for this node, using the view of the last round.
 func (k *Reconciler) RolloutBlocked() string { return k.lastView().RolloutBlocked(k.Self, k.Limits) }
 
 func (k *Reconciler) lastView() placement.View {

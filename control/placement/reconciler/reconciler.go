@@ -19,9 +19,9 @@ type Members interface {
 	// List returns the newest member list that this node has applied, with version 0 if there is none. It does not
 	// block.
 	List() membership.List
-	// Update reads the member list linearizably and replaces it with the result of change, retrying after a conflict.
-	// It writes nothing if the version is unchanged. If there is no list yet, change receives one with version 0. An
-	// error from change is returned unwrapped. Update works on any node.
+	// Update reads the member list linearizably and replaces it with the result of the callback, retrying after a
+	// conflict. It writes nothing if the version is unchanged. If there is no list yet, the callback receives one with
+	// version 0. An error from the callback is returned unwrapped. Update works on any node.
 	Update(ctx context.Context, change func(membership.List) (membership.List, error)) error
 	// Placement and UpdatePlacement are like List and Update, for the placement.
 	Placement() placement.Placement
@@ -60,8 +60,8 @@ type Options struct {
 	// First is the cluster's first member list, which is written if none exists. It has version 0 on nodes that are not
 	// initial members.
 	First membership.List
-	// Traits returns the traits to publish for this node in the member list. It must not block. If nil, the published
-	// traits are left unchanged.
+	// Traits returns this node's properties, such as its zone and object store, for publication in the member list. It
+	// must not block. If nil, the published traits are left unchanged.
 	Traits func() membership.Traits
 	// Directory records feature versions. If nil, the cluster stays at its current version.
 	Directory Directory
@@ -85,16 +85,16 @@ type Options struct {
 	Limits   placement.Limits // placement.DefaultLimits if zero
 	PerNode  int              // see placement.Input
 	Interval time.Duration    // time between idle rounds; 1 s if 0
-	PerGroup time.Duration    // raises the interval to at least this much per group
-	Timeout  time.Duration    // for a report; a move gets 10 times as long; 1 s if 0
+	PerGroup time.Duration    // the time between idle rounds is at least this, multiplied by the number of groups
+	Timeout  time.Duration    // for fetching a member's report; a move gets 10 times as long; 1 s if 0
 	Outage   time.Duration    // how long a group may be unserved before the node is unready; 10 s if 0, at least four intervals
-	Log      *slog.Logger     // nil discards
+	Log      *slog.Logger     // nil disables logging
 }
 
 // Reconciler is the loop of one node. Methods may be called concurrently.
 type Reconciler struct {
 	Options
-	wake chan struct{} // holds a token when a round is due
+	wake chan struct{} // signaled to start the next round at once
 
 	mu       sync.Mutex
 	leaving  bool             // StepDown was called
@@ -150,7 +150,7 @@ func (k *Reconciler) Run(ctx context.Context) {
 		progress := k.round(ctx)
 		interval := k.interval(k.Status())
 		next := time.Until(began.Add(interval))
-		if progress { // the next step becomes possible as soon as the replicas show this one
+		if progress { // poll again soon: a further change is possible once the replicas reflect this one
 			next = interval / 50
 		}
 		select {
@@ -172,7 +172,7 @@ func (k *Reconciler) Wake() { dirty.Wake(k.wake) }
 
 // Report returns this node's report for the other members.
 func (k *Reconciler) Report() placement.Report {
-	own := k.Groups.View() // read before Cold, so that Cold covers everything applied here
+	own := k.Groups.View() // read before k.Cold is called, so that its result covers everything applied here
 	return k.report(k.records(), own)
 }
 
@@ -209,8 +209,9 @@ func (r records) upToDate(reports map[string]placement.Report) bool {
 	return true
 }
 
-// agreed reports whether r is up to date and all leaders use exactly its versions. Only then are their
-// configurations final: no leader with older records can add a removed member back.
+// agreed reports whether r is up to date, and all group leaders use the same versions of the member list and placement.
+// Only then can the configurations that they report be trusted: a leader with an older member list could still add a
+// removed member back.
 func (r records) agreed(reports map[string]placement.Report) bool {
 	for _, report := range reports {
 		if len(report.Led) > 0 && (report.MemberList != r.list.Version || report.Placement != r.placement.Version) {
@@ -223,7 +224,7 @@ func (r records) agreed(reports map[string]placement.Report) bool {
 // round polls the members once and acts on the result. It reports whether it changed anything, in which case the
 // next round should start soon.
 func (k *Reconciler) round(ctx context.Context) (progress bool) {
-	own, slots, known := k.Groups.View(), k.Groups.Slots(), k.records() // before the reports: see placement.Assemble
+	own, slots, known := k.Groups.View(), k.Groups.Slots(), k.records() // must be read before the reports are fetched; see placement.Assemble
 	if known.list.Version == 0 {
 		return k.bootstrap(ctx, own)
 	}
@@ -248,8 +249,8 @@ func (k *Reconciler) round(ctx context.Context) (progress bool) {
 }
 
 // collect requests all members' reports concurrently. The result omits members that do not answer in time. It also
-// omits members whose data directory id is unknown, because a node that answers under such a member's id is not the
-// expected one.
+// omits members whose data directory id is unknown, because the node that answers under such a member's id may not be
+// the expected one.
 func (k *Reconciler) collect(ctx context.Context, own []placement.Replica, r records) map[string]placement.Report {
 	self := k.report(r, own)
 	var ids []string
@@ -340,8 +341,8 @@ type silence struct {
 	polled time.Time
 }
 
-// observe records the unreachable members of a round, and sets Gone on those that have been unreachable for at
-// least limit. As in outage.observe, the timers restart if more than gap has passed since the last observation.
+// observe records the unreachable members of a round, and sets Gone on those that have been unreachable for at least
+// the given limit. As in outage.observe, the timers restart if more than maxGap has passed since the last observation.
 func (s *silence) observe(members []placement.Member, now time.Time, limit, maxGap time.Duration) {
 	if now.Sub(s.polled) > maxGap {
 		s.since = nil

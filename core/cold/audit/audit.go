@@ -1,10 +1,11 @@
 // Package audit keeps a list of the cold objects and manifest roots that a node needs and that are
 // missing or damaged in the object store.
 //
-// Reads, compaction and backups report suspects. A suspect becomes a finding once it has failed two checks in a row
-// while a group needs it. One check is not enough, because a lagging replica may still reference a deleted object. A
-// finding stays until the object is readable again or no longer needed. The auditor also samples the groups that the
-// node leads, with three requests per sample. It never writes to the store.
+// Reads, compaction and backups report objects that they could not read, called suspects. A suspect becomes a finding
+// (a confirmed loss) once it has failed two checks in a row while a group needs it. One check is not enough, because a
+// lagging replica may still reference a deleted object. A finding stays until the object is readable again or no longer
+// needed. The auditor also spot-checks the groups that the node leads; each such sample reads a root and two objects.
+// It never writes to the store.
 package audit
 
 import (
@@ -29,7 +30,7 @@ import (
 const (
 	checkEvery  = time.Second
 	maxSuspects = 1024  // further suspects are ignored while the limit is reached
-	maxFindings = 10000 // likewise for findings
+	maxFindings = 10000 // further confirmed losses are not recorded while the limit is reached
 	batch       = 16    // objects or roots that are checked in one step
 )
 
@@ -51,18 +52,19 @@ type Groups interface {
 type Options struct {
 	Groups  Groups
 	Objects objstore.Store       // the store that reads use
-	Roots   objstore.Conditional // nil without a manifest; there are no samples then
-	Every   time.Duration        // between samples, and between checks of the findings
+	Roots   objstore.Conditional // nil without a manifest, which disables spot checks
+	Every   time.Duration        // time between spot checks, and between rechecks of confirmed losses
 	Log     *slog.Logger
 }
 
-// Auditor holds suspects and findings. The zero value is ready, and methods may be called concurrently.
+// Auditor tracks the objects and roots that are suspected or confirmed to be missing or damaged. The zero value is
+// ready, and methods may be called concurrently.
 type Auditor struct {
 	mu           sync.Mutex
 	suspects     map[string]suspect
-	objects      map[string]cold.Damage // findings
+	objects      map[string]cold.Damage // objects confirmed missing or damaged
 	suspectRoots map[uint32]bool        // groups whose root is to be checked
-	roots        map[uint32]bool        // findings
+	roots        map[uint32]bool        // groups whose root is confirmed missing or damaged
 }
 
 type suspect struct {
@@ -70,10 +72,11 @@ type suspect struct {
 	failed bool // the first check has failed
 }
 
-// NotFound reports that a read did not find a key. Keys of anything but cold objects are ignored.
+// NotFound notifies the auditor that a read did not find a key. It ignores keys that are not those of cold objects.
 func (a *Auditor) NotFound(key string) { a.suspect(cold.Damage{Key: key}) }
 
-// Conflict reports that a conditional write failed with a conflict. Keys of anything but roots are ignored.
+// Conflict notifies the auditor that a conditional write failed with a conflict. It ignores keys that are not those of
+// roots.
 func (a *Auditor) Conflict(key string) {
 	if group, ok := manifest.ParseRootKey(key); ok {
 		a.mu.Lock()
@@ -101,7 +104,7 @@ func (a *Auditor) Objects() []cold.Damage {
 	return slices.SortedFunc(maps.Values(a.objects), func(x, y cold.Damage) int { return strings.Compare(x.Key, y.Key) })
 }
 
-// Resume restores the findings that Objects returned in an earlier process.
+// Resume restores the list of missing or damaged objects, as the Objects method returned it before a restart.
 func (a *Auditor) Resume(objects []cold.Damage) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -117,7 +120,7 @@ func (a *Auditor) Roots() []uint32 {
 	return slices.Sorted(maps.Keys(a.roots))
 }
 
-// Run checks suspects and findings until ctx ends.
+// Run periodically checks the suspected and the confirmed losses, until ctx is done.
 func (a *Auditor) Run(ctx context.Context, o Options) {
 	c := checker{Auditor: a, Options: o}
 	often, rarely := time.NewTicker(checkEvery), time.NewTicker(o.Every)
@@ -150,7 +153,7 @@ const checkTimeout = 10 * time.Second
 type checker struct {
 	*Auditor
 	Options
-	turn int // counts samples
+	turn int // round-robin counter that selects the next group to spot-check
 }
 
 func (c *checker) checkSuspects(ctx context.Context) {
@@ -177,8 +180,8 @@ func (c *checker) checkSuspects(ctx context.Context) {
 	}
 }
 
-// recheckObjects drops the findings that are resolved. Checking an object that is still needed costs requests, so it
-// checks at most batch of those.
+// recheckObjects forgets the lost objects that are readable again or no longer needed. Checking an object that is still
+// needed costs requests, so it limits those checks to the batch size.
 func (c *checker) recheckObjects(ctx context.Context) {
 	findings, requests := c.Auditor.Objects(), 0
 	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })
@@ -231,7 +234,8 @@ func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (boo
 	return err == nil && slices.Contains(root.Keys(), key), err
 }
 
-// read repeats the read that found the damage, or reads one byte. The context bypasses caches.
+// read repeats the read that found the damage. If d names no particular part of the object, it reads the first byte.
+// The caller's context must bypass caches.
 func (c *checker) read(ctx context.Context, id coldobject.ID, d cold.Damage) error {
 	source := objstore.Source{Store: c.Options.Objects, Key: d.Key}
 	switch {
@@ -250,8 +254,8 @@ func (c *checker) read(ctx context.Context, id coldobject.ID, d cold.Damage) err
 	return err
 }
 
-// checkRoots checks one root in round-robin order, and the suspect roots: those with a write conflict, those that this
-// process has not checkpointed yet, and those already found damaged.
+// checkRoots checks the root of one group, chosen round-robin. It also checks suspect roots: those that had a write
+// conflict, those of groups that this process has not checkpointed yet, and those already found damaged.
 func (c *checker) checkRoots(ctx context.Context) {
 	if c.Options.Roots == nil {
 		return
@@ -281,8 +285,8 @@ func (c *checker) checkRoots(ctx context.Context) {
 	}
 }
 
-// checkRoot returns a group's root if it is readable, and updates the findings. An error means that the check was
-// inconclusive.
+// checkRoot returns a group's root if it is readable, and records whether it is missing or damaged. An error means that
+// the check was inconclusive.
 func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -314,7 +318,7 @@ func (c *checker) readRoot(ctx context.Context, group uint32) (*manifest.Root, e
 	return root, err
 }
 
-// answering remembers whether the store has returned an object.
+// answering wraps a store and records whether the last Read succeeded, to tell decoding errors from store errors.
 type answering struct {
 	objstore.Conditional
 	answered bool

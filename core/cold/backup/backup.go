@@ -1,8 +1,7 @@
 // Package backup lists, creates and deletes the named backups of a cluster.
 //
-// A backup is a note in the replicated metadata of every group. This package only reads and
-// writes the notes. The flusher of each group's leader (package cold) sees them, and writes or
-// deletes that group's part in the object store.
+// Each group records a backup in a metadata entry, called its note. This package only reads and writes the notes. The
+// flusher of each group's leader (package cold) sees them, and writes or deletes that group's part in the object store.
 package backup
 
 import (
@@ -27,14 +26,14 @@ import (
 // Status is the progress of a named backup, as the admin API reports it.
 type Status struct {
 	Name    string `json:"name"`
-	Request string `json:"request"`  // begins with the time
+	Request string `json:"request"`  // unique id of the request; begins with its time
 	Groups  int    `json:"groups"`   // groups that have written their part
 	Of      int    `json:"of"`       // all groups
 	Deleted bool   `json:"deleting"` // the parts are being deleted
 
-	Failed       int    `json:"failed,omitempty"`        // groups whose part lacks objects; they are not among Groups
+	Failed       int    `json:"failed,omitempty"`        // groups whose part lacks objects; not counted in the Groups field
 	Missing      int    `json:"missing,omitempty"`       // objects that the store lacked when these parts were written
-	FirstMissing string `json:"first_missing,omitempty"` // key of one of them
+	FirstMissing string `json:"first_missing,omitempty"` // key of one missing object
 }
 
 // Complete reports whether the backup can be restored.
@@ -45,9 +44,9 @@ func (s Status) Damaged() bool { return s.Failed > 0 && s.Groups+s.Failed == s.O
 
 // Groups gives access to the metadata of all groups, wherever they are led.
 type Groups interface {
-	// Each calls do concurrently for every group, including the children of splits in progress.
+	// Each calls the given function concurrently for every group, including the children of splits in progress.
 	Each(ctx context.Context, do func(ctx context.Context, group uint32) error) error
-	// Metadata returns a group's entries whose keys have a prefix. The read is linearizable.
+	// Metadata returns a group's metadata entries whose keys have the given prefix. The read is linearizable.
 	Metadata(ctx context.Context, group uint32, prefix string) ([]forward.Entry, error)
 	// Commit proposes a command to a group, and returns the error of its result.
 	Commit(ctx context.Context, group uint32, c *stream.Command) error
@@ -69,8 +68,8 @@ const (
 	kickTimeout = time.Second
 )
 
-// Join connects the Manager to those of the other members, which peers names. Call it before
-// any other method.
+// Join connects the Manager to the Managers of the other members. The peers function returns the ids of those members.
+// Call Join before any other method.
 func (m *Manager) Join(links rpc.Caller, mux rpc.Mux, peers func() []string) {
 	m.links, m.peers = links, peers
 	kickCall.Handle(mux, func(context.Context, string, rpc.None) (rpc.None, error) {
@@ -109,10 +108,10 @@ func (m *Manager) Backups(ctx context.Context) (all []Status, err error) {
 	return all, nil
 }
 
-// summarize combines the notes of one backup.
+// summarize combines the groups' notes of one backup into its Status.
 func summarize(notes []cold.BackupNote, groups int) Status {
 	s := Status{Name: notes[0].Name, Request: notes[0].Request, Of: groups}
-	missing := make(map[string]int) // keyed by first missing object, because a split duplicates the note
+	missing := make(map[string]int) // counts by first missing key, so that a note copied by a split is counted once
 	for _, note := range notes {
 		s.Deleted = s.Deleted || note.Gone
 		switch {
@@ -138,7 +137,7 @@ func (m *Manager) CreateBackup(ctx context.Context, name, request string) error 
 		return err
 	}
 	exists := fmt.Errorf("%w: %s: delete it, or choose another name", manifest.ErrBackupExists, name)
-	all, err := m.Backups(ctx) // before any group has the new note
+	all, err := m.Backups(ctx) // check for a name conflict before writing to any group
 	if err != nil {
 		return err
 	}
@@ -171,14 +170,15 @@ func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
 	return err
 }
 
-// Keeps reports whether a group has a backup that is not deleted. The read is linearizable. A note is written before
-// its part, so a part without a note belongs to a deleted backup.
+// Keeps reports whether the given backup exists in a group and is not being deleted. The read is linearizable. A group
+// commits a backup's note before it writes its part to the store, so a stored part without a note belongs to a deleted
+// backup.
 func (m *Manager) Keeps(ctx context.Context, group uint32, id manifest.BackupID) (bool, error) {
 	notes, err := m.notes(ctx, group, cold.BackupNotes+id.Name)
 	return slices.ContainsFunc(notes, func(n cold.BackupNote) bool { return n.BackupID == id && !n.Gone }), err
 }
 
-// A change maps a group's note, which is zero if there is none, to its replacement.
+// change computes a group's new backup note from the current one, which is zero if the group has none.
 type change func(cold.BackupNote) (cold.BackupNote, error)
 
 // update applies a change to the note of a backup in all groups, concurrently.
@@ -215,7 +215,7 @@ func (m *Manager) updateGroup(ctx context.Context, group uint32, name string, ap
 	return m.Groups.Commit(ctx, group, after.Command(after.Entry()))
 }
 
-// notes returns a group's notes whose keys have a prefix.
+// notes returns a group's backup notes whose keys have the given prefix.
 func (m *Manager) notes(ctx context.Context, group uint32, prefix string) (notes []cold.BackupNote, err error) {
 	entries, err := m.Groups.Metadata(ctx, group, prefix)
 	for _, e := range entries {

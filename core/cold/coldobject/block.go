@@ -9,24 +9,23 @@ import (
 	"sort"
 )
 
-// A block is a header and up to BlockSize bytes of payload. The header comes
-// first so that the length of the last block is known before its end is.
+// A block is a header and up to BlockSize bytes of payload. The header comes first, so that a reader learns the length
+// of a short last block without knowing the object's size.
 const (
-	headerSize = 8 // checksum, version, length of the payload less one
+	headerSize = 8 // checksum, version, and payload length minus one
 	stride     = headerSize + BlockSize
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// sealBlock fills in the header of a block whose payload has length bytes and the
-// checksum sum.
+// sealBlock fills in a block's header, given the length and the checksum of its payload.
 func sealBlock(header []byte, id ID, block uint64, version uint16, length int, sum uint32) {
 	binary.LittleEndian.PutUint16(header[4:], version)
 	binary.LittleEndian.PutUint16(header[6:], uint16(length-1))
 	binary.LittleEndian.PutUint32(header, blockSum(sum, id, block, header))
 }
 
-// positionSize is the size of the suffix that blockSum adds to the checksum after the payload.
+// positionSize is the number of extra bytes that blockSum feeds into the checksum after the payload.
 const positionSize = 20
 
 // blockSum extends the checksum of a block's payload with the object's ID, the block's number and the rest of the
@@ -43,17 +42,18 @@ func blockSum(payload uint32, id ID, block uint64, header []byte) uint32 {
 // versionOf returns the version in a block's header.
 func versionOf(header []byte) uint16 { return binary.LittleEndian.Uint16(header[4:]) }
 
-// blocksOf returns the number of blocks for data logical bytes.
+// blocksOf returns the number of blocks needed for the given number of uncompressed payload bytes.
 func blocksOf(data uint64) uint64 { return (data + BlockSize - 1) / BlockSize }
 
 // blockStart returns the position of a block in an object of version 2.
 func blockStart(block uint64) int64 { return int64(block) * stride }
 
-// physicalSize returns the size of data logical bytes with their block headers, in version 2.
+// physicalSize returns the size of the given number of payload bytes plus their block headers, in format version 2
+// (uncompressed).
 func physicalSize(data uint64) int64 { return int64(data + blocksOf(data)*headerSize) }
 
-// openBlock verifies the block at the beginning of buf, which may hold more,
-// and returns its payload. The error is the kind of damage.
+// openBlock verifies the block at the start of buf and returns its payload. Any bytes after that block are ignored. The
+// error says which kind of damage was found.
 func openBlock(buf []byte, id ID, block uint64, version uint16) ([]byte, error) {
 	if len(buf) < headerSize {
 		return nil, ErrTruncated
@@ -76,7 +76,7 @@ func openBlock(buf []byte, id ID, block uint64, version uint16) ([]byte, error) 
 type packer struct {
 	id     ID
 	parts  [][]byte
-	starts []int  // index in parts of each block's header
+	starts []int  // for each block, the index of its header in p.parts
 	header []byte // header of the open block; nil if there is none
 	filled int    // payload bytes in the open block
 	sum    uint32 // checksum of those bytes
@@ -112,7 +112,7 @@ func (p *packer) close() {
 	p.header, p.filled, p.sum = nil, 0, 0
 }
 
-// blocks returns the parts of each block, of which the first is its header.
+// blocks returns the byte slices that make up each block. A block's first slice is its header.
 func (p *packer) blocks() [][][]byte {
 	blocks, end := make([][][]byte, len(p.starts)), len(p.parts)
 	for i, start := range slices.Backward(p.starts) {
@@ -121,7 +121,7 @@ func (p *packer) blocks() [][][]byte {
 	return blocks
 }
 
-// encodeEnds encodes record ends as varint deltas. The first is relative to from.
+// encodeEnds encodes record ends as varint deltas. The first delta is relative to the start of the range [from, to).
 func encodeEnds(from, to uint64, ends []uint64) ([]byte, error) {
 	b := make([]byte, 0, 2*len(ends))
 	last := from
@@ -142,7 +142,7 @@ func (r *Range) encodeEnds() ([]byte, error) {
 	return joinEnds(r.From, r.To, r.Copied)
 }
 
-// joinEnds encodes the record ends of adjacent entries as those of one range.
+// joinEnds merges the record ends of adjacent index entries into the encoding for the single range [from, to).
 func joinEnds(from, to uint64, entries []Entry) ([]byte, error) {
 	var b []byte
 	at, last := from, from
@@ -190,20 +190,21 @@ func (e Entry) Ends(from, to uint64) iter.Seq[uint64] {
 	}
 }
 
-// markEvery is about the number of bytes of a table of ends between two marks.
+// markEvery is the approximate distance between two endMarks, in bytes of encoded record ends.
 const markEvery = 4 << 10
 
 // markMemory is the size of an endMark.
 const markMemory = 16
 
-// endMark is a position in the encoded record ends at which decoding can resume. Without marks, a reader that pages
-// through a range would decode the ends from the beginning for each page. Marks exist only in memory.
+// endMark is a position in the encoded record ends at which decoding can resume. Without these positions, a reader that
+// pages through a range would decode the ends from the beginning for each page. They exist only in memory.
 type endMark struct {
-	end uint64 // the last record end before the mark
-	at  int    // index in the table
+	end uint64 // the last record end before this position
+	at  int    // byte offset in the encoded record ends
 }
 
-// markEnds returns the marks of a valid table of ends that begins at from. A short table has none.
+// markEnds returns the positions at which decoding can resume in a valid encoding of record ends, for a range with the
+// given start offset. A short encoding needs none.
 func markEnds(from uint64, table []byte) (marks []endMark) {
 	for at, next := 0, markEvery; next < len(table); {
 		delta, n := binary.Uvarint(table[at:])
@@ -214,7 +215,8 @@ func markEnds(from uint64, table []byte) (marks []endMark) {
 	return marks
 }
 
-// markBefore returns the last mark at or before a stream position, or the start of the range if there is none.
+// markBefore returns the last endMark at or before the given stream position, or the start of the range if there is
+// none.
 func (e Entry) markBefore(position uint64) endMark {
 	if i := sort.Search(len(e.marks), func(i int) bool { return e.marks[i].end > position }); i > 0 {
 		return e.marks[i-1]

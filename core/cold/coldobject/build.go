@@ -16,8 +16,8 @@ type Range struct {
 	Parts [][]byte // the bytes of [From, To), in order
 	Ends  []uint64 // where records end, strictly ascending, within (From, To]
 
-	// Copied replaces Ends for bytes that are copied from other objects. It holds their index entries, which must be
-	// adjacent and cover [From, To).
+	// Copied is set instead of Ends if the bytes are copied from other objects. It holds the index entries of the
+	// source ranges, which must be adjacent and cover [From, To).
 	Copied []Entry
 }
 
@@ -34,9 +34,9 @@ type Object struct {
 	footer footer
 }
 
-// Build creates an object of version 2 with the ranges in the given order. The bytes are not copied, so the ranges'
-// parts must not change while the object is in use. The error wraps ErrRange if a range is inconsistent or overlaps
-// another, and ErrLimit if the data or the index is too large.
+// Build creates an uncompressed object (format version 2) with the ranges in the given order. The bytes are not copied,
+// so the ranges' parts must not change while the object is in use. The error wraps ErrRange if a range is inconsistent
+// or overlaps another, and ErrLimit if the data or the index is too large.
 func Build(id ID, ranges []Range) (*Object, error) {
 	pack := packer{id: id}
 	entries := make([]Entry, 0, len(ranges))
@@ -83,7 +83,7 @@ func (s *Object) seal(blocks [][]byte, entries []Entry, data uint64) error {
 	return nil
 }
 
-// entry checks a range and describes it for the index.
+// entry validates the range and returns its entry for the object's index.
 func (r *Range) entry(offset uint64) (Entry, error) {
 	size := uint64(0)
 	for _, part := range r.Parts {

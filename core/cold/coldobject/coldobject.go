@@ -58,12 +58,12 @@ func Of(group uint32, object uint64) ID {
 	return ID{Group: owner, Object: number}
 }
 
-// In returns the number by which the state of a group refers to the object.
+// In returns the number by which the given group's state refers to the object. It is the inverse of Of.
 func (id ID) In(group uint32) uint64 { return stream.ObjectIn(group, id.Group, id.Object) }
 
 const suffix = ".cold"
 
-// Prefix returns the key prefix of a group's objects.
+// Prefix returns the key prefix of a group's cold objects.
 func Prefix(group uint32) string { return string(appendPrefix(nil, group)) }
 
 func appendPrefix(dst []byte, group uint32) []byte {

@@ -6,14 +6,14 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Compress turns a built object into version 3, unless that saves less than an eighth of its
+// Compress converts a built object to the compressed format, version 3, unless that saves less than an eighth of its
 // size. Logical offsets do not change. Blocks that do not compress still share the ranges' memory.
 func (o *Object) Compress() {
 	if o.footer.version != versionPlain {
 		return
 	}
 	c := compressor{id: o.ID}
-	parts, lengths := [][]byte{nil}, make([]int, len(o.blocks)) // the table comes first
+	parts, lengths := [][]byte{nil}, make([]int, len(o.blocks)) // parts[0] is reserved for the block table
 	for i, block := range o.blocks {
 		if packed := c.block(uint64(i), block[1:]); packed != nil {
 			block = [][]byte{packed}
@@ -32,7 +32,7 @@ func (o *Object) Compress() {
 	}
 }
 
-// saves reports whether a compressed size is worth the decompression in every read.
+// saves reports whether compression saves at least an eighth, which justifies decompressing on every read.
 func saves(compressed, plain int) bool { return compressed <= plain-plain/8 }
 
 func sizeOf(parts [][]byte) (n int) {
@@ -42,15 +42,15 @@ func sizeOf(parts [][]byte) (n int) {
 	return n
 }
 
-// compressor compresses the blocks of one object. It is not kept for the next one: an idle node
-// should not hold its memory, and setting it up costs less than one block.
+// compressor compresses the blocks of one object. It is not reused for the next object: an idle node should not hold
+// its memory, and creating it takes less time than compressing one block.
 type compressor struct {
 	id      ID
 	encoder *zstd.Encoder // nil until a block looks compressible
 	in, out []byte
 }
 
-// block returns a compressed block with its header, or nil if the payload is to stay as it is.
+// block returns a compressed block with its header, or nil if the payload should stay uncompressed.
 func (c *compressor) block(number uint64, payload [][]byte) []byte {
 	if !looksCompressible(payload) {
 		return nil
@@ -88,8 +88,8 @@ func newEncoder() *zstd.Encoder {
 	return encoder
 }
 
-// looksCompressible samples sampleRuns evenly spaced runs of sampleRun bytes. Blocks shorter than the sample are not
-// compressed.
+// The sample that looksCompressible takes from a block: sampleRuns evenly spaced runs, each sampleRun bytes long.
+// Blocks shorter than the sample are not compressed.
 const (
 	sampleRuns = 8
 	sampleRun  = 32
@@ -105,7 +105,7 @@ func looksCompressible(payload [][]byte) bool {
 		return false
 	}
 	var seen [256]uint16
-	pairs, passed := 0, 0 // passed: bytes before payload[0]
+	pairs, passed := 0, 0 // passed counts the bytes of the slices already dropped from payload
 	for run := range sampleRuns {
 		for at, end := run*size/sampleRuns, run*size/sampleRuns+sampleRun; at < end; at++ {
 			for at-passed >= len(payload[0]) {
@@ -116,6 +116,6 @@ func looksCompressible(payload [][]byte) bool {
 			seen[b]++
 		}
 	}
-	const ofRandom = sampleSize * (sampleSize - 1) / 2 / 256 // 127, with a standard deviation of 11
+	const ofRandom = sampleSize * (sampleSize - 1) / 2 / 256 // expected pairs in random data: 127, with a standard deviation of 11
 	return pairs > ofRandom*3/2
 }

@@ -26,7 +26,7 @@ func newDecoder() *decoder {
 	return &decoder{zstd: d}
 }
 
-// decode decompresses a frame, whose content must be exactly size bytes. It reuses buf if that is large enough.
+// decode decompresses a frame, whose content must have exactly the given size. It reuses buf if that is large enough.
 // Decoding stops as soon as the content outgrows the buffer.
 func (d *decoder) decode(frame []byte, size int, buf []byte) ([]byte, error) {
 	if cap(buf) < size+decodeSlack {
@@ -34,7 +34,7 @@ func (d *decoder) decode(frame []byte, size int, buf []byte) ([]byte, error) {
 	}
 	content, err := d.zstd.DecodeAll(frame, buf[:0])
 	if err != nil {
-		return nil, fmt.Errorf("%w: zstd: %v", ErrFormat, err) // not wrapped: it may be an io error
+		return nil, fmt.Errorf("%w: zstd: %v", ErrFormat, err) // not wrapped, or callers could mistake it for an I/O error
 	}
 	if len(content) != size {
 		return nil, fmt.Errorf("%w: a frame has %d bytes instead of %d", ErrFormat, len(content), size)
@@ -42,8 +42,8 @@ func (d *decoder) decode(frame []byte, size int, buf []byte) ([]byte, error) {
 	return content, nil
 }
 
-// open verifies and decompresses stored, which is exactly one block of an object of version 3. The result has size
-// bytes and is valid until the next call.
+// open verifies and decompresses one stored block of a compressed (version 3) object. The input must be exactly that
+// block. The result has the given size, and is valid until the next call.
 func (d *decoder) open(stored []byte, id ID, block uint64, size int) ([]byte, error) {
 	version := uint16(versionZstd)
 	if versionOf(stored) == versionPlain {
@@ -62,9 +62,9 @@ func (d *decoder) open(stored []byte, id ID, block uint64, size int) ([]byte, er
 	return d.block, err
 }
 
-// expand verifies and decompresses the blocks around the logical bytes [offset, offset+length),
-// and returns those bytes. buf has Space bytes, and begins with the stored blocks. The last block
-// is expanded first, so that none overwrites one that is still needed.
+// expand verifies and decompresses the blocks that hold the logical bytes [offset, offset+length), and returns those
+// bytes. It works in place: buf must be Space(offset, length) bytes long and start with the stored blocks. The blocks
+// are expanded from last to first, so that the output never overwrites a block that is still compressed.
 func (d *decoder) expand(buf []byte, l layout, id ID, offset, length uint64) ([][]byte, error) {
 	first := offset / BlockSize
 	parts := make([][]byte, blocksOf(offset+length)-first)

@@ -7,8 +7,9 @@ import (
 	"ursula/core/base/bitflip"
 )
 
-// CorrectFlip corrects one flipped bit in a whole object and returns its offset, if the object then passes Verify.
-// Otherwise it leaves content unchanged. No second copy confirms the correction, so the caller must report it.
+// CorrectFlip tries to repair a whole object in place by flipping one bit. If the object then passes Verify, it returns
+// the offset of the corrected byte. Otherwise it leaves the object unchanged. The repair relies on checksums alone, not
+// on a second copy, so the caller must report it.
 func CorrectFlip(ctx context.Context, id ID, content []byte) (offset int64, corrected bool) {
 	flip, found := findFlip(id, content)
 	if !found {
@@ -39,7 +40,7 @@ func findFlip(id ID, content []byte) (_ bitflip.Bit, found bool) {
 	}
 	block := uint64(0)
 	if f.version == versionZstd {
-		block = tableBlock // the checksum uses 32 bits of it, so the next block is 0
+		block = tableBlock // checksums use only the low 32 bits, so block++ then wraps around to block 0
 	}
 	for at := int64(0); at+headerSize < end; block++ {
 		b := content[at:end]

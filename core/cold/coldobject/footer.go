@@ -13,7 +13,7 @@ const footerSize = 56
 // magic ends every object.
 const magic = "ursucold"
 
-// blockShift states BlockSize in the footer, as a power of two.
+// blockShift is the base-2 logarithm of BlockSize, as recorded in the footer.
 const blockShift = 16
 
 // footer describes the rest of the object.
@@ -21,13 +21,13 @@ type footer struct {
 	version    uint16
 	id         ID
 	ranges     int
-	data       uint64 // logical bytes
+	data       uint64 // total uncompressed payload, in bytes
 	index      int    // bytes of the stored index
-	plainIndex int    // the same after decompression
+	plainIndex int    // bytes of the index after decompression
 	indexSum   uint32 // of the stored index
 }
 
-// plainSize is the size of the object in version 2.
+// plainSize returns the size that the object has without compression, in format version 2.
 func (f footer) plainSize() int64 { return physicalSize(f.data) + int64(f.plainIndex) + footerSize }
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
@@ -95,14 +95,14 @@ func (f footer) check(id ID, size int64) error {
 	return nil
 }
 
-// PlainSize returns the size that a stored object of size bytes would have without compression.
-// It reads the footer. Errors are *CorruptionError and those of the source.
+// PlainSize returns the size that an object would have without compression, given its stored size. It reads the footer.
+// Errors are *CorruptionError and those of the source.
 func PlainSize(ctx context.Context, src Source, id ID, size int64) (int64, error) {
 	f, _, err := readFooter(ctx, src, id, size, footerSize)
 	return f.plainSize(), err
 }
 
-// readFooter reads up to n bytes at the end of an object, and returns them and their footer.
+// readFooter reads up to n bytes at the end of an object, and returns the decoded footer and the bytes read.
 func readFooter(ctx context.Context, src Source, id ID, size, n int64) (f footer, tail []byte, err error) {
 	if size < footerSize {
 		return f, nil, corrupt(id, 0, ErrTruncated)

@@ -21,15 +21,14 @@ type Entry struct {
 	To     uint64
 	Offset uint64 // logical offset of From in the object
 
-	ends  []byte    // encoded; shares the index's memory
-	marks []endMark // in ends
+	ends  []byte    // encoded record ends; shares the index's memory
+	marks []endMark // positions at which decoding of the record ends can resume
 }
 
-// Index is the decoded index of an object. It is immutable and may be used
-// concurrently. The tables of record ends stay encoded until they are asked
-// for, so that an index takes little more memory than its encoded form.
+// Index is the decoded index of an object. It is immutable and may be used concurrently. The record ends stay encoded
+// until they are asked for, so that an index takes little more memory than its encoded form.
 type Index struct {
-	entries []Entry // in the order of compare, none overlapping the next
+	entries []Entry // sorted by Entry.compare; they do not overlap
 	memory  int
 	footer  footer
 }
@@ -45,7 +44,7 @@ func (x *Index) Entries() []Entry { return x.entries }
 func (x *Index) Memory() int { return x.memory }
 
 // Find returns the stream's range that contains a logical offset of the object, as given by a read plan. It does not
-// compare incarnations, because the stream's may have been renumbered since the object was written.
+// compare incarnations, because the stream's incarnation number may have changed since the object was written.
 func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	first := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].Name >= name })
 	for _, e := range x.entries[first:] {
@@ -59,13 +58,14 @@ func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	return Entry{}, false
 }
 
-// After returns the part of an entry that starts at stream offset from. The result shares no memory with the index.
+// After returns a copy of the entry without the bytes before the given stream offset. The result shares no memory with
+// the index.
 func (e Entry) After(from uint64) Entry {
 	e.Name, e.ends = stream.Name(strings.Clone(string(e.Name))), bytes.Clone(e.ends)
 	if from > e.From {
 		ends := slices.Collect(e.Ends(from, e.To))
 		e.Offset, e.From = e.Offset+from-e.From, from
-		e.ends, _ = encodeEnds(from, e.To, ends) // they come from an index, which is valid
+		e.ends, _ = encodeEnds(from, e.To, ends) // cannot fail: the ends come from a validated index
 		e.marks = nil
 	}
 	return e
@@ -113,8 +113,8 @@ func encodeIndex(entries []Entry) []byte {
 	return b
 }
 
-// decodeIndex decodes an index. Entries share the memory of b. Allocations are bounded by len(b), even if ranges is
-// corrupt.
+// decodeIndex decodes an index. Entries share the memory of b. Allocations are bounded by len(b), even if the given
+// number of ranges is corrupt.
 func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 	if ranges > len(b)/minEntry {
 		return nil, fmt.Errorf("%w: %d ranges in %d bytes", ErrFormat, ranges, len(b))
@@ -142,7 +142,7 @@ func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 // minEntry is the minimum size of an encoded entry: a one-byte name, its length, and five more varints.
 const minEntry = 7
 
-// decodeEntry decodes an entry, and reports whether it is valid in an object with data logical bytes.
+// decodeEntry decodes an entry, and reports whether it is valid in an object with the given payload size.
 func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 	name := d.Bytes()
 	e.ID, e.From = d.Uvarint(), d.Uvarint()
@@ -160,8 +160,8 @@ func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 // it holds the footer and the whole index.
 const tailSize = 64 << 10
 
-// ReadIndex reads and verifies the index of an object of size bytes. It returns a *CorruptionError or an error of the
-// source.
+// ReadIndex reads and verifies an object's index, given the object's stored size. It returns a *CorruptionError or an
+// error of the source.
 func ReadIndex(ctx context.Context, src Source, id ID, size int64) (*Index, error) {
 	index, err := readIndex(ctx, src, id, size)
 	if damagedCopy(src, err) {
@@ -187,8 +187,8 @@ func readIndex(ctx context.Context, src Source, id ID, size int64) (*Index, erro
 	return x, nil
 }
 
-// openIndex verifies and decodes a stored index. The result shares no memory with stored, so that the larger read
-// buffer can be freed.
+// openIndex verifies and decodes a stored index. The result shares no memory with the input, so that the larger read
+// buffer around it can be freed.
 func openIndex(stored []byte, f footer) (x *Index, err error) {
 	if checksum(stored) != f.indexSum {
 		return nil, ErrChecksum

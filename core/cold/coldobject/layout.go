@@ -6,32 +6,33 @@ import (
 	"math"
 )
 
-// An object of version 3 begins with its block table, which has a block header. Its payload is the length of the
-// logical sequence, followed by each block's payload length minus one.
+// A compressed (version 3) object begins with its block table, which is framed like a block. The table holds the
+// object's total uncompressed payload size, followed by each block's stored payload length minus one.
 const (
-	tableBlock = math.MaxUint32 // the block number in the table's checksum
-	tableFixed = 4              // bytes of the payload before the lengths
+	tableBlock = math.MaxUint32 // pseudo block number, used in the block table's checksum
+	tableFixed = 4              // size of the field that precedes the block lengths
 
 	// HeadSize is how many leading bytes suffice to decode the layout of any object.
 	HeadSize = headerSize + tableFixed + 2*MaxData/BlockSize
 )
 
-// layout holds the positions of an object's blocks. It is immutable. The zero value describes version 2.
+// layout holds the positions of an object's blocks. It is immutable. The zero value describes an uncompressed (version
+// 2) object, whose block positions are computed.
 type layout struct {
-	data   uint64   // length of the logical sequence
+	data   uint64   // total uncompressed payload, in bytes
 	starts []uint32 // position of each block, then the end of the last
 }
 
 func (l layout) compressed() bool { return l.starts != nil }
 
-// layoutMemory is the approximate size of a cached layout without its table.
+// layoutMemory is the approximate size of a cached layout without its slice of block positions.
 const layoutMemory = 192
 
 // Memory implements lru.Sized.
 func (l layout) Memory() int { return layoutMemory + 4*len(l.starts) }
 
-// place returns the extent of the blocks that hold the logical bytes [offset, offset+length). In version 2, the last
-// block may be shorter than reported.
+// place returns the position and size, in the stored object, of the blocks that hold the logical bytes [offset,
+// offset+length). In version 2, the last block may be shorter than reported.
 func (l layout) place(offset, length uint64) (from, size int64) {
 	if !l.compressed() {
 		return blockStart(offset / BlockSize), int64(Space(offset, length))
@@ -52,8 +53,8 @@ func encodeTable(id ID, data uint64, lengths []int) []byte {
 	return b
 }
 
-// decodeLayout returns the layout of the object that begins with head. If the first header does not have version 3, it
-// assumes version 2, whose blocks are verified when they are read.
+// decodeLayout returns an object's layout, given its first bytes. Unless the first block header says version 3, it
+// assumes version 2 and verifies nothing; those blocks are verified when they are read.
 func decodeLayout(head []byte, id ID) (layout, error) {
 	if len(head) < headerSize || versionOf(head) != versionZstd {
 		return layout{}, nil

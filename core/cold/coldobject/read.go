@@ -14,7 +14,7 @@ import (
 // Source is an object that can be read at an offset. ReadAt fills dst or returns an error. Only an unwrapped io.EOF
 // means the end of the object; an error that wraps io.EOF is a broken connection.
 //
-// A Source may also be a Copy.
+// A Source may also implement the Copy interface.
 type Source interface {
 	ReadAt(ctx context.Context, dst []byte, offset int64) (int, error)
 }
@@ -45,24 +45,25 @@ func Space(offset, length uint64) int {
 	return int(last-first+1) * stride
 }
 
-// layoutsMemory bounds the layouts that a Reader keeps: those of about 6000 compressed objects of
-// 8 MiB, or 20,000 that are small or not compressed.
+// layoutsMemory is the size, in bytes, of a Reader's cache of block layouts. It suffices for about 6000 compressed
+// objects of 8 MiB, or for 20,000 small or uncompressed ones.
 const layoutsMemory = 4 << 20
 
 // Reader reads ranges of objects. It caches their block layouts, so only the first read of an object may take two
 // requests. All methods may be called concurrently.
 type Reader struct {
 	layouts *lru.Cache[ID, layout]
-	// A decoder has a channel, which must not outlive its testing/synctest bubble. So the pool is not global.
+	// The pool is per Reader rather than global, because a decoder holds a channel, and a channel created in one
+	// testing/synctest bubble must not be used outside it.
 	decoders sync.Pool
 }
 
-// NewReader returns a Reader that knows no object.
+// NewReader returns a Reader with an empty cache.
 func NewReader() *Reader {
 	return &Reader{layouts: lru.New[ID, layout](layoutsMemory), decoders: sync.Pool{New: func() any { return newDecoder() }}}
 }
 
-// Read is Reader.Read for a single read of an object.
+// Read is like Reader.Read, without a cache. Use it for an object that is read only once.
 func Read(ctx context.Context, src Source, id ID, offset, length uint64, buf []byte) ([][]byte, error) {
 	return NewReader().Read(ctx, src, id, offset, length, buf)
 }
@@ -78,17 +79,17 @@ func (r *Reader) Learn(id ID, head []byte) {
 	}
 }
 
-// Place returns the extent of the object that the next Read of [offset, offset+length) will request. It may reach
-// beyond the object's end. ok is false if the extent depends on a layout that is not cached.
+// Place returns the byte range of the stored object that the next Read of [offset, offset+length) will request. It may
+// reach beyond the object's end. ok is false if the range depends on a layout that is not cached.
 func (r *Reader) Place(id ID, offset, length uint64) (from, size int64, ok bool) {
 	l, known := r.layouts.Get(id)
 	from, size = l.place(offset, length)
 	return from, size, known || offset < BlockSize
 }
 
-// Read returns the logical bytes [offset, offset+length) of an object, as slices of buf, which must have Space bytes.
-// It reads and verifies the whole blocks that hold them. It returns a *CorruptionError, an error of the source, or
-// ErrLimit for a range beyond MaxRead or MaxData.
+// Read returns the logical bytes [offset, offset+length) of an object, as slices of buf, which must be at least
+// Space(offset, length) bytes long. It reads and verifies the whole blocks that hold them. It returns a
+// *CorruptionError, an error of the source, or ErrLimit for a range beyond MaxRead or MaxData.
 func (r *Reader) Read(ctx context.Context, src Source, id ID, offset, length uint64, buf []byte) ([][]byte, error) {
 	if length > MaxRead || offset > MaxData || len(buf) < Space(offset, length) {
 		return nil, fmt.Errorf("read %s: %w: [%d, +%d) into %d bytes", id.Key(), ErrLimit, offset, length, len(buf))
@@ -111,7 +112,8 @@ func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error
 		if err := q.readHead(ctx); err != nil {
 			return nil, err
 		}
-		// What looks like a damaged table may be a damaged first block of version 2, whose other blocks are intact.
+		// Do not fail yet: an apparently damaged block table may really be the damaged first block of an uncompressed
+		// object, whose other blocks are still readable.
 		l, tableErr = decodeLayout(q.head, q.id)
 	}
 	if l.compressed() {
@@ -154,11 +156,12 @@ type request struct {
 	buf            []byte
 
 	head  []byte // the beginning of the object, in buf, if it was read
-	whole bool   // head is the whole object
+	whole bool   // the head field holds the entire object
 }
 
-// readHead reads the beginning of the object. For a range that begins in the first block it reads
-// as much as version 2 needs, which nearly always covers version 3 too.
+// readHead reads the beginning of the object, which has its layout. If the requested range begins in the first block,
+// it also reads as many bytes as that range takes uncompressed. That nearly always covers the compressed range too, and
+// saves a second request.
 func (q *request) readHead(ctx context.Context) error {
 	size := int64(HeadSize)
 	if q.offset < BlockSize {
@@ -169,7 +172,8 @@ func (q *request) readHead(ctx context.Context) error {
 	return err
 }
 
-// fetch puts size bytes of the object at the beginning of buf, or fewer if it ends before.
+// fetch reads a byte range of the stored object into the start of q.buf, reusing q.head where possible. The result is
+// shorter if the object ends within the range.
 func (q *request) fetch(ctx context.Context, from, size int64) ([]byte, error) {
 	dst, have := q.buf[:size], int64(len(q.head))
 	switch {
@@ -202,7 +206,7 @@ func extractPlain(buf []byte, id ID, offset, length uint64) ([][]byte, error) {
 		if err != nil {
 			return nil, corrupt(id, blockStart(block), err)
 		}
-		// A short block is the last one; it must reach as far as was asked for.
+		// Only the last block can be short. If it ends before the requested range does, the object is truncated.
 		if want := min(length, BlockSize-skip); skip+want > uint64(len(payload)) {
 			return nil, corrupt(id, blockStart(block), ErrTruncated)
 		}

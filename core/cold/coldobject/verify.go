@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// Verify returns an error unless content is the whole object with this id: the
-// index and every block must match their checksums, and decompress.
+// Verify checks that the given bytes are the complete, intact object with this id: the index and every block must match
+// their checksums, and must decompress.
 func Verify(ctx context.Context, id ID, content []byte) error {
 	src := memory(content)
 	index, err := ReadIndex(ctx, src, id, int64(len(content)))

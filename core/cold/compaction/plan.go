@@ -1,8 +1,8 @@
 // Package compaction decides which flushed ranges of a group's streams are copied into a new cold object.
 //
 // It merges small objects and joins adjacent ranges of a stream. Bytes are copied only into an object or range that is
-// much larger than their old one, or that has reached the target size. So the number of copies is logarithmic in the
-// number of pieces: data written in a hundred pieces is uploaded at most three times.
+// much larger than their old one, or that has reached the target size. So the number of times that a byte is copied
+// grows only logarithmically: data that was written in a hundred flushes is uploaded at most three times.
 //
 // The package does not access the object store and keeps no state between plans, so any leader can continue where the
 // previous one stopped.
@@ -26,10 +26,12 @@ const (
 type View interface {
 	// EachObject visits the objects in which streams have ranges.
 	EachObject(visit func(object uint64, live stream.Live))
-	// EachFlushedTo calls visit, in name order, for every stream with ranges in the given objects, and possibly for
-	// others, until visit returns false. The stream is valid only during the call.
+	// EachFlushedTo calls the visit function, in name order, for every stream with ranges in the given objects, and
+	// possibly for other streams too. It stops when the function returns false. The stream is valid only during the
+	// call.
 	EachFlushedTo(objects map[uint64]bool, visit func(*stream.Flushed) bool)
-	// EachFragmented is like EachFlushedTo for the streams with more than stream.FewRanges ranges, in any order.
+	// EachFragmented is like EachFlushedTo, but visits the streams that have more than stream.FewRanges ranges, in any
+	// order.
 	EachFragmented(visit func(*stream.Flushed) bool)
 }
 
@@ -41,22 +43,22 @@ type Copy struct {
 	Places []stream.Extent
 }
 
-// To is where the range ends.
+// To returns the stream offset at which the copied range ends.
 func (c *Copy) To() uint64 { return c.Places[len(c.Places)-1].To }
 
 // Marks identifies the objects that a plan must treat specially.
 type Marks struct {
-	Stale      map[uint64]bool // objects that must be emptied, whatever their size
+	Stale      map[uint64]bool // objects with deleted bytes, whose live ranges must be copied out regardless of size
 	Unreadable map[uint64]bool // objects that are damaged or missing, and are skipped
 
-	// Size returns an object's uncompressed size. If it is set, objects that are mostly dead are emptied even if they
-	// are not marked stale.
+	// Size returns an object's uncompressed size. If it is not nil, plans also empty objects that consist mostly of
+	// unreferenced bytes, even if they are not in Stale.
 	Size func(object uint64) int64
 }
 
-// Plan returns the copies for the next object, sorted by name, or none if nothing needs compaction. In order of
-// priority, it empties stale objects, sparse objects and small objects, and then joins the ranges of fragmented
-// streams. now is in Unix milliseconds.
+// Plan returns the copies for the next object, sorted by name, or none if nothing needs compaction. It prefers to empty
+// stale objects (with deleted bytes), then sparse ones (mostly unreferenced), then small ones. If there are none, it
+// joins the ranges of fragmented streams. The current time is given in Unix milliseconds.
 func Plan(v View, now int64, marks Marks) []Copy {
 	objects := measure(v, marks.Unreadable)
 	if chosen := chooseFitting(objects, marks.Stale); len(chosen) > 0 {
@@ -77,7 +79,8 @@ type plan struct {
 	bytes, places int
 }
 
-// add adds places[first:last] of a stream, and reports whether there is room for more.
+// add plans to copy s.Places[first:last] into one range, if that fits. It reports whether the new object has space for
+// more.
 func (p *plan) add(s *stream.Flushed, first, last int) bool {
 	from := start(s, first)
 	size := int(s.Places[last-1].To - from)
@@ -103,11 +106,12 @@ func start(s *stream.Flushed, place int) uint64 {
 	return s.Places[place-1].To
 }
 
-// growth is the minimum factor by which a copy enlarges the object or range that holds a byte. It keeps the number of
-// copies logarithmic in the number of pieces.
+// growth is the minimum ratio between the size of a merged object or range and that of each of its sources. Every copy
+// thus moves a byte into something this many times larger, which keeps the number of copies logarithmic.
 const growth = 12
 
-// usage is the live content of an object: its stream bytes, and the estimated size of its ranges in a command.
+// usage measures an object's live content: its stream bytes, and the estimated size of a flush command that lists its
+// ranges.
 type usage struct {
 	object        uint64
 	bytes, places int
@@ -141,8 +145,8 @@ func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]b
 }
 
 // sparse returns the objects of at least 1 MiB that are less than a quarter live. Emptying one frees at least three
-// times the bytes that it copies. usage.places approximates the size of the index, so that a new copy is never sparse
-// itself.
+// times the bytes that it copies. The object's index counts as live, with usage.places as its estimated size. Otherwise
+// a freshly compacted object with a large index could count as sparse again.
 func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
 	found := map[uint64]bool{}
 	if size == nil {
@@ -156,8 +160,8 @@ func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64
 	return found
 }
 
-// small chooses small objects that together make a full one, or one that is much larger than each
-// of them.
+// small chooses small objects to merge. It returns none unless together they fill a new object, or are much larger than
+// each one alone.
 func small(objects map[uint64]usage) map[uint64]bool {
 	all := slices.SortedFunc(maps.Values(objects), func(a, b usage) int {
 		return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object))
@@ -201,7 +205,7 @@ func planEmptying(v View, objects map[uint64]bool) []Copy {
 
 const (
 	oneRead  = 8 << 20          // bytes that a reader gets with one request
-	fewReads = stream.FewRanges // target number of ranges of an idle stream, plus one per oneRead bytes
+	fewReads = stream.FewRanges // an idle stream should have at most this many ranges, plus one per oneRead bytes
 )
 
 // planJoins plans copies that join the ranges of fragmented streams.
@@ -219,19 +223,20 @@ func planJoins(v View, now int64, unreadable map[uint64]bool) []Copy {
 	return p.copies
 }
 
-// idle reports whether a stream has been unused for an hour, and for a quarter of the time that it was active.
+// idle reports whether a stream has been unused for more than an hour, and also for more than a quarter of the time
+// between its creation and its last use.
 func idle(s *stream.Flushed, now int64) bool {
 	const hour = 3600_000
 	return now-s.Touched > max(hour, (s.Touched-s.Created)/4)
 }
 
-// run is places[first:last] of a stream.
+// run is a sequence of adjacent ranges of a stream: Places[first:last].
 type run struct {
 	first, last int
 	bytes       uint64
 }
 
-// runs returns the runs of a stream's ranges that should each be joined into one range.
+// runs returns the sequences of adjacent ranges of a stream that are worth joining, each into one range.
 func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 	all := make([]run, len(s.Places))
 	total := uint64(0)
@@ -261,7 +266,8 @@ func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 	return more
 }
 
-// join merges adjacent runs of at most limit bytes each, if together they have at least growth times limit bytes.
+// join merges each sequence of adjacent runs that have at most limit bytes each, provided that the sequence totals at
+// least growth*limit bytes.
 func join(all []run, limit uint64) (joined []run) {
 	for i := 0; i < len(all); {
 		sum, j := uint64(0), i
@@ -281,7 +287,7 @@ func join(all []run, limit uint64) (joined []run) {
 	return joined
 }
 
-// joinSmallest joins the two adjacent runs that are the smallest together.
+// joinSmallest joins the two adjacent runs with the smallest combined size. It reports whether any two could be joined.
 func joinSmallest(all *[]run) bool {
 	best, least := -1, uint64(maxBytes)
 	for i := 1; i < len(*all); i++ {

@@ -13,7 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// admitTimeout is how long a command waits for the gate: as long as it would wait for an election.
+// admitTimeout is how long a command waits for the Gate to open. It equals the time that a command waits for a leader
+// election.
 const admitTimeout = 10 * time.Second
 
 // Gate blocks commands until a node has compared its state with the object store, and rejects them permanently once the
@@ -26,7 +27,7 @@ type Gate struct {
 
 func newGate() *Gate { return &Gate{decided: make(chan struct{})} }
 
-// open admits commands, unless the gate is shut.
+// open lets commands pass, unless the gate has been shut permanently.
 func (g *Gate) open() { g.decide.Do(func() { close(g.decided) }) }
 
 // shut rejects all further commands.
@@ -35,7 +36,7 @@ func (g *Gate) shut(reason error) {
 	g.open()
 }
 
-// abandon shuts the gate if it is still undecided.
+// abandon shuts the gate if it has been neither opened nor shut yet.
 func (g *Gate) abandon() {
 	g.decide.Do(func() {
 		g.reason.Store(new(group.ErrShutdown))
@@ -56,8 +57,8 @@ func (g *Gate) IsOpen() bool {
 	}
 }
 
-// Wait returns nil once the node has compared itself with its object store, or has found the store
-// unreachable. Otherwise it returns the reason why the node must not serve.
+// Wait returns nil once the node has compared its state with its object store, or has found the store unreachable.
+// Otherwise it returns the reason why the node must not serve.
 func (g *Gate) Wait(ctx context.Context) error {
 	if g == nil {
 		return nil
@@ -86,9 +87,9 @@ func (g *Gate) Admit(ctx context.Context, c *stream.Command) error {
 	return nil
 }
 
-// isBookkeeping reports whether a command changes only the cluster's internal records. Such commands bypass an
-// undecided gate, because the comparison with the store and the flusher's claim, which the gate waits for, may need
-// them.
+// isBookkeeping reports whether a command changes only the cluster's internal records. Such commands may pass before
+// the gate opens. Otherwise the start could deadlock: the gate waits for the comparison with the store and for the
+// flusher's claim of the root, and both may need to commit such commands.
 func isBookkeeping(c *stream.Command) bool {
 	if c.Op == stream.OpFlush {
 		return true

@@ -1,9 +1,9 @@
-// Package fence keeps a node from serving or writing when its object store has a history that the node lacks: after a
+// Package fence keeps a node from serving or writing when its object store holds changes that the node lacks: after a
 // disk rollback, while a copy of its data directory is running, or after a restore.
 //
-// At the start, a Guard claims the store with the cluster's Identity and compares the checkpoints
-// there with the groups' lineages, while its Gate holds writes back. Afterwards it keeps checking
-// that no restore has taken the store over. An unreachable store does not keep a node from serving.
+// When the node starts, a Guard claims the store with the cluster's Identity and compares the checkpoints there with
+// the groups' lineages, while its Gate holds writes back. Afterwards it keeps checking that no restore has taken the
+// store over. An unreachable store does not keep a node from serving.
 package fence
 
 import (
@@ -23,10 +23,10 @@ import (
 )
 
 const (
-	// answerTimeout is how long a start waits for the store's first answer before it serves
-	// without the store.
+	// answerTimeout is how long a starting node waits for the store's first response before it serves without the
+	// store.
 	answerTimeout = 5 * time.Second
-	// compareTimeout is how long a start waits for the whole comparison with a store that answers.
+	// compareTimeout is how long a starting node blocks commands while it compares its state with a reachable store.
 	compareTimeout = 30 * time.Second
 	// identityEvery is the interval between reads of the store's identity. Together with identityTimeout, it bounds how
 	// long a node keeps running after a restore.
@@ -45,7 +45,7 @@ type Groups interface {
 	Leads(group uint32) bool
 	// Led returns the groups that this node leads.
 	Led() []uint32
-	// Lineage returns a group's lineage with everything that was committed before the call.
+	// Lineage returns a group's lineage, covering at least all commands that were committed before the call.
 	Lineage(ctx context.Context, group uint32) (manifest.Lineage, error)
 }
 
@@ -56,8 +56,9 @@ type Options struct {
 	Groups   Groups
 	Log      *slog.Logger
 
-	// Claimed is called with false when the first attempt to verify the store fails, and with true when the store is
-	// known to be the cluster's. An error from the call with true fails that attempt.
+	// Claimed is called with own=false when the first attempt to verify the store fails, and with own=true once the
+	// store is known to belong to this cluster. If it returns an error for own=true, that attempt at verification
+	// fails.
 	Claimed func(ctx context.Context, own bool) error
 	// Verified is called once, when checkpoints may be written.
 	Verified func(manifest.Identity)
@@ -73,15 +74,15 @@ type Guard struct {
 	gate    *Gate
 
 	claimedTerm atomic.Uint64 // the last term in which this node claimed the root of group 0
-	claims      chan struct{} // signaled after each such claim
-	claimed     chan struct{} // closed after the first
+	claims      chan struct{} // signaled each time that this node claims the root of group 0
+	claimed     chan struct{} // closed when it first claims that root
 	firstClaim  sync.Once
 
 	stopping sync.Once
 	stopped  atomic.Bool
 }
 
-// NewGuard returns a Guard whose gate is undecided until Run.
+// NewGuard returns a Guard whose gate blocks commands until Run opens or shuts it.
 func NewGuard(o Options) *Guard {
 	return &Guard{options: o, gate: newGate(), claims: make(chan struct{}, 1), claimed: make(chan struct{})}
 }
@@ -92,7 +93,7 @@ func (g *Guard) Gate() *Gate { return g.gate }
 // Stopped reports whether the store must not be written any more.
 func (g *Guard) Stopped() bool { return g.stopped.Load() }
 
-// Run verifies the store as soon as it answers. Then it runs heartbeat, and watches the store's
+// Run verifies the store as soon as it answers. Then it starts the given heartbeat function, and watches the store's
 // identity until ctx is done.
 func (g *Guard) Run(ctx context.Context, heartbeat func(context.Context, manifest.Identity)) {
 	defer g.gate.abandon()
@@ -115,7 +116,8 @@ func (g *Guard) open(ctx context.Context) {
 	}
 }
 
-// openUnlessAnswered lets the node serve during an outage of the store.
+// openUnlessAnswered opens the gate if a first read from the store fails or times out, so that the node can serve
+// during a store outage.
 func (g *Guard) openUnlessAnswered(ctx context.Context) {
 	reading, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -124,8 +126,8 @@ func (g *Guard) openUnlessAnswered(ctx context.Context) {
 	}
 }
 
-// openOnceClaimed lets the node serve. The leader of group 0 first waits for its claim of that
-// root, which decides between two copies of a directory that start at the same moment.
+// openOnceClaimed opens the gate. If this node leads group 0, it first waits, up to answerTimeout, until it has claimed
+// that group's root. If two copies of a data directory start at the same moment, only one wins that claim.
 func (g *Guard) openOnceClaimed(ctx context.Context) {
 	if g.options.Groups.Leads(0) {
 		select {
@@ -163,14 +165,14 @@ func (g *Guard) verify(ctx context.Context) (id manifest.Identity, ok bool) {
 	}
 }
 
-// tryVerify checks that the store belongs to this cluster and has no history that the groups lack. Only then may
+// tryVerify checks that the store belongs to this cluster and holds no changes that the groups lack. Only then may
 // anything be read from the store or written to it.
 func (g *Guard) tryVerify(ctx context.Context) (manifest.Identity, error) {
 	o := &g.options
 	id, err := o.Identity.Ensure(ctx)
 	if err != nil {
-		// Group 0 has no quorum. A member that waits for its peers keeps the gate closed, but one
-		// that leads other groups has to serve them.
+		// Group 0 has no quorum. A member that is merely waiting for its peers keeps blocking commands, but one that
+		// already leads other groups has to serve those.
 		if len(o.Groups.Led()) > 0 {
 			g.open(ctx)
 		}
@@ -191,8 +193,8 @@ func (g *Guard) tryVerify(ctx context.Context) (manifest.Identity, error) {
 	return id, err
 }
 
-// watch stops the node when the store has been taken over. Every node polls for itself, because a follower or an idle
-// leader makes no other request that would reveal it.
+// watch stops the node when a restore or another cluster has taken the store over. Every node polls for itself, because
+// a follower or an idle leader makes no other request that would reveal it.
 func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
 	next := time.NewTimer(identityEvery)
 	defer next.Stop()
@@ -216,9 +218,10 @@ func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
 	}
 }
 
-// GuardHeartbeat calls write unless the stored heartbeat may belong to a diverged history. To find out, it compares the
-// root of group 0 with the group's lineage: before the write if this node has not claimed that root in term, and after
-// it if the write was fenced.
+// GuardHeartbeat calls the given function to write the heartbeat, unless the stored heartbeat may come from a diverged
+// copy of the cluster. It detects divergence by comparing the root of group 0 with that group's lineage. It does so
+// before the write, if this node has not yet claimed that root in the given term, and after the write, if the write was
+// fenced.
 func (g *Guard) GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) (err error) {
 	h := history{g.options.Groups, g.options.Store, id}
 	if g.claimedTerm.Load() != term {
@@ -247,8 +250,8 @@ func isSuperseded(err error) bool {
 	return errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrBehind)
 }
 
-// Stop stops the node. If the data directory is outdated, Stop records the reason in it, so that the node does not
-// serve again after a restart during an outage of the store.
+// Stop stops the node. If the data directory is outdated, Stop records that in the directory. Otherwise the node could
+// serve again if it restarted during a store outage, when it cannot repeat the check.
 func (g *Guard) Stop(reason error) {
 	g.stopping.Do(func() {
 		g.stopped.Store(true)

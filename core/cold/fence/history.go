@@ -10,22 +10,22 @@ import (
 	"ursula/core/objstore"
 )
 
-// rootsAtOnce bounds the roots that a start reads at the same time.
+// rootsAtOnce limits how many roots a starting node reads concurrently.
 const rootsAtOnce = 32
 
 // history compares the roots and the heartbeat in an object store with the groups' lineages. It only reads, so a node
 // that fails the check leaves the store unchanged.
 //
-// It reads the store first and the groups' committed state afterwards. A replica that merely lags
-// is therefore never mistaken for a disk rollback.
+// It reads the store first and the groups' committed state afterwards. Everything in the store was committed before
+// that second read, so a replica that merely lags is never mistaken for a disk rollback.
 type history struct {
 	groups Groups
 	roots  objstore.Conditional
 	store  manifest.Identity
 }
 
-// checkAll returns an error that wraps manifest.ErrBehind if a root or the heartbeat shows
-// commands that a group lacks. Other errors are the store's.
+// checkAll returns an error that wraps manifest.ErrBehind if a root or the heartbeat shows commands that a group lacks.
+// Any other error comes from the object store.
 func (h history) checkAll(ctx context.Context) error {
 	roots := make([]*manifest.Root, h.groups.Count())
 	var beat manifest.Heartbeat
@@ -67,7 +67,8 @@ func (h history) check(ctx context.Context, group uint32) error {
 	return h.compare(ctx, root, manifest.GroupStatus{})
 }
 
-// root returns a group's root without its content, or nil if there is none to compare with.
+// root returns a group's root without its state and tables. It returns nil if the root is missing, damaged, or from
+// another store or epoch.
 func (h history) root(ctx context.Context, group uint32) (*manifest.Root, error) {
 	r, err := manifest.ReadRoot(ctx, h.roots, group)
 	if err != nil || r.Store != h.store.Store || r.Epoch != h.store.Epoch {
@@ -85,8 +86,8 @@ func ignoreUnreadable(err error) error {
 	return err
 }
 
-// compare checks one group. A group without a quorum passes, so that it does not block the other groups' use of the
-// store. Its next leader compares again when it claims the root.
+// compare checks one group's lineage against its root and its status in the heartbeat. A group without a quorum passes,
+// so that it does not block the other groups' use of the store. Its next leader compares again when it claims the root.
 func (h history) compare(ctx context.Context, root *manifest.Root, status manifest.GroupStatus) error {
 	if root == nil {
 		return nil

@@ -16,14 +16,15 @@ import (
 // IdentityKey is the metadata entry of group 0 that holds the identity of the cluster's object store.
 const IdentityKey = "cold/identity"
 
-// Record is a replicated value.
+// Record is a single value that is replicated through Raft.
 type Record interface {
-	// Update reads the value linearizably and replaces it with the result of change, unless that is nil.
+	// Update reads the value linearizably and replaces it with the result of the callback. A nil result leaves it
+	// unchanged.
 	Update(ctx context.Context, change func(value []byte) ([]byte, error)) error
 }
 
-// Identity is the identity with which a cluster claims object stores. A cluster without a
-// manifest has one too: edges use it to recognize a cluster that was recovered from this one.
+// Identity gives access to the manifest.Identity that a cluster writes to its object store to mark the store as its
+// own. A cluster without a manifest has one too: edges use it to recognize a cluster that was recovered from this one.
 type Identity struct {
 	Record Record // the metadata entry under IdentityKey
 	Groups int    // the number of groups that the cluster began with
@@ -47,7 +48,7 @@ func (i *Identity) Ensure(ctx context.Context) (id manifest.Identity, err error)
 	return id, err
 }
 
-// Learn repeats Ensure until it succeeds or ctx is done.
+// Learn retries Ensure until it succeeds or ctx is done.
 func (i *Identity) Learn(ctx context.Context) {
 	for {
 		if _, err := i.Ensure(ctx); err == nil {

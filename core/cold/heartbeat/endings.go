@@ -10,34 +10,37 @@ import (
 	"ursula/core/stream"
 )
 
-// Endings tracks the streams of a group's latest checkpoint that have been deleted or have expired since. The leader
-// collects them from its first checkpoint on, and records a deletion before it answers the client. Endings also tracks
-// streams whose checkpoint entry is outdated, because a client has trimmed them or published a stream snapshot beyond
-// their checkpointed tail. The zero value is ready to use.
+// Endings tracks the streams that have ended (been deleted or expired) since a group's latest checkpoint, so that the
+// heartbeat can list them. The leader starts tracking at its first checkpoint, and records a deletion before it answers
+// the client.
+//
+// Endings also tracks streams whose checkpoint entry is outdated, because a client has trimmed them or published a
+// stream snapshot beyond their checkpointed tail. The zero value is ready to use.
 type Endings struct {
 	mu   sync.Mutex
 	root struct{ term, applied, newest uint64 } // the root in the object store; term is 0 if unknown
 
 	list       []ended // oldest first
-	bytes      int     // upper bound on the size of list in a heartbeat
-	incomplete bool    // list lacks some streams that ended since the root's checkpoint
+	bytes      int     // upper bound on the encoded size of e.list in a heartbeat
+	incomplete bool    // e.list lacks some streams that ended since the root's checkpoint
 
 	// The remaining fields describe the last cut (the state frozen for a checkpoint), which may not be stored yet.
-	beforeCut          int    // number of leading elements of list that ended before the cut
-	newest             uint64 // newest incarnation in the cut; later ones are not recorded, so 0 disables recording
-	known              uint64 // like newest, but 0 if the cut has pending streams, which may become visible later
-	incompleteSinceCut bool   // list lacks some streams that ended since the cut
+	beforeCut          int    // number of leading elements of e.list that ended before the cut
+	newest             uint64 // highest incarnation in the cut; newer streams are not tracked, so 0 disables tracking
+	known              uint64 // equals e.newest, or 0 if the cut has pending forks, which clients may see only later
+	incompleteSinceCut bool   // e.list lacks some streams that ended since the cut
 }
 
-// ended is an incarnation that is no longer visible or, if changed is set, whose checkpoint entry is outdated.
+// ended identifies an incarnation that was deleted or has expired. If the changed field is set, the stream still
+// exists, but its checkpoint entry is outdated.
 type ended struct {
 	name    stream.Name
 	id      uint64
 	changed bool
 }
 
-// Applied records the streams that a log entry has ended. groups is the number of groups, which share the heartbeat's
-// size limit.
+// Applied records the streams that an applied log entry has deleted or expired. The number of groups is needed because
+// they share the heartbeat's size limit.
 func (e *Endings) Applied(events []stream.Event, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -57,7 +60,8 @@ func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 	}
 }
 
-// add adds to the list; e.mu is held.
+// add appends to e.list. If the list outgrows this group's share of the heartbeat, it is discarded and counts as
+// incomplete. The caller holds e.mu.
 func (e *Endings) add(s ended, groups int) {
 	if s.id > e.newest {
 		return
@@ -90,7 +94,7 @@ func (e *Endings) EndCut(cut *stream.Cut) {
 	}
 }
 
-// Published records that the object store has the state of the last cut.
+// Published records that the object store has the checkpoint that the last call of BeginCut started.
 func (e *Endings) Published(term, applied uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -110,15 +114,15 @@ func (e *Endings) Reset() {
 	e.incompleteSinceCut = true // a checkpoint in progress does not make the list complete
 }
 
-// overflowed reports whether the list is incomplete until the next checkpoint.
+// overflowed reports whether the list of ended streams is incomplete, which it remains until the next checkpoint.
 func (e *Endings) overflowed() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.root.term != 0 && e.incomplete
 }
 
-// status returns the group's status according to m. It is zero if the checkpoint is from another term or the list is
-// incomplete.
+// status returns the group's status for the heartbeat, based on the state m. It is zero if the last checkpoint is from
+// another term, or the list of ended streams is incomplete.
 func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.GroupStatus) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -148,7 +152,7 @@ func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.
 			s.Ended = append(s.Ended, manifest.Ended{Name: string(name), ID: info.Present(), Again: true})
 		}
 	}
-	if m.Err() != nil { // a stream that cannot be read has not ended
+	if m.Err() != nil { // a failed lookup must not make a live stream appear deleted
 		return manifest.GroupStatus{}
 	}
 	return s

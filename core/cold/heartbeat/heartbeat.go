@@ -1,9 +1,8 @@
 // Package heartbeat keeps the object store's heartbeat current.
 //
-// The heartbeat (manifest.Heartbeat) tells readers without Raft how far they can trust the latest
-// checkpoints: for each group it has the term that the leader has just confirmed, and the streams
-// that have ended since the checkpoint. The leader of group 0 collects this from all leaders and
-// writes it.
+// The heartbeat (manifest.Heartbeat) tells readers that use only the object store how far they can trust the latest
+// checkpoints: for each group it has the term that the leader has just confirmed, and the streams that have ended since
+// the checkpoint. The leader of group 0 collects this from all leaders and writes it.
 package heartbeat
 
 import (
@@ -36,7 +35,7 @@ type Group interface {
 	Term() uint64
 	// Confirm returns nil if this node leads and has applied all writes acknowledged before the call.
 	Confirm(ctx context.Context) error
-	// View calls read with the replica's state and the group's time.
+	// View calls the given function with the replica's state and the group's time.
 	View(read func(m *stream.Machine, now int64))
 	Lineage() manifest.Lineage
 	Endings() *Endings
@@ -44,22 +43,23 @@ type Group interface {
 	RequestCheckpoint()
 }
 
-// Fence keeps a node from overwriting the heartbeat of another history.
+// Fence keeps a node from overwriting a heartbeat that was written by a diverged copy of its cluster.
 type Fence interface {
 	// RootClaims returns a channel that is signaled when this node has claimed the root of group 0.
 	RootClaims() <-chan struct{}
-	// GuardHeartbeat calls write if that is safe.
+	// GuardHeartbeat calls the given function if it is safe to write the heartbeat.
 	GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) error
 }
 
-// Reporter reports the status of this node's groups, and writes the heartbeat while this node leads group 0. The
-// Statuses method needs only the field Led.
+// Reporter reports the status of this node's groups, and writes the heartbeat while this node leads group 0. To call
+// only the Statuses method, it suffices to set the Led field.
 type Reporter struct {
 	Led   func() []Group // the groups that this node leads
 	Term  func() uint64  // the term in which this node leads group 0, or 0
 	Level func() uint64  // the cluster's feature version
 
-	// Peers names the other members, and Ask calls Statuses on one. Both are nil on a standalone node.
+	// Peers returns the ids of the other members, and Ask calls the Statuses method on one of them. Both are nil on a
+	// standalone node.
 	Peers func() []string
 	Ask   func(ctx context.Context, member string) (Statuses, error)
 
@@ -83,8 +83,8 @@ func (r *Reporter) Serve(mux rpc.Mux) {
 	statusesCall.Handle(mux, func(ctx context.Context, _ string, _ rpc.None) (Statuses, error) { return r.Statuses(ctx), nil })
 }
 
-// Run writes the heartbeat whenever this node leads group 0, until ctx is done. The first write
-// follows the claim of the root at once, because the leadership may not last a whole interval.
+// Run writes the heartbeat whenever this node leads group 0, until ctx is done. It writes as soon as this node has
+// claimed that group's root, without waiting for the next tick, because the leadership may not last a whole interval.
 func (r *Reporter) Run(ctx context.Context, id manifest.Identity) {
 	w := manifest.NewHeartbeatWriter(r.Store, id)
 	next := time.NewTicker(r.Every)
@@ -115,8 +115,8 @@ func (r *Reporter) write(ctx context.Context, w *manifest.HeartbeatWriter, term 
 	return w.Write(ctx, term, groups, asked)
 }
 
-// collect asks all leaders for the status of their groups. A group without an answer is zero or
-// missing. Leaders may report groups that this node has not heard of.
+// collect asks all leaders for the status of their groups. The result is indexed by group number; a group whose leader
+// did not answer has a zero status, or is beyond the end. Leaders may report groups that this node has not heard of.
 func (r *Reporter) collect(ctx context.Context) (all []manifest.GroupStatus) {
 	var mu sync.Mutex
 	take := func(answer Statuses) {

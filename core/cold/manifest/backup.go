@@ -17,17 +17,18 @@ const BackupsPrefix = "backups/"
 // affect a new one with the same name.
 type BackupID struct {
 	Name    string `json:"name"`
-	Request string `json:"request"` // begins with the time, as 20261222T160512Z
+	Request string `json:"request"` // unique id of the request; begins with its time, such as 20261222T160512Z
 }
 
-// BackupPart is the part of one group in a backup.
+// BackupPart is one group's part of a backup: a copy of the group's root.
 type BackupPart struct {
-	To   uint64 `json:"to"` // upper bound on the numbers of the objects that the part needs
+	To   uint64 `json:"to"` // the part needs no object numbered above this
 	Root Root   `json:"root"`
 	BackupDamage
 }
 
-// BackupDamage describes the objects that a part needed and the store lacked when the part was made.
+// BackupDamage describes the objects that a backup part needs but that were missing from the store when the part was
+// written.
 type BackupDamage struct {
 	Missing      int    `json:"missing,omitempty"`       // number of objects
 	FirstMissing string `json:"first_missing,omitempty"` // key of one of them
@@ -56,8 +57,9 @@ func WriteBackup(ctx context.Context, b objstore.Store, id BackupID, part *Backu
 	return b.Put(ctx, id.key(part.Root.Group), data)
 }
 
-// AdvanceBackup is like WriteBackup, for a group's leader. If a later leader has written the part (its To is greater),
-// it fails with objstore.ErrConflict, because objects that only the earlier root needs may already be deleted.
+// AdvanceBackup is like WriteBackup, but never replaces a part that a later leader has written, which it recognizes by
+// a greater BackupPart.To. It then fails with objstore.ErrConflict. Going back to the earlier leader's root would be
+// unsafe, because objects that only that root needs may already be deleted.
 func AdvanceBackup(ctx context.Context, b objstore.Conditional, id BackupID, part *BackupPart) error {
 	data, err := seal(part)
 	if err != nil {
@@ -126,8 +128,8 @@ func ReadBackupParts(ctx context.Context, b objstore.Conditional, id BackupID) (
 	return parts, nil
 }
 
-// Backups lists the backups that have at least groups parts, sorted by name and time. It does not check that the parts
-// cover all slots, which a complete backup requires.
+// Backups lists the backups that have at least minParts parts, sorted by name and time. It does not check that the
+// parts cover all slots, which a complete backup requires.
 func Backups(ctx context.Context, b objstore.Store, minParts int) (found []BackupID, err error) {
 	parts := make(map[BackupID]int)
 	for object, err := range b.List(ctx, BackupsPrefix) {

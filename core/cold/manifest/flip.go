@@ -10,12 +10,12 @@ import (
 	"ursula/core/base/bitflip"
 )
 
-// maxFrame bounds the bytes of a document before its content.
+// maxFrame is the maximum length of the JSON envelope that precedes a document's content.
 const maxFrame = len(`{"version":1,"checksum":4294967295,"content":`)
 
 // CorrectFlip corrects one flipped bit in a damaged document, if the document then matches its checksum and is valid
-// JSON. Otherwise it leaves data unchanged. An unknown version is not treated as damage, because a later release may
-// have written it.
+// JSON. Otherwise it leaves the document unchanged. An unknown version is not treated as damage, because a later
+// release may have written it.
 func CorrectFlip(data []byte) (corrected bool) {
 	check := func() error { return open("", data, new(json.RawMessage)) }
 	if len(data) <= maxFrame || !errors.Is(check(), ErrDamaged) {

@@ -35,26 +35,27 @@ type Heartbeat struct {
 type GroupStatus struct {
 	Term    uint64  `json:"term"`            // term of the current root; 0 if the group's status is unknown
 	Applied uint64  `json:"applied"`         // log index of the current root
-	Age     int64   `json:"age"`             // age of the confirmation when the heartbeat was written, in milliseconds; errs on the high side
+	Age     int64   `json:"age"`             // age of the confirmation when the heartbeat was written, in milliseconds; may be overestimated
 	New     bool    `json:"new,omitempty"`   // the group has streams that are newer than the root
 	Ended   []Ended `json:"ended,omitempty"` // streams of the root that have since been deleted or changed
 
 	Share *slot.Share `json:"share,omitempty"` // the slots that the group has; see ShareOf
 
-	// Confirmed is the leader's applied log index. It reveals a disk rollback that lost only commands after the last
-	// checkpoint.
+	// Confirmed is the leader's applied log index. Comparing it with a node's log reveals even a disk rollback that
+	// lost only commands after the last checkpoint, which the root alone would not show.
 	Confirmed uint64 `json:"confirmed,omitempty"`
 }
 
 // Ended names a stream that is no longer visible to clients: this incarnation of the name and all earlier ones have
-// ended. Incarnations only increase, so this holds for every root of the epoch.
+// ended. A recreated stream always gets a higher incarnation. So a reader can apply this record to any root of the same
+// store epoch, older or newer, by comparing incarnations.
 type Ended struct {
 	Name  string `json:"name"`
 	ID    uint64 `json:"id"`              // the newest incarnation that has ended
 	Kept  bool   `json:"kept,omitempty"`  // forks still read the stream, so its name cannot be reused
 	Again bool   `json:"again,omitempty"` // the name has a new stream, or the root's entry is outdated; readers must ask a node
 
-	// Replaced is set with Again if the incarnation has ended and the name has a new stream.
+	// Replaced is set, together with Again, if this incarnation has ended and a new stream of the same name exists.
 	Replaced bool `json:"replaced,omitempty"`
 }
 
@@ -86,7 +87,7 @@ func (h *Heartbeat) encode() ([]byte, error) {
 
 // HeartbeatWriter rewrites a store's heartbeat while its node leads group 0. It is not safe for concurrent use.
 type HeartbeatWriter struct {
-	Level uint64 // the feature version that the next heartbeat names
+	Level uint64 // the feature version to put in the next heartbeat
 
 	objects objstore.Conditional
 	store   Identity
@@ -94,7 +95,7 @@ type HeartbeatWriter struct {
 
 	present Heartbeat // the heartbeat last seen in the object store
 	version objstore.Version
-	written time.Time // when present was written, or earlier
+	written time.Time // lower bound on the time at which w.present was written
 }
 
 // NewHeartbeatWriter returns a writer of the heartbeat in the object store of a cluster.
@@ -102,10 +103,10 @@ func NewHeartbeatWriter(b objstore.Conditional, store Identity) *HeartbeatWriter
 	return &HeartbeatWriter{objects: b, store: store}
 }
 
-// Write replaces the heartbeat, as the leader of group 0 in term. The statuses in groups were confirmed after the time
-// asked. A group whose status is zero or missing keeps its previous status, with a greater age. The error wraps
-// ErrFenced or ErrForeign if another node now writes the heartbeat. After an error of the object store, Write can be
-// retried.
+// Write replaces the heartbeat, as the leader of group 0 in the given term. The given statuses, indexed by group, must
+// have been confirmed after askedAt. A group whose status is zero or missing keeps its previous status, with a greater
+// age. The error wraps ErrFenced or ErrForeign if another node now writes the heartbeat. After an error of the object
+// store, Write can be retried.
 func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []GroupStatus, askedAt time.Time) error {
 	if w.term != term || w.version == "" {
 		w.term = term
@@ -128,7 +129,8 @@ func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []Group
 	return next.run()
 }
 
-// complete returns the status of each group with its age.
+// complete returns the statuses for the next heartbeat, with their ages set. A group without a usable new status keeps
+// its previous one.
 func (w *HeartbeatWriter) complete(groups []GroupStatus, askedAt, now time.Time) []GroupStatus {
 	all := make([]GroupStatus, max(len(groups), len(w.present.Groups)))
 	copy(all, groups)
@@ -177,7 +179,7 @@ func (w *HeartbeatWriter) reload(ctx context.Context) error {
 		return err
 	}
 	if h.Epoch < w.store.Epoch {
-		h.Groups = nil // they describe the roots of an earlier epoch
+		h.Groups = nil // these statuses describe the roots of an earlier epoch
 	}
 	w.present, w.version, w.written = h, version, asked.Add(-age)
 	return nil

@@ -30,8 +30,8 @@ type Identity struct {
 	Parent string `json:"parent,omitempty"`
 	// Compress says that the identity was created by a release that reads compressed cold objects.
 	Compress bool `json:"compress,omitempty"`
-	// Copy marks a store of copied backups. Its objects are orphans to the cluster that they came
-	// from, so only a restore may take it over.
+	// Copy marks a store of copied backups. Only a restore may take it over: the cluster that the backups came from
+	// would consider their objects orphans, and delete them.
 	Copy bool `json:"copy,omitempty"`
 }
 
@@ -70,7 +70,7 @@ func (id Identity) admits(want Identity) error {
 	case id.Copy && !want.Copy:
 		return fmt.Errorf("%w: %s marks it as a store of copied backups: restore from it, or choose another bucket or prefix for --cold",
 			ErrForeign, IdentityKey)
-	case id.Store == want.Store && id.Epoch == want.Epoch && id.Groups == want.Groups && id.Slots == want.Slots: // earlier releases drop the other fields
+	case id.Store == want.Store && id.Epoch == want.Epoch && id.Groups == want.Groups && id.Slots == want.Slots: // other fields may differ, because earlier releases drop them
 		return nil
 	case id.Store != want.Store:
 		return fmt.Errorf("%w: %s names store %s, and this is %s: choose another bucket or prefix for --cold",
@@ -101,9 +101,9 @@ func CheckOwner(ctx context.Context, b objstore.Conditional, own Identity) error
 	return present.admits(own)
 }
 
-// Succeed replaces the identity of a store with that of a restored cluster, usually of the next
-// epoch. The error wraps objstore.ErrConflict if the store does not have the old identity any more.
-// Writers of earlier epochs are fenced as soon as the roots are claimed in the new one.
+// Succeed replaces a store's identity with that of a restored cluster, which usually has the next epoch. The error
+// wraps objstore.ErrConflict if the store does not have the old identity any more. Writers of earlier epochs are fenced
+// as soon as the roots are claimed in the new epoch.
 func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) error {
 	present, version, err := readIdentity(ctx, b)
 	if err != nil {
@@ -120,12 +120,12 @@ func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) er
 	return err
 }
 
-// A split moves slots to a new group, whose number is greater than all others. So a slot belongs to the
-// highest-numbered group that claims it, and the claims of lower groups are outdated.
+// A split moves slots to a new group, whose number is greater than all others. So if several groups list the same slot,
+// it belongs to the one with the highest number; the others' lists predate a split.
 
-// ShareOf returns a group's slots, given the share recorded in its root or status. recorded is nil if the writer
-// predates splits or the group has no checkpoint yet. An initial group then has its initial slots, and any other group
-// has none.
+// ShareOf returns a group's slots, given the slot.Share stored in its root or heartbeat status. That argument is nil if
+// the writer's release had no splits, or the group has no checkpoint yet. In that case a group that existed from the
+// start has its initial slots, and any other group has none.
 func (id *Identity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
 	switch {
 	case recorded != nil:
@@ -136,7 +136,7 @@ func (id *Identity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
 	return slot.Share{}
 }
 
-// Owner returns the group that owns a slot. ok is false if no confirmed group has the slot.
+// Owner returns the group that owns a slot. ok is false if no group with a known status has the slot.
 func (h *Heartbeat) Owner(id *Identity, slot uint32) (group uint32, ok bool) {
 	for i, g := range slices.Backward(h.Groups) {
 		if g.Term != 0 && id.ShareOf(uint32(i), g.Share).Has(slot) {
@@ -146,13 +146,14 @@ func (h *Heartbeat) Owner(id *Identity, slot uint32) (group uint32, ok bool) {
 	return 0, false
 }
 
-// Lists reports whether the heartbeat has a status for a group's root.
+// Lists reports whether the heartbeat has a status for the given group.
 func (h *Heartbeat) Lists(group uint32) bool {
 	return int(group) < len(h.Groups) && h.Groups[group].Term != 0
 }
 
-// replaces reports whether a group's next status may replace its previous one. If the group has lost slots,
-// higher-numbered groups must report them; otherwise readers would find their streams in no group.
+// replaces reports whether a group's new status may replace its previous one in the heartbeat. If the group has lost
+// slots in a split, the statuses of higher-numbered groups must already include those slots. Otherwise readers would
+// find their streams in no group.
 func (id *Identity) replaces(group uint32, next, before *GroupStatus, later []GroupStatus) bool {
 	now, had := id.ShareOf(group, next.Share), id.ShareOf(group, before.Share)
 	if before.Term == 0 || now == had {

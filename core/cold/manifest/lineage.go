@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Span is the part of a group's log that one leadership wrote. Copies of a data directory reuse
-// terms and log indexes after they diverge, but never a span's ID.
+// Span is the part of a group's log that one leadership wrote. Two copies of a data directory that diverge can reach
+// the same terms and log indexes, but their new spans have different IDs.
 type Span struct {
 	Term  uint64 `json:"term"`
 	ID    string `json:"id"`    // random; empty for the part of the log before the first recorded leadership
@@ -26,13 +26,13 @@ type Lineage []Span
 const (
 	maxRecentSpans = 64
 	maxPinnedSpans = 8
-	// afterPinned is how many spans are kept after each pinned one. The root may name one of them, because a leader
-	// that stops right after its claim cannot pin its span.
+	// afterPinned is how many spans are kept after each pinned one. A leader that stops right after claiming the root
+	// has no time to pin its own span, so the root may name a span shortly after the pinned one.
 	afterPinned = 3
 )
 
-// At returns the lineage of the state that has applied the commands up to an index. An empty
-// lineage is that of a log without recorded leaderships.
+// At returns the lineage as of the given applied log index. An empty receiver stands for a log without recorded
+// leaderships.
 func (l Lineage) At(applied uint64) Lineage {
 	if len(l) == 0 {
 		return Lineage{{Last: applied}}
@@ -56,7 +56,7 @@ func (l Lineage) Head() Span {
 	return l[len(l)-1]
 }
 
-// Extend returns the lineage with a new leadership, without the spans that exceed the limits.
+// Extend returns the lineage with the span of a new leadership appended. It drops old spans to stay within the limits.
 func (l Lineage) Extend(next Span) Lineage {
 	keep, pinned := make([]bool, len(l)+afterPinned), 0
 	for i, s := range slices.Backward(l) {
@@ -78,9 +78,9 @@ func (l Lineage) Extend(next Span) Lineage {
 	return append(kept, next)
 }
 
-// Pin returns the lineage after the leader of term has claimed a root: that term's span is pinned, and the span with
-// the ID replaced, the newest in the old root, is unpinned. Pins for stores that are no longer in use stay, so that the
-// cluster can return to them.
+// Pin returns the lineage after the leader of the given term has claimed a root. It pins that term's span, and unpins
+// the span replacedID, which was the newest in the previous root. Spans pinned for object stores that are no longer in
+// use stay pinned, so that the cluster can return to those stores.
 func (l Lineage) Pin(term uint64, replacedID string) Lineage {
 	pinned := slices.Clone(l)
 	for i, s := range pinned {
@@ -89,14 +89,14 @@ func (l Lineage) Pin(term uint64, replacedID string) Lineage {
 	return pinned
 }
 
-// includes reports whether l has the last command of other, and therefore all earlier ones.
+// includes reports whether l contains the last command of the other lineage, and therefore all its earlier commands.
 func (l Lineage) includes(other Lineage) bool {
 	head := other.Head()
 	return slices.ContainsFunc(l, func(s Span) bool { return s.ID == head.ID && s.Last >= head.Last })
 }
 
-// includesUnrecorded is like includes for a root from a release without lineages. A leader of that release recorded no
-// span, so its commands count towards the span before its term.
+// includesUnrecorded is like the includes method, for a root written by a release without lineages. A leader of such a
+// release recorded no span, so its commands belong to the last span that began before its term.
 func (l Lineage) includesUnrecorded(r *Root) bool {
 	for _, s := range slices.Backward(l) {
 		if s.ID == "" || s.Term < r.Term {
@@ -109,8 +109,8 @@ func (l Lineage) includesUnrecorded(r *Root) bool {
 	return r.Applied == 0
 }
 
-// CheckRoot returns an error that wraps ErrBehind unless the state has everything that the writer
-// of a root had. The root must be of the same store and epoch.
+// CheckRoot returns an error that wraps ErrBehind unless l includes every command that the writer of the root had
+// applied. The root must be of the same store and epoch.
 func (l Lineage) CheckRoot(r *Root) error {
 	if len(r.Lineage) > 0 && l.includes(r.Lineage) || len(r.Lineage) == 0 && l.includesUnrecorded(r) {
 		return nil
@@ -119,8 +119,9 @@ func (l Lineage) CheckRoot(r *Root) error {
 		ErrBehind, rootKey(r.Group), r.Term, max(r.Applied, r.Lineage.Head().Last))
 }
 
-// CheckConfirmed returns an error that wraps ErrBehind if the heartbeat shows that the leader of term applied an index
-// that the state lacks. Diverged histories reuse terms, so CheckRoot must pass first.
+// CheckConfirmed checks l against a term and log index from the heartbeat. It returns an error that wraps ErrBehind if
+// l's span of that term ends before that index. The check assumes that the term means the same leadership on both
+// sides, which is false for diverged copies, so CheckRoot must pass first.
 func (l Lineage) CheckConfirmed(group uint32, term, index uint64) error {
 	for _, s := range l {
 		if s.ID != "" && s.Term == term && s.Last < index {
@@ -147,16 +148,16 @@ func (r Relation) String() string {
 	return [...]string{"same", "ancestor", "descendant", "diverged"}[r]
 }
 
-// Compare relates two states of one group of the same store and epoch. Leaderships that only
-// recorded their own span, such as that of a refused start, do not count. States that are more
-// than 64 leaderships apart are reported as Diverged, and those without recorded leaderships are
+// Compare returns the relation between two states of one group, which must be of the same store and epoch. It ignores
+// trailing leaderships that committed nothing but their own span, as happens when a node starts and is then refused.
+// States that are more than 64 leaderships apart are reported as Diverged. States without recorded leaderships are
 // compared by log index.
 func Compare(a, b Lineage) Relation {
 	a, b = a.withoutIdleSpans(), b.withoutIdleSpans()
 	return relation(b.includes(a), a.includes(b))
 }
 
-// CompareRoot is Compare for the checkpoint in a root and a state. A root without a checkpoint in
+// CompareRoot is like Compare, with the checkpoint in the given root as the first state. A root without a checkpoint in
 // its epoch is an ancestor of every state.
 func CompareRoot(r *Root, l Lineage) Relation {
 	if r.Applied == 0 {
@@ -182,7 +183,7 @@ func relation(older, newer bool) Relation {
 	return Diverged
 }
 
-// withoutIdleSpans drops the newest spans whose only command is the one that recorded them.
+// withoutIdleSpans drops trailing spans that contain no command except the one that started the span.
 func (l Lineage) withoutIdleSpans() Lineage {
 	if len(l) == 0 {
 		return l.At(0)

@@ -1,6 +1,6 @@
 // Package manifest reads and writes a cluster's metadata in the object store: the store's owner, and the location of
-// each group's stream entries. Readers without Raft use it, and so does a restore. docs/internals/formats/manifest.md
-// has the formats.
+// each group's stream entries. Restores use it, and so do readers that access the store without a node.
+// docs/internals/formats/manifest.md has the formats.
 //
 // The identity names the store. A group's root describes a checkpoint: the group's state at one log index. It
 // references tables, which are stored in cold objects. A full table has the entry of every stream, and each later table
@@ -78,8 +78,8 @@ func ParseBackupKey(key string) (id BackupID, group uint32, ok bool) {
 // ErrOverlap means that the keys of two stores cannot be told apart.
 var ErrOverlap = errors.New("one store is in the directory private/ of another, so their objects cannot be told apart")
 
-// CheckOverlap returns ErrOverlap if there is another store directly below private/. Its cold objects have the
-// same keys as this store's metadata objects, so IsStoreKey accepts them.
+// CheckOverlap returns ErrOverlap if another store is located at this store's private/ prefix. That store's cold
+// objects would have the same keys as this store's metadata objects, so IsStoreKey could not tell them apart.
 func CheckOverlap(ctx context.Context, b objstore.Store) error {
 	for _, err := range b.List(ctx, coldobject.PrivatePrefix+IdentityKey) {
 		if err != nil {
@@ -125,7 +125,7 @@ func open(key string, data []byte, content any) error {
 	if err := json.Unmarshal(data, &d); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrDamaged, key, err)
 	}
-	if d.Version < Version { // no build writes that
+	if d.Version < Version { // versions start at 1, so this is damage rather than a newer format
 		return fmt.Errorf("%w: %s: it has no version", ErrDamaged, key)
 	}
 	if d.Version != Version && d.Version != VersionOfSplits {
@@ -140,8 +140,8 @@ func open(key string, data []byte, content any) error {
 	return nil
 }
 
-// maxConflicts limits the attempts of a conditional write. Few are needed: a writer of a lower term wins at most once,
-// and then learns that it is fenced.
+// maxConflicts limits the attempts of a conditional write. Few are needed: a competing leader of an earlier term can
+// cause at most one conflict, and then learns that it is fenced.
 const maxConflicts = 8
 
 // replacement is a conditional write of a document, with retries.
@@ -177,7 +177,7 @@ func (r *replacement) run() error {
 	return putErr
 }
 
-// putNext replaces a version of an object, or creates the object if the version is "".
+// putNext replaces the given version of an object, or creates the object if the version is "".
 func putNext(ctx context.Context, b objstore.Conditional, key string, present objstore.Version, data []byte) (objstore.Version, error) {
 	if present == "" {
 		return b.Create(ctx, key, data)
@@ -185,8 +185,8 @@ func putNext(ctx context.Context, b objstore.Conditional, key string, present ob
 	return b.Replace(ctx, key, present, data)
 }
 
-// mayReplace returns an error unless the leader of term may replace a stored document. store, epoch and by are the
-// store ID, epoch and term of that document's writer.
+// mayReplace returns an error unless the leader of the given term may replace a stored document. storedID, storedEpoch
+// and storedTerm are the store ID, epoch and term recorded in that document.
 func (id *Identity) mayReplace(key string, term uint64, storedID string, storedEpoch, storedTerm uint64) error {
 	switch {
 	case storedID != id.Store:

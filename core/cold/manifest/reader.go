@@ -12,7 +12,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// Reader looks up streams without Raft. All methods may be called concurrently.
+// Reader looks up streams in the object store's manifest, without asking a node. All methods may be called
+// concurrently.
 type Reader struct {
 	roots   objstore.Conditional
 	objects objstore.Store
@@ -29,13 +30,14 @@ type known struct {
 	loading chan struct{} // semaphore, held while the root is fetched
 }
 
-// NewReader returns a Reader that fetches roots from roots and tables from objects, which may be cached.
+// NewReader returns a Reader that fetches roots from the first store and tables from the second. The second may be a
+// cache.
 func NewReader(roots objstore.Conditional, objects objstore.Store, store Identity) *Reader {
 	return &Reader{roots: roots, objects: objects, blocks: coldobject.NewReader(), store: store, known: make(map[uint32]*known)}
 }
 
-// Root returns the cached root of a group. If none is cached, or the cached one is stale, it fetches the root, once for
-// all concurrent callers. The caller must not modify the root.
+// Root returns the cached root of a group. If none is cached, or the cached one is staleRoot, it fetches the root, once
+// for all concurrent callers. The caller must not modify the root.
 func (r *Reader) Root(ctx context.Context, group uint32, staleRoot *Root) (*Root, error) {
 	k := r.of(group)
 	if root := k.root.Load(); root != staleRoot {
@@ -110,7 +112,8 @@ func (r *Reader) find(ctx context.Context, root *Root, slot uint32, name string)
 	return nil, noEntry(name)
 }
 
-// answer is the result of a lookup in one table. found with a nil entry is a tombstone.
+// answer is the result of a lookup in one table. If the name was found but the entry is nil, the table has a tombstone
+// for it.
 type answer struct {
 	entry []byte
 	found bool
@@ -129,7 +132,8 @@ func (r *Reader) ask(ctx context.Context, group uint32, at Block, name string) a
 
 func noEntry(name string) error { return fmt.Errorf("%w: %s", ErrNoEntry, name) }
 
-// unavailable keeps a missing root or object from being taken for a missing stream.
+// unavailable converts objstore.ErrNotFound to ErrUnavailable, so that callers do not mistake a missing root or object
+// for a missing stream.
 func unavailable(err error) error {
 	if errors.Is(err, objstore.ErrNotFound) {
 		return fmt.Errorf("%w: %v", objstore.ErrUnavailable, err)
@@ -137,12 +141,12 @@ func unavailable(err error) error {
 	return err
 }
 
-// readAhead is how many bytes of blocks Each gets in one request, unless a block is larger.
+// readAhead is how many bytes of a table the function Each fetches with one request, unless a single block is larger.
 const readAhead = 1 << 20
 
-// Each calls fn with the newest entry of each stream in a root, in name order. fn may retain the entry, but that
-// retains a buffer of up to 1 MiB. Each itself buffers about 1 MiB per table. It stops at the first error from the
-// object store or from fn.
+// Each calls fn with the newest entry of each stream in a root, in name order. fn may retain the entry, but doing so
+// keeps a buffer of up to 1 MiB alive. The iteration itself buffers about 1 MiB per table. It stops at the first error
+// from the object store or from fn.
 func Each(ctx context.Context, objects objstore.Store, root *Root, fn func(name string, entry []byte) error) error {
 	for row, err := range Rows(ctx, objects, root.Group, root.Tables) {
 		if err == nil && row.Entry != nil {
@@ -155,13 +159,14 @@ func Each(ctx context.Context, objects objstore.Store, root *Root, fn func(name 
 	return nil
 }
 
-// Row is a stream's entry in a table, or nil for a tombstone.
+// Row is a stream's name and its encoded entry in a table. Entry is nil for a tombstone.
 type Row struct {
 	Name  string
 	Entry []byte
 }
 
-// Rows merges tables of a group, oldest first, and returns the newest row of each name in order. An error ends the sequence.
+// Rows merges the given tables of a group, which must be ordered oldest first. It yields the newest Row of each stream,
+// in name order. An error ends the sequence.
 func Rows(ctx context.Context, objects objstore.Store, group uint32, tables []Table) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		var err error
@@ -191,7 +196,7 @@ func first(cursors []*cursor) (found *cursor) {
 	return found
 }
 
-// pass moves all cursors past a name.
+// pass advances every cursor that is at the given name.
 func pass(ctx context.Context, cursors []*cursor, name string) error {
 	for _, c := range cursors {
 		if !c.done && c.name == name {

@@ -30,21 +30,22 @@ type Root struct {
 	Metadata uint64  `json:"metadata"`       // number of the object with metadata entries, 0 for none
 	Tables   []Table `json:"tables"`         // a full table, then delta tables, oldest first
 	Full     int64   `json:"full,omitempty"` // when the first table was written, in Unix milliseconds; 0 if unknown
-	Streams  int     `json:"streams"`        // for reports
+	Streams  int     `json:"streams"`        // number of streams; informational
 
 	Share *slot.Share `json:"share,omitempty"` // the group's slots at the checkpoint; see ShareOf
 
 	// Lineage is the writer's lineage when it wrote the root, which may be later than the checkpoint. A Writer fills it
 	// in. Releases without lineages ignore it, and drop it when they claim the root.
 	Lineage Lineage `json:"lineage,omitempty"`
-	// Stopped marks the final checkpoint of a leader that stopped cleanly and knew of no successor.
-	// The next claim clears it.
+	// Stopped marks the final checkpoint of a leader that stopped cleanly and knew of no successor. The next leader
+	// clears it when it claims the root.
 	Stopped bool `json:"stopped,omitempty"`
-	// Earlier is set while the root still holds the checkpoint of an earlier epoch.
+	// Earlier is set after a restore has claimed the root for a new epoch, until the first checkpoint in that epoch. It
+	// describes the old epoch's checkpoint, whose content the root still holds.
 	Earlier *Checkpoint `json:"earlier,omitempty"`
 }
 
-// Checkpoint holds the fields of a Root that locate its state in a log.
+// Checkpoint holds the fields of a Root that identify the log position of its checkpoint.
 type Checkpoint struct {
 	Epoch   uint64  `json:"epoch"`
 	Term    uint64  `json:"term"`
@@ -52,7 +53,8 @@ type Checkpoint struct {
 	Lineage Lineage `json:"lineage,omitempty"`
 }
 
-// AsCheckpointed returns the root as it was in the epoch of its checkpoint, before any takeover.
+// AsCheckpointed returns the root as it was in the epoch of its checkpoint, before a restore claimed it for a later
+// epoch.
 func (r *Root) AsCheckpointed() *Root {
 	if r.Earlier == nil {
 		return r
@@ -127,7 +129,7 @@ type Writer struct {
 	group   uint32
 	term    uint64
 	stopped error          // if not nil, Write fails with this error
-	lineage func() Lineage // of the writer's state; nil if it has none
+	lineage func() Lineage // returns the current lineage of the writer's group; nil if none is recorded
 
 	present  Root // the root last seen in the object store
 	version  objstore.Version
@@ -140,14 +142,15 @@ func NewWriter(b objstore.Conditional, store Identity, group uint32) *Writer {
 	return &Writer{objects: b, store: store, group: group, stopped: errors.New("the root was not claimed")}
 }
 
-// WithLineage makes the writer record the current lineage of its group in each root, and refuse
-// with ErrBehind to replace a root from another history. Call it before Claim.
+// WithLineage makes the writer record the current lineage of its group in each root, and refuse with ErrBehind to
+// replace a root whose lineage the group's does not include. Call it before Claim.
 func (w *Writer) WithLineage(current func() Lineage) *Writer {
 	w.lineage = current
 	return w
 }
 
-// Replaced returns the ID of the newest span of the root that Claim found, or "" if it had none.
+// Replaced returns the ID of the newest lineage span in the root that Claim replaced, or "" if that root had no
+// lineage.
 func (w *Writer) Replaced() string { return w.replaced }
 
 // Claim fences the leaders of earlier terms: it rewrites the root with the same content and this term, and returns it.
@@ -181,7 +184,7 @@ func (w *Writer) Write(ctx context.Context, r Root) error {
 	return err
 }
 
-// replace replaces the stored root with the result of content, which it calls again after each conflict.
+// replace replaces the stored root with the result of the given function, which it calls again after each conflict.
 func (w *Writer) replace(ctx context.Context, content func() Root) error {
 	var r Root
 	next := replacement{
@@ -236,7 +239,7 @@ func (w *Writer) reload(ctx context.Context) error {
 		if r.Applied != 0 {
 			r.Earlier = &Checkpoint{Epoch: r.Epoch, Term: r.Term, Applied: r.Applied, Lineage: r.Lineage}
 		}
-		r.Applied, r.Lineage = 0, nil // they refer to the log of the earlier epoch
+		r.Applied, r.Lineage = 0, nil // these refer to the log of the earlier epoch
 	} else if w.lineage != nil {
 		if err := w.lineage().CheckRoot(r); err != nil {
 			return err

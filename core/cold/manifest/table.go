@@ -20,18 +20,18 @@ type Table struct {
 
 // Block is a part of a table, in a cold object of the group.
 type Block struct {
-	First  string // at most the block's first name, and greater than all names in earlier blocks
+	First  string // sorts at or before the block's first name, and after all names in earlier blocks
 	Object uint64 // number of the object
-	Offset uint64 // in the object's logical sequence
+	Offset uint64 // in the object's uncompressed payload
 	Length uint32 // bytes, at least 1
 }
 
-// precedes reports whether other directly follows b in the same object.
+// precedes reports whether the other block directly follows b in the same object.
 func (b Block) precedes(other Block) bool {
 	return b.Object == other.Object && b.Offset+uint64(b.Length) == other.Offset
 }
 
-// Place sets the location of a table from TableWriter, whose bytes are stored at offset in object.
+// Place records where a table from TableWriter.Finish is stored: in the given object, starting at the given offset.
 func (t *Table) Place(object, offset uint64) {
 	for i := range t.Blocks {
 		t.Blocks[i].Object = object
@@ -47,7 +47,7 @@ func (t *Table) Size() (size uint64) {
 	return size
 }
 
-// find returns the only block that may have a name.
+// find returns the only block that can contain the given name.
 func (t *Table) find(name string) (Block, bool) {
 	after := sort.Search(len(t.Blocks), func(i int) bool { return t.Blocks[i].First > name })
 	if after == 0 {
@@ -121,7 +121,8 @@ func (t *Table) check() error {
 // BlockSize is the minimum size of a table's block, except for the last block and blocks before a large entry.
 const BlockSize = 64 << 10
 
-// largeEntry is the size above which an entry has a block to itself, so that readers of its neighbours do not fetch it.
+// largeEntry is the size above which an entry has a block to itself, so that lookups of neighbouring entries do not
+// fetch it.
 const largeEntry = 4 * BlockSize
 
 // TableWriter packs entries into the blocks of a table. The zero value is ready.
@@ -164,7 +165,7 @@ func (w *TableWriter) Finish() (blocks [][]byte, size uint64, t Table) {
 	return blocks, size, t
 }
 
-// separator returns the shortest prefix of name that sorts after last.
+// separator returns the shortest prefix of name that sorts after prevName.
 func separator(prevName, name string) string {
 	n := 0
 	for n < len(prevName) && prevName[n] == name[n] {
@@ -231,7 +232,7 @@ func (e *entries) next() bool {
 	return e.err == nil
 }
 
-// take consumes a length-prefixed byte string. The stored prefix is the length plus added.
+// take consumes a length-prefixed byte string. The stored prefix is the string's length plus bias.
 func (e *entries) take(bias uint64) []byte {
 	length, n := binary.Uvarint(e.rest)
 	if n <= 0 || length < bias || length-bias > uint64(len(e.rest)-n) {

@@ -9,8 +9,8 @@ import (
 	"ursula/core/cold/coldobject"
 )
 
-// Contains reports whether a file contains text, either literally or, if the file is a cold object, in the names or the
-// decompressed data of its ranges. Unreadable blocks are skipped.
+// Contains reports whether a file contains the given text, either literally or, if the file is a cold object, in the
+// names or the decompressed data of its ranges. Unreadable blocks are skipped.
 func Contains(file []byte, text string) bool {
 	if bytes.Contains(file, []byte(text)) {
 		return true
@@ -39,7 +39,7 @@ func Contains(file []byte, text string) bool {
 	return bytes.Contains(plain, []byte(text))
 }
 
-// Compressed reports whether a cold object has version 3.
+// Compressed reports whether a cold object is in the compressed format, version 3.
 func Compressed(object []byte) bool {
 	return len(object) >= 6 && binary.LittleEndian.Uint16(object[4:]) == 3
 }
