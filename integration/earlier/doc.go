@@ -8,7 +8,7 @@
 //
 // testdata/migrated has the same for release 0.1, without bucket/. Its directory is migrated at the first start.
 //
-// docs/reference/stability.md says when to make the next one:
+// CONTRIBUTING.md says when to make the next one:
 //
 //	URSULA_TEST_BINARY=PATH go test ./integration/earlier -run TestMake -make NAME
 //
