@@ -1,5 +1,5 @@
 // Stores chats in Ursula, and has the model answer. A chat is a stream of questions, and one stream for each answer.
-import { Bucket, signUrl, UrsulaError } from "@ursula/sdk";
+import { Bucket, signUrl, UnknownOutcomeError, UrsulaError } from "@ursula/sdk";
 import { closeIfAbandoned, writeAnswer } from "@ursula/sdk/ai";
 import { convertToModelMessages, generateId, readUIMessageStream, streamText } from "ai";
 import { model } from "./model.js";
@@ -68,7 +68,7 @@ export class StoredChat {
     try {
       await this.questions.append(JSON.stringify(question), { contentType, recordMatch: position });
     } catch (error) {
-      if (!(error instanceof UrsulaError && error.status === 412)) throw error;
+      if (error instanceof UnknownOutcomeError || !(error instanceof UrsulaError && error.status === 412)) throw error;
       const url = await this.resume(question.id); // the winner may be a repeat of this request
       if (url) return url;
       await answer.handle().delete();

@@ -2,7 +2,8 @@
 //
 // The writer numbers the chunks, adds heartbeats, and marks the last one. So a reader can start over after any failure and skip
 // what it has, and it can tell a complete answer from a cut one.
-import { type Cancel, type Stream, UrsulaError } from "./index.js";
+import { hasStatus } from "./errors.js";
+import type { Cancel, Stream } from "./index.js";
 
 /** The request header that names an answer. Its value is the last segment of the name of the answer's stream. */
 export const answerHeader = "Answer-Id";
@@ -164,7 +165,7 @@ export async function closeIfAbandoned(stream: Stream, { seconds = 60, signal }:
     await stream.append(JSON.stringify(chunk), { contentType, ifMatch: etag, close: true, signal });
     return true;
   } catch (error) {
-    if (error instanceof UrsulaError && [409, 412].includes(error.status)) return false;
+    if (hasStatus(error, 409, 412)) return false;
     throw error;
   }
 }

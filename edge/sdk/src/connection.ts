@@ -1,7 +1,7 @@
 import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { Credential } from "./credential.js";
-import { isTemporary, UrsulaError } from "./errors.js";
+import { isTemporary, RedirectError, UrsulaError } from "./errors.js";
 import { isEvents, isRead, type Proof } from "./proofs.js";
 import { pollMs, takeSlot } from "./slots.js";
 import { Scope, sleep } from "./wait.js";
@@ -51,15 +51,19 @@ class PageError extends Error {
   }
 }
 
+const isPage = (error: unknown): boolean => error instanceof PageError || error instanceof RedirectError;
+
 /** How often a request is repeated after a page, unless it has worked before. A wrong URL should fail. */
 const pageRetries = 5;
 
-/** Reports whether a refusal is that of the GET which a redirect has made of a write. The 412 of an append has the stream's tail. */
-async function refusesRead(response: Response, method = "GET"): Promise<boolean> {
+/** Returns an error if a refusal is that of the GET which a redirect has made of a write. The 412 of an append has the stream's tail. */
+async function redirectError(response: Response, method = "GET"): Promise<RedirectError | undefined> {
   const { redirected, status, headers, url } = response;
-  if (!redirected || method === "GET" || method === "HEAD") return false;
-  const { code } = UrsulaError.from({ status, headers, text: await response.clone().text(), url });
-  return status === 405 || (method !== "PUT" && code === "offset-not-retained") || (method === "POST" && code === "precondition-failed" && !headers.has("Stream-Next-Offset"));
+  if (!redirected || method === "GET" || method === "HEAD") return undefined;
+  const refusal = UrsulaError.from({ status, headers, text: await response.clone().text(), url });
+  const { code } = refusal;
+  const ofRead = status === 405 || (method !== "PUT" && code === "offset-not-retained") || (method === "POST" && code === "precondition-failed" && !headers.has("Stream-Next-Offset"));
+  return ofRead ? new RedirectError(refusal) : undefined;
 }
 
 /**
@@ -103,9 +107,11 @@ export class Connection {
       delivery.possible = true;
       const response = await (this.#options.fetch ?? fetch)(url, { ...init, headers });
       delivery.possible = response.status !== 401;
-      if (response.ok ? await proof(response) : !(await refusesRead(response, init.method))) return response;
+      if (response.ok && (await proof(response))) return response;
+      const error = response.ok ? new PageError(response) : await redirectError(response, init.method);
+      if (!error) return response;
       response.body?.cancel().catch(() => undefined); // with an unfinished clone, this would not settle
-      throw new PageError(response);
+      throw error;
     };
     const used = await this.credential.token(init.signal);
     const response = await send(used);
@@ -139,7 +145,7 @@ export class Connection {
       } catch (error) {
         signal?.throwIfAborted();
         this.backoff.onFailedAttempt?.();
-        if (!isTemporary(error) || failures >= Math.min(this.backoff.maxRetries ?? Infinity, error instanceof PageError ? pageRetries : Infinity)) throw error;
+        if (!isTemporary(error) || failures >= Math.min(this.backoff.maxRetries ?? Infinity, isPage(error) ? pageRetries : Infinity)) throw error;
         await sleep(pauseAfter(failures, this.backoff, error), signal);
       }
     }
@@ -181,7 +187,7 @@ export class Connection {
       } catch (error) {
         if (signal?.aborted) return;
         this.backoff.onFailedAttempt?.();
-        if (!isTemporary(error) || (error instanceof PageError && !opened && failures >= pageRetries)) throw error;
+        if (!isTemporary(error) || (isPage(error) && !opened && failures >= pageRetries)) throw error;
         failure = error;
       }
       if (failures >= (this.backoff.maxRetries ?? Infinity)) throw failure;

@@ -1,3 +1,5 @@
+import { FetchError } from "@durable-streams/client";
+
 /** A refusal by the server. */
 export class UrsulaError extends Error {
   override readonly name = "UrsulaError";
@@ -25,29 +27,47 @@ export class UrsulaError extends Error {
   }
 }
 
-/** The retries of a write have ended without an answer that settles it. It is stored once or not at all: read the stream to find out. */
+/**
+ * The retries of a write have ended without an answer that settles it. It is stored once or not at all: read the stream to find out.
+ *
+ * Release 0.3 threw the last failure itself. So if that is an `UrsulaError`, a handle's `FetchError` or the `TypeError` of `fetch`,
+ * this error is also an instance of that class, and has its fields. Test for `UnknownOutcomeError` first.
+ */
 export class UnknownOutcomeError extends Error {
   override readonly name = "UnknownOutcomeError";
-  /** As in `UrsulaError`, if the last failure was one. */
+  /** As in `UrsulaError`, if the last failure was a refusal. */
   readonly status: number | undefined;
   readonly code: string | undefined;
-  readonly headers: Headers | undefined;
 
   /** `cause` is the last failure. */
   constructor(cause: unknown) {
     super(`the write may or may not have been stored: ${asError(cause).message}`, { cause });
-    const refusal = cause instanceof UrsulaError ? cause : undefined;
-    [this.status, this.code, this.headers] = [refusal?.status, refusal?.code, refusal?.headers];
+    const kind = [UrsulaError, FetchError, TypeError].find((known) => cause instanceof known);
+    if (kind) Object.setPrototypeOf(Object.assign(this, cause, { name: this.name }), kind.prototype);
+  }
+
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return value instanceof Error && value.name === "UnknownOutcomeError";
   }
 }
+
+/** The refusal of the GET that a redirect has made of a write. It says nothing about the write. */
+export class RedirectError extends UrsulaError {
+  constructor({ status, code, detail, headers }: UrsulaError) {
+    super(status, code, `a redirect other than 307 and 308 has changed the request: ${detail}`, headers);
+  }
+}
+
+/** Reports whether an error is the answer to the request itself. Other instances of `UrsulaError` only have the status of some response. */
+export const isAnswer = (error: unknown): error is UrsulaError => error instanceof UrsulaError && ![UnknownOutcomeError, RedirectError].some((kind) => error instanceof kind);
 
 const isProblem = (headers: Headers): boolean => headers.get("Content-Type") === "application/problem+json";
 
 export const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));
 
-export const hasStatus = (error: unknown, ...statuses: number[]): error is UrsulaError => error instanceof UrsulaError && statuses.includes(error.status);
+export const hasStatus = (error: unknown, ...statuses: number[]): error is UrsulaError => isAnswer(error) && statuses.includes(error.status);
 
-export const hasCode = (error: unknown, ...codes: string[]): boolean => error instanceof UrsulaError && codes.includes(error.code);
+export const hasCode = (error: unknown, ...codes: string[]): boolean => isAnswer(error) && codes.includes(error.code);
 
 /** Reports whether Ursula gave the answer, and not a proxy. */
 const isFromServer = (error: UrsulaError): boolean => error.code !== "" || isProblem(error.headers);
@@ -57,6 +77,6 @@ export const isErrorPage = (error: UrsulaError): boolean => ![401, 403, 413].inc
 
 /** Reports whether the same request may succeed a moment later. A full bucket has the status 429, but does not empty by itself. */
 export function isTemporary(error: unknown): boolean {
-  if (!(error instanceof UrsulaError)) return true;
+  if (!isAnswer(error)) return true;
   return error.status === 429 ? error.code !== "bucket-full" : error.status < 400 || error.status >= 500;
 }

@@ -1,7 +1,7 @@
 import { type AppendOptions, type CloseOptions, type CloseResult, DurableStream, type DurableStreamOptions, FetchError, IdempotentProducer } from "@durable-streams/client";
 import { concat, decodeText, toBytes } from "./bytes.js";
 import type { Client } from "./client.js";
-import { asError, UrsulaError } from "./errors.js";
+import { asError, UnknownOutcomeError, UrsulaError } from "./errors.js";
 import { isJson } from "./media.js";
 import { isCreated, type Proof, statusIs } from "./proofs.js";
 import { abortable } from "./wait.js";
@@ -46,7 +46,9 @@ export class Handle extends DurableStream {
       } catch (error) {
         if (!(error instanceof UrsulaError)) throw error;
         const { status, code, detail, headers } = error;
-        return new Response(JSON.stringify({ status, code, detail }), { status, headers });
+        const response = new Response(JSON.stringify({ status, code, detail }), { status, headers });
+        if (error instanceof UnknownOutcomeError) throw new UnknownOutcomeError(Object.assign(await FetchError.fromResponse(response, url), { code }));
+        return response;
       }
     };
     const backoffOptions = { initialDelay: 0, maxDelay: 0, multiplier: 1, maxRetries: 0 };
@@ -123,7 +125,7 @@ export class Handle extends DurableStream {
       for (const { resolve } of batch) resolve();
     } catch (error) {
       // Nothing is stored, and the cause may be one of the appends, or their total size.
-      if (batch.length > 1 && error instanceof FetchError && [400, 413].includes(error.status)) {
+      if (batch.length > 1 && error instanceof FetchError && [400, 413].includes(error.status) && !(error instanceof UnknownOutcomeError)) {
         const half = batch.length >> 1;
         await this.#send(batch.slice(0, half), options);
         await this.#send(batch.slice(half), options);

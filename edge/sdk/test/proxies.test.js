@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import http from "node:http";
 import { test } from "node:test";
+import { FetchError } from "@durable-streams/client";
 import { Bucket, UnknownOutcomeError, UrsulaError } from "@ursula/sdk";
 import { kinds, openDocument, readAnew } from "./documents.js";
 import { backoff, bucket, collect, fresh, json, server, token, until } from "./setup.js";
@@ -14,7 +15,8 @@ const direct = new Bucket(server, { token, backoff, bucket: `b${fresh()}` });
 await direct.create();
 
 // Returns a stream and its bucket behind a proxy, which gives the next writes these answers. With `forward`, the server gets the write first.
-async function behind(t, answers, name = `${fresh()}/a`) {
+async function behind(t, answers, retries = {}) {
+  const name = `${fresh()}/a`;
   const proxy = http.createServer((request, response) => {
     const answer = ["GET", "HEAD"].includes(request.method) ? undefined : answers.shift();
     const give = () => (answer.lost ? response.destroy() : response.writeHead(answer.status, { Location: request.url, "Content-Type": answer.type ?? "text/plain" }).end(answer.body));
@@ -29,7 +31,7 @@ async function behind(t, answers, name = `${fresh()}/a`) {
   await once(proxy, "listening");
   t.after(() => proxy.close().closeAllConnections());
   const url = `http://127.0.0.1:${proxy.address().port}`;
-  const work = new Bucket(url, { token, backoff, bucket: direct.name });
+  const work = new Bucket(url, { token, backoff: { ...backoff, ...retries }, bucket: direct.name });
   const real = direct.stream(name);
   await real.create(options);
   return { url, work, name, real, stream: work.stream(name), transact: (more) => work.transact(name.split("/")[0], [{ stream: "a", data: "1", ...more }]) };
@@ -63,11 +65,40 @@ for (const [name, append] of Object.entries(appends)) {
     const cases = [[lost, { status: 404, type: "text/html" }], [lost, { status: 401 }], [{ status: 400, forward: true }], [{ status: 409, type: "application/problem+json", body: "{}", forward: true }]];
     for (const answers of cases) {
       const target = await behind(t, [...answers]);
-      await assert.rejects(append(target), (error) => error instanceof UnknownOutcomeError && error.status === answers.at(-1).status && error.code === "" && error.headers.has("Location"));
+      await assert.rejects(append(target), (error) => error instanceof UnknownOutcomeError && error.status === answers.at(-1).status && error.code === "" && new Headers(error.headers).has("Location"));
       assert.deepEqual(await stored(target.real), [1]);
     }
   });
 }
+
+for (const [name, append] of Object.entries(appends)) {
+  test(`${name}: an unknown outcome is also an instance of the class that release 0.3 threw`, async (t) => {
+    const problem = (status, code) => ({ status, type: "application/problem+json", body: JSON.stringify({ code }) });
+    const refusal = name === "handle" ? FetchError : UrsulaError;
+    const cases = [
+      [[{ status: 400 }], refusal, 400, ""], [[lost, problem(403, "not-allowed")], refusal, 403, "not-allowed"],
+      [[problem(503, "unavailable"), problem(503, "unavailable")], refusal, 503, "unavailable"], [[lost, lost], TypeError],
+    ];
+    for (const [answers, kind, status, code] of cases) {
+      const error = await append(await behind(t, answers, { maxRetries: 1 })).catch((thrown) => thrown);
+      const kinds = [UnknownOutcomeError, UrsulaError, FetchError, TypeError].filter((known) => error instanceof known);
+      assert.deepEqual([kinds, error.status, error.code], [[UnknownOutcomeError, kind], status, code]);
+    }
+  });
+}
+
+test("a write that is always redirected ends with the refusal of its GET, as in release 0.3", async (t) => {
+  const { stream, transact } = await behind(t, Array(4).fill({ status: 303 }), { maxRetries: 1 });
+  await assert.rejects(stream.trim((await stream.head()).offset), (error) => error instanceof UrsulaError && error.status === 405 && /redirect/.test(error.message));
+  await assert.rejects(transact(options), (error) => error instanceof UrsulaError && error instanceof UnknownOutcomeError && error.status === 405);
+});
+
+test("a handle does not divide and repeat a batch whose outcome is unknown", async (t) => {
+  const { stream, real } = await behind(t, Array(2).fill({ status: 400, forward: true }));
+  const handle = stream.handle(options);
+  await Promise.all(["1", "2", "3"].map((data) => assert.rejects(handle.append(data), UnknownOutcomeError)));
+  assert.deepEqual(await stored(real), [1, 2, 3]);
+});
 
 test("with the caller's producer, a timeout and endless pages leave the outcome unknown, and the call can be repeated", async (t) => {
   for (const answers of [[{ status: 408, forward: true }], [lost, ...Array(5).fill(pages[0])]]) {

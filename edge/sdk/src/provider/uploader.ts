@@ -1,6 +1,6 @@
 import { toBase64 } from "../bytes.js";
 import { pauseAfter } from "../connection.js";
-import { hasCode, hasStatus, UnknownOutcomeError, UrsulaError } from "../errors.js";
+import { hasCode, hasStatus, isAnswer, UnknownOutcomeError } from "../errors.js";
 import { json } from "../media.js";
 import type { Stream } from "../stream.js";
 import { Condition } from "../wait.js";
@@ -151,7 +151,7 @@ export class Uploader {
     // Let the session find out what has become of the stream.
     if (hasCode(error, "identity-mismatch", "stream-not-found", "stream-gone") && this.#failures++ === 0) throw error;
     const permanent = this.faults.failed("write", error);
-    if (!(error instanceof UrsulaError) && this.#failures++ > 0) {
+    if (!isAnswer(error) && this.#failures++ > 0) {
       if (size > safeBytes && first && !indivisible) [this.#limit, first.minimal] = [size >> 1, false];
       throw error;
     }
