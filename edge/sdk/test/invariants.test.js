@@ -283,6 +283,39 @@ test("erase() of a replaced document spares its successor in a storage without c
   assert.equal(await readAnew(t, kind, stream), "new");
 });
 
+test("erase() of a replaced document without a stored state covers the edits of a tab that has not been online", async (t) => {
+  const [stream, inner, kind] = [bucket.stream(fresh()), memoryStorage(), kinds.yjs];
+  let broken = true;
+  const storage = { ...inner, save: (...args) => (broken ? Promise.reject(new Error("full")) : inner.save(...args)) };
+  const old = openDocument(t, kind, stream, { storage });
+  kind.type(old.doc, "old");
+  await old.provider.flush();
+  await stream.handle().delete();
+  await stream.create({ contentType: "application/json" });
+  await until(() => old.provider.status.gone === "replaced");
+  const other = kind.create();
+  kind.type(other, "offline");
+  await inner.add({ producer: "closed-tab", seq: 0, update: kind.encode(other) });
+  broken = false;
+  await old.provider.erase();
+  assert.deepEqual((await inner.load()).pending, []);
+});
+
+test("erase() of a missing document covers a copy that the provider could not load", async (t) => {
+  const [stream, inner, kind] = [bucket.stream(fresh()), memoryStorage(), kinds.yjs];
+  const first = openDocument(t, kind, stream, { storage: inner });
+  kind.type(first.doc, "old");
+  await first.provider.flush();
+  await first.provider.destroy();
+  await stream.handle().delete();
+  let broken = true;
+  const { provider } = openDocument(t, kind, stream, { create: false, storage: { ...inner, load: () => (broken ? Promise.reject(new Error("busy")) : inner.load()) } });
+  await until(() => provider.status.gone === "missing");
+  broken = false;
+  await provider.erase();
+  assert.deepEqual(await inner.load(), { state: new Uint8Array(), pending: [] });
+});
+
 test("the deletion of a closed document shows without a flush", async (t) => {
   const stream = bucket.stream(fresh());
   const { provider } = openDocument(t, kinds.yjs, stream);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { setImmediate as turn, setTimeout as pause } from "node:timers/promises";
 import { contentOf, textOf } from "./model-crdts.js";
-import { faults, sizeLimit } from "./model-faults.js";
+import { Disk, faults, sizeLimit } from "./model-faults.js";
 import { deviceOfTab, message, World } from "./model-world.js";
 import { json } from "./setup.js";
 
@@ -170,16 +170,21 @@ const commands = {
     world.devices[device].disk.failing = failing;
     world.devices[device].failed ||= failing.length > 0;
   },
-  async erase(world, device) {
+  async erase(world, device, everything) {
     const places = deviceOfTab.flatMap((owner, place) => (owner === device ? place : []));
     for (const place of places.slice(1)) await close(world, place);
     const tab = world.tab(places[0]);
     tab.device.disk.failing = [];
     await world.audit();
-    await tab.provider.erase();
+    const [{ gone, loaded }, { disk, failed, contested }] = [tab.status, tab.device];
+    await tab.provider.erase({ everything });
     world.take(places[0]).kill();
-    assert.deepEqual(contentOf(await world.reopen(tab.device.disk)), { text: "", map: {} }, "nothing is left after erase()");
-    world.devices[device] = { disk: tab.device.disk, loaded: false, failed: false, since: world.generation };
+    const left = await world.reopen(disk);
+    // A provider whose document is gone spares what may be a successor's. A stored state of its own rules that out.
+    const hasOwnState = (loaded || tab.device.loaded) && !failed && !contested;
+    if (everything || !gone || hasOwnState) assert.deepEqual(contentOf(left), { text: "", map: {} }, "nothing is left after erase()");
+    else if (!mayBeReplaced(world, tab) || !(failed || contested)) assert.ok(!tab.edits.some((edit) => edit.isIn(left)), "no edit of a document is left after its erase()");
+    world.devices[device] = { disk: new Disk(), loaded: false, failed: false, since: world.generation };
     world.promised.clear();
     await world.lose(() => {});
   },

@@ -3,10 +3,13 @@ import assert from "node:assert/strict";
 import { setImmediate as turn, setTimeout as pause } from "node:timers/promises";
 import { Bucket, Stream } from "@ursula/sdk";
 import { Disk, Gate, Link } from "./model-faults.js";
-import { backoff, bucket, fresh, json, server, token } from "./setup.js";
+import { backoff, fresh, json, server, token } from "./setup.js";
 
 /** The device of each tab. The first two share a storage, and the last has none. */
 export const deviceOfTab = [0, 0, 1, 2];
+
+// The model shortens timers, and a request that timed out could take effect later.
+const bucket = new Bucket(server, { token, backoff, timeoutMs: 1e8 });
 
 export const message = (update) => Buffer.from(update).toString("base64");
 const names = (edits) => edits.map((edit) => edit.name).join(", ");

@@ -44,7 +44,7 @@ const steps = fc.oneof(
   step(6, "network", tab, oneOf("none", "offline")),
   step(1, "cut", tab),
   step(4, "storage", device, fc.subarray(["load", "add", "save"])),
-  step(1, "erase", device),
+  step(2, "erase", device, fc.boolean()),
   step(2, "stray", oneOf({ no: "update" }, "not base64!", "/////w==")),
   step(2, "orphan"),
   step(2, "adopt orphans"),
@@ -61,6 +61,7 @@ const histories = {
   "an edit that destroy() uploads stays out of the next document": [["edit", 1, "insert"], ["close", 1], ["replace"]],
   "a tab learns the identity that another has stored": [["network", 0, "offline"], ["edit", 0, "insert"], ["settle", 0], ["flush", 1], ["close", 1], ["replace"]],
   "uploads reach a restored stream before the live read does": [["edit", 2, "large"], ["flush", 2], ["network", 2, "slow reads"], ["restore", 100], ["edit", 2, "insert"], ["flush", 2]],
+  "erase() covers uploaded edits that no state has replaced": [["storage", 0, ["save"]], ["edit", 0, "insert"], ["flush", 0], ["delete"], ["settle", 0], ["erase", 0]],
   "an import without a visible change counts as pending": [["settle", 2], ["edit", 2, "import nothing visible"], ["believe", 2], ["crash", 2]],
 };
 

@@ -9,12 +9,18 @@ export async function eraseAll(storage: Storage): Promise<void> {
   await (storage.clear ? storage.clear() : storage.save(new Uint8Array(), (await storage.load()).pending));
 }
 
-/** Erases a storage if it has the ledger's document. Otherwise it deletes only that document's pending updates. */
-export async function eraseOwn(storage: Storage, ledger: Ledger): Promise<void> {
-  const known = new Set(ledger.outbox.entries.map(keyOf));
+/**
+ * Erases a storage if it has the ledger's document. Otherwise it deletes only that document's pending updates.
+ * `obsolete` are those that have left the outbox, and may still be stored.
+ */
+export async function eraseOwn(storage: Storage, ledger: Ledger, obsolete: readonly Pending[]): Promise<void> {
+  if (ledger.identity === undefined && !ledger.mirror) return eraseAll(storage); // it has had no stream, so it would load any copy as its own
+  const known = new Set([...ledger.outbox.entries, ...obsolete].map(keyOf));
   const isOwn = (update: Pending): boolean => known.has(keyOf(update)) || (ledger.identity !== undefined && identityOf(update) === ledger.identity);
+  const isForeign = (update: Pending): boolean => identityOf(update) !== undefined && !isOwn(update);
   // A new document has no state until it has been online. An empty storage may be in use by one, and erasing would end that.
-  const test = ({ state, pending }: Stored): boolean => (state?.length ? isOwnState(state, ledger) : pending.length > 0 && pending.every(isOwn));
+  // Updates without an identity belong to the document of the others, because the tab that made them has loaded those.
+  const test = ({ state, pending }: Stored): boolean => (state?.length ? isOwnState(state, ledger) : pending.some(isOwn) && !pending.some(isForeign));
   if (await storage.clearIf?.(test)) return;
   const stored = await storage.load();
   if (!storage.clearIf && test(stored)) return eraseAll(storage);

@@ -70,6 +70,11 @@ export class LocalCopy {
     });
   }
 
+  /** The updates that the next save deletes. */
+  get obsolete(): Pending[] {
+    return [...this.#obsolete.values()];
+  }
+
   /** Writes an entry. If that fails, the next sync tries again. */
   readonly add = async (entry: Entry): Promise<void> => {
     if (this.#closed || this.#foreign) return;

@@ -127,7 +127,7 @@ export class Provider {
     const { storage } = this.#options;
     this.#erasing = true;
     this.#copy?.close();
-    await Promise.all([this.destroy(), storage && (this.#session.gone && !everything ? eraseOwn(storage, this.#ledger) : eraseAll(storage))]);
+    await Promise.all([this.destroy(), storage && (this.#session.gone && !everything ? eraseOwn(storage, this.#ledger, this.#copy?.obsolete ?? []) : eraseAll(storage))]);
   }
 
   async #shutDown(): Promise<void> {
