@@ -195,15 +195,16 @@ export class Connection {
     }
   }
 
-  /** Is `response` while a connection is free for it. Otherwise it is a poll, which ends when the server has nothing more to send. */
+  /** Is `response` while a connection is free for it. Otherwise it is a poll, which ends when the server has nothing more to send, or the caller takes no more. */
   async *#withSlot(url: URL, init: RequestInit, signal?: AbortSignal): AsyncGenerator<EventSourceMessage> {
     const [release, scope, idle] = [await takeSlot(url.href), new Scope(signal), new Error("idle")];
     let timer;
     try {
       for await (const event of this.response(url, { ...init, signal: scope.signal })) {
         clearTimeout(timer);
-        yield event;
         if (!release && event.event !== "open") timer = setTimeout(() => { scope.abort(idle); }, pollIdleMs);
+        yield event;
+        if (scope.signal.aborted) return; // the caller was slow, so more events may be due
       }
     } catch (error) {
       if (error !== idle) throw error;

@@ -151,3 +151,20 @@ test("a full bucket is a refusal", async () => {
   };
   await assert.rejects(fill(), { status: 429, code: "bucket-full" });
 });
+
+test("in a page, a poll gives up its connection while the caller takes no events", async (t) => {
+  const [prefix, signals] = [`${fresh()}/`, []];
+  const names = [`${prefix}a`, `${prefix}b`];
+  for (const name of names) await create(name, json);
+  const inOtherTabs = { locks: { request: async (_name, _options, granted) => granted(null) } }; // they have all slots
+  for (const [name, value] of Object.entries({ document: {}, navigator: inOtherTabs })) {
+    Object.defineProperty(globalThis, name, { value, configurable: true });
+    t.after(() => delete globalThis[name]);
+  }
+  const changes = new Bucket(server, { token, backoff, fetch: (url, init) => (signals.push(init.signal), fetch(url, init)) }).watch(prefix);
+  const next = async () => (await changes.next()).value;
+  const first = await next();
+  await until(() => signals.at(-1).aborted);
+  assert.deepEqual([first.stream.name, (await next()).stream.name, (await next()).type], [...names, "current"]);
+  await changes.return();
+});
