@@ -44,6 +44,8 @@ type acknowledged struct {
 
 const wreckStreams = 400
 
+func wreckName(i int) stream.Name { return stream.Name(fmt.Sprintf("v1/s%03d", i)) }
+
 func (w *wreck) options(t *testing.T, disk *faultfs.FS) (node.Options, shared) {
 	o, objects := alone(t, disk)
 	if o.Groups, o.CacheStreams = 2, 20; w.manifest {
@@ -59,7 +61,7 @@ func newWreck(t *testing.T, manifest, splits bool, random *rand.Rand) *wreck {
 	n := open(t, o)
 	size := 300
 	change := func(i int) {
-		name := stream.Name(fmt.Sprintf("v1/s%03d", i))
+		name := wreckName(i)
 		s, data := w.streams[name], fmt.Sprintf("%d:%0*x;", i, size, random.Uint64())
 		c := &stream.Command{Name: name, ContentType: stream.DefaultContentType, Data: []byte(data), Expiry: stream.Forever()}
 		var r stream.Result
@@ -76,6 +78,7 @@ func newWreck(t *testing.T, manifest, splits bool, random *rand.Rand) *wreck {
 			t.Fatal(err)
 		}
 		w.streams[name] = acknowledged{s.content + data, r.Next}
+		synctest.Wait() // otherwise the scheduler decides which streams the flushes and spills include
 	}
 	for i := range wreckStreams - 20 {
 		change(i)
@@ -137,8 +140,15 @@ func (w *wreck) prepare(t *testing.T, disk *faultfs.FS) (objstore.Conditional, r
 	return objects, restore.Options{Node: o, Partial: true, Survivors: []restore.Survivor{survivor(t, disk)}, To: to}
 }
 
-// recover recovers a damaged disk, and returns how many streams are not as they were. Each of them must be listed.
+// recover recovers a damaged disk, and returns how many streams are not as they were.
 func (w *wreck) recover(t *testing.T, disk *faultfs.FS, damage string, others ...restore.Survivor) (lost int) {
+	return len(w.recoverStreams(t, disk, damage, others...))
+}
+
+// recoverStreams recovers a damaged disk, and returns the contents of the streams whose bytes or offsets are not as they
+// were. Each of them must be listed.
+func (w *wreck) recoverStreams(t *testing.T, disk *faultfs.FS, damage string, others ...restore.Survivor) map[stream.Name]string {
+	lost := make(map[stream.Name]string)
 	from, o := w.prepare(t, disk)
 	o.Survivors = append(o.Survivors, others...)
 	o.Node.CacheStreams = 0
@@ -163,7 +173,7 @@ func (w *wreck) recover(t *testing.T, disk *faultfs.FS, damage string, others ..
 		case !w.listed(n, report.Losses, name):
 			t.Fatalf("%s: %s has %d of %d bytes: %v. Listed are %q", damage, name, len(got), len(want.content), err, report.Losses)
 		}
-		lost++
+		lost[name] = string(got)
 	}
 	return lost
 }
@@ -257,8 +267,14 @@ func TestRecoverWithoutAnyTable(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if lost := w.recover(t, disk, "no tables"); lost == 0 && !manifest || lost > most {
-				t.Errorf("manifest %v: %d streams are lost", manifest, lost)
+			lost := w.recoverStreams(t, disk, "no tables")
+			if len(lost) == 0 && !manifest || len(lost) > most {
+				t.Errorf("manifest %v: %d streams are lost", manifest, len(lost))
+			}
+			for i := wreckStreams - 20; i < wreckStreams; i++ { // the journal has all of these, so only their offsets may change
+				if got, ok := lost[wreckName(i)]; ok && got != w.streams[wreckName(i)].content {
+					t.Errorf("manifest %v: %s has lost bytes", manifest, wreckName(i))
+				}
 			}
 			if lost := w.recover(t, disk.KillClone(), "no tables, and an earlier copy", survivor(t, w.earlier)); lost > 0 {
 				t.Errorf("manifest %v: %d streams are lost although an earlier copy has their entries", manifest, lost)
