@@ -8,6 +8,8 @@ import (
 
 // Command is one change to a group's state. Op determines which fields are used; the others are zero. The proposer sets
 // Now, because the state machine never reads a clock.
+//
+// Small fields are adjacent, which keeps the struct within the allocation size of 512 bytes.
 type Command struct {
 	Op  Op
 	Now int64 // Unix milliseconds, stamped by the leader
@@ -19,29 +21,29 @@ type Command struct {
 	Hashed *Hashed
 	Name   Name
 
-	// Create and append.
-	ContentType string // as given by the client; empty if the command only closes the stream
-	Data        []byte // stored form: raw bytes, or framed JSON (see FrameJSON)
-	Close       bool
-	Ends        []uint64 // record boundaries inside Data; unused for JSON, where each message is a record
-	Match       *uint64  // append only if the stream has exactly this many records
-	Seq         string   // Stream-Seq, empty when absent
-	Producer    Producer // zero ID when absent
-	SeqSpan     uint64   // how many sequence numbers before Producer.Seq the append also uses
-	Limits      Limits
-
 	If *Condition // OpAppend, OpDelete and OpAttributes; nil if there is none
 
 	// Identity is the new stream's identity for OpCreate. For OpAppend and OpDelete it is the identity that the stream
 	// must have. It is optional.
 	Identity string
 
+	// Create and append.
+	ContentType string   // as given by the client; empty if the command only closes the stream
+	Data        []byte   // stored form: raw bytes, or framed JSON (see FrameJSON)
+	Ends        []uint64 // record boundaries inside Data; unused for JSON, where each message is a record
+	Match       *uint64  // append only if the stream has exactly this many records
+	Seq         string   // Stream-Seq, empty when absent
+	Producer    Producer // zero ID when absent
+	SeqSpan     uint64   // how many sequence numbers before Producer.Seq the append also uses
+	Limits      Limits
+	Close       bool
+
 	// Create only.
+	Confirm bool // the command must not add a stream (the limit is reached), and succeeds only if the stream exists
 	Expiry  Expiry
 	Past    *OffsetHistory // for a fork: the incarnations that the offsets of its inherited bytes carry
 	Fork    *Fork
 	Before  *uint64 // the number of records that a fork inherits, or that precede Position in OpTrim; nil if not counted
-	Confirm bool    // the command must not add a stream (the limit is reached), and succeeds only if the stream exists
 
 	Attributes []byte    // OpCreate and OpAttributes: normalized JSON, or empty for no attributes
 	Appends    []Command // OpTransaction: the appends, whose payloads are consecutive parts of Data
@@ -57,8 +59,8 @@ type Command struct {
 	ID  uint64
 
 	Position       uint64 // OpRetain: where the fork diverges. OpTrim: the first byte to keep. OpCopy: where Data begins
-	Automatic      bool   // OpTrim: the server requested the trim, which unlike a client's trim needs no stream snapshot
 	FeatureVersion uint64 // OpUpgrade
+	Automatic      bool   // OpTrim: the server requested the trim, which unlike a client's trim needs no stream snapshot
 	SkipGrace      bool   // OpExpire: tells the proposer to leave Grace at 0, for no grace period
 
 	Grace    int64    // OpExpire: the longest time, in milliseconds, for which an expired stream is kept
@@ -68,14 +70,14 @@ type Command struct {
 	Metadata *MetadataBatch
 
 	// Splits.
+	Voters   []string // OpSplit: the child's initial voters
 	Group    uint32   // the child group; for OpReturn, the group that releases the objects
 	AllSlots bool     // OpSplit: all slots move to the new group, instead of half
-	Voters   []string // OpSplit: the child's initial voters
 
 	// Fields of OpBucket. Name is the stream that is about to be created, if any, and selects the group.
+	Gate        Gate
 	Bucket      string
 	BucketEpoch uint64
-	Gate        Gate
 }
 
 // Level returns the feature version that a group needs before the command may be proposed. Replicas that do not support
