@@ -20,24 +20,26 @@ type history struct {
 	*clients.Session
 	cluster *trio
 
-	mu    sync.Mutex
-	wires map[*Node]*wire.Client
+	mu       sync.Mutex
+	handlers map[*Node]http.Handler
 }
 
 func (c *trio) newHistory() *history {
-	return &history{Session: clients.NewSession(), cluster: c, wires: map[*Node]*wire.Client{}}
+	return &history{Session: clients.NewSession(), cluster: c, handlers: map[*Node]http.Handler{}}
 }
 
 // wire returns a protocol client of a node.
-func (h *history) wire(n *Node) *wire.Client {
+func (h *history) wire(n *Node) *wire.Client { return wire.Over("http://node", h.transport(n)) }
+
+func (h *history) transport(n *Node) http.RoundTripper {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.wires[n] == nil {
-		h.wires[n] = wire.Over("http://node", inProcess{httpapi.New(httpapi.Options{
+	if h.handlers[n] == nil {
+		h.handlers[n] = httpapi.New(httpapi.Options{
 			Access: access.AllowAll{}, Writer: n, Reader: n, Records: n, Buckets: n.Buckets(), Tails: feed.NewHub(feed.Options{}),
-		})})
+		})
 	}
-	return h.wires[n]
+	return inProcess{h.handlers[n]}
 }
 
 // inProcess calls a handler without a network.

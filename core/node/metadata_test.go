@@ -20,7 +20,7 @@ func TestStreamsByPrefix(t *testing.T) {
 			c.Expiry = stream.Expiry{TTL: 600}
 			mustCreate(t, n, c)
 		}
-		time.Sleep(clusterPause) // they are kept for a while, in case the clock is wrong
+		time.Sleep(12 * time.Minute) // they are kept for a while, in case the clock is wrong
 		want := make(map[string]int)
 		for i := range 3 * replica.MaxListed {
 			path := fmt.Sprint("room/", i)

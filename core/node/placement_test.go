@@ -3,9 +3,6 @@ package node
 import (
 	"bytes"
 	"errors"
-	"fmt"
-	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 
@@ -21,67 +18,18 @@ func scattered(c *trio) {
 	c.place = func(members []string, group uint32) []string { return places.First(members, 4, 2).Of(group, members) }
 }
 
-// A node answers for the groups of which it has no replica as for all others: a workload
-// that goes to a random node with each step agrees with the model, on every node.
+// A node answers for the groups of which it has no replica as for all others.
 func TestEveryNodeServesEveryGroup(t *testing.T) {
 	onTrio(t, scattered, func(t *testing.T, c *trio) {
-		rng := rand.New(rand.NewPCG(9, 9))
-		w, m := newWorkload(rng), newModel()
-		w.pause = clusterPause
-		any := func() *Node { // whose replicas are current: the workload looks into them
-			n := c.peers[rng.IntN(len(c.peers))].Node
-			if err := n.Ready(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			return n
-		}
-		for range 250 {
-			s := w.draw(m)
-			s.run(t, any())
-			s.apply(m)
-			if live := m.live(); len(live) > 0 {
-				wantRange(t, any(), rng, m.streams[w.pick(live)])
-			}
-		}
+		clients := c.newCrowd(9)
+		clients.during(func() { time.Sleep(10 * time.Second) })
+		clients.verify()
 		for _, p := range c.peers {
 			if got := len(p.groups.All()); got == 4 {
 				t.Errorf("node %s has every group", p.id)
 			}
-			if err := m.differs(t, p.Node, w.names); err != nil {
-				t.Errorf("node %s: %v", p.id, err)
-			}
-			if err := m.listed(t, p.Node, w.names); err != nil {
-				t.Errorf("node %s: %v", p.id, err)
-			}
 		}
 	})
-}
-
-// listed compares what subscriptions see of the streams.
-func (m *model) listed(t *testing.T, n *Node, names []stream.Name) error {
-	var found []stream.Name
-	err := n.Streams().Each(t.Context(), "stream-", func(i stream.Info) bool {
-		found = append(found, i.Name)
-		return true
-	})
-	slices.Sort(found)
-	if want := slices.DeleteFunc(m.live(), onDesk); err != nil || !slices.Equal(found, want) {
-		return fmt.Errorf("listed %v, %w, want %v", found, err, want)
-	}
-	infos, err := n.Streams().Tails(t.Context(), names)
-	if err != nil {
-		return err
-	}
-	for i, name := range names {
-		var want uint64
-		if s := m.streams[name]; s != nil && !s.hidden {
-			want = uint64(len(s.data))
-		}
-		if infos[i].Tail != want {
-			return fmt.Errorf("%s ends at %d, want %d", name, infos[i].Tail, want)
-		}
-	}
-	return nil
 }
 
 // What is refused is refused for the same reason on every node.

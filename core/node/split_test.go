@@ -160,8 +160,7 @@ func TestGroupsSplitUnderWrites(t *testing.T) {
 	})
 }
 
-// A workload with forks, expiry and deletions agrees with the model on every node while groups split, nodes lose power and
-// leaderships change.
+// The history of all kinds of clients is linearizable, and no request fails, while groups split. Nodes lose power in between.
 func TestTheModelHoldsThroughSplits(t *testing.T) { modelThroughSplits(t, nil) }
 
 // The same on nodes that do not have all groups.
@@ -170,43 +169,23 @@ func TestTheModelHoldsThroughSplitsElsewhere(t *testing.T) { modelThroughSplits(
 func modelThroughSplits(t *testing.T, adjust func(*trio)) {
 	t.Helper()
 	onTrio(t, adjust, func(t *testing.T, c *trio) {
-		rng := rand.New(rand.NewPCG(3, 13))
-		w, m := newWorkload(rng), newModel()
-		w.pause = clusterPause
+		rng, clients := rand.New(rand.NewPCG(3, 13)), c.newCrowd(3)
 		groups := uint32(4)
-		any := func() *Node { // whose replicas are current: the workload looks into them
-			n := c.peers[rng.IntN(len(c.peers))].Node
-			if err := n.Ready(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			return n
-		}
-		for i := range 60 {
-			s := w.draw(m)
-			s.run(t, any())
-			s.apply(m)
-			if live := m.live(); len(live) > 0 {
-				wantRange(t, any(), rng, m.streams[w.pick(live)])
-			}
-			switch {
-			case i%10 == 5 && groups < 9:
+		for round := range 5 {
+			clients.during(func() {
+				time.Sleep(time.Second)
 				if c.split(rng.Uint32N(groups), rng.IntN(4) == 0) != 0 {
 					groups++
 				}
-			case i%30 == 20:
+				time.Sleep(time.Second)
+			})
+			if round%2 == 1 {
 				p := c.peers[rng.IntN(len(c.peers))]
 				c.crash(p, rng)
 				c.start(p)
 				c.ready()
 			}
 		}
-		for _, p := range c.peers {
-			if err := m.differs(t, p.Node, w.names); err != nil {
-				t.Errorf("node %s: %v", p.id, err)
-			}
-			if err := m.listed(t, p.Node, w.names); err != nil {
-				t.Errorf("node %s: %v", p.id, err)
-			}
-		}
+		clients.verify()
 	})
 }

@@ -18,19 +18,15 @@ type step struct {
 	again *stream.Command // an append with a producer, to be sent once more
 }
 
-// workload draws steps that must succeed.
+// workload draws steps that must succeed on a single node, one at a time. Tests of clusters use package clients.
 type workload struct {
 	rng   *rand.Rand
 	names []stream.Name
 	count int
-	pause time.Duration // of a jump: longer than the life of what expires
 }
 
-// clusterPause is enough, and an hour of a cluster has many heartbeats.
-const clusterPause = 12 * time.Minute
-
 func newWorkload(rng *rand.Rand) *workload {
-	w := &workload{rng: rng, pause: time.Hour}
+	w := &workload{rng: rng}
 	for i := range 14 {
 		w.names = append(w.names, stream.Name(fmt.Sprintf("v1/stream-%d", i)))
 	}
@@ -126,7 +122,7 @@ func (w *workload) record() step {
 func (w *workload) jump() step {
 	return step{
 		what:  "jump",
-		run:   func(*testing.T, *Node) { time.Sleep(w.pause) },
+		run:   func(*testing.T, *Node) { time.Sleep(time.Hour) },
 		apply: (*model).expire,
 	}
 }
