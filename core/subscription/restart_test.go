@@ -195,10 +195,12 @@ func TestAWakeThatCannotBeRecordedIsNotRepeatedAtOnce(t *testing.T) {
 		})
 		d.Answer(false, errors.New("the endpoint is down"))
 		time.Sleep(time.Minute)
+		synctest.Wait() // an attempt is due at this very moment
 		if n := commits.Load(); n < 2 || n > 200 {
 			t.Errorf("%d commits in a minute", n)
 		}
 		w.metadata.Fail(func(string, string) error { return nil })
+		time.Sleep(time.Second) // the pause between attempts
 		w.delivery().Answer(true, nil)
 	})
 }
