@@ -242,7 +242,9 @@ async function converge(world) {
   await provider.loaded.finally(() => provider.destroy());
   assert.equal(textOf(newcomer), textOf(published));
 
-  const retired = new Set(world.open.filter((tab) => tab.status.gone).map((tab) => tab.device));
+  // A tab that could not load its storage has opened the successor, and reports that the storage has the deleted document.
+  const hasDeleted = (tab) => tab.status.gone || (tab.device.failed && mayBeReplaced(world, tab) && /another document/.test(tab.status.storageError));
+  const retired = new Set(world.open.filter(hasDeleted).map((tab) => tab.device));
   for (const place of deviceOfTab.keys()) await close(world, place);
   const { doc } = await world.published();
   for (const device of world.devices) {

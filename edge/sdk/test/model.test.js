@@ -62,6 +62,7 @@ const histories = {
   "a tab learns the identity that another has stored": [["network", 0, "offline"], ["edit", 0, "insert"], ["settle", 0], ["flush", 1], ["close", 1], ["replace"]],
   "uploads reach a restored stream before the live read does": [["edit", 2, "large"], ["flush", 2], ["network", 2, "slow reads"], ["restore", 100], ["edit", 2, "insert"], ["flush", 2]],
   "erase() covers uploaded edits that no state has replaced": [["storage", 0, ["save"]], ["edit", 0, "insert"], ["flush", 0], ["delete"], ["settle", 0], ["erase", 0]],
+  "a storage that could not be loaded keeps a deleted document": [["flush", 2], ["replace"], ["edit", 2, "insert"], ["storage", 1, ["load"]], ["close", 2], ["settle", 2]],
   "an import without a visible change counts as pending": [["settle", 2], ["edit", 2, "import nothing visible"], ["believe", 2], ["crash", 2]],
 };
 
