@@ -32,4 +32,6 @@ if [[ ! -e $policy ]]; then
 fi
 export DEBIAN_FRONTEND=noninteractive
 apt-get update -q
+# It makes the tests of pages cheaper, but only Debian has it.
+if apt-cache show chromium-headless-shell >/dev/null 2>&1; then missing+=(chromium-headless-shell); fi
 apt-get install -qy --no-install-recommends "${missing[@]}"

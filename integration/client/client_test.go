@@ -54,14 +54,16 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 // TestStandalone runs the basic suites on one node, and the one that simulates many page loads.
 func TestStandalone(t *testing.T) {
-	t.Parallel()
-	runInNode(t, deployment.Standalone, harness.Scale([]string{"basics", "live", "loads"}, append(nodeSuites(), "loads")))
+	harness.Parallel(t)
+	server := deployment.Standalone(t, flags()...)
+	run(t, server, nil, server.URL(), harness.Scale([]string{"basics", "live", "loads"}, append(nodeSuites(), "loads")))
 }
 
 // TestCluster runs the suites that kill nodes under producers and live readers.
 func TestCluster(t *testing.T) {
-	t.Parallel()
-	runInNode(t, deployment.Cluster, harness.Scale([]string{"live", "producer"}, append(nodeSuites(), "loads")))
+	harness.Parallel(t)
+	server := deployment.Cluster(t, flags()...)
+	run(t, server, nil, server.URL(), harness.Scale([]string{"live", "producer"}, append(nodeSuites(), "loads")))
 }
 
 // TestEdges runs everything against two edges behind HAProxy, by HTTPS and with a token. A long run adds a single edge.
@@ -69,7 +71,7 @@ func TestEdges(t *testing.T) {
 	t.Parallel()
 	for _, edges := range harness.Scale([]int{2}, []int{1, 2}) {
 		t.Run(fmt.Sprint(edges), func(t *testing.T) {
-			harness.ParallelBusy(t)
+			harness.Parallel(t)
 			var c *credentials.Credentials
 			if edges > 1 {
 				c = credentials.New(t)
@@ -95,26 +97,12 @@ func nodeSuites() []string {
 	return []string{"basics", "chat", "live", "producer", "state", "whole", "yjs"}
 }
 
-// starter starts a deployment with further flags.
-type starter func(testing.TB, ...string) *deployment.Deployment
-
-// runInNode gives each suite a deployment of its own, because suites kill nodes.
-func runInNode(t *testing.T, start starter, suites []string) {
-	for _, suite := range suites {
-		t.Run(suite, func(t *testing.T) {
-			harness.ParallelBusy(t)
-			server := start(t, flags()...)
-			run(t, server, nil, server.URL(), []string{suite})
-		})
-	}
-}
-
 // TestBrowser runs what pages do in Chromium, from another origin than the server. Behind the proxies it
 // speaks HTTP/2, as browsers do in production. Behind HAProxy, two edges want credentials: pages get signed URLs.
 //
 // The subtests take turns, because vitest's browser mode has a fixed port and one cache.
 func TestBrowser(t *testing.T) {
-	harness.ParallelBusy(t)
+	harness.Parallel(t)
 	t.Run("direct", func(t *testing.T) {
 		server := deployment.Cluster(t, flags()...)
 		run(t, server, nil, server.URL(), harness.Scale([]string{"events", "origins"}, []string{"chat", "events", "live", "origins"}), inBrowser)
@@ -130,9 +118,10 @@ func TestBrowser(t *testing.T) {
 	})
 }
 
-// chromium is the path of the browser.
+// chromium is the path of the browser. A usual run prefers the headless shell, which opens a page with a third of the CPU time.
 func chromium(t *testing.T) string {
-	path, err := exec.LookPath(cmp.Or(os.Getenv(chromiumVar), "chromium"))
+	shell, _ := exec.LookPath("chromium-headless-shell")
+	path, err := exec.LookPath(cmp.Or(os.Getenv(chromiumVar), harness.Scale(shell, ""), "chromium"))
 	if err != nil {
 		t.Fatalf("the tests of pages need Chromium: run `make system-packages`, or set %s to its path (%v)", chromiumVar, err)
 	}
@@ -157,6 +146,7 @@ func run(t *testing.T, server *deployment.Deployment, c *credentials.Credentials
 		browser = chromium(t)
 	}
 	report := vitest.Run(t, ".", args, harness.URLVar+"="+address, "NODE_TLS_REJECT_UNAUTHORIZED=0", chromiumVar+"="+browser,
+		"URSULA_TEST_LOADS="+harness.Scale("300", "1500"),
 		"URSULA_TEST_PROXY_URL="+serve(t, proxy), "URSULA_TEST_CONTROL_URL="+serve(t, controlOf(server, proxy, c)))
 	if err := report.Verdict(want); err != nil {
 		t.Fatal(err)
@@ -193,7 +183,7 @@ func controlOf(server *deployment.Deployment, proxy *flaky.Proxy, c *credentials
 
 // TestExamples runs those of docs/examples.
 func TestExamples(t *testing.T) {
-	harness.ParallelBusy(t)
+	harness.Parallel(t)
 	report := vitest.Run(t, ".", []string{"examples.test.js", "--config=examples.config.js"}, chromiumVar+"="+chromium(t),
 		"URSULA="+os.Getenv(harness.BinaryVar), "URSULA_LISTEN="+harness.Address(t, "127.0.0.1"), "URSULA_ADMIN_LISTEN=127.0.0.1:0", "URSULA_SSE_ROTATE=2s")
 	if err := report.Verdict(testCounts["examples"]); err != nil {

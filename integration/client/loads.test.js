@@ -10,9 +10,10 @@ const thrifty = documents({ compactionThreshold: 5000 }); // compacts small docu
 
 // Each page load is a producer of its own. Most of them are in the past: what is left of
 // one is an edit.
-test("an edit of each of 1500 page loads stays", async () => {
+test("an edit of each of many page loads stays", async () => {
   const docId = freshPath();
-  const [past, loads] = [1480, 1500];
+  const loads = Number(process.env.URSULA_TEST_LOADS);
+  const past = loads - 20;
   await leave(await open(docId, thrifty));
   await Promise.all(parts(past, 10).map(async (visits) => {
     for (const n of visits) await editAndLeave(docId, n);

@@ -28,7 +28,7 @@ const (
 )
 
 func TestPythonReadsAWholeStream(t *testing.T) {
-	harness.ParallelBusy(t)
+	harness.Parallel(t)
 	runPython(t, harness.Start(t, harness.Config{}).URL())
 }
 

@@ -14,7 +14,7 @@ import (
 // TestEarlyRefusalsBehindNginx sends bodies that the server refuses before it has read
 // them. As nginx comes, it speaks HTTP/1.0 with the server and sends all of a body.
 func TestEarlyRefusalsBehindNginx(t *testing.T) {
-	harness.ParallelBusy(t)
+	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Args: []string{"--max-body", "1MiB"}})
 	direct := wire.New(server.URL())
 	if reply, err := direct.Create(t.Context(), "text", nil, wire.Type("text/plain")); err != nil || !reply.OK() {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -10,6 +11,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,24 +23,49 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestSDK runs the tests of edge/sdk in a project outside the checkout, against a cluster that wants credentials.
+// TestSDK runs the tests of edge/sdk in a project outside the checkout, against servers that want credentials.
+// Only some suites get a cluster, unless the run is long.
 func TestSDK(t *testing.T) {
 	harness.ParallelBusy(t)
 	project := installPacked(t, "")
-	runIn(t, project, nil, harness.Path(t, "edge", "sdk", "node_modules", ".bin", "tsc"),
-		"--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "types.ts")
+	more := []string{"URSULA_TEST_SDK=" + harness.Path(t, "edge", "sdk"), chromiumVar + "=" + chromium(t), modelSeeds("1-2", "1-12")}
+	files, _ := filepath.Glob(filepath.Join(project, "*.test.js"))
+	var onCluster, onOneNode []string
+	for _, file := range files {
+		suite := strings.TrimSuffix(filepath.Base(file), ".test.js")
+		if harness.Long() || slices.Contains([]string{"appends", "browser", "client"}, suite) {
+			onCluster = append(onCluster, suite)
+		} else {
+			onOneNode = append(onOneNode, suite)
+		}
+	}
+	var parts sync.WaitGroup
+	defer parts.Wait()
+	if len(onOneNode) > 0 {
+		parts.Go(func() { t.Run("node", func(t *testing.T) { runOnOneNode(t, project, "", onOneNode, more...) }) })
+	}
+	t.Run("cluster", func(t *testing.T) {
+		c := credentials.New(t)
+		server := deployment.Cluster(t, append(flags(), c.Flags()...)...)
+		proxy, env := behindProxy(t, server.URL(), c)
+		env = append(env, "URSULA_TEST_CONTROL_URL="+serve(t, controlOf(server, proxy, c)))
+		for _, suite := range onCluster { // in turn, because they kill nodes
+			t.Run(suite, func(t *testing.T) { runSuite(t, project, slices.Concat(env, more), suite+".test.js") })
+		}
+		if slices.Contains(onCluster, lossySuite) && proxy.Lost() == 0 {
+			t.Error("no response to an upload was lost")
+		}
+	})
+	t.Run("types", func(t *testing.T) {
+		runIn(t, project, nil, harness.Path(t, "edge", "sdk", "node_modules", ".bin", "tsc"),
+			"--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "types.ts")
+	})
+}
 
-	c := credentials.New(t)
-	server := deployment.Cluster(t, append(flags(), c.Flags()...)...)
-	proxy, env := behindProxy(t, server.URL(), c)
-	env = append(env, "URSULA_TEST_CONTROL_URL="+serve(t, controlOf(server, proxy, c)), "URSULA_TEST_SDK="+harness.Path(t, "edge", "sdk"), chromiumVar+"="+chromium(t))
-	suites, _ := filepath.Glob(filepath.Join(project, "*.test.js"))
-	for _, suite := range suites {
-		runSuite(t, project, env, filepath.Base(suite))
-	}
-	if proxy.Lost() == 0 {
-		t.Error("no response to an upload was lost")
-	}
+// modelSeeds returns the variable that selects the seeds of the model. The caller's environment overrides it.
+func modelSeeds(usual, long string) string {
+	const name = "URSULA_MODEL_SEEDS"
+	return name + "=" + cmp.Or(os.Getenv(name), harness.Scale(usual, long))
 }
 
 // TestSDKWithTheLowestPeers installs the lowest versions of Yjs and Loro that the package accepts.
@@ -49,24 +77,37 @@ func TestSDKWithTheLowestPeers(t *testing.T) {
 			t.Fatalf("the SDK accepts %s %s, but the package %[1]s-lowest is %[3]s", name, accepted, version)
 		}
 	}
-	runOnOneNode(t, project, "", []string{"providers", "invariants", "appends", "proxies", "stored", "model"}, "URSULA_MODEL_SEEDS=4")
+	suites := []string{"invariants", "model", "providers", "stored"}
+	runOnOneNode(t, project, "", harness.Scale(suites, append(suites, "appends", "proxies")), modelSeeds("13", "13-16"))
 }
 
 // TestSDKWithTheLastRelease runs against a server without identities.
 func TestSDKWithTheLastRelease(t *testing.T) {
 	harness.ParallelBusy(t)
 	program := harness.Release(t, harness.LastRelease)
-	runOnOneNode(t, installPacked(t, ""), program, []string{"providers", "appends", "proxies", "stored", "model"}, lastRelease, "URSULA_MODEL_SEEDS=5")
+	runOnOneNode(t, installPacked(t, ""), program, []string{"model", "providers", "appends", "proxies", "stored"}, lastRelease, modelSeeds("17", "17-20"))
 }
 
-// runOnOneNode runs suites against a program, or against the one under test if that is "".
+// runOnOneNode runs suites, two at a time, against a program, or against the one under test if that is "".
 func runOnOneNode(t *testing.T, project, program string, suites []string, more ...string) {
 	c := credentials.New(t)
 	server := harness.Start(t, harness.Config{Binary: program, Args: append(flags(), c.Flags()...)})
-	_, env := behindProxy(t, server.URL(), c)
+	var running sync.WaitGroup
+	turns := make(chan struct{}, 2)
 	for _, suite := range suites {
-		runSuite(t, project, append(env, more...), suite+".test.js")
+		turns <- struct{}{}
+		running.Go(func() {
+			defer func() { <-turns }()
+			t.Run(suite, func(t *testing.T) {
+				proxy, env := behindProxy(t, server.URL(), c)
+				runSuite(t, project, append(env, more...), suite+".test.js")
+				if suite == lossySuite && proxy.Lost() == 0 {
+					t.Error("no response to an upload was lost")
+				}
+			})
+		})
 	}
+	running.Wait()
 }
 
 // TestSDKAfterARestoreAndACopy is the operator for recovery.js.
@@ -106,6 +147,9 @@ func TestSDKAfterARestoreAndACopy(t *testing.T) {
 	env := []string{harness.URLVar + "=" + server.URL(), "URSULA_TEST_COPY_URL=" + second.URL(), "URSULA_TEST_CONTROL_URL=" + serve(t, operator)}
 	runSuite(t, installPacked(t, ""), env, "recovery.js")
 }
+
+// lossySuite uploads through the proxy that loses responses.
+const lossySuite = "providers"
 
 // lastRelease in the environment makes tests skip themselves if they need a newer server.
 const lastRelease = "URSULA_TEST_LAST_RELEASE=1"

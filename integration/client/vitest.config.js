@@ -12,9 +12,9 @@ export const addresses = {
   control: need("URSULA_TEST_CONTROL_URL"),
 };
 
-// One file after the other: tests have nodes killed. A test that hangs is ended by go test.
+// One file after the other, in one process: tests have nodes killed. A test that hangs is ended by go test.
 export const test = {
-  include: ["*.test.js"], passWithNoTests: false, fileParallelism: false, testTimeout: 600_000,
+  include: ["*.test.js"], passWithNoTests: false, fileParallelism: false, isolate: false, testTimeout: 600_000,
   provide: { addresses },
 };
 

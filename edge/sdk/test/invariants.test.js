@@ -243,7 +243,9 @@ for (const [name, kind] of Object.entries(kinds)) {
 }
 
 test("a storage that hangs stops no upload", async (t) => {
-  const [stream, never] = [bucket.stream(fresh()), () => new Promise(() => {})];
+  const [stream, never, real] = [bucket.stream(fresh()), () => new Promise(() => {}), setTimeout];
+  let waited = false; // the first wait for the storage takes 5 s
+  t.mock.method(globalThis, "setTimeout", (callback, ms, ...args) => real(callback, ms === 5000 && !waited ? ((waited = true), 50) : ms, ...args));
   const { doc, provider } = openDocument(t, kinds.yjs, stream, { storage: { load: never, add: never, save: never } });
   kinds.yjs.type(doc, "a");
   await provider.flush();

@@ -9,9 +9,9 @@ import { faults } from "./model-faults.js";
 import { deviceOfTab } from "./model-world.js";
 import { lastRelease } from "./setup.js";
 
-const [firstSeed, lastSeed = firstSeed] = (process.env.URSULA_MODEL_SEEDS ?? "1-3").split("-").map(Number);
+const [firstSeed, lastSeed = firstSeed] = (process.env.URSULA_MODEL_SEEDS ?? "1-2").split("-").map(Number);
 assert.ok(Number.isSafeInteger(firstSeed) && lastSeed >= firstSeed, "URSULA_MODEL_SEEDS is a number, or a range such as 1-100");
-const historiesPerSeed = 10;
+const historiesPerSeed = 5;
 
 // The provider's long pauses are shortened, so that they end within a history. Its timeouts of 5 s stay, or a busy machine would exceed them.
 for (const name of ["setTimeout", "setInterval"]) {

@@ -1,11 +1,10 @@
 // The page of tabs.test.js.
 import { Bucket, indexedDbStorage, Stream } from "@ursula/sdk";
-import { connectLoro } from "@ursula/sdk/loro";
 import { connectYjs } from "@ursula/sdk/yjs";
-import { LoroDoc } from "loro-crdt/base64";
 import * as Y from "yjs";
 
-const { server, token } = Object.fromEntries(new URLSearchParams(location.search));
+const { server, token, crdt } = Object.fromEntries(new URLSearchParams(location.search));
+const { connectLoro, LoroDoc } = crdt === "loro" ? await import("./tabs.loro.js") : {};
 const options = { token, backoff: { maxDelay: 200 } };
 const bucket = new Bucket(server, options);
 

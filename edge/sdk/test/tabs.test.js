@@ -12,10 +12,11 @@ import { bucket, create, fresh, json, server, token } from "./setup.js";
 // The tools are not dependencies of the package, so they come from the checkout.
 const tool = createRequire(`${process.env.URSULA_TEST_SDK}/`);
 const entryPoints = [fileURLToPath(new URL("tabs.page.js", import.meta.url))];
-const { outputFiles } = await tool("esbuild").build({ entryPoints, bundle: true, format: "esm", write: false, external: ["fs", "node:*"] });
+const { outputFiles } = await tool("esbuild").build({ entryPoints, bundle: true, format: "esm", splitting: true, outdir: "/", write: false, external: ["fs", "node:*"] });
 const site = createServer((request, response) => {
-  if (request.url === "/page.js") response.setHeader("Content-Type", "text/javascript").end(outputFiles[0].contents);
-  else response.setHeader("Content-Type", "text/html").end('<!doctype html><script type="module" src="/page.js"></script>');
+  const script = outputFiles.find(({ path }) => path === request.url);
+  if (script) response.setHeader("Content-Type", "text/javascript").setHeader("Cache-Control", "max-age=3600").end(script.contents);
+  else response.setHeader("Content-Type", "text/html").end('<!doctype html><script type="module" src="/tabs.page.js"></script>');
 }).listen(0, "127.0.0.1").unref();
 await once(site, "listening");
 const browser = await tool("playwright-core").chromium.launch({
@@ -45,7 +46,7 @@ async function device(t) {
     disconnect: () => ((self.online = false), sockets.forEach((socket) => socket.destroy())),
     async tab(...document) {
       const page = await context.newPage();
-      await page.goto(`http://127.0.0.1:${site.address().port}/?${new URLSearchParams({ server: self.url, token })}`);
+      await page.goto(`http://127.0.0.1:${site.address().port}/?${new URLSearchParams({ server: self.url, token, crdt: document[0] })}`);
       await page.waitForFunction(() => window.Stream);
       if (document.length > 0) await page.evaluate((args) => void window.open(...args), document);
       return page;
