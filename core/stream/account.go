@@ -111,8 +111,8 @@ func (s *state) isVisible() bool { return !s.deleted && s.expiredAt == 0 }
 // count.
 func (s *state) stored() int64 { return int64(s.tail - max(s.base(), s.readExtra().start.Position)) }
 
-// closeAccount resets the cumulative totals of a deleted bucket. It keeps the count of stored bytes, because forks may
-// still read deleted streams of the bucket.
+// closeAccount resets the cumulative totals (appends, bytes written, byte-hours) of a deleted bucket. It keeps the
+// current counts of streams and stored bytes, because forks may still read soft-deleted streams of the bucket.
 func (m *Machine) closeAccount(bucket string) {
 	a, ok := m.accounts.Get(bucket)
 	switch {
@@ -167,7 +167,8 @@ func (m *Machine) decodeAccount(d *Decoder) {
 // MaxAdded returns the most bytes that a client's command can add to its bucket.
 func (c *Command) MaxAdded() int64 { return int64(len(c.Data)+len(c.Attributes)) + c.copied() }
 
-// copied returns how many bytes a new fork copies from a source in another bucket.
+// copied returns how many inherited bytes the fork that c creates must copy, because its source is in another bucket.
+// It returns 0 for any other command.
 func (c *Command) copied() int64 {
 	if c.Op != OpCreate || c.Fork == nil || !c.Fork.Foreign(c.Name) {
 		return 0
@@ -175,9 +176,9 @@ func (c *Command) copied() int64 {
 	return int64(c.Fork.At - min(c.First.Position, c.Fork.At))
 }
 
-// Added returns how many bytes of free quota a command needs, given that Grows is true for it. New attributes or a new
-// stream snapshot need only the amount by which they are larger than the current ones. Added does not modify the
-// machine.
+// Added returns how many bytes of its bucket's quota a command needs. Call it only if Grows is true for the command.
+// New attributes or a new stream snapshot replace the current ones, so they need at most the difference in size. Added
+// does not modify the machine.
 func (m *Machine) Added(c *Command) int64 {
 	s, found := m.streams.Get(c.Name)
 	switch {
@@ -191,13 +192,16 @@ func (m *Machine) Added(c *Command) int64 {
 	return c.MaxAdded()
 }
 
-// addedBySnapshot returns how many bytes of free quota a new stream snapshot needs: its size minus the size of the
-// current snapshot, or 0 if it lets the client shrink the stream by trimming.
+// addedBySnapshot returns how many bytes of quota the new stream snapshot next needs. Normally that is its size minus
+// the size of the current snapshot.
 //
-// That is the case if the snapshot is no larger than the stored bytes that it covers, or if it exceeds the current
-// snapshot by no more than the bytes that it newly covers. Each stored byte thus exempts at most one byte of snapshot
-// from the quota, so a client that never trims can at most double the stream's size. A stream with forks gets no
-// exemption, because trimming it frees nothing.
+// But a client needs a snapshot in order to trim, so a snapshot that lets the client shrink the stream needs no quota.
+// That is so in two cases:
+//   - The new snapshot is no larger than the stored bytes that it covers.
+//   - The snapshot grows by no more than the stored bytes that it covers and the current one does not.
+//
+// Each stored byte thus exempts at most one byte of snapshot from the quota, so a client that never trims can at most
+// double the stream's size. A stream with forks gets no exemption, because trimming it frees nothing.
 func (s *state) addedBySnapshot(next *Published) int64 {
 	var old Published
 	if p := s.readExtra().snapshot; p != nil {
@@ -215,9 +219,12 @@ func (s *state) addedBySnapshot(next *Published) int64 {
 	return added
 }
 
-// Grows reports whether a client's command may increase its bucket's usage. It is false for a duplicate append, for a
-// create of an existing stream (whether that succeeds or not), for a write to a missing or closed stream, and for a
-// stream snapshot or attributes that are no larger than the current ones. Grows does not modify the machine.
+// Grows reports whether a client's command may increase its bucket's usage. It does not modify the machine. It returns
+// false for:
+//   - a duplicate append;
+//   - a create of a stream that already exists, whether or not the create will succeed;
+//   - a write to a missing stream, or an append to a closed one;
+//   - a stream snapshot or attributes that are no larger than the current ones.
 func (m *Machine) Grows(c *Command) bool {
 	if c.Op == OpTransaction {
 		for i := range c.Appends {

@@ -104,9 +104,10 @@ func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool)
 	return Result{}, false
 }
 
-// duplicateResult returns the result for a duplicate append. It has the producer's highest accepted sequence number and
-// the offset after that append, which match the original result unless the producer has appended again since. It has
-// the original record range if the append is one of the producer's last maxRecordRanges appends.
+// duplicateResult returns the result for a duplicate append with sequence number seq.
+//   - Producer and Next describe the producer's latest accepted append. They match the original result, unless the
+//     producer has appended again since.
+//   - Records is the original range if the append is one of the producer's last maxRecordRanges appends.
 func (s *state) duplicateResult(p *producer, seq uint64) Result {
 	return Result{
 		Duplicate: true,

@@ -7,13 +7,15 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// A bucket exists if it is in the cluster's metadata. Each group has a creation fence (a Gate) for each bucket, which
-// says whether streams may be created in it. A group's fence opens lazily, before the bucket's first stream in that
-// group. Deleting a bucket first closes the fences of all groups, and a group refuses to close its fence while it has a
-// stream of the bucket. So no stream is created in a deleted bucket, and no stream is lost by deleting a bucket.
+// A bucket exists if it is in the cluster's metadata. In addition, each group has a creation fence (a Gate) for each
+// bucket, which says whether the group may create streams in that bucket. The fences keep the creation of a stream from
+// racing with the deletion of its bucket:
+//   - A group's fence is opened on demand, just before the group creates its first stream of the bucket.
+//   - Deleting a bucket first closes its fence in every group. So no stream is created in a deleted bucket.
+//   - A group refuses to close the fence while it has a stream of the bucket. So deleting a bucket loses no stream.
 //
-// Each change of a bucket carries an epoch number that is higher than that of the previous change. A fence ignores a
-// change whose epoch is lower than its own, so a delayed command cannot undo a later one.
+// Each change of a bucket carries an epoch, a number that is higher than that of the previous change. A fence stores
+// the epoch of its last change, and ignores a change with a lower one. So a delayed command cannot undo a later one.
 
 // Errors of OpBucket.
 var (
@@ -21,7 +23,7 @@ var (
 	ErrStaleBucket    = errors.New("bucket has changed meanwhile")
 )
 
-// Gate is the state of a creation fence: whether streams may be created in a bucket.
+// Gate is the state of a creation fence, which says whether this group may create streams in a bucket.
 type Gate uint8
 
 // The states of a creation fence.
@@ -31,13 +33,14 @@ const (
 	GateGone // the bucket is deleted: the group removes its fence, which then counts as closed
 )
 
-// Gates is the prefix of the metadata keys of creation fences, followed by the bucket's name. The entry with the bare
-// prefix as its key holds the highest epoch of all removed fences.
+// Gates is the prefix of the metadata keys that store creation fences. A bucket's fence has the key Gates+bucket. The
+// key Gates alone stores the highest epoch of all removed fences. A bucket without a fence counts as closed at that
+// epoch, so a delayed command cannot reopen a deleted bucket.
 const Gates = "gate/"
 
-// BuiltInConfigured is the key of a metadata entry that is written to each group before the built-in bucket gets
-// settings. The entry is not a creation fence: that bucket has none. Its key starts with Gates only because a split
-// copies such entries to the child group.
+// BuiltInConfigured is the key of a metadata entry that is written to each group before the built-in bucket is given
+// settings. Despite its key, the entry is not a creation fence; the built-in bucket has none. The key starts with Gates
+// only so that a split copies the entry to the child group (see inEachGroup).
 const BuiltInConfigured = Gates + DefaultBucket
 
 // fence returns the epoch of a bucket's creation fence, and whether the fence is open.
@@ -59,8 +62,8 @@ func (m *Machine) setFence(bucket string, epoch uint64, gate Gate) {
 	m.metadata.Set(Gates+bucket, metadataEntry{version: m.lastVersion, value: value})
 }
 
-// changeBucket applies OpBucket. It is idempotent. If the result is ErrStaleBucket, its Next.Position holds the fence's
-// current epoch.
+// changeBucket applies OpBucket: it opens, closes or removes the group's creation fence for a bucket. It is idempotent.
+// If it fails with ErrStaleBucket, it returns the fence's current epoch in Result.Next.Position.
 func (m *Machine) changeBucket(c *Command) Result {
 	epoch, open := m.fence(c.Bucket)
 	switch {
@@ -79,8 +82,8 @@ func (m *Machine) changeBucket(c *Command) Result {
 	return Result{}
 }
 
-// maxExamined is the number of streams after which bucketHasStreams stops searching, and assumes that the bucket is not
-// empty.
+// maxExamined bounds the work of bucketHasStreams. After it has examined this many streams of a bucket, it stops and
+// assumes that the bucket is not empty.
 const maxExamined = 1024
 
 // bucketHasStreams reports whether a bucket has visible streams or pending forks at now.
@@ -100,7 +103,9 @@ func (m *Machine) bucketHasStreams(bucket string, now int64) (found bool) {
 	return found
 }
 
-// removeFence removes the creation fence of a deleted bucket, unless the fence belongs to a newer bucket of that name.
+// removeFence removes the creation fence of a deleted bucket. epoch is the fence's current epoch, and deleted is the
+// epoch of the deletion. If the fence's epoch is higher, the fence belongs to a newer bucket of the same name, and
+// stays.
 func (m *Machine) removeFence(bucket string, epoch, deleted uint64) {
 	if epoch > deleted {
 		return

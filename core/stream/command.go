@@ -48,7 +48,7 @@ type Command struct {
 	Attributes []byte    // OpCreate and OpAttributes: normalized JSON, or empty for no attributes
 	Appends    []Command // OpTransaction: the appends, whose payloads are consecutive parts of Data
 
-	// Stream snapshots. A fork inherits the snapshot of its source.
+	// Fields for stream snapshots and trimmed sources. A fork of a trimmed stream inherits that stream's snapshot.
 	Snapshot *Published // OpPublish, and OpCreate of some forks: the snapshot, whose content is at the start of Data
 	Replaces string     // OpPublish: the digest that the current snapshot must have, or empty
 	First    Mark       // OpCreate and OpRetain: the first inherited byte
@@ -74,7 +74,8 @@ type Command struct {
 	Group    uint32   // the child group; for OpReturn, the group that releases the objects
 	AllSlots bool     // OpSplit: all slots move to the new group, instead of half
 
-	// Fields of OpBucket. Name is the stream that is about to be created, if any, and selects the group.
+	// Fields of OpBucket. When a fence is opened for a stream that is about to be created, Name is that stream's name.
+	// It routes the command to the stream's group.
 	Gate        Gate
 	Bucket      string
 	BucketEpoch uint64
@@ -181,9 +182,9 @@ const maxTTL = 1 << 40
 // idle returns the TTL in milliseconds.
 func (l Expiry) idle() int64 { return min(l.TTL, maxTTL) * 1000 }
 
-// Slack returns how many milliseconds a stream outlives its sliding TTL. Reads renew the TTL at most once in that
-// period, so the latest read can be this much later than the recorded one. Without the slack, the stream could expire
-// too early.
+// Slack returns how many milliseconds a stream outlives its sliding TTL. To limit writes to the log, reads record a
+// renewal at most once in that period. So the latest read can be this much later than the recorded one. Without the
+// slack, the stream could expire too early.
 func (l Expiry) Slack() int64 { return l.idle() / slackShare }
 
 // Forever returns the expiry of a stream that never expires.
@@ -201,8 +202,9 @@ type Fork struct {
 	Ref       string // unique string that identifies this fork's reference to its source
 }
 
-// CurrentTail is the position in Fork.Requested if the request had no Stream-Fork-Offset. A retry of such a request
-// matches the existing fork wherever that diverges, because the source's tail may have moved since the first attempt.
+// CurrentTail is a special position in Fork.Requested. It means that the request had no Stream-Fork-Offset, and so
+// asked to fork at the source's tail. The tail may move between that request and a retry. So a retry matches the
+// existing fork, whatever position that fork diverges at.
 const CurrentTail = math.MaxUint64
 
 // Flush lists the stream ranges that a new cold object contains.

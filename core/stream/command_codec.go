@@ -47,9 +47,9 @@ const (
 
 	tagCondition = 40
 
-	// tagLevel replaces tagAt in an OpUpgrade to a feature version above 1. Under tagAt, release 0.2 would accept a
-	// version that it does not support, and then apply the rest of the log by its old rules. It does not know tagLevel,
-	// so it refuses the command instead.
+	// tagLevel encodes the target of an OpUpgrade to feature version 2 or higher. Lower versions use tagAt. The
+	// separate tag stops release 0.2, which refuses a command with an unknown tag. If it got such a version under
+	// tagAt, it would accept the upgrade, and then apply the rest of the log by its old rules.
 	tagLevel = 50
 
 	tagSeqSpan = 55
@@ -146,7 +146,8 @@ func appendOptional(dst []byte, c *Command) []byte {
 	return dst
 }
 
-// atField returns the field that tagAt encodes. The format uses one tag for three fields, and the operation selects one.
+// atField returns the field of c that is encoded under tagAt. Three fields share this tag, and c.Op decides which one
+// is meant.
 func (c *Command) atField() *uint64 {
 	switch c.Op {
 	case OpUpgrade:

@@ -14,9 +14,11 @@ var ErrPrecondition = errors.New("precondition failed")
 // AnyTag in a Condition matches every entity tag.
 const AnyTag = "*"
 
-// Condition makes an append, a delete or a change of attributes depend on an entity tag: the stream's tag, or for
-// OpAttributes the tag of its attributes. The state machine compares tags as text. Replicas that formatted tags
-// differently would reach different results, so the formats cannot change without a new feature version.
+// Condition holds the If-Match and If-None-Match entity tags (ETags) of a command. An append or a delete compares them
+// with the stream's tag. OpAttributes compares them with the tag of the stream's attributes.
+//
+// The state machine compares tags as text. Replicas that formatted tags differently would reach different results, so
+// the tag formats cannot change without a new feature version.
 type Condition struct {
 	Match     []string // if not empty, the current tag must be one of these
 	NoneMatch []string // the current tag must be none of these
@@ -45,7 +47,8 @@ type Version struct {
 	Closed      bool
 }
 
-// Tag returns the version's entity tag. A read of the whole stream has the same tag.
+// Tag returns the version's entity tag (ETag). It equals the ETag of a response that has the whole stream at this
+// version.
 func (v Version) Tag() string {
 	tag := strconv.AppendUint(append(make([]byte, 0, 48), '"'), v.Incarnation, 10)
 	tag = strconv.AppendUint(append(tag, ":0:"...), v.Tail, 10)
@@ -65,9 +68,9 @@ func AttributesTag(incarnation uint64, attributes string) string {
 	return fmt.Sprintf(`"%d:a:%x"`, incarnation, sum[:16])
 }
 
-// Version returns the version of the stream at offset r.Next. r must be the result of a create, an append, a change of
-// attributes, or a failed condition. ok is false if the result lacks the incarnation, which happens only with a leader
-// of release 0.2.
+// Version returns the version that the stream had when its tail was r.Next. r must be the result of a create, an
+// append, a change of attributes, or a command whose Condition failed. ok is false if r does not tell the stream's
+// incarnation. That happens only if a leader of release 0.2 produced r.
 func (r *Result) Version() (v Version, ok bool) {
 	v = Version{r.Next.Incarnation, r.Next.Position, r.Closed}
 	if r.Info != nil {
@@ -76,12 +79,12 @@ func (r *Result) Version() (v Version, ok bool) {
 	return v, v.Incarnation != LegacyIncarnation
 }
 
-// versioned sets r.Info in the result of an append if Result.Version cannot take the stream's current incarnation from
-// r.Next. That is the case for a stream migrated from release 0.1, and for a fork or a restored stream that has not
-// grown yet.
+// versioned prepares the result of an append for Result.Version, which needs the stream's current incarnation. Usually
+// r.Next carries that incarnation. If r.Next carries another one, versioned supplies the current one in r.Info. That
+// happens for a stream migrated from release 0.1, and for a fork or a restored stream that has not grown yet.
 //
-// An append without bytes always gets an Info. That distinguishes its result from one of release 0.2, in which Next may
-// have the wrong incarnation.
+// The result of an append without bytes (grew is false) always gets an Info. That distinguishes it from a result of
+// release 0.2, in which Next may have the wrong incarnation.
 func (s *state) versioned(r Result, grew bool) Result {
 	if !grew || s.history != nil && r.Next.Incarnation != s.present() {
 		r.Info = s.infoPointer()

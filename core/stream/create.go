@@ -84,7 +84,8 @@ func (m *Machine) newState(c *Command) *state {
 	return s
 }
 
-// replaceable reports whether a new stream may take the name.
+// replaceable reports whether a new stream may replace s under the same name. That is so if s has expired, is not
+// soft-deleted, and has no forks.
 func (s *state) replaceable(now int64) bool {
 	return len(s.refs()) == 0 && !s.deleted && (s.expiredAt != 0 || s.expired(now))
 }

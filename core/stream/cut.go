@@ -23,17 +23,20 @@ type Cut struct {
 
 // Base identifies the previous checkpoint, which an incremental cut extends. The zero value requests a full cut.
 type Base struct {
-	// Index is a log index up to which the checkpoint has all changes.
+	// Index is a log index. The checkpoint includes all changes up to this index.
 	Index uint64
-	// Committed is true if the group's state already records the location of all bytes that the checkpoint flushed.
-	// That is not known for another leader's checkpoint. If it is false, the cut also includes the streams that were
-	// flushed after Index.
+	// A checkpoint writes unflushed bytes to cold objects, and an OpFlush later records their locations in the group's
+	// state. Committed is true if that has happened for all bytes of this checkpoint. It is not known for another
+	// leader's checkpoint. If Committed is false, the cut also includes the streams that were flushed after Index,
+	// because the state and the checkpoint may have different locations for their bytes.
 	Committed bool
 }
 
 // Cut returns a view of the current state, from which a checkpoint can be written. Like Freeze, it takes constant time.
-// The view has only the streams that changed since the given base, or all streams if those changes are unknown. The
-// caller must release it.
+// The caller must release the cut.
+//
+// base identifies the previous checkpoint. Cut.Each visits only the streams that changed since that checkpoint. If the
+// machine cannot tell which streams those are, the cut is full, and Each visits all streams.
 func (m *Machine) Cut(base Base) *Cut {
 	return &Cut{
 		Full: base.Index == 0 || base.Index < m.streams.stampFloor || base.Index > m.clock, Pending: m.pending.Len() > 0,
@@ -41,18 +44,21 @@ func (m *Machine) Cut(base Base) *Cut {
 	}
 }
 
-// Next returns the Base for the following checkpoint. It is valid once this checkpoint is stored, and the locations of
-// the bytes that it flushed are committed to the log.
+// Next returns the Base to pass to Machine.Cut for the following checkpoint. Use it only after both have happened:
+//   - This checkpoint is stored.
+//   - The locations of the bytes that this checkpoint flushed are committed to the log.
 func (c *Cut) Next() Base { return Base{c.snapshot.clock, true} }
 
-// differs reports whether a stream may have changed since the checkpoint that b identifies. changedAt and flushedAt are
-// the log indexes of the stream's last change and last flush.
+// differs reports whether a stream may have changed since the checkpoint that b identifies, so that the next checkpoint
+// must include it. changedAt and flushedAt are the log indexes of the stream's last change and last flush. A stream
+// with unflushed bytes always counts as changed.
 func (b Base) differs(changedAt, flushedAt uint64, unflushed bool) bool {
 	return changedAt > b.Index || unflushed || !b.Committed && flushedAt > b.Index
 }
 
-// At sets the log index of the last applied command, for a machine that was read from a portable Raft snapshot. Such a
-// snapshot has no log indexes, so changes up to the given index count as unknown. At has no effect on other machines.
+// At tells the machine the log index of its last applied command. Call it after reading a portable Raft snapshot, which
+// does not store log indexes. The machine cannot tell when a stream changed before the given index, so a Cut with an
+// earlier base is full. At does nothing if the machine already has a log index.
 func (m *Machine) At(index uint64) {
 	if m.clock == 0 {
 		m.clock, m.streams.stampFloor = index, index
@@ -88,7 +94,8 @@ func (c *Cut) Each(visit func(Changed) bool) error {
 	return t.err()
 }
 
-// Unflushed returns at most limit of the stream's unflushed bytes, omitting those before the given position.
+// Unflushed returns up to limit of the stream's unflushed bytes. They start at position from, or at the first unflushed
+// byte if that is later.
 func (s *Changed) Unflushed(from uint64, limit int64) FlushCandidate {
 	return s.state.flushCandidate(max(from, s.state.flushed()), limit)
 }
@@ -104,7 +111,8 @@ func (s *Changed) Entry(dst []byte, extents []Extent) []byte {
 	return flushed.append(dst)
 }
 
-// Empty reports whether no stream has changed since the previous checkpoint. It is false for a full cut.
+// Empty reports whether the checkpoint has no streams to write: none has changed since the previous checkpoint, and
+// none has unflushed bytes. It is always false for a full cut.
 func (c *Cut) Empty() bool {
 	t := c.snapshot.streams
 	return !c.Full && !c.base.differs(t.changed, t.flushStamp, c.unflushed)
@@ -113,7 +121,7 @@ func (c *Cut) Empty() bool {
 // Streams is how many streams the group has.
 func (c *Cut) Streams() int { return c.snapshot.streams.Len() }
 
-// Time returns the time of the last command that the cut includes, in Unix milliseconds.
+// Time returns the time of the last successful command that the cut includes, in Unix milliseconds.
 func (c *Cut) Time() int64 { return int64(c.snapshot.counters[4]) }
 
 // Newest returns the highest incarnation that the group has allocated.

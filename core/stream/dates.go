@@ -11,8 +11,9 @@ type Dated struct {
 	Tail uint64
 }
 
-// maxDates bounds the Dated values that a stream keeps for retention by age. When the oldest is dropped, the bytes that
-// it covered get the time of the next one, and so count as younger than they are.
+// maxDates is the most Dated values that a stream keeps. Retention by age uses them to tell how old bytes are. At the
+// limit, the oldest value is dropped. The bytes that it described then get the time of the next value, and so count as
+// younger than they are.
 const maxDates = 32
 
 // date applies OpDate: it records the stream's current tail and the time, for retention by age. It does nothing if the
@@ -36,7 +37,7 @@ func (m *Machine) date(c *Command) Result {
 	return Result{}
 }
 
-// forgetDates drops the recorded times (see Dated) that apply only to trimmed bytes.
+// forgetDates drops the Dated values that describe only trimmed bytes. Retention by age no longer needs them.
 func (r *extraFields) forgetDates() {
 	r.dates = slices.DeleteFunc(slices.Clone(r.dates), func(d Dated) bool { return d.Tail <= r.first.Position })
 }

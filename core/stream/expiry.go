@@ -10,9 +10,9 @@ import (
 // An expired stream is invisible to clients, and its name can be reused. Its state is still kept for a grace period,
 // because the leader's clock may be wrong. If the clock is corrected in that time, the stream becomes visible again.
 
-// clockCorrection is the threshold, in milliseconds, above which a backward step of time counts as a clock correction.
-// Smaller steps are normal: commands are timestamped before they are ordered in the log, and the clocks of leaders
-// differ.
+// clockCorrection is a number of milliseconds. If the time goes back by more than this between commands, the machine
+// concludes that a wrong clock was corrected. Smaller backward steps are normal: commands are timestamped before they
+// are ordered in the log, and the clocks of leaders differ.
 const clockCorrection = 60 * 1000
 
 // expire applies OpExpire: it records whether a stream has expired, and removes it after its grace period. It does
@@ -29,8 +29,9 @@ func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 	return Result{}, events
 }
 
-// recordExpiry records whether a stream has expired at now. An expired stream stays expired for later commands, even if their
-// times are slightly earlier. Only a clock correction undoes the expiry.
+// recordExpiry updates s.expiredAt, which records whether the stream has expired. It returns the current version of s.
+// Once the expiry is recorded, later commands treat the stream as expired even if their timestamps are slightly
+// earlier. Only a clock correction (see clockCorrection) undoes the expiry.
 func (m *Machine) recordExpiry(s *state, now int64, events []Event) (*state, []Event) {
 	if !s.expiryOutdated(now) {
 		return s, events
@@ -52,7 +53,9 @@ func (m *Machine) recordExpiry(s *state, now int64, events []Event) (*state, []E
 	return s, events
 }
 
-// expiryOutdated reports whether the recorded expiry of a stream is out of date at now.
+// expiryOutdated reports whether s.expiredAt must be updated at time now. That is so in two cases:
+//   - The stream has expired, but that is not recorded yet.
+//   - The expiry is recorded, but the clock has since been set back by more than clockCorrection.
 func (s *state) expiryOutdated(now int64) bool {
 	switch {
 	case s.deleted || s.pending:
@@ -63,9 +66,9 @@ func (s *state) expiryOutdated(now int64) bool {
 	return s.expiredAt-now > clockCorrection
 }
 
-// grace returns the stream's grace period in milliseconds: its TTL or its planned lifetime, capped at maxGrace. An
-// expired stream is thus kept no longer than it was meant to live, so that expired streams take no more space than live
-// ones.
+// grace returns the stream's grace period in milliseconds, which is at most maxGrace. For a stream with a TTL, the
+// period is that TTL. For a stream with a fixed expiry time, it is the time from creation to expiry. An expired stream
+// is thus kept no longer than it was meant to live, so that expired streams take no more space than live ones.
 func (s *state) grace(maxGrace int64) int64 {
 	own := s.expiry.idle()
 	if s.expiry.ExpiresAt != 0 {
@@ -102,16 +105,17 @@ func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 	return floor, nil
 }
 
-// AllOffsets, as a stream's position in the map passed to Renew, invalidates all offsets of that stream.
+// AllOffsets is a special position for the unsureFrom argument of Renew. It makes Renew invalidate all existing offsets
+// of the stream.
 const AllOffsets = math.MaxUint64
 
-// Renew prepares a restored state for new writes. All new streams, and the offsets of all bytes that are appended from
-// now on, get incarnations above floor. Offsets up to each stream's tail stay valid, and the offsets of bytes that the
-// restore has lost are never reused.
+// Renew prepares a restored state for new writes. A restore may lose the last bytes of a stream, and new bytes at the
+// same positions must not get the offsets of the lost ones. So all new streams, and the offsets of all bytes that are
+// appended from now on, get incarnations above floor. Offsets up to each stream's tail stay valid.
 //
-// unsureFrom lists the streams whose last bytes may never have been committed, each with the position at which those
-// bytes start. These bytes get new offsets too, because clients of the original cluster may have seen other bytes at
-// the same positions.
+// unsureFrom lists the streams whose last bytes the original cluster may never have committed. It maps each stream to
+// the position at which those bytes start. Those bytes get new offsets too, because clients of the original cluster may
+// have seen other bytes at the same positions.
 func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
 	m.update(func(*state) bool { return true }, func(s *state) {
@@ -128,9 +132,10 @@ func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	})
 }
 
-// deadlines is a min-heap of the times at which cached streams may expire or reach the end of their grace period. The
-// time in the heap may be earlier than the stream's real deadline but not later, because renewing a TTL only postpones
-// the deadline. After an event that breaks this rule, such as a clock correction, the renew method rebuilds the heap.
+// deadlines is a min-heap of the times at which cached streams expire or reach the end of their grace period. A time in
+// the heap may be earlier than the stream's real deadline, because renewing a TTL does not update the heap. That is
+// harmless: Machine.Due checks the stream, and pushes it back. But a time must never be later than the real deadline. A
+// clock correction, for example, can break this rule; the renew method then rebuilds the heap.
 type deadlines struct {
 	lazyQueue[deadline]
 	late   bool  // a clock correction has changed an expiry: times in the heap may be later than the real deadlines
@@ -151,8 +156,8 @@ func (d *deadlines) watch(s *state) {
 	}
 }
 
-// renew rebuilds the heap if some of its times may be later than the real deadlines: after a clock correction, or if
-// the maximum grace period was reduced.
+// renew rebuilds the heap if some of its times may be later than the real deadlines. That can happen after a clock
+// correction, and after the maximum grace period (the argument grace) was reduced.
 func (d *deadlines) renew(m *Machine, now, grace int64) {
 	if d.grace = max(d.grace, grace); !d.late && d.grace == grace && d.newest-now <= clockCorrection {
 		return
@@ -180,7 +185,8 @@ func (d *deadlines) unwatch(m *Machine, s *state) {
 	}
 }
 
-// expires returns the stream that a deadline belongs to, or nil if the stream was deleted or has left the cache.
+// expires returns the stream that the heap entry e refers to. It returns nil if the entry is obsolete, because the
+// stream was deleted or is no longer cached.
 func (m *Machine) expires(e deadline) *state {
 	if s, ok := m.streams.cached(e.name); ok && s.id == e.id && !s.deleted {
 		return s
@@ -226,7 +232,8 @@ func (q *lazyQueue[T]) push(e T) { q.entries = append(q.entries, e) }
 // shift drops the oldest entry.
 func (q *lazyQueue[T]) shift() { q.entries = q.entries[1:] }
 
-// died records that n more entries are obsolete. If enough are, it removes them all and returns true.
+// died records that n more entries have become obsolete. Once enough entries are obsolete (see lazyQueue), it removes
+// all those for which alive returns false. It reports whether it did so.
 func (q *lazyQueue[T]) died(n int, alive func(T) bool) (swept bool) {
 	q.dead += n
 	if q.dead < sweepFrom || 2*q.dead < len(q.entries) {

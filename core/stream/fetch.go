@@ -46,8 +46,8 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 	return f
 }
 
-// fetch adds a stream and its internal streams to the entries that f will read, except those that are already cached. f
-// may be nil.
+// fetch adds a stream to the entries that f will read, together with the internal streams that belong to it. It skips
+// entries that are already cached. If f is nil and there is something to read, it returns a new Fetch.
 func (m *Machine) fetch(f *Fetch, name Name) *Fetch {
 	if m.streams.disk == nil || name == "" {
 		return f
@@ -134,9 +134,9 @@ func (m *Machine) Admit(f *Fetch) bool {
 	return true
 }
 
-// scanned records which key ranges of the index were already searched for streams that need an OpExpire. These ranges
-// need no second search, because the streams that were found stay in the deadline heap until a spill drops them from
-// the cache.
+// scanned records which key ranges of the index FetchDue has already searched for streams that need an OpExpire. The
+// next FetchDue skips these ranges, because the streams in them are already in the deadline heap. A spill may drop
+// those streams from the cache and the heap, so a spill resets this record.
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan

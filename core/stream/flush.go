@@ -6,16 +6,19 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// flush applies OpFlush: it records that ranges are stored in a cold object. A range is accepted only if its stream
-// still exists, and the range either starts where the stream's flushed bytes end, or exactly replaces earlier flushed
-// ranges. A rejected range remains as unused space in the object. An object without any accepted range becomes garbage
+// flush applies OpFlush: it records that ranges of streams are stored in a cold object. It accepts a range only if the
+// range's stream still exists, and one of these holds:
+//   - The range starts where the stream's flushed bytes end.
+//   - The range exactly replaces earlier flushed ranges, as after a compaction.
+//
+// A rejected range remains as unused space in the object. An object without any accepted range becomes garbage
 // immediately.
 //
-// Object numbers must increase. If the number is not above that of every earlier flush, as in a repeated command, all
-// ranges are rejected: the object may have become garbage and been deleted meanwhile.
-//
-// All ranges are also rejected if the object got its number in an earlier Raft term than the one in which the command
-// was committed. The leader of a term in between may have considered the object abandoned.
+// In two cases flush rejects all ranges, because the object may no longer exist:
+//   - The object's number is not above that of every earlier flush, as in a repeated command. The object may have
+//     become garbage and been deleted meanwhile.
+//   - The object got its number in an earlier Raft term than that of the command's log entry. The leader of a term in
+//     between may have considered the object abandoned.
 func (m *Machine) flush(c *Command) Result {
 	f := c.Flush
 	if m.KnowsObject(f.Object) {
@@ -101,8 +104,11 @@ func (s *Snapshot) ObjectSize(id uint64) int64 {
 // Objects returns the numbers of the cold objects that the state references, in ascending order.
 func (s *Snapshot) Objects() []uint64 { return s.objects.Keys() }
 
-// Needs reports whether the given incarnation of a stream exists, even if only for its forks, and still stores all
-// bytes from the given position on. A damaged index can also make it return false, so check Err in that case.
+// Needs reports whether the state still needs a stream's bytes from the given position on. That is so if both hold:
+//   - The stream exists with the given incarnation. A soft-deleted stream counts.
+//   - No trim has freed bytes at or after that position.
+//
+// A damaged index can also make Needs return false, so check Err after a false result.
 func (s *Snapshot) Needs(name Name, id, from uint64) bool {
 	st, ok := s.streams.Get(name)
 	return ok && st.id == id && st.readExtra().start.Position <= from
@@ -125,9 +131,10 @@ func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 	})
 }
 
-// EachFlushedTo calls visit in name order with every stream that has ranges in the given objects, and possibly with
-// other streams, until visit returns false. The argument of visit is valid only during that call. Index tables that are
-// older than all the objects cannot refer to them, and are skipped.
+// EachFlushedTo calls visit with every stream that has flushed ranges in the given objects, in name order, until visit
+// returns false. It may visit other streams too. The argument of visit is valid only during that call.
+//
+// To save time, it skips the index tables that are older than all the objects, because these cannot refer to them.
 func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) bool) {
 	since := s.clock
 	for id := range objects {
@@ -156,10 +163,11 @@ func (f *Flushed) describe(s *state) *Flushed {
 }
 
 // Each group numbers its own cold objects, with the leader's term in the upper bits and a counter in the lower bits.
-// After a split, the child's streams have bytes in objects that other groups created. The child refers to such an
-// object by adding the creator's group number in the highest bits. The same object thus has different numbers in
-// different groups, and a number is meaningful only together with the group whose state, read plan or table contains
-// it.
+//
+// After a split, the child's streams have bytes in objects that other groups created. To refer to such an object, the
+// child puts the creator's group number into the highest bits of the object's number. So the same object has different
+// numbers in different groups. To interpret a number from a state, a read plan or a table, you must know which group
+// that came from.
 
 // ObjectTermShift is the bit position of the Raft term in a cold object's number.
 const ObjectTermShift = 32

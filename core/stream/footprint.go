@@ -107,8 +107,9 @@ func (t *streamSet) set(s *state) *state {
 	return old
 }
 
-// beginChange subtracts a stream entry's memory from t.excess, because the current command may change the entry's size.
-// endCommand adds the new size. If an entry changes outside of a command, t.excess is corrected by the next spill.
+// beginChange must be called before a command changes a stream entry, whose size may then change. It subtracts the
+// entry's current size from t.excess, and endCommand later adds the new size. Outside of a command it does nothing; the
+// next spill then corrects t.excess.
 func (t *streamSet) beginChange(s *state) {
 	if t.inCommand && !s.changing {
 		t.excess.add(s, -1)
@@ -116,7 +117,8 @@ func (t *streamSet) beginChange(s *state) {
 	}
 }
 
-// endCommand undoes beginChange: it adds the new size of each entry that the command may have changed to t.excess.
+// endCommand adds the memory of each entry that the command may have changed to t.excess, at the entry's new size.
+// beginChange had subtracted the old size.
 func (t *streamSet) endCommand() {
 	for _, s := range t.changing {
 		if s.changing {

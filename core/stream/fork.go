@@ -22,8 +22,9 @@ import (
 // Removing a fork puts its reference into its group's outbox. OpRelease then drops the reference in the source's group,
 // and OpSettle clears the outbox entry.
 
-// retain applies OpRetain: it adds the fork's reference c.Ref to the source. Repeating a granted request succeeds even
-// if the source was deleted or trimmed since, because two nodes that complete the same fork must get the same answer.
+// retain applies OpRetain: it records a fork's reference, c.Ref, in the source stream. If the source already has that
+// reference, the command succeeds even if the source was deleted or trimmed since. This is needed because two nodes may
+// complete the same fork, and both must get the same answer.
 func (m *Machine) retain(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if ok && slices.Contains(s.refs(), c.Ref) {
@@ -83,8 +84,9 @@ func (m *Machine) activate(c *Command, events []Event) (Result, []Event) {
 	return Result{Created: true, Next: s.at(s.tail), Closed: s.closed, Info: s.infoPointer()}, events
 }
 
-// abandon applies OpAbandon: it removes a pending fork. The fork's reference to its source is still queued for release,
-// because an earlier OpRetain may have succeeded although its answer was lost.
+// abandon applies OpAbandon: it removes a pending fork. The removal puts the fork's reference into the outbox, as for
+// any other fork. That is needed because the source may have the reference: an earlier OpRetain may have succeeded
+// although its answer was lost.
 func (m *Machine) abandon(c *Command) Result {
 	s, ok := m.streams.Get(c.Name)
 	if ok && s.pending && s.fork.Ref == c.Ref {
@@ -93,9 +95,11 @@ func (m *Machine) abandon(c *Command) Result {
 	return Result{}
 }
 
-// cancelFork handles the deletion of a pending fork. No client has seen the fork, so the result is ErrNotFound, and the
-// fork is removed so that it cannot appear later. Below feature version 3 it cannot be cancelled: the result is
-// ErrPending, and the client must retry.
+// cancelFork handles an OpDelete of a pending fork. It removes the fork, so that the fork cannot become visible later.
+// The result is ErrNotFound, because no client has seen the fork.
+//
+// The fork is not cancelled below feature version 3, or if the command has a condition or an identity. The result is
+// then ErrPending, and the client must retry.
 func (m *Machine) cancelFork(c *Command) Result {
 	if m.level < 3 || c.conditional() || c.hasIdentity() {
 		return Result{Err: ErrPending}
@@ -115,9 +119,9 @@ func (f *Fork) clone() *Fork {
 	return &c
 }
 
-// DetachForks rescues the forks that Reconcile would drop because their source lacks the inherited bytes. If such a
-// fork has bytes of its own, it becomes an ordinary stream that starts at its first own byte and keeps its offsets.
-// DetachForks returns the names of these streams, except soft-deleted ones.
+// DetachForks rescues forks whose inherited bytes a restore has lost. Reconcile would drop such a fork. If the fork has
+// bytes of its own, DetachForks turns it into an ordinary stream that starts at its first own byte. The offsets of
+// those bytes stay valid. DetachForks returns the names of the rescued streams, except soft-deleted ones.
 //
 // Call it before Reconcile, with the same groups.
 func DetachForks(groups []*Machine, place func(Name) int) []Name {
@@ -136,9 +140,11 @@ type detachment struct {
 	detached []Name
 }
 
-// keep turns a fork into an ordinary stream if its inherited bytes are lost, and reports whether Reconcile will keep
-// the stream. It handles the fork's source first: if the source is itself such a fork, it loses its inherited bytes,
-// which this fork may need.
+// keep reports whether the named stream will survive Reconcile. If the stream is a fork that has lost its inherited
+// bytes but has bytes of its own, keep first rescues it by turning it into an ordinary stream.
+//
+// keep handles a fork's source before the fork. The source may be a fork that needs rescuing too. It then loses its own
+// inherited bytes, which this fork may have needed.
 func (d *detachment) keep(name Name) bool {
 	m := d.groups[d.place(name)]
 	s, ok := m.streams.Get(name)
@@ -161,7 +167,8 @@ func (d *detachment) keep(name Name) bool {
 	return true
 }
 
-// detach turns a fork into an ordinary stream by trimming its inherited bytes.
+// detach turns a fork whose inherited bytes are lost into an ordinary stream. The stream then behaves as if the
+// inherited bytes had been trimmed.
 func (m *Machine) detach(s *state) {
 	own, r := s.begin(), s.editExtra()
 	s.fork, r.start, r.before = nil, own, 0

@@ -14,8 +14,8 @@ import (
 //
 // Both commands may be repeated. The copy is trimmed and removed with its fork.
 
-// originSeparator separates the two parts of Fork.Ref once a fork has detached from its source by copying the inherited
-// bytes: the original Ref, and the name of the former source.
+// originSeparator separates two parts of Fork.Ref. When a fork switches to its private copy of the inherited bytes
+// (OpDetach), its Ref becomes the original Ref, this separator, and the name of the former source.
 const originSeparator = "\x00"
 
 // Foreign reports whether the fork's source is in another bucket than the fork. name is the fork's name.
@@ -101,8 +101,8 @@ func (m *Machine) copyChunk(c *Command) Result {
 	return Result{}
 }
 
-// copyOf returns the internal stream that holds a cross-bucket fork's copy of its inherited bytes, ready for
-// modification. It creates that stream if necessary.
+// copyOf returns the internal stream that holds the private copy of the bytes that the fork s inherits from another
+// bucket. It creates that stream if necessary. The caller may modify the result.
 func (m *Machine) copyOf(s *state) (*state, error) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
 		return m.mutable(dst), nil
@@ -141,8 +141,8 @@ func (m *Machine) detachFork(c *Command, events []Event) (Result, []Event) {
 	return m.activate(c, events)
 }
 
-// adoptCopy makes dst, the complete copy of the bytes that fork s inherits, the new source of s. It queues the release
-// of the reference to the former source.
+// adoptCopy makes the fork s read its inherited bytes from dst, its private copy of them. The copy must be complete.
+// The fork's reference to its former source goes into the outbox, to be released.
 func (m *Machine) adoptCopy(s, dst *state) {
 	m.queueRelease(s.fork)
 	f := *s.fork
@@ -151,9 +151,9 @@ func (m *Machine) adoptCopy(s, dst *state) {
 	m.trimCopy(s)
 }
 
-// adoptCopies switches each cross-bucket fork to its private copy of the inherited bytes, if that copy is complete. It
-// is for a state that was rebuilt from checkpoints: the checkpoint of the source's group may be newer than the fork's,
-// and no longer have the source.
+// adoptCopies makes each fork of a stream in another bucket read from its private copy of the inherited bytes. It skips
+// a fork whose copy is incomplete. Call it on a state that was rebuilt from checkpoints, where the original source may
+// be gone: the checkpoint of the source's group may be newer than that of the fork's group.
 func (m *Machine) adoptCopies() {
 	m.updateRetained(func(s *state) bool { return s.fork != nil && s.fork.Foreign(s.name) }, func(s *state) {
 		dst, ok := m.streams.Get(s.name.forkCopy())
@@ -224,7 +224,9 @@ func (c *Chunk) Add(parts [][]byte, ends []uint64) {
 	}
 }
 
-// Full reports whether the chunk completes the copy, or has a whole record and at least size bytes.
+// Full reports whether the chunk is ready to be sent. That is so in two cases:
+//   - The chunk reaches the end of the inherited bytes.
+//   - The chunk has at least size bytes, and contains the end of a record.
 func (c *Chunk) Full(size int) bool { return c.End() == c.To || len(c.ends) > 0 && len(c.data) >= size }
 
 // Command returns an OpCopy with the chunk's bytes up to the last record boundary. Call it only if Full returns true.
@@ -240,10 +242,12 @@ func (c *Chunk) Command(name Name, ref string) *Command {
 	return command
 }
 
-// The methods below find the streams that remain of a deleted bucket. They do not modify the machine.
+// The methods below help to clean up after a deleted bucket: they find its remaining streams, and the forks that still
+// read them. They do not modify the machine.
 
-// Leftovers returns at most limit streams of a bucket that clients can no longer see. It returns expired streams, and
-// of the soft-deleted streams only the first.
+// Leftovers returns at most limit streams of a bucket that still exist, but that clients can no longer see. These are
+// expired streams and soft-deleted streams. The result has at most one soft-deleted stream, which is enough to show
+// that forks still read from the bucket.
 func (m *Machine) Leftovers(bucket string, now int64, limit int) (found []Info) {
 	pinned := false
 	m.streams.Ascend(Name(bucket+"/"), func(name Name, s *state) bool {

@@ -66,8 +66,9 @@ func deriveIdentity(name Name, created int64, salt uint64) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// assignIdentity stores an identity in a new stream if the creator supplied one, or if the derived one may not be
-// unique.
+// assignIdentity decides the identity of a new stream. Most streams store none, and derive it from their name and
+// creation time. The stream stores an identity in two cases: the creator supplied one, or a removed stream may have had
+// the same derived identity.
 func (m *Machine) assignIdentity(s *state, c *Command) {
 	switch {
 	case c.Identity != "":
@@ -77,8 +78,9 @@ func (m *Machine) assignIdentity(s *state, c *Command) {
 	}
 }
 
-// retireIdentity records the creation time of a removed stream. A later stream with the same name and creation time
-// would derive the same identity, so assignIdentity checks this time and stores a different one.
+// retireIdentity keeps the identity of a removed stream from being reused. A later stream with the same name and
+// creation time would derive the same identity. So m.removed records the latest creation time of the removed streams
+// that had a derived identity. assignIdentity gives a different identity to a stream that is not newer than that.
 func (m *Machine) retireIdentity(s *state) {
 	if m.level >= IdentityLevel && s.storedIdentity() == "" && !s.name.IsSnapshot() && !s.name.isForkCopy() {
 		m.removed = max(m.removed, s.created)

@@ -14,8 +14,11 @@ import (
 )
 
 // The index holds the entries of idle streams on disk (docs/internals/formats/index.md). It is a stack of immutable
-// tables, so it can be shared without copying: with Raft snapshots, and between the parent and the child of a split.
-// Each replica has its own index, and no result depends on whether an entry is in the index or in memory.
+// tables. A Raft snapshot can therefore share the tables without copying them, and so can the parent and the child of a
+// split.
+//
+// Each replica has its own index, and decides for itself when to spill. That is safe because a command has the same
+// result whether a stream's entry is in the index or in memory.
 
 // ErrIndex says that a table of the index is damaged or cannot be read.
 var ErrIndex = errors.New("the stream index cannot be read")
@@ -147,8 +150,8 @@ func (d *Decoder) row(name Name, types *mediaTypes) *state {
 	return s
 }
 
-// stampOf takes a value that appendRow encoded. It returns the log index of the stream's last change or flush, and
-// whether the value is a tombstone.
+// stampOf takes a value that appendRow encoded. It returns the stream's stamp: the log index of its last change or last
+// flush, whichever is later. absent is true if the value is a tombstone.
 func stampOf(value []byte) (stamp uint64, absent bool) {
 	d := Decoder{buf: value}
 	stamp = max(d.Uvarint(), d.Uvarint())

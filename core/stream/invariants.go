@@ -28,9 +28,9 @@ type progress struct {
 	closed, deleted                   bool
 }
 
-// remainder holds the group's counters, minus the part that the cached streams account for. What remains is the part of
-// the streams that are only in the index. It stays the same during a command, unless the command loads such a stream
-// into the cache.
+// remainder holds the group's totals minus the contributions of the cached streams. So it equals the totals of the
+// streams that are only in the index. A command must leave the remainder unchanged, unless the command loads such a
+// stream into the cache.
 type remainder struct {
 	streams, expired, internal int
 	visible, bytes             int64 // of all buckets
@@ -51,7 +51,7 @@ func (m *Machine) observe(c *Command) (o observation) {
 	return o
 }
 
-// add adds the machine's counters to r, and subtracts the part that its cached streams account for.
+// add adds the remainder of m to r: it adds the machine's totals, and then subtracts each cached stream from them.
 func (r *remainder) add(m *Machine) {
 	r.streams, r.expired, r.internal = r.streams+m.streams.count, r.expired+m.local.expired, r.internal+m.local.internal
 	m.accounts.Scan(func(_ string, a *account) bool {

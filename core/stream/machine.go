@@ -53,7 +53,7 @@ type object struct {
 	sharers int // number of child groups that also reference it
 	size    int64
 
-	// The following are derived from the streams, and used for compaction.
+	// The following fields can be recomputed from the streams. Compaction of cold objects uses them.
 	bytes int64  // total size of the referenced ranges
 	names int64  // sum over those ranges of the length of the stream's name
 	since uint64 // every stream with a range in it was changed or flushed at this log index or later
@@ -82,8 +82,10 @@ func NewMachine(group uint32) *Machine {
 	return &Machine{generation: 1, share: slot.All(), parent: group, lastStream: uint64(group), level: Level}
 }
 
-// SkipIncarnations advances the incarnation counter beyond any value that an earlier process can have used. It is for a
-// group that stores nothing across restarts. The argument is the start time of this process in Unix milliseconds.
+// SkipIncarnations is for a group that stores nothing across restarts, and so does not know which incarnations an
+// earlier process used. It derives the incarnation counter from time, the start time of this process in Unix
+// milliseconds. It skips one incarnation for each 100 ms. So no incarnation is reused, unless the group allocated more
+// than ten a second on average in the earlier process.
 func (m *Machine) SkipIncarnations(time int64) {
 	m.lastStream = max(m.lastStream, uint64(time/100)*MaxGroups+m.lastStream%MaxGroups)
 }
@@ -154,8 +156,9 @@ func (m *Machine) validateAndApply(c *Command, events []Event) (Result, []Event)
 	return r, events
 }
 
-// retryIfUnexpired updates the recorded expiry of a stream whose command was refused. If the stream was recorded as
-// expired, and a clock correction has undone that, it applies the command again.
+// retryIfUnexpired is called after c was refused with result r. It brings the recorded expiry of the command's stream
+// up to date. That may show that a clock correction has undone the stream's expiry, which may have caused the refusal.
+// In that case it applies c again, and returns the new result. Otherwise it returns r.
 func (m *Machine) retryIfUnexpired(c *Command, r Result, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok || !s.expiryOutdated(c.Now) {
@@ -230,8 +233,9 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	return Result{Err: fmt.Errorf("operation %d %w", c.Op, errNoRule)}, events
 }
 
-// mutable returns a version of s that may be modified, and marks it as changed by the current command. That version is
-// a copy if s is shared with a Raft snapshot or mirrors an entry in the index.
+// mutable returns a version of s that may be modified, and marks it as changed by the current command. Use the result
+// in place of s. The result is a copy if s is shared with a Raft snapshot, or if s is an unmodified entry that was read
+// from the index.
 func (m *Machine) mutable(s *state) *state {
 	s = m.unshared(s)
 	s.changed, m.streams.changed = m.clock, m.clock

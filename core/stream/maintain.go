@@ -9,9 +9,11 @@ import "container/heap"
 // applied.
 const dueAgain = 1000
 
-// Due returns up to limit streams that have expired at now, or whose grace period (capped at the given maximum) has
-// ended. It also returns the time of the next deadline, or 0. A leader proposes OpExpire for each of the streams. If
-// the machine has an index, first load the due streams with FetchDue and Admit.
+// Due returns up to limit streams that need an OpExpire at time now. A stream needs one when it expires, when its grace
+// period ends, and when a clock correction affects its expiry. The argument grace caps the grace period. The leader
+// proposes the commands. next is the earliest time at which to call Due again, or 0 if no stream has a deadline.
+//
+// Due sees only cached streams. If the machine has an index, first load the due streams with FetchDue and Admit.
 func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 	d := &m.local.deadlines
 	d.renew(m, now, grace)
@@ -34,9 +36,9 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 	return due, next
 }
 
-// KeepFlushed sets whether flushed bytes stay in memory until Evict drops them. A new machine keeps them. A replica
-// that replays a log must not keep them, because Evict does not run during replay and the log may be much larger than
-// the memory.
+// KeepFlushed sets what happens to hot bytes once they are flushed. If keep is true, which is the default, they stay in
+// memory until Evict drops them. If keep is false, they are dropped at once. Pass false before replaying a log: Evict
+// does not run during replay, and the log may be much larger than the memory.
 func (m *Machine) KeepFlushed(keep bool) { m.local.dropFlushed = !keep }
 
 // Evict frees about target bytes of memory by dropping hot bytes that are already flushed, in the order of their
@@ -62,9 +64,9 @@ func (m *Machine) Evict(target int64) (freed int64) {
 	return freed
 }
 
-// Shrink frees about target bytes of memory that Evict cannot free, because a few unflushed bytes keep their whole
-// chunk allocated. It copies those bytes to smaller chunks, and returns the number of bytes freed. It may visit every
-// stream that has unflushed bytes.
+// Shrink frees about target bytes of memory that Evict cannot free. A stream's hot bytes are allocated in chunks, and a
+// few unflushed bytes keep their whole chunk allocated. Shrink copies such bytes to smaller chunks, and returns the
+// number of bytes freed. It may visit every stream that has unflushed bytes.
 func (m *Machine) Shrink(target int64) (freed int64) {
 	for _, d := range m.local.dirty.entries {
 		if freed >= target {

@@ -55,8 +55,9 @@ func (m *Machine) setMetadata(b *MetadataBatch) Result {
 	return Result{}
 }
 
-// Metadata returns an entry's value, which must not be modified, and its version. The version is 0 if there is no such
-// entry. Use CheckHome to find out whether the entry belongs to another group.
+// Metadata returns the value and the version of a metadata entry. The caller must not modify the value. The version is
+// 0 if this group has no such entry. The entry may still exist in another group; CheckHome reports whether the key
+// belongs elsewhere.
 func (m *Machine) Metadata(key string) (value []byte, version uint64) {
 	r, _ := m.metadata.Get(key)
 	return r.value, r.version

@@ -11,8 +11,9 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// slotMove moves slots, with their streams and metadata entries, from one machine to another. The group is blocked
-// meanwhile, so it makes one pass over the names, and changes only the streams that move.
+// slotMove moves slots, with their streams and metadata entries, from the parent of a split to the child. The group can
+// serve nothing meanwhile. To be quick, slotMove makes one pass over the stream names, and changes only the streams
+// that move.
 type slotMove struct {
 	from, to *Machine
 	ranges   map[uint64]object // for each cold object, the live data that moved
@@ -28,9 +29,9 @@ type ticketSet struct {
 	bits  []uint64 // nil if the tickets are too sparse for a bitmap
 }
 
-// newTicketSet returns an empty set that can hold the tickets (serial numbers) in the flush queue. It allocates no
-// bitmap if they are too far apart, because the bitmap could then take gigabytes. That happens when a continuously
-// written stream keeps its old ticket, while other streams get a new one after each flush.
+// newTicketSet returns an empty set that can hold the tickets (serial numbers) of the flush queue. If the tickets are
+// too far apart, the set gets no bitmap, because a bitmap could then take gigabytes. Tickets drift apart when one
+// stream always has unflushed bytes and so keeps its old ticket, while other streams get a new one after each flush.
 func newTicketSet(l *local) (t ticketSet) {
 	if len(l.dirty.entries) > 0 {
 		t.first = l.dirty.entries[0].ticket
@@ -131,8 +132,9 @@ func (p *slotMove) move(s *state) *state {
 	return p.moveCold(s)
 }
 
-// queued transfers the memory of a cached stream to the child's totals, and counts the stream's entries in the flush,
-// eviction and deadline queues.
+// queued subtracts a cached stream's memory use and unflushed bytes from the parent's totals, and adds them to the
+// child's. It also counts the stream's entries in the flush, eviction and deadline queues. The sweep method needs those
+// counts to know how many of the moved queue entries are obsolete.
 func (p *slotMove) queued(s *state) {
 	from, to := &p.from.local, &p.to.local
 	memory, unflushed := int64(s.hot.Size()), s.unflushed()
@@ -148,7 +150,7 @@ func (p *slotMove) queued(s *state) {
 	p.cached += s.cachedRanges()
 }
 
-// usage transfers a stream's bucket usage to the child.
+// usage subtracts a stream and its bytes from the bucket's usage in the parent, and adds them to that in the child.
 func (p *slotMove) usage(s *state) {
 	p.from.countStored(s, -s.stored())
 	p.to.countStored(s, s.stored())
@@ -219,7 +221,7 @@ func (p *slotMove) queues() {
 	from.deadlines.divide(&to.deadlines.lazyQueue, func(d deadline) bool { return p.moves(d.name) })
 }
 
-// divide moves the entries for which the given function returns true to another queue, which must be empty.
+// divide moves each entry for which moves returns true from q to the queue "to". That queue must be empty beforehand.
 func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 	about := len(q.entries)/2 + len(q.entries)/16
 	kept, given := make([]T, 0, about), make([]T, 0, about)
@@ -233,8 +235,8 @@ func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 	q.entries, to.entries = kept, given
 }
 
-// sweep recomputes the number of obsolete entries in each queue of parent and child, and removes them from a queue in
-// which they are the majority.
+// sweep updates the count of obsolete entries in each queue of parent and child, after the queues were divided. If most
+// entries of a queue are now obsolete, it removes those entries.
 func (p *slotMove) sweep() {
 	from, to := &p.from.local, &p.to.local
 	from.dirty.divideDead(&to.dirty, p.dirty)

@@ -63,17 +63,18 @@ func (n Name) Snapshot() Name { return n + snapshotSuffix }
 // IsSnapshot reports whether n names an internal stream that holds a stream snapshot.
 func (n Name) IsSnapshot() bool { return strings.HasSuffix(string(n), snapshotSuffix) }
 
-// forkCopySuffix ends the name of the internal stream that holds a fork's copy of its inherited bytes. Edges of release
-// 0.2 do not know the suffix. Outside the built-in bucket only the first path segment selects the slot, so the slash
-// lets those edges compute the right slot anyway.
+// forkCopySuffix ends the name of the internal stream that holds a fork's copy of its inherited bytes. It starts with a
+// slash for the sake of edges of release 0.2, which do not strip the suffix before they compute a name's slot. Outside
+// the built-in bucket, the slot depends only on the bucket and the first path segment. The slash keeps the suffix out
+// of that segment, so those edges compute the right slot anyway.
 const forkCopySuffix = "/\x00copy"
 
 func (n Name) forkCopy() Name { return n + forkCopySuffix }
 
 func (n Name) isForkCopy() bool { return strings.HasSuffix(string(n), forkCopySuffix) }
 
-// isInternal reports whether n names an internal stream, which holds a stream snapshot or a fork's copy of its
-// inherited bytes. Internal streams are left out of stream counts.
+// isInternal reports whether n names an internal stream. Such a stream holds either a stream snapshot or a fork's copy
+// of its inherited bytes. Internal streams do not count toward the number of streams in a bucket or group.
 func (n Name) isInternal() bool { return n.IsSnapshot() || n.isForkCopy() }
 
 // Affinity returns the part of the name that is hashed to select its slot. In the built-in bucket that is the whole

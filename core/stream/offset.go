@@ -35,8 +35,8 @@ var (
 		"this one begins at offset -1")
 )
 
-// Same reports whether two offsets are equivalent. Offsets at position 0 are always equivalent, even if their
-// incarnations differ.
+// Same reports whether two offsets are equivalent. They are if they are equal, or if both are at position 0. No bytes
+// come before position 0, so the incarnation does not matter there.
 func (o Offset) Same(other Offset) bool {
 	return o == other || o.Position == 0 && other.Position == 0
 }
@@ -99,14 +99,16 @@ func digits(text string) (value uint64, ok bool) {
 // is never the ID of a stream.
 const LegacyIncarnation = 1 << 62
 
-// MigratedFloor is a lower bound on the incarnations of new streams in a group that has streams migrated from release
-// 0.1. The second half of an offset token holds the position in the old format, and ten times the incarnation in the
-// current one. This floor makes the latter greater than any real position, so the formats cannot be confused.
+// MigratedFloor keeps the two offset formats apart. In a group with streams migrated from release 0.1, every new stream
+// gets an incarnation of at least this value. The number after a token's underscore is a position in the old format,
+// and ten times the incarnation in the current format. Ten times this floor is greater than any real position, so the
+// size of that number reveals the format.
 const MigratedFloor = 1 << 48
 
-// lastDigitShift is the bit position in Offset.Incarnation at which ParseOffset saves the last digit of an offset token
-// whose first half is zero. That digit is normally ignored, but in the format of release 0.1 it is part of the
-// position. Nodes of earlier releases forward these bits, and ignore them at position 0.
+// lastDigitShift is a bit position in Offset.Incarnation. ParseOffset normally ignores the last digit of an offset
+// token. But a token whose first half is zero may be a legacy offset, in which that digit is part of the position. For
+// such a token, ParseOffset saves the digit in the bits from lastDigitShift up. Nodes of earlier releases tolerate
+// that: they forward these bits, and ignore the incarnation at position 0.
 const lastDigitShift = 56
 
 // LegacyHistory returns the OffsetHistory of a stream whose offsets all have the format of release 0.1.
@@ -138,9 +140,12 @@ func (o Offset) Migrated() bool {
 	return ok && legacy.Position < 10*MigratedFloor
 }
 
-// Resolve decides whether a parsed offset has the current format or that of release 0.1, and returns its meaning for
-// this stream. Call it before using the position of an offset from a client. If this stream has replaced a migrated
-// stream of the same name, an offset in the old format resolves to one that Check refuses, and not to position 0.
+// Resolve interprets a parsed offset for this stream. A token whose first half is zero is ambiguous: it is either
+// position 0 in the current format, or any position in the format of release 0.1. Call Resolve before using the
+// position of an offset from a client.
+//
+// This stream may have replaced a migrated stream of the same name. An old-format offset of that stream then resolves
+// to an offset that Check refuses, so that the client does not silently read from position 0.
 func (i *Info) Resolve(o Offset) Offset {
 	legacy, ok := o.AsLegacy()
 	if !ok {
@@ -157,8 +162,9 @@ func (i *Info) Resolve(o Offset) Offset {
 // migrated stream and its forks, until the cluster is restored.
 func (i *Info) Legacy() bool { return i.At(MaxOffset).Legacy() }
 
-// present returns the incarnation that distinguishes the stream's future bytes from those of other streams with the
-// same name. It returns the given stream ID in place of LegacyIncarnation, which all migrated streams share.
+// present returns the incarnation in the offsets of bytes that are appended from now on. id is the stream's ID. Callers
+// use the result to tell the stream apart from other streams of the same name. LegacyIncarnation cannot do that,
+// because all migrated streams share it, so present returns id in its place.
 func (p *OffsetHistory) present(id uint64) uint64 {
 	if incarnation := p.incarnation(id, MaxOffset); incarnation != LegacyIncarnation {
 		return incarnation

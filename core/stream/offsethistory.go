@@ -1,11 +1,13 @@
 package stream
 
-// OffsetHistory is an immutable linked list of the position ranges in which a stream's offsets carry an incarnation
-// other than the stream's ID. Most streams have none. Each element assigns its Incarnation to the positions after
-// Before.To (or from 0, if Before is nil), up to and including its own To.
+// OffsetHistory says which incarnation a stream's offsets carry at which positions. Most streams have no history, and
+// all their offsets carry the stream's ID. A history has two uses:
+//   - In a fork, the inherited bytes keep the offsets that they have in the source.
+//   - After a restore, new bytes get other offsets than the lost bytes at the same positions had.
 //
-// It keeps a source's offsets valid in its forks. It also keeps the offsets of bytes that a restore has lost from
-// matching new bytes at the same positions.
+// It is an immutable linked list, with the highest positions first. Each element assigns its Incarnation to the
+// positions in (Before.To, To], or in [0, To] if Before is nil. Positions above the first element's To carry the
+// stream's ID.
 type OffsetHistory struct {
 	To          uint64
 	Incarnation uint64
@@ -25,7 +27,8 @@ func (i *Info) At(position uint64) Offset {
 	return Offset{Position: position, Incarnation: i.Past.incarnation(i.ID, position)}
 }
 
-// Present returns the incarnation in the offsets of bytes that are appended from now on.
+// Present returns the incarnation in the offsets of bytes that are appended from now on. Legacy offsets have no
+// incarnation, so for a stream that uses them it returns the stream's ID.
 func (i *Info) Present() uint64 { return i.Past.present(i.ID) }
 
 // Check returns ErrForeignOffset if the offset does not belong to this stream.
@@ -36,9 +39,10 @@ func (i *Info) Check(o Offset) error {
 	return ErrForeignOffset
 }
 
-// Resume returns the offset at which a client should continue after Check has refused its offset. That is the last
-// position up to which the client has seen the same bytes as the stream has now. If there is none, or it is trimmed, it
-// is the first readable position.
+// Resume returns the offset at which a client should continue after Check has refused its offset o. That happens, for
+// example, if a restore has lost bytes that the client has read. The result is the end of the prefix that is the same
+// in the client's view and in this stream. If there is no such prefix, or its end is trimmed, the result is the
+// stream's first readable offset.
 func (i *Info) Resume(o Offset) Offset {
 	o = i.Resolve(o)
 	for p := i.Past; p != nil; p = p.Before {
@@ -54,8 +58,10 @@ func (i *Info) Resume(o Offset) Offset {
 const MaxForkDepth = 256
 
 // Diverge fills in the fields of c that are needed to fork the source at the given position. It returns ErrForkDepth if
-// the chain of sources would be too long. It returns ErrTrimmed if the position is in the source's trimmed bytes, or
-// before the stream snapshot that replaces those bytes.
+// the fork would have more than MaxForkDepth sources in its chain. It returns ErrTrimmed in two cases:
+//   - The position is in the source's trimmed bytes.
+//   - The source is trimmed, and the position is before the position of its stream snapshot. A fork of a trimmed stream
+//     inherits that snapshot, so it must not diverge earlier.
 func (c *Command) Diverge(source *Info, at uint64) error {
 	if at < source.First || source.Inherited() != nil && at < source.Snapshot.At {
 		return ErrTrimmed
@@ -72,7 +78,8 @@ func (c *Command) Diverge(source *Info, at uint64) error {
 	return nil
 }
 
-// historyAt returns the OffsetHistory for a fork that diverges from this stream at a position.
+// historyAt returns the OffsetHistory for a new fork of this stream. The fork inherits the bytes before position, and
+// the history gives those bytes the same offsets as they have in this stream.
 func (i *Info) historyAt(position uint64) *OffsetHistory {
 	if i.Legacy() {
 		return LegacyHistory()
@@ -91,8 +98,8 @@ func (s *state) at(position uint64) Offset {
 
 func (s *state) present() uint64 { return s.history.present(s.id) }
 
-// renew gives a new incarnation to the offsets of all bytes after the given position, which must not be less than in an
-// earlier call.
+// renew makes the offsets of all bytes after the given position carry a new incarnation. That includes bytes that are
+// appended later. The position must be at least that of any earlier call for this stream.
 func (s *state) renew(position, incarnation uint64) {
 	before := s.history
 	if before != nil && before.To == MaxOffset { // an earlier restore or migration has set the incarnation of future bytes

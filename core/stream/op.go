@@ -83,7 +83,8 @@ type properties struct {
 	valid       func(*Command) bool // checks the command's fields before it is applied; nil if any values are safe
 }
 
-// The zero value of each rule is invalid, and marks a missing row.
+// These are the types of the columns in the operations table. Their constants start at 1, so a zero value shows that an
+// operation has no row in the table.
 type (
 	proposerRule    uint8
 	diskRule        uint8
@@ -99,11 +100,14 @@ const (
 )
 
 const (
-	// reservesDisk operations are refused while the disk is full. Clients can cause any number of them. That includes
-	// OpTouch, which reads cause.
+	// reservesDisk operations are refused while the disk is full, because clients can cause any number of them. OpTouch
+	// is one of these: clients cause it by reading.
 	reservesDisk diskRule = iota + 1
-	// skipsDiskCheck operations may use the journal's emergency reserve. They free space, or lead to an operation that
-	// does (OpDate, OpBucket, OpUpgrade), or complete work that was accepted earlier, or change the cluster's layout.
+	// skipsDiskCheck operations are accepted while the disk is full, and may use the journal's emergency reserve. Each
+	// of them does one of the following:
+	//   - It frees space, or leads to an operation that does (OpDate, OpBucket, OpUpgrade).
+	//   - It completes work that was accepted earlier.
+	//   - It changes the cluster's layout.
 	skipsDiskCheck
 )
 
@@ -151,7 +155,8 @@ func (op Op) HasQuota() bool { return op.properties().quota != noQuota }
 // AddsStream reports whether the operation counts against limits on the number of streams.
 func (op Op) AddsStream() bool { return op.properties().quota == streamQuota }
 
-// NeedsCheckpoint reports whether the object store is out of date until a checkpoint includes the operation.
+// NeedsCheckpoint reports whether a new checkpoint is needed after the operation. It is false for internal bookkeeping,
+// which a restore can lose without any effect that clients see.
 func (op Op) NeedsCheckpoint() bool { return op.properties().checkpoint != bookkeeping }
 
 // allocatesIncarnation reports whether applying the operation may allocate an incarnation.

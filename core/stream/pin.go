@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// pin tracks a stream incarnation that responses in progress are reading. It lets them finish reading the stream's hot
+// pin keeps one incarnation of a stream readable for responses in progress. They can finish reading the stream's hot
 // bytes even if the stream is deleted or trimmed meanwhile. Pins are local to this node, and never replicated.
 //
-// If a split moves a pinned stream, the child group starts with one pin on it: see Pinned.
+// If a split moves a pinned stream, the child group starts with one pin on that stream. The owner of the child's
+// machine must find such pins with Machine.Pinned, and release them later.
 type pin struct {
 	readers int
 	removed *state      // the stream's last state; nil until it is removed
@@ -39,8 +40,9 @@ func (m *Machine) Pin(id uint64) {
 	h.readers++
 }
 
-// pinCopy pins dst, a fork's private copy of its inherited bytes, for as long as the fork is pinned. Call it before the
-// copy is trimmed or removed.
+// pinCopy extends a fork's pin to dst, the fork's private copy of its inherited bytes. Responses that are reading the
+// fork may need those bytes too. The copy stays pinned for as long as the fork is. pinCopy does nothing if the fork is
+// not pinned. Call it before trimming or removing the copy.
 func (m *Machine) pinCopy(fork, dst *state) {
 	if h := m.local.pins[fork.id]; h != nil && h.copyID == 0 {
 		h.copyID = dst.id
@@ -68,7 +70,8 @@ func (m *Machine) Unpin(id uint64) {
 	}
 }
 
-// keep retains a removed stream if it is pinned. Its hot bytes count as memory until it is unpinned.
+// keep saves a removed stream in its pin, so that responses in progress can finish reading it. It does nothing if the
+// stream is not pinned. The stream's hot bytes count toward l.memory until the stream is unpinned.
 func (l *local) keep(s *state) {
 	if h := l.pins[s.id]; h != nil {
 		h.removed = s
@@ -76,8 +79,9 @@ func (l *local) keep(s *state) {
 	}
 }
 
-// keepUntrimmed retains the state of a pinned stream from before a trim. That keeps the trimmed bytes in memory, so the
-// given amount, which the trim had subtracted, is added back to the memory total.
+// keepUntrimmed saves the state that a pinned stream had before a trim, for the responses in progress. memory is the
+// amount that the trim has subtracted from l.memory. The saved state keeps those bytes allocated, so keepUntrimmed adds
+// the amount back.
 func (l *local) keepUntrimmed(before *state, memory int64) {
 	h := l.pins[before.id]
 	h.trimmed = append(h.trimmed, untrimmed{before, memory})
@@ -88,8 +92,8 @@ func (l *local) keepUntrimmed(before *state, memory int64) {
 	}
 }
 
-// evict drops the trimmed bytes that the pin keeps in memory, and returns how much memory that frees. Trimmed bytes
-// that are also in cold objects stay readable.
+// evict drops the hot bytes of the states that the pin saved before trims, and returns how much memory that frees.
+// Responses in progress can then read only those trimmed bytes that were flushed to cold objects.
 func (h *pin) evict() (freed int64) {
 	for i := range h.trimmed {
 		u := &h.trimmed[i]
@@ -100,8 +104,8 @@ func (h *pin) evict() (freed int64) {
 	return freed
 }
 
-// findForRange is like findForRead. But if the start of the range was trimmed while the stream was pinned, it returns
-// the stream's state from before that trim.
+// findForRange is like findForRead, for a read of [from, to). If the byte at from was trimmed while the stream was
+// pinned, it returns the state that the pin saved before that trim, so that the read can finish.
 func (m *Machine) findForRange(name Name, id, from, to uint64) (*state, error) {
 	s, err := m.findForRead(name, id, to)
 	if h := m.local.pins[id]; h != nil && err == nil && from < s.readExtra().start.Position {
@@ -114,8 +118,9 @@ func (m *Machine) findForRange(name Name, id, from, to uint64) (*state, error) {
 	return s, err
 }
 
-// findForRead returns the given incarnation of a stream, for a read that ends at the given position. It also finds a
-// removed stream that is pinned. It returns the same errors as Machine.find.
+// findForRead returns the stream with the given name and incarnation, for a read that ends at position to. It also
+// finds a stream that was removed while pinned, provided that the read ends at or before that stream's tail. It returns
+// the same errors as Machine.find.
 func (m *Machine) findForRead(name Name, id, to uint64) (*state, error) {
 	if h := m.local.pins[id]; h != nil && h.removed != nil && to <= h.removed.tail {
 		return h.removed, nil

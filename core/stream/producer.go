@@ -47,8 +47,8 @@ func (p *producer) accept(t Producer, next uint64, now int64, a *recordRanges) {
 	p.epoch, p.seq, p.next, p.used, p.ranges = t.Epoch, t.Seq, next, max(p.used, now), a
 }
 
-// maxRecordRanges is the number of a producer's latest appends whose record ranges are kept, so that a retry of one of them
-// gets its original range.
+// maxRecordRanges is the number of appends for which a producer remembers the range of record numbers that they got. A
+// retry of one of its latest maxRecordRanges appends is answered with the original range.
 const maxRecordRanges = 5
 
 // recordRanges holds the record ranges of a producer's latest appends, newest first. It is immutable.
@@ -110,9 +110,9 @@ func (p *producer) checkAppend(c *Command) (verdict, error) {
 	return v, err
 }
 
-// rangesBefore returns the earlier record ranges that stay valid when c is accepted. They are indexed by the distance
-// between sequence numbers, assuming one number for each append, so an append that uses several numbers invalidates
-// them all.
+// rangesBefore returns the record ranges of the producer's earlier appends, to be kept when c is accepted. It returns
+// nil if c uses several sequence numbers (SeqSpan > 0). The reason is that a retry finds its range by how far its
+// sequence number is behind the latest one. That works only if each append in between used one number.
 func (p *producer) rangesBefore(c *Command) *recordRanges {
 	if c.SeqSpan > 0 {
 		return nil

@@ -2,25 +2,28 @@ package stream
 
 import "strings"
 
-// TemporaryPrefix begins the id of a temporary producer. A client generates such an id to retry its appends safely, and
-// abandons it without notice. From feature version temporaryLevel, temporary producers have their own limit and are
-// removed sooner.
+// TemporaryPrefix begins the id of a temporary producer. A client generates such an id only so that it can retry its
+// appends safely. It stops using the id without telling the server, so unused ids pile up. From feature version
+// temporaryLevel, temporary producers therefore have a separate limit, and are removed sooner than other producers.
 const TemporaryPrefix = "__ds-tmp-"
 
 const temporaryLevel = 3
 
 const (
-	// producerRetention is the minimum time, in milliseconds, for which a producer is kept after its last append, even
-	// if the stream is at its limit. Clients retry unanswered appends within this time, and a retry must be recognised
-	// as a duplicate. A temporary producer expires after this time.
+	// producerRetention is how long, in milliseconds, an ordinary producer is safe from eviction after its last append.
+	// Clients retry unanswered appends within this time, and the stream needs the producer's state to recognise a retry
+	// as a duplicate. A temporary producer is removed once it has been idle this long.
 	producerRetention = 10 * 60 * 1000
-	// temporaryRetention replaces producerRetention when a stream is at its limit of temporary producers.
+	// temporaryRetention is how long, in milliseconds, a temporary producer is safe from eviction after its last
+	// append. It matters only when the stream is at its limit of temporary producers, and must evict one to add
+	// another.
 	temporaryRetention = 2 * 60 * 1000
 
 	// maxTemporary caps the temporary producers of a stream, so that its entry always fits into one block of the index,
 	// which holds at most 64 MiB.
 	maxTemporary = 60_000
-	// maxExpired bounds the number of expired producers that one append removes individually.
+	// maxExpired is the most expired temporary producers that one append removes one by one. It bounds the work of that
+	// append (see producers.expire).
 	maxExpired = 64
 )
 
@@ -36,8 +39,8 @@ func (l Limits) producers() int {
 
 func isTemporary(id string) bool { return strings.HasPrefix(id, TemporaryPrefix) }
 
-// producers holds the producers of a stream. The prefix of a producer's id decides which of the two tables holds it, at
-// every feature version.
+// producers holds the producers of a stream in two tables. A producer is in the temporary table if its id starts with
+// TemporaryPrefix. That is so at every feature version, even at those that treat both kinds alike.
 type producers struct {
 	ordinary  producerTable
 	temporary *producerTable // nil if there are none
@@ -91,7 +94,8 @@ func (t *producers) accept(known *producer, last Producer, next uint64, now int6
 	return t.tableOf(last.ID).accept(known, last, next, now, a)
 }
 
-// setRanges sets the record ranges of a producer that is being decoded.
+// setRanges sets the record ranges of the producer p, and updates the table's memory estimate. It changes p in place,
+// so call it only while the stream is being decoded.
 func (t *producers) setRanges(p *producer, a *recordRanges) {
 	before := p.footprint()
 	p.ranges = a
@@ -131,8 +135,9 @@ func (t *producers) oldest() *producer {
 	return oldest
 }
 
-// evict removes a producer unless it wrote within the retention time, and reports whether it did. If the time of its
-// last write is far in the future, the clock has been set back since, and the producer is removed too.
+// evict removes the producer p, and reports whether it did. It refuses if p's last append is less than retention
+// milliseconds old. An append that seems to lie producerRetention or more in the future does not protect p: the clock
+// has been set back since, and p could otherwise stay for a very long time.
 func (t *producers) evict(p *producer, retention, now int64) bool {
 	if idle := now - p.used; -producerRetention < idle && idle < retention {
 		return false

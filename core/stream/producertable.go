@@ -166,7 +166,8 @@ func (c *producerTree) put(p *producer) {
 	c.byUse.Set(p)
 }
 
-// ordered returns the producers sorted by last use. The first call builds that tree, so only Apply may call it.
+// ordered returns the tree of the producers sorted by last use. The first call builds the tree, and so modifies c.
+// Read-only methods run concurrently with each other, so only Apply may call ordered.
 func (c *producerTree) ordered() *btree.BTreeG[*producer] {
 	if c.byUse == nil {
 		c.byUse = btree.NewBTreeGOptions((*producer).idleLonger, btree.Options{NoLocks: true})

@@ -34,8 +34,9 @@ func (p *Published) clone() *Published {
 	return &c
 }
 
-// Inherited returns the stream snapshot that a new fork of this stream must copy, because the snapshot replaces trimmed
-// bytes. It is nil if the stream is not trimmed or has no snapshot.
+// Inherited returns the stream snapshot that a new fork of this stream must copy. The fork cannot read this stream's
+// trimmed bytes, so its readers need the snapshot in their place. The result is nil if this stream is not trimmed or
+// has no snapshot.
 func (i *Info) Inherited() *Published {
 	if i.First == 0 {
 		return nil
@@ -54,8 +55,8 @@ func (c *Command) Inherit(p *Published, content []byte) {
 	}
 }
 
-// publish applies OpPublish. Publishing the current stream snapshot again succeeds without a change. Any other snapshot
-// must be at a later position, and replaces the current one.
+// publish applies OpPublish: it replaces a stream's snapshot. The new snapshot must be at a later position than the
+// current one. As an exception, publishing the current snapshot again succeeds and changes nothing.
 func (m *Machine) publish(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {

@@ -31,8 +31,8 @@ func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
 // Add adds a stream. The error wraps ErrCodec, or comes from writing the index.
 func (r *Rebuild) Add(entry []byte) error { return r.in.read(itemStream, entry) }
 
-// Machine returns the state after all streams were added. sizeOf must return the size of a cold object. The state lacks
-// the cold objects that only child groups reference; Reconcile adds them.
+// Machine returns the rebuilt state. Call it after adding all streams. sizeOf must return the size of a cold object.
+// The state does not yet list the cold objects that only child groups reference; Reconcile adds them.
 func (r *Rebuild) Machine(sizeOf func(object uint64) int64) *Machine {
 	m := r.in.m
 	m.countObjects(sizeOf)
@@ -68,9 +68,12 @@ func EmptyGroup(group, parent uint32) *Machine {
 	return m
 }
 
-// Settle sets the slots that a restored group owns, and those that its splits have moved to other groups. It drops the
-// streams and metadata entries of slots that it does not own. It also drops the garbage list, the shared object
-// references and the initial state of a split's child; Reconcile rebuilds the references.
+// Settle sets the slots of a restored group. share is the slots that the group owns, and given lists those that its
+// splits have moved to other groups. Settle then drops:
+//   - the streams and metadata entries whose slots are not in share;
+//   - the garbage list;
+//   - the initial state of a split's child;
+//   - the shared object references, which Reconcile rebuilds.
 func (m *Machine) Settle(share slot.Share, given []MovedSlots) {
 	m.share, m.movedSlots = share, given
 	for _, key := range m.metadata.Keys() {
@@ -90,8 +93,9 @@ func (m *Machine) Settle(share slot.Share, given []MovedSlots) {
 	})
 }
 
-// Salvage marks bytes as unflushed again if their cold object is lost but they are still in memory. Call Settle
-// afterwards.
+// Salvage rescues flushed bytes whose cold object is lost, but which are still in memory. It marks them, and all later
+// bytes of the stream, as unflushed, so that they will be flushed again. The lost function must report whether an
+// object is lost. Call Settle afterwards.
 func (m *Machine) Salvage(lost func(object uint64) bool) {
 	m.streams.eachCached(func(s *state) {
 		from := s.begin().Position

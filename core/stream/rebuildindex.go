@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// ErrOtherEntries says that a checkpoint does not have exactly the entries that a damaged index has lost.
+// ErrOtherEntries says that a checkpoint cannot repair a damaged index, because its stream entries differ from the lost
+// ones.
 var ErrOtherEntries = errors.New("the checkpoint is not of the same moment as the damaged tables")
 
 // RebuiltIndex is an index that was rebuilt from a checkpoint.
@@ -15,9 +16,10 @@ type RebuiltIndex struct {
 	refs       tableRefs // references to the tables of the new index
 }
 
-// RebuildIndex rebuilds a damaged index from the entries of a checkpoint, and from the tables that are newer than the
-// damaged ones. eachEntry must call add for every stream entry of the checkpoint. RebuildIndex fails unless the result
-// matches the checksum of the original index, so it cannot return outdated entries.
+// RebuildIndex rebuilds a damaged index. It starts with the stream entries of a checkpoint, and overlays them with the
+// index tables that are newer than the damaged ones. eachEntry must call add for every stream entry of the checkpoint.
+// RebuildIndex fails unless the result matches the checksum of the original index, so it never returns outdated
+// entries.
 func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) error) (*RebuiltIndex, error) {
 	t := s.streams
 	if t.broken != nil || t.disk == nil {
@@ -61,8 +63,9 @@ func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) err
 	return &RebuiltIndex{t.disk, m.streams.disk, m.streams.disk.retain()}, nil
 }
 
-// intact returns the part of the index that is newer than all damaged tables. It reads their entries, because damage is
-// only detected by reading.
+// intact returns the layers of the index that are newer than every damaged table. Damage shows only when a table is
+// read, so intact reads the entries of the layers that it is about to return. If that reveals more damage, it tries
+// again with fewer layers.
 func (l *layers) intact() *layers {
 	for {
 		damaged := slices.IndexFunc(l.stack, func(in layer) bool { return in.Err() != nil })
@@ -74,8 +77,8 @@ func (l *layers) intact() *layers {
 	}
 }
 
-// UseRebuiltIndex replaces the damaged index, and reports whether it did. The machine must not have applied a command
-// or spilled since it took the snapshot from which r was rebuilt.
+// UseRebuiltIndex replaces the machine's damaged index by r, and reports whether it did. r was rebuilt from a Snapshot
+// of this machine. Since that Snapshot was taken, the machine must not have applied a command or spilled.
 func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	defer r.refs.release()
 	if !slices.Equal(m.streams.disk.all(), r.from.stack) || m.streams.broken != nil {

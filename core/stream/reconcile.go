@@ -65,7 +65,8 @@ func (r *reconciliation) dropForks(lost *Lost) bool {
 	return len(lost.Forks) > before
 }
 
-// referenceBatch is how many references addReferences collects before it changes their sources.
+// referenceBatch is how many fork references addReferences collects in memory before it adds them to the source
+// streams.
 const referenceBatch = 1 << 12
 
 // addReferences records the reference of every fork in the fork's source.
@@ -115,8 +116,9 @@ func (r *reconciliation) dropHidden() {
 	}
 }
 
-// release drops the reference of a removed fork, and returns the source with its machine. It returns nil if f is nil,
-// or if the source was the fork's private copy of its inherited bytes, which was removed with the fork.
+// release takes the Fork of a removed stream, and deletes its reference from the source. It returns the source's
+// machine and the source. Both are nil if f is nil or the source no longer exists. The source is gone if it was the
+// fork's private copy of its inherited bytes, because that copy is removed with the fork.
 func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 	if f == nil {
 		return nil, nil
@@ -135,16 +137,19 @@ func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 
 func (s *state) isFork() bool { return s.fork != nil }
 
-// drop removes a stream during reconciliation. Unlike Machine.remove, it does not queue the release of a fork's
-// reference, because Reconcile rebuilds all references.
+// drop removes a stream while Reconcile runs. Removing a fork normally puts its reference into the outbox, to be
+// released. drop empties the outbox instead, because Reconcile rebuilds all references from the remaining forks.
 func (m *Machine) drop(s *state) {
 	m.remove(s)
 	m.outbox.Clear()
 }
 
-// updateRetained is like Machine.update, but only for streams that are forks, have forks, or are hidden from clients.
-// To avoid a scan of all streams, it first looks these up by their secondary index key, and returns if the selects
-// function matches none. After referenceBatch lookups it scans anyway, because a scan is then faster.
+// updateRetained is like Machine.update, but only for "retained" streams: those that are forks, have forks, or are
+// hidden from clients.
+//
+// Machine.update scans all streams, so updateRetained first checks whether there is anything to change. It looks up the
+// retained streams by their secondary key in the index, and returns if selects is false for all of them. It gives up
+// this check after referenceBatch lookups, because the scan is then faster.
 func (m *Machine) updateRetained(selects func(*state) bool, change func(*state)) {
 	scan, seen := false, 0
 	m.streams.eachRetained(func(s *state) bool {
@@ -161,8 +166,10 @@ func (m *Machine) touchAll(now int64) {
 	m.update(func(s *state) bool { return s.touched < now }, func(s *state) { s.touched = now })
 }
 
-// Tombstone soft-deletes a stream in a state that was rebuilt from a checkpoint, unless the stream is newer than the
-// given incarnation, and reports whether it did. Reconcile then removes the stream if no fork reads it.
+// Tombstone soft-deletes a stream in a state that was rebuilt from a checkpoint. A restore uses it to repeat a deletion
+// that happened after the checkpoint. It does nothing if the stream's incarnation is higher than the given one, because
+// the deletion was then of an earlier stream. It reports whether it deleted the stream. Reconcile later removes the
+// stream if no fork reads it.
 func (m *Machine) Tombstone(name Name, incarnation uint64) bool {
 	s, ok := m.streams.Get(name)
 	if !ok || s.deleted || s.present() > incarnation {

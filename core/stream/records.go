@@ -16,10 +16,12 @@ type Records struct {
 	Counted  bool // whether the stream counts records; if not, From and To are 0
 }
 
-// UnknownRecords returns the value for a duplicate append whose original record range is no longer stored.
+// UnknownRecords returns a Records value that means "unknown": its From is greater than its To. A duplicate append gets
+// it if the record range of the original append is no longer stored.
 func UnknownRecords() Records { return Records{From: 1, Counted: true} }
 
-// Known reports whether From and To are a valid range.
+// Known reports whether r holds a real range. It is false if the stream does not count records, and for the value that
+// UnknownRecords returns.
 func (r Records) Known() bool { return r.Counted && r.From <= r.To }
 
 // recordsSince returns the range of records from the given record number to the tail.
@@ -79,8 +81,9 @@ func (s *state) inheritedRecords() uint64 {
 	return s.extra.before
 }
 
-// recordsTo returns the number of records that end at or before the given position, which must be in the unflushed
-// bytes. It counts from the end of the flushed bytes or from the tail, whichever is nearer.
+// recordsTo returns the number of the stream's records that end at or before the given position. The position must be
+// in the unflushed bytes. The count is known at the end of the flushed bytes and at the tail, so recordsTo scans the
+// hot bytes from the nearer of these two points.
 func (s *state) recordsTo(to uint64) uint64 {
 	if !s.counted {
 		return 0
@@ -126,7 +129,8 @@ type Seek struct {
 	ByPosition bool
 }
 
-// Key returns the field of m that Number is compared with.
+// Key returns the field of m that has the same unit as s.Number: the position if ByPosition is set, and otherwise the
+// record count.
 func (s Seek) Key(m Mark) uint64 {
 	if s.ByPosition {
 		return m.Position
@@ -134,7 +138,8 @@ func (s Seek) Key(m Mark) uint64 {
 	return m.Records
 }
 
-// Answer returns the field of m that the query asks for.
+// Answer returns the field of m that the query asks for: the record count if ByPosition is set, and otherwise the
+// position.
 func (s Seek) Answer(m Mark) uint64 {
 	if s.ByPosition {
 		return m.Records
@@ -142,17 +147,20 @@ func (s Seek) Answer(m Mark) uint64 {
 	return m.Position
 }
 
-// Found is the result of Machine.Seek: two known points of the stream that enclose the answer. If From equals To, that
-// point is the answer. Otherwise the answer is after From, and at or before To. If Source is set, the answer is in a
-// fork's inherited bytes, and the caller must search the source instead.
+// Found is the result of Machine.Seek. From and To are two points of the stream whose record counts are known. There
+// are three cases:
+//   - Source is set: the answer is in a fork's inherited bytes, and the caller must search the source instead.
+//   - From equals To: that point is the answer.
+//   - Otherwise the answer is after From, and at or before To. The caller must search that range.
 type Found struct {
 	From, To Mark
 	Source   *Fork
 }
 
-// Seek returns the smallest known range of a stream incarnation that contains the requested record or position. Like
-// InheritedPlan, it also finds streams that clients cannot see. It returns ErrBeyondTail if this replica does not have
-// the record or position yet, and ErrUncounted if the stream does not count records.
+// Seek narrows down where a record or position is, in the stream with the given name and incarnation. The state has
+// record counts only at a few positions, so the result is the nearest such positions on both sides (see Found). Seek
+// also finds streams that clients cannot see. It returns ErrBeyondTail if this replica does not have the record or
+// position yet, and ErrUncounted if the stream does not count records.
 func (m *Machine) Seek(name Name, id uint64, at Seek) (Found, error) {
 	s, err := m.findForRead(name, id, 0)
 	if err != nil {

@@ -54,8 +54,8 @@ func (g Gap) names() (after, before Name, ok bool) {
 // Fallback is a second source for a group's stream entries, such as its checkpoint or another replica, which results
 // from the same Raft log. It supplies the entries that a damaged index has lost.
 type Fallback struct {
-	// The state corresponds to some log index in [From, To]. Both are 0 if that log index is unknown, or if the state
-	// is incomplete.
+	// The Fallback has the group's state as of one log index, which is somewhere in [From, To]. Both fields are 0 if
+	// that log index is unknown, or if the Fallback is incomplete.
 	From, To uint64
 	Share    slot.Share
 
@@ -76,8 +76,8 @@ func NewFallback(from, to uint64, share slot.Share, eachEntry func(add func(entr
 	}}
 }
 
-// AsFallback returns a Fallback that supplies this machine's streams to replace those that a damaged index has lost.
-// The argument is the last log index that the machine has applied. The machine must not change afterwards.
+// AsFallback returns a Fallback with this machine's streams, for repairing the damaged index of another replica.
+// applied is the last log index that this machine has applied. This machine must not change afterwards.
 func (m *Machine) AsFallback(applied uint64) *Fallback {
 	return &Fallback{applied, applied, m.share, func(visit func(*state) error) (err error) {
 		m.streams.Scan(func(_ Name, s *state) bool {
@@ -90,7 +90,7 @@ func (m *Machine) AsFallback(applied uint64) *Fallback {
 	}}
 }
 
-// damagedIndex is a view of a group's streams in a snapshot whose index has damaged tables.
+// damagedIndex gives access to the streams that are still readable in a Raft snapshot whose index has damaged tables.
 type damagedIndex struct {
 	streams *streamSet // each damaged table is replaced by its readable rows
 	remains []*Remains // for each table of the index, its readable part; nil if the table is intact
@@ -145,7 +145,8 @@ func (d *damagedIndex) corrected() bool {
 	return slices.ContainsFunc(d.remains, func(r *Remains) bool { return r != nil && r.Corrected })
 }
 
-// mayLack reports whether the damage may have destroyed the newest entry of the named stream.
+// mayLack reports whether the newest entry of the named stream may have been in a damaged part of the index, and so may
+// be lost.
 func (d *damagedIndex) mayLack(name Name) bool {
 	key := entryKey(name)
 	first := slices.IndexFunc(d.remains, func(r *Remains) bool { return r.mayLack(key) })
@@ -164,8 +165,9 @@ func (d *damagedIndex) mayLack(name Name) bool {
 	return true
 }
 
-// rebuild gives m a new index with the readable rows. For a stream whose newest entry may be lost, it takes the entry
-// from the Fallback f or from an older table, whichever is newer. f may be nil.
+// rebuild gives m a new index that has the readable rows of the damaged one. The newest entry of a stream may be lost.
+// For such a stream, rebuild looks for an entry in the Fallback f and in the older tables, and takes the newer of the
+// two. f may be nil.
 func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	fresh := NewMachine(m.Group())
 	defer fresh.Release()
@@ -207,7 +209,8 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	return m.Err()
 }
 
-// newerThan reports whether s, a stream entry from the damaged index, may be newer than the same stream's entry in f.
+// newerThan helps to choose between two entries of one stream: s, which is from the readable part of the index, and the
+// entry in the Fallback f. It reports whether s may be the newer one.
 func (d *damagedIndex) newerThan(f *Fallback, s *state) bool {
 	if s.absent {
 		return f.From != 0 && s.changed > f.From

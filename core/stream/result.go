@@ -64,7 +64,8 @@ type Info struct {
 // recognise it by its text, which therefore must not change.
 var ErrTooManyTemporaryProducers = fmt.Errorf("too many temporary producers: %w", ErrTooManyProducers)
 
-// Errors of commands and lookups. A refused command changes nothing.
+// Errors of commands and lookups. A refused command changes nothing, with two exceptions: it may update the recorded
+// expiry of its streams, and an OpDelete may remove a pending fork (see cancelFork).
 var (
 	ErrNotFound         = errors.New("stream not found")
 	ErrNoBucket         = errors.New("bucket not found")
@@ -94,8 +95,9 @@ var (
 	ErrMetadataConflict = errors.New("metadata entry is at another version")
 )
 
-// ErrIncompleteFork wraps ErrNotFound, for a fork that is still being created. It has no wire code of its own, because
-// earlier releases refuse unknown codes. Other nodes recognise it by its text.
+// ErrIncompleteFork means that the stream is a fork that is still being created. It wraps ErrNotFound, and is sent to
+// other nodes with that error's code, because earlier releases refuse unknown codes. Other nodes recognise it by its
+// text.
 var ErrIncompleteFork = fmt.Errorf("%w: a fork of this name is being created", ErrNotFound)
 
 // errIncomplete refuses a malformed command. No proposer of this build creates one.

@@ -9,23 +9,26 @@ import (
 
 // Salvage replays a log on top of a Raft snapshot whose stream index may be damaged, during a recovery.
 //
-// A stream whose newest index entry may be lost is "in doubt". It keeps an older entry if there is one, which is a
-// state that the stream really had. Its later commands are skipped and reported, because it is unknown whether they
-// were accepted, and at which offsets. The exception is an OpCreate for a name without any entry, which is assumed to
-// have created a new stream.
+// A stream whose newest index entry may be lost is "in doubt". If the index has an older entry for it, the stream keeps
+// that entry, which is a state that it really had. Salvage skips the stream's later commands and reports them as lost,
+// because it is unknown whether they were accepted, and at which offsets. There are two exceptions (see mayTry):
+//   - An OpCreate for a name without any entry is assumed to have created a new stream.
+//   - An OpDelete without a condition or an identity is applied.
 //
-// It is unknown whether a skipped command, or such an OpCreate, allocated an incarnation when it was first applied.
-// Salvage assumes that it did. The incarnation counter can then only be too high, so a replayed stream never gets a
-// lower incarnation than it had, nor that of an earlier stream of the same name. If a later command in the log names
-// the incarnation that the replay gave a stream, all assumptions up to that stream were right. Streams without such a
-// confirmation get new offsets.
+// Incarnations come from a counter, so the replay must advance that counter as the original commands did. But it is
+// unknown whether a skipped command, or such an OpCreate, allocated an incarnation when it was first applied. Salvage
+// assumes that it did. The counter can then only be too high. So a replayed stream never gets a lower incarnation than
+// it had, nor that of an earlier stream of the same name.
+//
+// A later command in the log may name the incarnation that the replay gave a stream. That confirms all assumptions up
+// to the creation of that stream. Streams with an unconfirmed incarnation get new offsets.
 type Salvage struct {
 	m        *Machine
 	repaired []string      // files that were damaged without any loss
 	index    *damagedIndex // nil if no row is lost
 
-	// If the Fallback is at least as new as the lost index entries, it has the state of the affected streams at some
-	// log index in [from, to]. Otherwise both fields are 0.
+	// The Fallback supplied the streams whose index entries may be lost, as of one log index in [from, to]. Both fields
+	// are 0 unless the Fallback is known to be at least as new as the lost entries.
 	from, to uint64
 
 	frozen  map[Name]bool   // true: commands were skipped. false: the stream was replayed from its creation on
@@ -38,9 +41,12 @@ type Salvage struct {
 	doubted   uint64 // the highest incarnation that was allocated by assumption
 }
 
-// NewSalvage verifies all index tables of m, and rebuilds the index if one is damaged. Rebuilding requires that
-// Index.Tables implements Salvager. m must have just been read from a Raft snapshot, or be the initial state of the
-// given child of a split. child and f may be nil.
+// NewSalvage prepares to replay a log on m. It verifies all index tables of m, and rebuilds the index if one is
+// damaged. For that, Index.Tables must implement Salvager. f supplies the lost entries, and may be nil.
+//
+// m must be one of these:
+//   - a machine that was just read from a Raft snapshot. Pass nil as child.
+//   - the initial state of a split's child group. Pass that Child as child.
 func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 	if child != nil && child.salvage != nil {
 		return child.salvage.clone(m), nil
@@ -55,8 +61,9 @@ func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 		original.refs.release()
 		return v, err
 	}
-	// The snapshot has a checksum of all stream entries. If the rebuilt index matches it, then any repairs of flipped
-	// bits were right, and no lost entry was newer than the one that replaces it.
+	// whole rebuilds the index, and reports whether nothing was lost. To find out, it compares the result with the
+	// snapshot's checksum of all stream entries. A match proves that any repairs of flipped bits were right, and that
+	// each lost entry was replaced by an equal one.
 	whole := func(f *Fallback) bool {
 		err = d.rebuild(m, f)
 		return err == nil && m.streams.sum == original.sum && m.streams.count == original.count
@@ -133,8 +140,8 @@ func (v *Salvage) namesOf(c *Command) (names []Name) {
 	return names
 }
 
-// inDoubt reports whether the state of a stream just before the given log index is unknown, because its index entry may
-// be lost or a command was skipped.
+// inDoubt reports whether the state that a stream had just before the given log index is unknown. That is so if its
+// index entry may be lost, or if the replay has skipped one of its commands.
 func (v *Salvage) inDoubt(name Name, index uint64) bool {
 	if frozen, decided := v.frozen[name]; decided {
 		return frozen
@@ -146,7 +153,9 @@ func (v *Salvage) unconfirmed() bool { return v.doubted > v.confirmed }
 
 func (v *Salvage) isAssumed(name Name) bool { return v.unconfirmed() && v.assumed[name] > v.confirmed }
 
-// mayTry reports whether to apply a command even though its stream's state is unknown.
+// mayTry reports whether to apply c even though its stream is in doubt. It allows an OpCreate for a name without an
+// entry, and an OpDelete without a condition or an identity. It allows neither if the Fallback may already include the
+// effect of c.
 func (v *Salvage) mayTry(c *Command) bool {
 	if c.Index <= v.to {
 		return false
@@ -155,8 +164,9 @@ func (v *Salvage) mayTry(c *Command) bool {
 	return c.Op == OpCreate && !exists || c.Op == OpDelete && c.If == nil && c.Identity == ""
 }
 
-// skip records that a command is not replayed. It marks the command's streams so that their later commands are skipped
-// too, unless their entries from the Fallback already include this command's effect.
+// skip records that c is not replayed. It marks the command's streams in v.frozen, so that their later commands are
+// skipped too. It does not mark a stream whose entry came from the Fallback and already includes the effect of c. skip
+// also advances the incarnation counter if c may have allocated an incarnation.
 func (v *Salvage) skip(c *Command, names []Name) {
 	for _, name := range names {
 		if c.Index > v.from || !v.index.mayLack(name) {
@@ -175,8 +185,9 @@ func (v *Salvage) skip(c *Command, names []Name) {
 	v.useIncarnations(c, v.m.lastStream)
 }
 
-// useIncarnations advances the incarnation counter as if the command had allocated as many incarnations as it can, and
-// records that this is an assumption. lastBefore is the highest incarnation before the command.
+// useIncarnations assumes that c allocated the most incarnations that such a command can, when it was first applied. It
+// advances the incarnation counter accordingly, and records that the new value is unconfirmed (see Salvage). lastBefore
+// is the highest incarnation before c.
 func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	n := uint64(1)
 	switch {
@@ -192,7 +203,9 @@ func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	v.doubted = v.m.lastStream
 }
 
-// applied records the assumptions on which the result of a replayed command depends.
+// applied updates the salvage's records after c was replayed with result r. It notes whether the result depends on an
+// assumption about lost streams. doubtful is true if a stream of c was in doubt (see Salvage). before is the highest
+// incarnation before c.
 func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	created := c.Op == OpCreate && r.Created
 	switch {
@@ -219,8 +232,11 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	}
 }
 
-// confirm checks whether the command names an incarnation that the replay has allocated, which proves that incarnation
-// right. From an OpFlush, it also removes the ranges that the entries from the Fallback already include.
+// confirm looks for proof that the replay has guessed incarnations correctly (see Salvage). If c names a stream with
+// the incarnation that the replay gave it, that incarnation is right, and v.confirmed advances to it.
+//
+// confirm also edits an OpFlush: it removes each range that is already recorded in the stream's entry from the
+// Fallback.
 func (v *Salvage) confirm(c *Command) {
 	see := func(name Name, id uint64) {
 		if id != 0 && v.created[name] == id {
@@ -244,7 +260,8 @@ type Salvaged struct {
 	Unconfirmed []Name // streams whose incarnation may differ from the original; pass them to Renew with AllOffsets
 }
 
-// Finish makes the state consistent after the last command, and reports the losses. Call Settle afterwards.
+// Finish makes the state consistent, and reports what was lost. Call it after the last command of the log is replayed.
+// Call Machine.Settle afterwards.
 func (v *Salvage) Finish() (*Salvaged, error) {
 	out := new(Salvaged)
 	if v.index == nil {
@@ -284,7 +301,7 @@ func (v *Salvage) Finish() (*Salvaged, error) {
 	return out, errors.Join(v.index.err, v.m.Err())
 }
 
-// listGaps reports each range of stream names whose newest index entries may be lost.
+// listGaps calls lose with a message for each range of stream names whose newest index entries may be lost.
 func (v *Salvage) listGaps(lose func(format string, args ...any)) {
 	listed := false
 	for _, r := range v.index.remains {
@@ -333,8 +350,8 @@ func (m *Machine) dropUnpaired(lost func(Name)) {
 	})
 }
 
-// SizeObjects sets the sizes of the cold objects that have none, because only stream entries recovered by a Salvage
-// refer to them. Call it after Settle.
+// SizeObjects fills in the sizes of the cold objects whose size is unknown, by calling the size function. A size is
+// unknown if only stream entries that a Salvage has recovered refer to the object. Call it after Settle.
 func (m *Machine) SizeObjects(size func(object uint64) int64) {
 	for _, id := range m.objects.Keys() {
 		if o, _ := m.objects.Get(id); o.size == 0 {

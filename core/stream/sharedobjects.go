@@ -73,9 +73,11 @@ func (m *Machine) countShared() {
 	}
 }
 
-// rebuildShared rebuilds the shared object references of restored groups, which have none. groups is indexed by group
-// number. Children must be handled before their parents, because they add to the objects that a parent references. A
-// child has a higher number than its parent, so the loop runs backward.
+// rebuildShared rebuilds the shared object references after a restore, which drops them. groups is indexed by group
+// number.
+//
+// Handling a child can add objects to its parent, which the parent in turn borrows from its own parent. So children
+// must be handled first. A child has a higher number than its parent, so the loop runs backward.
 func rebuildShared(groups []*Machine) {
 	for _, m := range slices.Backward(groups) {
 		borrowed, _ := m.Borrowed(m.objects.Keys())
@@ -100,8 +102,9 @@ func rebuildShared(groups []*Machine) {
 	}
 }
 
-// Borrowed returns those of the given cold objects that other groups created, and the parent group, which shared them
-// with this one. Once this group no longer needs them, propose OpReturn to the parent, and only then OpSweep here.
+// Borrowed returns those of the given cold objects that other groups created. lender is the parent group, which shared
+// them with this group. To give up such an object, first propose OpReturn to the parent. Only after that, propose
+// OpSweep to this group.
 func (m *Machine) Borrowed(objects []uint64) (borrowed []uint64, lender uint32) {
 	for _, id := range objects {
 		if id&foreign != 0 {

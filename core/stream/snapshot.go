@@ -33,7 +33,8 @@ type Snapshot struct {
 	child    *Child
 }
 
-// slots holds a group's slots, its parent, and the slots that it has moved to children.
+// slots is the part of a snapshot that describes splits: the slots that the group owns, the number of its parent group,
+// and the slots that it has moved to child groups.
 type slots struct {
 	share      slot.Share
 	parent     uint32
@@ -68,8 +69,8 @@ func (m *Machine) Freeze() *Snapshot {
 
 const (
 	snapshotMagic = "URSNAP"
-	// A snapshot is written in the lowest format version that can represent its state, so that older builds can read it
-	// during a rolling upgrade.
+	// The following are the format versions. A snapshot is written in the lowest one that can represent its state, so
+	// that older builds can read it during a rolling upgrade.
 	undividedVersion = 3
 	dividedVersion   = 4
 	leveledVersion   = 5
@@ -207,9 +208,10 @@ func (s *Snapshot) writeMetadata(e *itemWriter) {
 // the group's slots, because a snapshot records them only if the group took part in a split.
 func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnapshot(r) }
 
-// ReadSnapshot reads a machine that uses the index x, which may be nil. The idle streams of a large portable snapshot
-// are written to the index. A local snapshot (see WriteLocal) must have been written with the same index; if its tables
-// are damaged, the machine's Err reports that.
+// ReadSnapshot reads a machine from a Raft snapshot. The machine uses the index x, which may be nil.
+//   - From a large portable snapshot, it spills the idle streams to x while it reads.
+//   - A local snapshot (see WriteLocal) refers to index tables, so the machine that wrote it must have used the same
+//     index. If one of those tables is damaged, the new machine's Err reports that.
 func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	m, err := x.readSnapshot(r)
 	if err != nil || m.child == nil {
@@ -275,8 +277,8 @@ type restorer struct {
 	last  *state // the last stream read, whose unflushed bytes may follow as itemHot
 }
 
-// read decodes one item of the snapshot. Before it adds a stream, it may spill the streams read so far, to bound
-// memory.
+// read decodes one item of the snapshot into the machine. Before it adds a stream, it may spill the streams read so far
+// to the index, so that a large snapshot does not fill the memory.
 func (in *restorer) read(kind byte, body []byte) error {
 	if t := &in.m.streams; kind == itemStream {
 		before := t.disk
@@ -334,8 +336,8 @@ func (in *restorer) stream(d *Decoder) {
 	in.register(s)
 }
 
-// register notes a decoded stream as the owner of any itemHot that follows, and lists it as pending if it is a pending
-// fork.
+// register does the bookkeeping for a stream that was just decoded. It sets in.last, so that the itemHot items that
+// follow add their bytes to this stream. If the stream is a pending fork, register also adds it to Machine.pending.
 func (in *restorer) register(s *state) {
 	if s.absent {
 		return

@@ -46,14 +46,16 @@ func IsLocal(header []byte) bool {
 	return len(header) == HeaderBytes && header[len(snapshotMagic)] == localVersion
 }
 
-// totals is the part of a machine's local state that a local snapshot stores.
+// totals holds the counts from Machine.local that a local snapshot stores. Recomputing them would need a scan of all
+// streams.
 type totals struct {
 	expired, internal int
 	overheads         overheads
 }
 
-// writeTotals writes the list of index tables, and the totals that a portable snapshot omits because its reader
-// recomputes them. These items must be written after those of the bucket accounts and the cold objects.
+// writeTotals writes the items of a local snapshot that hold the list of index tables and the totals over all streams.
+// A portable snapshot has no totals, because its reader recomputes them. Call writeTotals after writing the bucket
+// accounts and the cold objects, because the reader adds the totals to those.
 func (s *Snapshot) writeTotals(e *itemWriter) {
 	t := s.streams
 	e.item(itemIndex, func(b []byte) []byte {

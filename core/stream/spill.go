@@ -35,7 +35,7 @@ type SpillOptions struct {
 	Room int64
 }
 
-// idleEntry is an entry that leaves the cache.
+// idleEntry is a cached stream entry that EndSpill will drop from the cache, unless the entry changes before that.
 type idleEntry struct {
 	*state
 	sum uint64 // the checksum to add to streamSet.sum
@@ -47,12 +47,12 @@ func (s *state) mustStayCached() bool { return !s.absent && (s.pending || s.unfl
 // UseIndex sets the machine's stream index, which may be nil. The machine must have no streams yet.
 func (m *Machine) UseIndex(index *Index) { m.streams.index = index }
 
-// Err returns an error that wraps ErrIndex if the index is damaged. Existing streams may then appear to be missing, and
-// the machine refuses all commands.
+// Err returns an error that wraps ErrIndex if the index is damaged. Existing streams may then appear to be missing. A
+// command that reads a damaged table fails, and the machine then refuses all further commands.
 func (m *Machine) Err() error { return m.streams.err() }
 
-// Cached returns how many entries are in memory, and how many of these must stay because they have unflushed bytes or are
-// pending forks.
+// Cached returns the number of stream entries in memory. pinned is how many of them cannot be spilled, because they
+// have unflushed bytes or are pending forks. That count has nothing to do with Machine.Pin.
 func (m *Machine) Cached() (entries, pinned int) {
 	entries = m.streams.cache.Len()
 	return entries, min(len(m.local.dirty.entries)-m.local.dirty.dead+m.pending.Len(), entries)
@@ -161,9 +161,11 @@ func appendChange(rows []row, old, next *state) []row {
 	return rows
 }
 
-// merge writes one table that combines the given rows with those of the tables in stack. The given rows win if a key is
-// in both. If the new table will be the oldest one, tombstones up to log index p.Published are dropped, because no
-// older row is left for them to hide.
+// merge writes one table that combines the given rows with the rows of the tables in stack. If a key is in both, the
+// given row wins. total is an upper bound on the number of rows.
+//
+// oldest is true if the index will have no table older than the new one. Tombstones then have no older rows to hide, so
+// merge drops those up to log index p.Published.
 func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged layer, err error) {
 	merged.group = p.group
 	merged.Table, err = p.from.index.Tables.Write(total, func(add func(key, value []byte) error) (err error) {
@@ -208,9 +210,10 @@ func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged
 	return merged, err
 }
 
-// EndSpill installs the new index, and drops the cached entries that have not changed since the spill began. It reports
-// whether the spill took effect. If Write has failed, it drops only the entries that the old index already had. Like
-// Apply, it must not run concurrently with any other method.
+// EndSpill installs the index that Spill.Write has produced, and reports whether it did. It drops the spilled entries
+// from the cache, except those that have changed since the spill began. If Write has failed, EndSpill keeps the old
+// index, and drops only the cached entries that are unmodified copies from that index. Like Apply, it must not run
+// concurrently with any other method.
 func (m *Machine) EndSpill(p *Spill) bool {
 	defer p.from.refs.release()
 	defer p.made.release()
@@ -246,8 +249,9 @@ func (m *Machine) EndSpill(p *Spill) bool {
 	return p.written
 }
 
-// DropTombstones drops the cached tombstones of streams that were removed up to the given log index. It does nothing if
-// the machine has index tables; in that case, use a Spill with Rewrite. No spill may be in progress.
+// DropTombstones drops from the cache the tombstones of streams that were removed at or before log index published. It
+// does nothing if the machine has index tables, because a tombstone may then hide a row in a table. Use a Spill with
+// Rewrite in that case. Do not call it while a spill is in progress.
 func (m *Machine) DropTombstones(published uint64) {
 	if t := &m.streams; t.disk == nil {
 		t.keepCached(func(s *state) bool {
@@ -260,9 +264,11 @@ func (m *Machine) DropTombstones(published uint64) {
 	}
 }
 
-// spillBatch spills synchronously if the cache has grown by more than Index.Batch entries since the last call that
-// spilled, or if its large idle entries exceed ExcessLimit. The caller must have exclusive use of the machine. If the
-// spill fails, Machine.Err returns the error from then on.
+// spillBatch keeps the cache small during bulk work, such as reading a snapshot. It spills synchronously in two cases:
+//   - The cache has grown by more than Index.Batch entries since spillBatch last spilled.
+//   - The Excess memory of the idle entries is above ExcessLimit.
+//
+// The caller must have exclusive use of the machine. If the spill fails, Machine.Err returns the error from then on.
 func (m *Machine) spillBatch() error {
 	t := &m.streams
 	if t.index == nil || t.cache.Len() <= m.local.unspilled+t.index.Batch && t.excess.Idle <= ExcessLimit(t.index.Batch) {

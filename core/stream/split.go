@@ -145,8 +145,8 @@ type MovedSlots struct {
 	Group uint32
 }
 
-// Own sets the initial slots of the group. It has no effect on the parent or the child of a split, whose slots are part
-// of the replicated state.
+// Own sets the slots with which an initial group starts. It does nothing if the group is the parent or the child of a
+// split, because the slots of such a group are part of its replicated state.
 func (m *Machine) Own(share slot.Share) {
 	if !m.divided() {
 		m.share = share
@@ -173,8 +173,8 @@ func (m *Machine) MovedSlots() []MovedSlots { return m.movedSlots }
 // CheckName returns an error that wraps ErrMoved if another group has the slot of a stream.
 func (m *Machine) CheckName(name Name) error { return m.checkKey(name.Affinity()) }
 
-// CheckHome returns an error that wraps ErrMoved if the metadata entries with the given home (see HomeOf) are in
-// another group.
+// CheckHome returns an error that wraps ErrMoved if another group stores the metadata entries with the given home. A
+// home is the string that selects a metadata entry's slot: see HomeOf.
 func (m *Machine) CheckHome(home string) error {
 	if home == "" {
 		return nil
@@ -205,8 +205,8 @@ func (m *Machine) checkKey(key string) error {
 	return ErrMoved
 }
 
-// find returns a stream, visible to clients or not. It returns ErrNotFound, or an error that
-// wraps ErrMoved or ErrIndex.
+// find returns the stream with the given name, whether or not clients can see it. The error is ErrNotFound, or wraps
+// ErrMoved or ErrIndex.
 func (m *Machine) find(name Name) (*state, error) {
 	s, ok := m.streams.Get(name)
 	if err := m.Err(); err != nil { // fail even for a cached stream: it may be stale, because a machine with a damaged index applies no commands
@@ -277,7 +277,8 @@ func (d *Decoder) child() *Child {
 	return &Child{Group: d.uint32(), Index: d.Uvarint(), Term: d.Uvarint(), Voters: d.strings()}
 }
 
-// read decodes the child's initial state, which must not contain a child of its own.
+// read decodes the child group's initial state from r. It fails if that state contains the initial state of a further
+// child.
 func (h *Child) read(x *Index, r io.Reader) error {
 	m, err := x.readSnapshot(r)
 	if err != nil {

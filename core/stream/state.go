@@ -119,9 +119,9 @@ func (s *state) rangeBytes(i int) uint64 {
 // unflushed returns how many of the stream's bytes are not yet in a cold object.
 func (s *state) unflushed() int64 { return int64(s.tail - s.flushed()) }
 
-// slackShare defines the slack of a sliding TTL as TTL/slackShare. Reads write a renewal to the log at most once in
-// each slack period, so the latest read can be that much later than the recorded one. A stream therefore outlives its
-// TTL by the slack: expiring late is safe, but expiring early is not.
+// slackShare sets the slack of a sliding TTL, which is TTL/slackShare. A stream outlives its TTL by the slack. The
+// reason is that reads write a renewal to the log at most once in each slack period, so the latest read can be that
+// much later than the recorded one. Expiring late is safe, but expiring early is not.
 const slackShare = 8
 
 // deadline returns when the stream expires, in Unix milliseconds. ok is false if it never

@@ -87,9 +87,9 @@ func (s *state) appendLists(dst []byte) []byte {
 	return dst
 }
 
-// appendRefs encodes the references that forks hold to the stream. If the stream stores an identity, that is encoded as
-// an extra first reference and not as a new field. The reason is that edges and Lambda functions up to release 0.3
-// refuse a stream entry with an unknown field, but ignore its references.
+// appendRefs encodes the list of references that forks hold to the stream. If the stream stores an identity, the
+// identity is added at the front of the list, as if it were a reference. A separate field would break edges and Lambda
+// functions up to release 0.3: they refuse a stream entry with an unknown field, but they ignore the references.
 func (s *state) appendRefs(dst []byte) []byte {
 	if identity := s.storedIdentity(); identity != "" {
 		dst = appendBytes(binary.AppendUvarint(dst, uint64(len(s.refs())+1)), identity)
@@ -204,8 +204,9 @@ func (d *Decoder) writers(seq string) *writers {
 	return &writers{seq, t}
 }
 
-// valid reports whether the stream's positions are consistent, as the state machine assumes. It is meant to detect
-// bugs. Damage on disk is detected by the checksum of the file that holds the snapshot.
+// valid reports whether the stream's positions (trim points, flushed ranges and tail) are in the order that the state
+// machine assumes. It is meant to detect bugs, not damage on disk. The file that holds a snapshot has a checksum for
+// that.
 func (s *state) valid() bool {
 	at := s.begin().Position
 	for _, r := range s.cold {

@@ -25,7 +25,7 @@ type streamSet struct {
 	count int    // of streams
 	sum   uint64 // sum of the checksums of the streams that have not changed since they were spilled
 
-	// The following are log indexes, also called stamps.
+	// The following fields are log indexes. A log index that records the time of a change is also called a stamp.
 	changed    uint64 // of the newest change of an entry
 	flushStamp uint64 // of the newest flush
 	stampFloor uint64 // for changes up to this log index, the streams' stamps and tombstones may be missing
@@ -41,8 +41,9 @@ type streamSet struct {
 // indexFailure is the panic value that aborts a command if the index cannot be read. Apply recovers it.
 type indexFailure struct{ err error }
 
-// frozen returns a read-only copy that shares the stream states with t. The caller must increment Machine.generation,
-// so that the shared states are copied before they change. It must later release the copy's table references (refs).
+// frozen returns a read-only copy of t, which shares the stream states with t. The caller has two duties:
+//   - Increment Machine.generation, so that the machine copies a shared state before changing it.
+//   - Call refs.release on the copy when done with it, to release the index tables.
 func (t *streamSet) frozen() *streamSet {
 	c := *t
 	c.cache, c.refs, c.applying = *t.cache.Copy(), t.disk.retain(), nil
@@ -57,7 +58,8 @@ func (t *streamSet) err() error {
 	return t.disk.err()
 }
 
-// check reports whether err is nil. During Apply it panics instead of returning false.
+// check takes the error from a read of the index, and reports whether it is nil. During Apply, an error makes check
+// panic with an indexFailure instead, which aborts the command.
 func (t *streamSet) check(err error) bool {
 	if err != nil && t.applying != nil {
 		panic(indexFailure{err})
@@ -119,8 +121,8 @@ func (t *streamSet) replace(old, next *state) {
 	t.set(next)
 }
 
-// maxTombstones limits the tombstones of a streamSet without an Index. They are all dropped once they outnumber the
-// streams by more than this.
+// maxTombstones limits the cached tombstones of a streamSet that has no Index, and so never spills. All tombstones are
+// dropped once their number exceeds the number of streams plus maxTombstones.
 const maxTombstones = 1024
 
 // remove replaces a stream by a tombstone.
@@ -177,9 +179,9 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	cache, types := t.cache.Iter(), new(mediaTypes)
 	cached, more := cache.Seek(startName), true
 	var invalid error
-	// Skip the tables that have no change at or after minIndex. That can expose an outdated row in an older table. But
-	// such a row is no newer than the skipped row that replaced it, so its log index is also below minIndex, and the
-	// check below ignores it.
+	// Skip the tables whose changes are all older than minIndex. A skipped row may have been hiding an outdated row of
+	// the same stream in an older table, which the merge then returns. That is harmless: the outdated row's log index
+	// is also below minIndex, so the check of the stamp below ignores it.
 	stack := slices.DeleteFunc(slices.Clone(t.disk.stack), func(in layer) bool { return in.newest < minIndex })
 	err := t.disk.merge(stack, entryKey(startName), []byte{keyEntry + 1}, func(key, value []byte, in *layer) bool {
 		hidden := false

@@ -38,9 +38,9 @@ func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 	return Result{Parts: parts}, events
 }
 
-// checkRepeats refuses a transaction in which some appends are duplicates and others are new. Such a transaction cannot
-// be the retry of an earlier one, and applying only its new appends would break atomicity. The error wraps ErrSequence,
-// because edges of release 0.2 can decode that error.
+// checkRepeats takes the results of a transaction's appends. It returns an error if some are duplicates and others are
+// new. Such a transaction cannot be the retry of an earlier one, and applying only its new appends would break
+// atomicity. The error wraps ErrSequence and has no code of its own, so that edges of release 0.2 can decode it.
 func checkRepeats(parts []Result) error {
 	repeat := slices.IndexFunc(parts, func(r Result) bool { return r.Duplicate })
 	fresh := slices.IndexFunc(parts, func(r Result) bool { return !r.Duplicate })

@@ -2,9 +2,11 @@ package stream
 
 import "slices"
 
-// trim applies OpTrim: clients can no longer read the bytes before c.Position. A client may trim only bytes that the
-// stream snapshot covers. An automatic trim, for a bucket's retention settings, needs no snapshot, but if the stream
-// has one, it trims no further than the snapshot's position.
+// trim applies OpTrim: clients can no longer read the bytes before c.Position. How far a trim may go depends on who
+// requested it:
+//   - A client may trim only up to the position of the stream snapshot. Without a snapshot, it cannot trim.
+//   - The server trims automatically to enforce a bucket's retention settings, and needs no snapshot for that. If the
+//     stream has a snapshot, such a trim stops at the snapshot's position.
 func (m *Machine) trim(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
@@ -39,7 +41,8 @@ func (m *Machine) trim(c *Command) Result {
 	return Result{Err: err, Next: s.at(s.readExtra().first.Position), Closed: s.closed}
 }
 
-// discard frees the trimmed bytes of a stream, unless it has forks.
+// discard frees the trimmed bytes of a stream. It does nothing while the stream has forks, because they may still read
+// those bytes.
 func (m *Machine) discard(s *state) {
 	if extra := s.readExtra(); len(extra.refs) > 0 || extra.start == extra.first {
 		return
@@ -48,7 +51,8 @@ func (m *Machine) discard(s *state) {
 	m.trimCopy(s)
 }
 
-// discardTrimmed frees the bytes before the first one that clients can read.
+// discardTrimmed frees a stream's trimmed bytes: it drops them from memory, and drops their references to cold objects.
+// Unlike discard, it does not check whether forks still read them.
 func (m *Machine) discardTrimmed(s *state) {
 	var forHolders *state
 	if m.local.pins[s.id] != nil {
@@ -75,8 +79,8 @@ func (m *Machine) discardTrimmed(s *state) {
 	m.local.trimmed(m, s, unflushed-s.unflushed(), cached-s.cachedRanges())
 }
 
-// trimmed updates the totals and queues after a trim. The last two arguments say how many unflushed bytes the trim has
-// dropped, and how many flushed ranges that were still in memory.
+// trimmed updates the totals and queues after a trim of s. unflushed is the number of unflushed bytes that the trim has
+// dropped. cached is the number of flushed ranges that the trim has dropped from memory.
 func (l *local) trimmed(m *Machine, s *state, unflushed int64, cached int) {
 	l.unflushed -= unflushed
 	l.cached.died(cached, m.isCached)

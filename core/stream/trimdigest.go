@@ -5,17 +5,20 @@ import (
 	"crypto/sha256"
 )
 
-// A running SHA-256 state holds the input after its last whole block in clear text, up to 63 bytes. Trimmed bytes could
-// survive there. So from feature version 3, a trim that removes some of these bytes restarts the digest at the first
-// retained byte. In that case all retained bytes are among those in clear text, so the new digest can be computed
-// without reading the stream's data.
+// SHA-256 processes its input in blocks of 64 bytes. A running hash state buffers the last partial block, up to 63
+// bytes, in clear text. A trim must erase bytes completely, so they must not survive in that buffer of a stream's
+// digest.
+//
+// From feature version 3, a trim that removes some of the buffered bytes therefore restarts the digest at the first
+// untrimmed byte. The buffer holds the end of the stream, so in this case it has all untrimmed bytes. The new digest is
+// computed from the buffer, without reading the stream's data.
 
-// DigestRestartLevel is the feature version from which a trim restarts a stream's digest if its hash state still holds
-// trimmed bytes in clear text.
+// DigestRestartLevel is the first feature version in which a trim also erases the trimmed bytes that a digest buffers
+// (see trimDigest).
 const DigestRestartLevel = 3
 
-// clear returns the bytes that the hash state contains in clear text, converted to the form in which the stream stores
-// them.
+// clear returns the partial block that the hash state buffers in clear text, converted to stored form. The digest
+// hashes JSON messages without their commas, so for JSON the commas are put back.
 func (d *Digest) clear(json bool) []byte {
 	hashed := d.state[sha256.Size:][:d.length()%sha256.BlockSize]
 	if json {
@@ -24,7 +27,8 @@ func (d *Digest) clear(json bool) []byte {
 	return hashed
 }
 
-// clearFrom returns the position of the first byte that the digest has in clear text, or the tail if it has none.
+// clearFrom returns the stream position of the first byte in the partial block that the digest buffers in clear text.
+// It returns the tail if the digest buffers no bytes, or if the stream has no digest.
 func (s *state) clearFrom() uint64 {
 	if s.digest == nil {
 		return s.tail
@@ -32,13 +36,15 @@ func (s *state) clearFrom() uint64 {
 	return s.tail - min(uint64(len(s.digest.clear(s.media.json))), s.tail-s.digest.From)
 }
 
-// digestHasTrimmed reports whether the digest has trimmed bytes in clear text.
+// digestHasTrimmed reports whether the partial block that the digest buffers contains trimmed bytes. A trim must erase
+// those bytes: see trimDigest.
 func (s *state) digestHasTrimmed() bool {
 	return s.extra != nil && s.clearFrom() < s.extra.first.Position
 }
 
-// trimDigest restarts a stream's digest at the first retained byte, if the hash state holds trimmed bytes in clear
-// text.
+// trimDigest erases trimmed bytes from a stream's digest. SHA-256 buffers its last partial block in clear text, so
+// trimmed bytes could survive there. If that block has any, trimDigest replaces the digest by a new one that starts at
+// the first untrimmed byte.
 func (m *Machine) trimDigest(s *state) {
 	if m.level < DigestRestartLevel || !s.digestHasTrimmed() {
 		return
@@ -48,9 +54,10 @@ func (m *Machine) trimDigest(s *state) {
 	s.digest = newDigest(first).extend(m.hasher(), retained, s.media.json)
 }
 
-// EachTrimmedDigest finds the visible streams whose digest still contains bytes that were trimmed before the group
-// reached feature version DigestRestartLevel. For each, it calls visit with a trim command that only restarts the
-// digest, until visit returns false. It reads all entries. The error wraps ErrIndex.
+// EachTrimmedDigest finds the visible streams whose digest still buffers trimmed bytes in clear text. Trims below
+// feature version DigestRestartLevel left such bytes behind. For each stream, it calls visit with an OpTrim that trims
+// nothing more, but restarts the digest. It stops when visit returns false. It reads all stream entries. The error
+// wraps ErrIndex.
 func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	s.streams.Scan(func(name Name, st *state) bool {
 		if !st.isVisible() || !st.digestHasTrimmed() {
@@ -62,9 +69,10 @@ func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	return s.Err()
 }
 
-// DigestIsNeeded reports whether the bytes that the hash state of a checkpoint's stream entry holds in clear text are
-// all still stored in the stream, that is, neither trimmed nor deleted. A damaged index can also make it return false,
-// so check Err in that case.
+// DigestIsNeeded takes a stream entry from a checkpoint. The entry's digest buffers up to 63 bytes of the stream in
+// clear text. DigestIsNeeded reports whether s still stores all of those bytes. If not, the checkpoint contains bytes
+// that have since been trimmed or deleted. A damaged index can also make it return false, so check Err after a false
+// result.
 func (s *Snapshot) DigestIsNeeded(e Entry) bool {
 	from := e.state.clearFrom()
 	return from == e.state.tail || s.Needs(e.state.name, e.state.id, from)

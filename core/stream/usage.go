@@ -38,7 +38,7 @@ func (m *Machine) Streams() int { return m.streams.Len() - m.local.expired - m.l
 // Expired is the number of expired streams that are kept for their grace period.
 func (m *Machine) Expired() int { return m.local.expired }
 
-// Time is the time of the last applied command, in Unix milliseconds.
+// Time is the time of the last successful command, in Unix milliseconds.
 func (m *Machine) Time() int64 { return m.time }
 
 // Memory returns how much memory, in bytes, is allocated for the hot bytes of all streams.
@@ -47,7 +47,8 @@ func (m *Machine) Memory() int64 { return m.local.memory }
 // Unflushed returns how many bytes of all streams are not yet in a cold object.
 func (m *Machine) Unflushed() int64 { return m.local.unflushed }
 
-// LastObject is the greatest object number that the state has seen.
+// LastObject returns the highest number that this group has recorded for a cold object of its own. A new object must
+// have a higher number.
 func (m *Machine) LastObject() uint64 { return m.lastObject }
 
 // Objects returns the numbers of the cold objects that the state references, in ascending order.

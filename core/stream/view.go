@@ -36,9 +36,9 @@ func (m *Machine) Touched(name Name) int64 {
 // Newest returns the highest incarnation that the group has allocated.
 func (m *Machine) Newest() uint64 { return m.lastStream }
 
-// NeedsExpire reports whether OpExpire would change the recorded expiry of a stream at now.
-// Propose OpExpire before a client is told that the stream is gone: otherwise a command with
-// a slightly earlier time would still find it.
+// NeedsExpire reports whether an OpExpire at time now would change a stream's recorded expiry (state.expiredAt). If so,
+// propose OpExpire before telling a client that the stream is gone. Otherwise a command with a slightly earlier
+// timestamp could still find the stream afterwards.
 func (m *Machine) NeedsExpire(name Name, now int64) bool {
 	s, ok := m.streams.Get(name)
 	return ok && s.expiryOutdated(now)
@@ -54,9 +54,9 @@ func (m *Machine) NeedsTouch(name Name, now int64) bool {
 	return now-s.touched >= s.expiry.Slack()
 }
 
-// ReadPlan plans a read of up to limit bytes from the given position, which must not be beyond the tail. It returns
-// ErrNotFound, ErrGone, an error that wraps ErrMoved, ErrBeyondTail or ErrTrimmed; with the last two errors, the plan's
-// Info is set.
+// ReadPlan plans a client's read of up to limit bytes from the given position. It can fail with:
+//   - ErrNotFound, ErrGone, or an error that wraps ErrMoved or ErrIndex;
+//   - ErrBeyondTail or ErrTrimmed, if the position is out of range. The plan's Info is set in these two cases.
 func (m *Machine) ReadPlan(name Name, now int64, from uint64, limit int) (Plan, error) {
 	s, err := m.find(name)
 	if err != nil {
@@ -68,9 +68,10 @@ func (m *Machine) ReadPlan(name Name, now int64, from uint64, limit int) (Plan, 
 	return s.visible(from, limit)
 }
 
-// InheritedPlan plans a read of the range [from, to) in one incarnation of a stream, for a fork or for a response that
-// has pinned the stream. It also works if clients can no longer see the stream. It returns ErrNotFound, ErrTrimmed, or
-// an error that wraps ErrMoved.
+// InheritedPlan plans a read of the range [from, to) of the stream with the given name and incarnation. It serves forks
+// that read their inherited bytes, and responses in progress that have pinned the stream (see Pin). So it also works if
+// clients can no longer see the stream. It returns ErrNotFound, ErrTrimmed, ErrBeyondTail, or an error that wraps
+// ErrMoved or ErrIndex.
 func (m *Machine) InheritedPlan(name Name, id, from, to uint64) (Plan, error) {
 	s, err := m.findForRange(name, id, from, to)
 	if err != nil {
@@ -95,7 +96,8 @@ func (m *Machine) ColdPlan(name Name, id, from, to uint64) (Plan, error) {
 	return p, nil
 }
 
-// visible plans a read by a client. Unlike a fork, a client cannot read trimmed bytes that are still stored.
+// visible plans a client's read of up to limit bytes. It returns ErrTrimmed for trimmed bytes, even if the stream still
+// stores them for its forks.
 func (s *state) visible(from uint64, limit int) (Plan, error) {
 	if from < s.readExtra().first.Position {
 		return Plan{Info: s.info()}, ErrTrimmed
@@ -191,7 +193,8 @@ func (m *Machine) List(prefix string, startName Name, now int64, maxEntries int)
 	return found, next
 }
 
-// listed describes a stream, and reports whether clients can see it.
+// listed returns the Info with which a stream appears in a listing. visible is false if clients cannot see the stream
+// at now.
 func (s *state) listed(now int64) (info Info, visible bool) {
 	if s.absent || s.name.IsSnapshot() || s.readable(now) != nil {
 		return info, false
@@ -210,7 +213,7 @@ func (m *Machine) First(name Name) Mark {
 	return s.readExtra().first
 }
 
-// PendingForks returns the forks that wait for their source, by name.
+// PendingForks returns the pending forks, keyed by the fork's name.
 func (m *Machine) PendingForks() map[Name]*Fork {
 	forks := make(map[Name]*Fork, m.pending.Len())
 	m.pending.Scan(func(name Name, _ struct{}) bool {
@@ -222,7 +225,8 @@ func (m *Machine) PendingForks() map[Name]*Fork {
 	return forks
 }
 
-// Releases returns the outbox: the references of removed forks that must still be released in their sources' groups.
+// Releases returns the outbox, keyed by the number of each outbox entry. Each entry is a reference that a fork no
+// longer needs, and that must still be released in the group of the fork's source.
 func (m *Machine) Releases() map[uint64]*Fork {
 	releases := make(map[uint64]*Fork, m.outbox.Len())
 	m.outbox.Scan(func(id uint64, f *Fork) bool {
