@@ -52,8 +52,9 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// backUpTo writes the group's part of a backup. It returns an upper bound on the object numbers that the part needs, or
-// 0 after a failure. It also reports any needed objects that are missing from the store.
+// backUpTo writes the group's part of a backup. The first result is an object number: the part needs no object with a
+// higher number. That result is 0 after a failure. The second result describes the objects that the part needs but that
+// are missing from the store.
 func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.BackupID) (uint64, manifest.BackupDamage) {
 	missing, ok := w.checkedCheckpoint(ctx, r)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {

@@ -47,16 +47,17 @@ func ReadBackupNote(value []byte, version uint64) (n BackupNote, err error) {
 	return n, err
 }
 
-// BackupReader reads the notes in a group's state. It decodes only those that have changed, because
-// the flusher asks several times in each round. It is safe for concurrent use.
+// BackupReader reads the backup notes in a group's state. The flusher asks for them several times in each iteration of
+// its loop, so BackupReader caches the decoded notes until they change. It is safe for concurrent use.
 type BackupReader struct {
 	mu     sync.Mutex
 	values [][]byte     // encoded notes, as of the last call
 	notes  []BackupNote // decoded from values
 }
 
-// Notes returns a state's backup notes. A note that cannot be decoded is returned as a zero note. That looks like a
-// backup that is not written yet, which prevents the deletion of any object.
+// Notes returns a state's backup notes. If a note cannot be decoded, Notes returns a zero note in its place. That is
+// the safe choice: a zero note looks like a backup that is not written yet, and no object is deleted while there is
+// such a backup.
 func (r *BackupReader) Notes(m *stream.Machine) (notes []BackupNote) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

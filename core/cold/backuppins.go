@@ -37,9 +37,11 @@ func (p backupPins) keeps(key string) bool {
 	return slices.ContainsFunc(p.notes, func(n BackupNote) bool { return p.keptBy(n, key) })
 }
 
-// keptBy reports whether the backup with note n may need an object. Until the backup is written, it may need any
-// object. Once it is written, but before this leader has read its list of objects, it may need any object numbered up
-// to n.To.
+// keptBy reports whether the backup with note n may need the object with the given key. The answer depends on what is
+// known about the backup:
+//   - While the group's part of the backup is not written yet, the backup may need any object.
+//   - Once the part is written, the backup may need any object numbered up to n.To.
+//   - Once this leader has read the backup, the exact objects are known.
 func (p backupPins) keptBy(n BackupNote, key string) bool {
 	if n.To == 0 {
 		return true
@@ -75,11 +77,11 @@ func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	return next
 }
 
-// nextUnread returns the group's next backup to read, or a nil pin if there is none. A backup is read only if it blocks
-// the deletion of an object.
+// nextUnread returns the group's next backup to read, or a nil pin if there is none. Reading a backup shows exactly
+// which objects it needs. So a backup is read only while it may need an object that could otherwise be deleted.
 //
-// The first read is delayed by the grace period. Until then, a former leader that runs release 0.2 may still overwrite
-// the group's part of the backup with an earlier root, which needs different objects.
+// The first read waits for the grace period, because the backup can still change during that time. A former leader that
+// runs release 0.2 may overwrite the group's part with an earlier root, which needs different objects.
 func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
 	pins := r.pinned()
 	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
@@ -133,9 +135,11 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 	return false
 }
 
-// hasOnlyLiveDigests reports whether the stream digests in a group's part of a backup are free of bytes that have since
-// been deleted from the given state. (A digest holds up to 63 stream bytes in clear text.) It returns false after an
-// error. It reads each table separately, because an entry that a newer table supersedes is still stored.
+// hasOnlyLiveDigests checks a group's part of a backup for deleted bytes in digests. The digest in a stream entry holds
+// up to 63 of the stream's last bytes in clear text. The result is true if the given state still has all such bytes. It
+// is false if some have been deleted or trimmed since the backup, or after an error.
+//
+// Each table is read separately, because merging the tables would hide old entries, which are still stored.
 func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, group uint32, state *stream.Snapshot) bool {
 	if l.parts.load(ctx, l.claim.Load(), n, group) != nil {
 		return false
@@ -173,11 +177,11 @@ type backupParts struct {
 // partsCacheTime is how long cached parts are used.
 const partsCacheTime = time.Minute
 
-// neededOf returns the keys of the objects that a group must keep for a backup. These are all objects that the group's
-// own part needs, including those inherited from its parent, and those of the group's objects that its descendants'
-// parts need.
+// neededOf returns the keys of the objects that a group must keep for a backup. There are two kinds:
+//   - all objects that the group's own part of the backup needs, including objects inherited from its parent;
+//   - objects of this group that are needed by the parts of groups that were split from it, directly or not.
 //
-// Normally a descendant's shared object references protect the latter. But a restore drops every such reference that no
+// Normally shared object references already protect the second kind. But a restore drops every such reference that no
 // live stream uses, even if a backup still needs the object.
 func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, n BackupNote, group uint32) (map[string]bool, error) {
 	if err := c.load(ctx, of, n, group); err != nil {
@@ -204,8 +208,9 @@ func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.
 	return keys, nil
 }
 
-// load reads the parts of a backup, and fails unless they cover all slots. During a migration to another store, parts
-// arrive one by one, and a missing part must not be treated as needing no objects.
+// load reads the parts of a backup into the cache. It fails unless the parts together cover all slots. That can happen
+// during a migration to another store, where parts arrive one by one. If load accepted an incomplete backup, the
+// objects that a missing part needs could be deleted.
 func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group uint32) error {
 	if own := c.part(group); c.id == n.BackupID && time.Now().Before(c.until) && own != nil && own.To == n.To {
 		return nil
@@ -234,8 +239,8 @@ func (c *backupParts) part(group uint32) *manifest.BackupPart {
 	return nil
 }
 
-// mayBorrow reports whether the group of the borrower root may descend from the group of the lender root by one or more
-// splits, and so may reference the lender's objects.
+// mayBorrow reports whether one group (the borrower) may reference objects of another group (the lender), given their
+// roots. That is possible if the borrower was split from the lender, directly or through other splits.
 func mayBorrow(store *manifest.Identity, borrower, lender *manifest.Root) bool {
 	if borrower.Group <= lender.Group || int(borrower.Group) < store.Groups {
 		return false

@@ -202,9 +202,11 @@ func ReadMetadata(ctx context.Context, b objstore.Store, root *manifest.Root) ([
 // childRootPoll is how often a group that was split checks whether its children have roots.
 const childRootPoll = time.Second
 
-// mayPublish reports whether a group may write its next root. After a split, that root omits the slots that moved to
-// the child group, and the old root is the only checkpoint of their streams. So the parent must wait until the child
-// has its own root, and the heartbeat announces that root to readers.
+// mayPublish reports whether a group may write its next root. It may have to wait after a split. The parent's next root
+// omits the slots that moved to the child, but its old root is at first the only checkpoint of the streams in those
+// slots. So the parent waits until both hold:
+//   - the child has its own root;
+//   - the heartbeat lists the child, so that readers can find that root.
 func (cp *checkpointer) mayPublish(ctx context.Context, r *replica, cut *stream.Cut) bool {
 	c, root := cp.claim.Load(), &r.published.root
 	if len(cut.MovedSlots()) == 0 || c.store.ShareOf(r.ID(), cut.Claim()) == c.store.ShareOf(r.ID(), root.Share) {

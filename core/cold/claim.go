@@ -57,8 +57,12 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 }
 
 // publishFailed handles a failed write to the manifest: it gives up the claim on the group's root and starts a backoff.
-// If the store has fenced this node although Raft confirms that it still leads in the same term, the node's state must
-// be outdated, and publishFailed calls rc.outdated.
+//
+// It also calls rc.outdated, which stops the node, if both hold:
+//   - the store shows that another leader or cluster has taken over, or has a later state;
+//   - Raft confirms that this node still leads in the same term.
+//
+// The two contradict each other unless this node's state is outdated.
 func (rc *rootClaimer) publishFailed(ctx context.Context, r *replica, term uint64, err error) {
 	r.published = nil
 	final := errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, manifest.ErrBehind)

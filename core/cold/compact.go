@@ -95,8 +95,9 @@ type frozenGroup struct {
 	state   *stream.Snapshot
 }
 
-// beginCompaction starts a background task for the most overdue group, if any. The task examines the group's objects
-// for deleted bytes or, if none are left to examine, compacts them.
+// beginCompaction starts a background task for the group whose compaction is most overdue, if there is one. While the
+// group has objects that await their examination for deleted bytes, the task examines those. Otherwise the task
+// compacts the group's objects.
 func (c *compactor) beginCompaction(ctx context.Context) {
 	now := time.Now()
 	r := c.nextToCompact(now)
@@ -147,7 +148,8 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
-		// A plan takes stale objects before all others. So if this plan took none, none is left to compact.
+		// Plan always chooses stale objects first. So if this plan reads from no stale object, all readable stale
+		// objects have already been compacted.
 		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		if err == nil && len(ranges) == 0 {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
@@ -162,9 +164,12 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 
 var errNoDiskSpace = errors.New("the disk lacks space for the entries of the streams that would move")
 
-// limitToDiskSpace shortens a plan to fit the local disk, where each moved range takes space for an updated stream
-// entry. Only a plan that empties stale objects is shortened. Any other plan fails with errNoDiskSpace, because
-// shortening it would create a small object, which the next plan would copy again.
+// limitToDiskSpace checks that the local disk has space for a plan. Each moved range needs space, because its stream's
+// entry is rewritten in the stream index.
+//
+// If only a part of the plan fits, and the plan copies from stale objects, limitToDiskSpace returns that part. In all
+// other cases where space is short, it returns errNoDiskSpace. A shortened plan creates a small object, which the next
+// plan would copy again; that is worthwhile only to remove deleted bytes.
 func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale map[uint64]bool) ([]compaction.Copy, error) {
 	if c.movable == nil || len(plan) == 0 {
 		return plan, nil
@@ -189,9 +194,9 @@ func sizesIn(state *stream.Snapshot, plan []compaction.Copy) map[uint64]int64 {
 	return sizes
 }
 
-// putRanges uploads a compaction's object in the background, then commits it. Until that commit, the group must not
-// allocate another object number: the state accepts objects only in increasing order of their numbers, and would reject
-// this one after a later one.
+// putRanges uploads a compaction's object in the background, then commits it. Until that commit, r.compactionPending
+// keeps the group from allocating another object number. The state accepts objects only in increasing order of their
+// numbers. If a flush with a higher number were committed first, the state would reject the compaction's object.
 func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobject.Range, sources []uint64) {
 	object, command, err := c.uploads.pack(coldobject.ID{Group: r.ID(), Object: r.NextObject()}, ranges)
 	if err != nil {
@@ -225,7 +230,8 @@ func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	}
 }
 
-// commitRanges commits the new locations of the copied ranges, and wakes the flusher for the next compaction.
+// commitRanges commits the new locations of the copied ranges. Then it wakes the flusher, so that the next compaction
+// can start.
 func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream.Flush) {
 	if err := r.commitObject(ctx, command); err != nil {
 		r.commitFailed(err)

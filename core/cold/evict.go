@@ -19,8 +19,9 @@ type evictor struct {
 	next   atomic.Uint64 // index of the group at which the next round starts
 }
 
-// run keeps hot bytes below the evict watermark while Flusher.Run waits for the object store. Because eviction never
-// waits for the store, flushed bytes cannot fill the budget, and appends are rejected only if flushing falls behind.
+// run evicts whenever the hot bytes exceed the evict watermark, until ctx is done. It has its own goroutine, so
+// eviction continues while Flusher.Run waits for the object store. Bytes that are already flushed therefore cannot fill
+// the budget, and appends are rejected only if flushing falls behind.
 func (e *evictor) run(ctx context.Context) {
 	for {
 		select {
@@ -38,9 +39,9 @@ func (e *evictor) run(ctx context.Context) {
 // requests to all groups.
 const smallestEviction = 64 << 10
 
-// free calls the given method, Group.Evict or Group.Shrink, if hot bytes exceed the evict watermark. It tries to reduce
-// them to halfway between the flush and evict watermarks, so that the limit is not hit again at once. It reports
-// whether it freed any memory.
+// free frees memory if the hot bytes exceed the evict watermark, and reports whether it freed any. It calls the given
+// method, Group.Evict or Group.Shrink, on the groups. It aims for halfway between the flush and evict watermarks, so
+// that the evict watermark is not exceeded again at once.
 func (e *evictor) free(method func(Group, int64) int64) (some bool) {
 	watermarks := e.budget.watermarks
 	if e.budget.Hot() <= watermarks.Evict {

@@ -44,8 +44,8 @@ func (r *replica) tables() []uint64 {
 	return tablesOf(&r.published.root)
 }
 
-// begin selects the objects to examine today. The choice depends only on the day and the object's number, so a new
-// leader keeps the same schedule without any handover.
+// begin selects the objects to examine today. Each object is due once in examineDays days, on a day derived from its
+// number. A new leader therefore follows the same schedule, without any information from the previous leader.
 func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64) {
 	day := dayOf(now)
 	if day == e.day && !e.all {
@@ -106,8 +106,8 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	})
 }
 
-// isStale reports whether an object holds deleted or trimmed bytes, or an obsolete table. hasTable says that the
-// current root references the table in the object, if there is one.
+// isStale reports whether an object holds deleted or trimmed bytes, or an obsolete manifest table. If hasTable is true,
+// a table in the object counts as in use. If it is false, such a table counts as obsolete.
 func isStale(index *coldobject.Index, state *stream.Snapshot, hasTable bool) bool {
 	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
 		if e.Name == tableName {

@@ -26,12 +26,12 @@ const (
 
 var errUnverified = errors.New("the object store has not answered since this node started")
 
-// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned. The terms map has an
-// entry for each group whose last leader was this node; its value is the term of that leadership.
+// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned. The terms map lists
+// the groups whose last leader was this node, each with the term of that leadership.
 //
-// Finish needs no quorum, because it does not commit the uploaded objects through Raft. So the root may reference
-// objects that the group's state does not know. The next leader treats those as orphans once it has written its own
-// checkpoint.
+// Finish needs no quorum, because it does not commit the uploaded objects through Raft. So a final root may reference
+// objects that the group's state does not know. The next leader deletes those objects as orphans, but only after it has
+// replaced that root with its own checkpoint.
 func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 	if f.options.Manifest == nil || len(terms) == 0 {
 		return nil
@@ -120,12 +120,14 @@ func (r *replica) isFinal() bool {
 	return stopped
 }
 
-// markFinal sets Stopped in the next root if it belongs to a final checkpoint. It leaves other roots unchanged.
+// markFinal sets Stopped in the next root if that root is for the node's final checkpoint before it stops. It leaves
+// other roots unchanged.
 //
-// A final root may reference stream data in objects that were never committed, which look like orphans to the next
-// leader. If that leader runs release 0.2 and has the same log index as the root, it writes no new checkpoint, yet
-// deletes all orphans except those that hold the root's tables. To prevent that, markFinal lowers the root's log index
-// by one, so that such a leader replaces the root before it deletes anything.
+// It also protects the final root from a next leader that runs release 0.2. The root may reference stream data in
+// objects that were never committed through Raft, so those objects look like orphans. If the next leader's log index
+// equals the root's, that release writes no new checkpoint. It still deletes all orphans that hold no table of the
+// root, and would thus delete data that the root needs. So markFinal lowers the root's log index by one, which makes
+// that leader replace the root before it deletes anything.
 func (r *replica) markFinal(next *manifest.Root) {
 	g, stopped := r.Group.(*stoppedGroup)
 	if !stopped {

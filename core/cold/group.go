@@ -35,13 +35,13 @@ type Publishable interface {
 	Applied() uint64
 	// Lineage returns the sequence of leaderships that led to the current state.
 	Lineage() manifest.Lineage
-	// Claimed is called after this replica has claimed the group's root for a term. replacedID identifies the newest
-	// leadership in the previous root's lineage.
+	// Claimed is called after this replica has claimed the group's root for a term. replacedID is the ID of the newest
+	// leadership in the previous root's lineage. The group needs both values for manifest.Lineage.Pin.
 	Claimed(ctx context.Context, term uint64, replacedID string)
 	// Confirm returns nil if this replica is still the leader.
 	Confirm(ctx context.Context) error
-	// Cut freezes the state for a checkpoint. The result has the changes since the earlier checkpoint that base
-	// identifies.
+	// Cut freezes the state for a new checkpoint. The base argument identifies an earlier checkpoint, and the result
+	// has the changes since that checkpoint.
 	Cut(base stream.Base) *stream.Cut
 	// Published is called once the checkpoint from the last call of Cut is in the object store. Its arguments are the
 	// term and log index of the group's root.
@@ -61,19 +61,20 @@ type Publishable interface {
 
 // Flushable is the part of Group that flushes use.
 type Flushable interface {
-	// Unflushed returns the number of stream bytes that are not in a cold object yet. It may report a higher number, to
-	// account for the stream entries that those bytes keep in memory.
+	// Unflushed returns the number of stream bytes that are not in a cold object yet. It may report a higher number to
+	// cause an earlier flush. That is useful because a stream's entry must stay in memory until its bytes are flushed.
 	Unflushed() int64
 
-	// Candidates returns the ranges to flush next: about the given maximum of bytes in total, and never more than
-	// coldobject.MaxData. There is at most one range per stream, starting where the stream's flushed bytes end. The
-	// group chooses the streams, and must not starve any. The bytes must not change until Commit returns.
+	// Candidates returns the ranges to flush next. Together they have up to about max bytes, and never more than
+	// coldobject.MaxData. There is at most one range per stream, and it starts where the stream's flushed bytes end.
+	// The implementation chooses the streams, but must choose every stream eventually. The returned bytes must not
+	// change until Commit returns.
 	Candidates(max int64) []Chunk
 
-	// NextObject returns an object number that no replica of the group has ever returned, even before a restart. Two
-	// objects of a group must never share a key: a late Put of a deposed leader would overwrite bytes that the state
-	// references. (Combining a Raft term with a counter suffices, provided that this replica is the leader of that
-	// term.)
+	// NextObject returns an object number that no replica of the group has ever returned, even before a restart. If a
+	// number were used twice, a former leader's delayed upload could overwrite an object that the state references.
+	//
+	// An implementation can combine the Raft term with a counter. This replica must be the leader of that term.
 	NextObject() uint64
 
 	// Commit proposes a command which records that f.Ranges are now stored in f.Object, and returns nil once it is
@@ -88,17 +89,19 @@ type Sweepable interface {
 	// New read plans never refer to them. Some may belong to the group that this one was split from.
 	Garbage() []uint64
 
-	// Sweep proposes a command that removes deleted objects from the state's garbage list. Objects that belong to
-	// another group have not been deleted; for those, Sweep notifies the owning group that this one no longer needs
-	// them. After an error the outcome is unknown.
+	// Sweep proposes a command that removes the given objects from the state's garbage list. Call it after deleting
+	// them from the store. An object that belongs to another group (after a split) is listed without being deleted.
+	// Sweep notifies the owning group that this group no longer needs that object. After an error the outcome is
+	// unknown.
 	Sweep(ctx context.Context, objects []uint64) error
 
-	// Abandoned reports whether an object is certainly an orphan: the state neither references it nor lists it as
-	// garbage, and no proposal that names it can still commit. When in doubt it returns false.
+	// Abandoned reports whether an object is certainly an orphan. That requires both:
+	//   - the state neither references the object nor lists it as garbage;
+	//   - no proposal that names the object can still commit.
 	//
-	// A leader that has applied a log entry of its own term may return true for unknown objects from earlier terms. It
-	// must read the term first, then check that it leads, then read the state: any other order can combine an old state
-	// with a new term.
+	// When in doubt it returns false. The second condition holds for objects of earlier terms, once the leader has
+	// applied a log entry of its own term. An implementation must first read the term, then check that it leads, and
+	// then read the state. Any other order can combine an old state with a new term.
 	Abandoned(object uint64) bool
 }
 

@@ -53,8 +53,10 @@ func NewInventory(objects objstore.Store) *Inventory {
 	return &Inventory{objects: objects, listed: make(map[string]bool), present: make(map[string]bool)}
 }
 
-// Missing returns the sorted keys of the objects that a root needs and the store lacks. If a table is missing or
-// damaged, the objects with stream data cannot be determined, and the result has only keys from root.Keys.
+// Missing returns the sorted keys of the objects that a root needs and the store lacks.
+//
+// It finds the objects with stream data by reading the root's tables. If an object from root.Keys is missing, it stops
+// before that, and returns only the missing keys from root.Keys. If a table is damaged, it returns all of root.Keys.
 func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string, error) {
 	own := slices.Compact(slices.Sorted(slices.Values(root.Keys())))
 	if missing, err := v.absent(ctx, own); err != nil || len(missing) > 0 {
@@ -71,8 +73,10 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 }
 
 // absent returns those of the given keys that are missing from the store. It lists the store, because one request per
-// object would stall the flusher. A listing can omit an object that is being migrated between stores, so unlisted keys
-// are checked with Stat, until the first one turns out to be really missing.
+// object would stall the flusher.
+//
+// A listing can omit an object that is being migrated between stores. So absent checks an unlisted key with Stat before
+// reporting it. Once Stat has confirmed one key as missing, absent trusts the listing for the remaining keys.
 func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		id, _ := coldobject.ParseAnyKey(key)

@@ -16,9 +16,11 @@ type publisher struct {
 	first       int // index of the group at which the next round starts
 }
 
-// publish writes the checkpoints that are due. A failed upload starts a backoff that skips all remaining groups. If
-// every round began with the same group, a store that fails often would starve the later ones. So the next round starts
-// with the group that failed or, if that group was already first, with the one after it.
+// publish writes the checkpoints that are due, in one round over all groups.
+//
+// If an upload fails, its backoff makes the round skip all remaining groups. The next round then starts with the group
+// that failed. If that group was already the first, the next round starts with the group after it. Otherwise, with a
+// store that fails often, the last groups might never get a checkpoint.
 func (p *publisher) publish(ctx context.Context) {
 	first := p.first
 	for i := range p.replicas.all {
@@ -41,7 +43,8 @@ func (p *publisher) publish(ctx context.Context) {
 	}
 }
 
-// nextDue returns when the next checkpoint is due, or the zero time if there is none. Blocked groups are ignored.
+// nextDue returns when the next checkpoint is due, or the zero time if there is none. It ignores groups that cannot
+// write a checkpoint now (see replica.canPublish).
 func (p *publisher) nextDue(now time.Time) (next time.Time) {
 	if p.uploads.putsBlocked(now) {
 		return next

@@ -23,9 +23,9 @@ const (
 type Manifest struct {
 	Interval time.Duration // time between checkpoints of a group that changes; 0 means DefaultInterval
 	Grace    time.Duration // how long unreferenced objects are kept for readers of older roots; 0 means DefaultGrace
-	// Rewrite is the age at which a root's full table is rewritten, if streams have changed since; 0 means
-	// DefaultRewrite. It limits how long that table keeps the entries of deleted streams, whose digests hold up to 63
-	// bytes of stream data.
+	// Rewrite is the age at which a root's full table is rewritten; 0 means DefaultRewrite. The table is rewritten only
+	// if streams have changed since it was written. Rewriting drops the entries of deleted streams. That matters
+	// because an entry's digest holds up to 63 bytes of stream data in clear text.
 	Rewrite time.Duration
 
 	// Outdated is called when this node leads a group but the object store has a later or diverged state: the node's
@@ -61,8 +61,9 @@ type published struct {
 	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
 }
 
-// advance records that a new root was written from the given cut. It schedules the objects that neither the new root
-// nor the cut references for deletion at deleteAt.
+// advance records that a new root was written from the given cut. It also schedules objects for deletion at deleteAt:
+// the cut's garbage, and objects with earlier tables or metadata entries. It skips objects that the new root or the cut
+// still references.
 func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.Time) {
 	old := p.root.Keys()
 	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
@@ -84,8 +85,9 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.T
 	}
 }
 
-// releaseGarbage schedules the deletion of the objects that the cut lists as garbage, without a new root. The cut's
-// streams must be unchanged since the current root, which might otherwise still need those objects.
+// releaseGarbage schedules the deletion of the objects that the cut lists as garbage. Call it instead of advance when
+// no new root is written because no stream has changed since the current root. If streams had changed, the current root
+// might still need those objects.
 func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	named := p.root.Keys()
 	for _, object := range cut.Garbage() {
@@ -95,7 +97,8 @@ func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	}
 }
 
-// orphan schedules the deletion of an object that the group's state does not know, unless the root references it.
+// orphan schedules the deletion of an orphan: an object that the group's state does not know. It does nothing if the
+// root's tables or metadata entries are in that object. Such objects are in use, although the state may not know them.
 func (p *published) orphan(key string, deleteAt time.Time) {
 	if !slices.Contains(p.root.Keys(), key) {
 		p.release(key, deleteAt)

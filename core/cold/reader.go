@@ -46,8 +46,11 @@ func NewReader(b objstore.Store, indexMemory int) *Reader {
 	}
 }
 
-// Pin keeps this node from deleting objects of a group. Take it before making the
-// read plan, read the planned objects through it, and release it soon.
+// Pin keeps this node from deleting the group's objects that a read may need. Use it in this order:
+//  1. Call Pin.
+//  2. Make the read plan.
+//  3. Read the planned objects with the methods of the returned Pin.
+//  4. Call Release soon, because deletions wait for it.
 func (r *Reader) Pin(group uint32) *Pin {
 	return &Pin{reader: r, group: group, era: r.pins.enter(group)}
 }
@@ -102,9 +105,9 @@ func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	}
 }
 
-// RecordEnds returns the offsets within (from, to] at which a stream's records end. The stream.Cold argument is the
-// location of the first byte of that range. It returns ErrNoRange if the object does not hold all of [from, to), and
-// otherwise fails like ReadSpan.
+// RecordEnds returns the offsets within (from, to] at which a stream's records end. It reads them from the index of a
+// cold object. The argument at says in which object, and where in it, the stream's byte at position from is stored.
+// RecordEnds returns ErrNoRange if that object does not hold all of [from, to). Other errors are as for ReadSpan.
 func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, from, to uint64) (iter.Seq[uint64], error) {
 	id := p.id(at.Object)
 	index, err := p.reader.index(ctx, id)
@@ -120,8 +123,9 @@ func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, 
 
 func (p *Pin) id(object uint64) coldobject.ID { return coldobject.Of(p.group, object) }
 
-// index returns a cold object's index. Concurrent cache misses each load it. That is rare, and avoids making one reader
-// depend on another's context.
+// index returns a cold object's index, from the cache if possible. If several reads miss the cache at the same time,
+// each loads the index itself. That is rare, and a shared load would fail for all of them if one read's context were
+// canceled.
 func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index, error) {
 	if index, ok := r.indexes.Get(id); ok {
 		return index, nil
@@ -158,8 +162,8 @@ type Bytes struct {
 	pool *buffer.Pool
 }
 
-// Release gives the memory back to the pool; a second call does nothing. Without it
-// the garbage collector frees the memory.
+// Release returns the buffer to the pool. A second call does nothing. If Release is never called, the garbage collector
+// frees the buffer.
 func (b *Bytes) Release() {
 	if b.buf != nil {
 		b.pool.Put(b.buf)
@@ -202,8 +206,8 @@ func (p *pins) leave(group uint32, e *era) {
 	p.settle(group)
 }
 
-// retire returns a channel that is closed once all reads that have already begun have ended. The notify callback runs
-// at the same moment; it must not block or call methods of p.
+// retire returns a channel that is closed when all of the group's reads that are now in progress have ended. The notify
+// callback runs at that moment too. It must not block or call methods of p.
 func (p *pins) retire(group uint32, notify func()) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()

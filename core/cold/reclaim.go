@@ -49,16 +49,20 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 	}
 }
 
-// shrink frees unused buffer capacity, as a last resort when this node can neither evict nor flush. That capacity
-// differs between replicas, so a follower can be short of memory while the leaders are not, and therefore never flush.
-// shrink reports whether memory is now at or below the evict watermark. backOff spaces out failed attempts.
+// shrink frees unused buffer capacity, and reports whether memory is now at or below the evict watermark. It does
+// nothing during the backoff that follows a failed attempt (see backOff).
+//
+// This is the last resort when the node can neither evict nor flush. Unused capacity differs between replicas, so a
+// follower can be short of memory while the leaders of its groups are not. Those leaders then have no reason to flush.
 func (c *reclaimer) shrink() bool {
 	return !c.stalled.Closed(time.Now()) && c.evictor.free(Group.Shrink) && c.budget.Hot() <= c.budget.watermarks.Evict
 }
 
-// backOff starts a backoff when the flusher cannot free memory, because the object store fails or other nodes lead the
-// groups. Usually a Kick wakes the flusher before the backoff ends. The timer is a safeguard against a missed Kick:
-// above the reject watermark no appends are accepted, so the budget would never wake the flusher again.
+// backOff sets a timer after which the flusher tries again to free memory. Call it when no memory can be freed, because
+// the object store fails or other nodes lead the groups.
+//
+// Usually a Kick wakes the flusher sooner. The timer is a safeguard against a missed Kick. Above the reject watermark
+// no appends are accepted, and without appends the budget would never wake the flusher again.
 func (c *reclaimer) backOff() {
 	if now := time.Now(); !c.stalled.Closed(now) {
 		c.stalled.Fail(now)
@@ -71,13 +75,15 @@ func (c *reclaimer) overWatermark(unflushed int64) bool {
 	return unflushed > c.budget.watermarks.Flush || c.budget.Hot() > c.budget.watermarks.Evict
 }
 
-// fillsObject reports whether a group has enough unflushed bytes for a whole object. Such a group is flushed even
-// without memory pressure. The result is always false if the store has no manifest.
+// fillsObject reports whether a group has enough unflushed bytes to fill an object. Such a group is flushed even if
+// memory is below the watermarks. This rule applies only to a store with a manifest, so the result is false for other
+// stores.
 func (c *reclaimer) fillsObject(r *replica) bool {
 	return c.roots != nil && r != nil && r.Unflushed() >= c.uploads.objectBytes
 }
 
-// headroom returns how many bytes may be appended before the flusher must run again.
+// headroom returns how many more bytes can be appended before a flush or an eviction may be needed. The argument is the
+// node's total of unflushed bytes.
 func (c *reclaimer) headroom(unflushed int64) int64 {
 	watermarks := c.budget.watermarks
 	headroom := min(watermarks.Flush-unflushed, watermarks.Evict-c.budget.Hot()) + 1
@@ -87,10 +93,12 @@ func (c *reclaimer) headroom(unflushed int64) int64 {
 	return headroom
 }
 
-// pickGroup returns the node's total of unflushed bytes, and the group to flush next, or nil. That is the group with
-// the most unflushed bytes among those that this node can flush. Groups with far less than an even share of the flush
-// watermark are skipped: they would yield tiny objects, and not relieve pressure that comes from groups led by other
-// nodes.
+// pickGroup returns the node's total of unflushed bytes, and the group to flush next, or nil. Among the groups that
+// this node can flush, it picks the one with the most unflushed bytes.
+//
+// It skips groups that have far fewer bytes than the flush watermark divided by the number of groups. Flushing those
+// would create tiny objects. It would also free little memory, since most of the bytes then belong to other groups,
+// such as those that other nodes lead.
 func (c *reclaimer) pickGroup() (int64, *replica) {
 	now, total := time.Now(), int64(0)
 	most, fullest := c.budget.watermarks.Flush/int64(4*max(len(c.replicas.all), 1)), (*replica)(nil)
@@ -123,15 +131,18 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 	_ = c.uploads.storeObject(ctx, r, r.NextObject(), chunks)                                                // storeObject handles errors; reclaim retries
 }
 
-// mayFlush reports whether a leader may upload objects. It first claims the group's root, which fails after a disk
-// rollback. Without that check, the rolled-back node would reuse object numbers and overwrite existing objects. A
-// damaged root has to be repaired by an operator, but does not block flushes.
+// mayFlush reports whether this node may upload objects for a group. It first claims the group's root. That claim fails
+// after a disk rollback, when the node would otherwise reuse object numbers and overwrite existing objects.
+//
+// If the claim fails because the root is damaged, mayFlush still returns true. Flushes thus continue until an operator
+// repairs the root.
 func (c *reclaimer) mayFlush(ctx context.Context, r *replica) bool {
 	if c.roots == nil {
 		return true
 	}
-	// Claim the root of the lowest-numbered group before any other. If two copies of a data directory are running, they
-	// then compete for the same root, and one copy wins all groups instead of each winning some.
+	// Always claim the root of the lowest-numbered group first, in case two copies of a data directory are running.
+	// Both copies then compete for the same root, and the loser stops. Otherwise each copy could win some of the
+	// groups.
 	if first := c.replicas.all[0]; first != r && !first.backoff.Closed(time.Now()) {
 		if term := first.Term(); term != 0 {
 			c.roots.tryClaim(ctx, first, term)

@@ -11,8 +11,8 @@ import (
 	"ursula/core/stream"
 )
 
-// scrubPause is the time between attempts at a step of a scrub. During a scrub, it is also the delay before
-// unreferenced objects are deleted, instead of the usual grace period.
+// scrubPause is the time between attempts at a step of a scrub. A scrub also uses it as a short grace period:
+// unreferenced objects are deleted after this delay.
 const scrubPause = time.Second
 
 // scrubber runs the scrubs of the groups that this node leads. It does little work itself: it makes checkpoints,
@@ -156,7 +156,8 @@ func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, b
 	return sc.shortenGrace, true
 }
 
-// shortenGrace makes all unreferenced objects due for deletion after scrubPause.
+// shortenGrace is the scrub step that cuts the grace period short. It waits for the scan for orphans, and then makes
+// all unreferenced objects due for deletion after scrubPause.
 func (sc *scrubber) shortenGrace(_ context.Context, r *replica) (scrubStep, bool) {
 	s, soon := r.scrub, time.Now().Add(scrubPause)
 	if !r.sweep.scanned {
@@ -212,8 +213,9 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 	return sc.findBackupsByObjects, true
 }
 
-// findBackupsByObjects adds to the scrub's report the backups that prevent the deletion of objects with deleted bytes.
-// Objects that hold only old tables or copies of live bytes do not count.
+// findBackupsByObjects adds backups to the scrub's report. It adds each backup that prevents the deletion of an object
+// with deleted stream bytes. A backup is not added for objects that hold only old tables, or only bytes that streams
+// still have.
 func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrubStep, bool) {
 	s := r.scrub
 	if len(s.unneeded) == 0 {

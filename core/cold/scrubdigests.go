@@ -31,8 +31,9 @@ func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bo
 	return s.wait("removing trimmed bytes from digests")
 }
 
-// findBackupsByTables adds to the scrub's report the backups whose tables hold deleted bytes inside stream digests.
-// findBackupsByObjects can miss such a backup, because it looks only at stream data.
+// findBackupsByTables adds further backups to the scrub's report: those whose tables have a stream entry with deleted
+// bytes in its digest. The previous step, findBackupsByObjects, can miss such a backup, because it looks only at stream
+// data and not at stream entries.
 func (sc *scrubber) findBackupsByTables(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	notes := slices.DeleteFunc(r.Backups(), func(n BackupNote) bool {

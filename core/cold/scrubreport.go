@@ -8,7 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// ScrubReport is the progress of a group's scrub, and lists where deleted bytes remain afterwards.
+// ScrubReport describes the progress of a group's scrub. It also lists the deleted bytes that the scrub cannot remove,
+// by the reason why they remain.
 type ScrubReport struct {
 	Group   uint32
 	Done    bool
@@ -24,7 +25,7 @@ type ScrubReport struct {
 	ticket uint64
 }
 
-// Sample is a count with the first few names.
+// Sample summarizes a list of names: it has their total number, and the first maxSample of them.
 type Sample struct {
 	Count int
 	Names []string

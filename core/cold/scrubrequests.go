@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// scrubLease is how long a scrub request stays active after the last call of Scrub or Scrubbed. While it is active,
-// this node also scrubs the groups whose leader it becomes.
+// scrubLease is how long a scrub request stays active after the last call of Scrub or Scrubbed. If this node becomes
+// the leader of another group during that time, it scrubs that group too.
 const scrubLease = time.Minute
 
 // scrubs passes scrub requests to the flusher's goroutine, and progress reports back to the callers.
@@ -49,9 +49,9 @@ func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
 	return reports
 }
 
-// ExamineAll makes the next search for deleted bytes cover all objects of each group, not only that day's subset. The
-// search starts as soon as this node leads the group. Call it when the node may have been down for days. It never
-// blocks.
+// ExamineAll makes the next daily search for deleted bytes cover all objects of each group. Normally the search covers
+// only some of the objects each day. Call ExamineAll when the node may have been down for days, and so has missed
+// searches. A group's search starts as soon as this node leads the group. ExamineAll never blocks.
 func (f *Flusher) ExamineAll() {
 	defer f.Kick()
 	f.scrubs.mu.Lock()
@@ -59,8 +59,8 @@ func (f *Flusher) ExamineAll() {
 	f.scrubs.examineAll = true
 }
 
-// wanted returns the ticket of the active scrub request, or 0, and whether ExamineAll was called since the previous
-// call of this method.
+// wanted returns the pending requests. The ticket is that of the active scrub request, or 0 if there is none. The
+// examineAll result is true if ExamineAll was called since the previous call of wanted.
 func (s *scrubs) wanted(now time.Time) (ticket uint64, examineAll bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,7 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Limits of one sweep, so that it does not delay checkpoints. Flushes run between the deletions.
+// These limits keep one sweep short, so that it does not delay checkpoints. A sweep does not hold up flushes, because
+// the sweeper lets them run after each deletion.
 const (
 	maxGarbage = 256 // objects of a group deleted together
 	maxOrphans = 256 // orphans of a group deleted in one scan
@@ -99,8 +100,9 @@ func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// resetScans schedules another scan for orphans in each group. If the store has a manifest, listing it costs money, so
-// a group is scanned only twice per leadership. The second scan finds uploads of the former leader that arrived late.
+// resetScans schedules another scan for orphans in each group. If the store has a manifest, it skips groups that this
+// leader has already scanned twice, because listing such a store costs money. One scan is not enough, because a former
+// leader's uploads can arrive after the first.
 func (s *sweeper) resetScans() {
 	for _, r := range s.replicas.all {
 		r.sweep.scanned = r.sweep.scanned && s.manifest != nil && r.sweep.scans > 1
@@ -141,8 +143,8 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 func (r *replica) checkUnneeded(key string) {
 	invariants.Check(!slices.Contains(r.published.root.Keys(), key), "the root names no object that is deleted")
 	if id, ok := coldobject.ParseKey(key); ok {
-		// A former leader's state may be outdated, so check both before and after reading it that this node still leads
-		// in the same term.
+		// Once this node no longer leads, its state may be outdated and still reference the object. So the result of
+		// Refers counts only if the node leads in the same term both before and after that call.
 		term := r.published.term
 		needed := r.Term() == term && r.Refers(id.In(r.ID())) && r.Term() == term
 		invariants.Check(!needed, "no stream has bytes in an object that is deleted")
@@ -176,7 +178,8 @@ func (s *sweeper) forget(ctx context.Context, r *replica) {
 	s.kick() // there may be more garbage
 }
 
-// retire selects the next batch of garbage, and reports whether there is one.
+// retire selects the next batch of garbage to delete, and reports whether there is one. It stores the batch in
+// r.sweep.retired, with a channel that is closed when the reads now in progress have ended.
 func (s *sweeper) retire(r *replica) bool {
 	keys := s.deletable(r)
 	if len(keys) == 0 {
@@ -186,7 +189,8 @@ func (s *sweeper) retire(r *replica) bool {
 	return true
 }
 
-// deletable returns the keys of objects that neither the state nor the manifest, if there is one, references.
+// deletable returns the keys of up to maxGarbage objects that may be deleted now. The group's state does not reference
+// these objects. If the store has a manifest, neither the root nor a backup needs them.
 func (s *sweeper) deletable(r *replica) (keys []string) {
 	if s.manifest != nil {
 		return slices.DeleteFunc(r.published.deletable(time.Now(), r.pinned(), maxGarbage), func(key string) bool {
@@ -231,7 +235,8 @@ func (s *sweeper) scan(ctx context.Context, r *replica) {
 	r.sweep.scans++
 }
 
-// orphans returns the keys of objects that the group's state does not know and never will.
+// orphans lists the group's objects in the store, and returns the keys of the orphans. The group's state does not know
+// those objects, and no pending proposal can still add them.
 func (s *sweeper) orphans(ctx context.Context, r *replica) (keys []string, err error) {
 	prefixes := []string{coldobject.Prefix(r.ID())}
 	if s.manifest != nil {
@@ -265,12 +270,13 @@ func (s *sweeper) remove(ctx context.Context, key string) bool {
 	return true
 }
 
-// fence turns this leader's uncommitted uploads into recognizable orphans, and schedules a scan for them. It commits an
-// empty flush with a new object number. The state accepts objects only in increasing order of their numbers, so no
-// object numbered below the new one can be committed afterwards.
+// fence lets the sweeper recognize this leader's uncommitted uploads as orphans, and schedules a scan for them. An
+// upload counts as an orphan only when it can no longer be committed. To ensure that, fence commits an empty flush with
+// a new object number. The state accepts objects only in increasing order of their numbers, so it rejects all lower
+// numbers from then on.
 //
-// Without this, an orphan of the current term would stay until the next term, and an orphan on a follower's disk until
-// the group flushes again.
+// Without this, an orphan of the current term would stay until the next term. An orphan on a follower's disk would stay
+// until the group flushes again.
 func (r *replica) fence(ctx context.Context) error {
 	object := r.NextObject()
 	if err := r.Commit(ctx, stream.Flush{Object: object}); err != nil {

@@ -19,9 +19,12 @@ const maxDeltas = 8
 // collide with a stream name, because those always contain a slash.
 const tableName = "table"
 
-// keptTables returns how many of a root's oldest tables the next root keeps. The others are merged into the new table.
-// A table is merged only when the newer tables together are at least as large. So the full table is rewritten only
-// after the changes have grown to its size.
+// keptTables returns how many of a root's tables, counted from the oldest, the next root keeps. The remaining tables
+// are merged into the new table.
+//
+// All tables are kept until the root has maxDeltas delta tables. Then the newest table is merged. So is each table
+// before it, as long as that table is no larger than all newer ones together, or than one block. A large full table is
+// thus merged only after the changes have grown to its size.
 func keptTables(tables []manifest.Table) int {
 	if len(tables) <= maxDeltas {
 		return len(tables)
@@ -47,15 +50,17 @@ func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool
 	return true
 }
 
-// storeCut uploads a checkpoint's unflushed bytes and a new table with its stream entries. The new table also takes
-// over the entries of the given older tables, except for streams that have a newer entry in the cut.
+// storeCut uploads the cut's unflushed bytes, and a new table with the cut's stream entries. It returns that table. The
+// new table replaces the older tables in merged, so storeCut copies their entries into it too. If both have an entry
+// for a stream, the cut's entry wins.
 func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cut, merged []manifest.Table) (manifest.Table, error) {
 	t := tableBuilder{layout: layout{uploads: cp.uploads, replica: r}}
 	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), merged))
 	defer stop()
 	old, err, more := next()
-	// copyOld copies entries from the older tables into the new one: those that sort before the given name or, if its
-	// second argument is true, all that remain. It drops the old entry for the given name itself.
+	// copyOld copies entries from the older tables into the new one. If all is true, it copies all remaining entries.
+	// Otherwise it copies those that sort before the given name. It drops the old entry for that name itself, because
+	// the cut has a newer one.
 	copyOld := func(name stream.Name, all bool) {
 		for more && err == nil && (all || old.Name <= string(name)) {
 			if old.Name != string(name) {
@@ -88,8 +93,9 @@ func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cu
 	return t.table, t.layout.store(ctx)
 }
 
-// tableBuilder writes a manifest table. Whenever its buffered blocks are enough for a whole object, they are uploaded
-// as an object of their own. The last blocks share an object with stream data.
+// tableBuilder writes a manifest table. It buffers the table's blocks, and uploads them as a separate object whenever
+// they are enough to fill one. The blocks that remain at the end go into the checkpoint's last object, together with
+// any stream data in it.
 type tableBuilder struct {
 	layout layout
 	writer manifest.TableWriter

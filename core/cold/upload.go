@@ -68,8 +68,8 @@ func (u *uploader) put(ctx context.Context, key string, o *coldobject.Object) er
 	return nil
 }
 
-// commit makes the group's state reference an object. If that fails, the object is kept, because the proposal may still
-// be applied. If it never is, the next leader deletes the object as an orphan.
+// commit records an uploaded object in the group's state. After an error it does not delete the object, because the
+// proposal may still be applied. If the proposal is never applied, a later scan deletes the object as an orphan.
 func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush) error {
 	if err := r.commitObject(ctx, command); err != nil {
 		invariants.Mark("cold: the commit of an uploaded object fails")

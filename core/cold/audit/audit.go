@@ -1,11 +1,13 @@
-// Package audit keeps a list of the cold objects and manifest roots that a node needs and that are
-// missing or damaged in the object store.
+// Package audit keeps a list of the cold objects and manifest roots that a node needs but that are missing or damaged
+// in the object store. It never writes to the store.
 //
-// Reads, compaction and backups report objects that they could not read, called suspects. A suspect becomes a finding
-// (a confirmed loss) once it has failed two checks in a row while a group needs it. One check is not enough, because a
-// lagging replica may still reference a deleted object. A finding stays until the object is readable again or no longer
-// needed. The auditor also spot-checks the groups that the node leads; each such sample reads a root and two objects.
-// It never writes to the store.
+// When a read, a compaction or a backup cannot read an object, that object becomes a suspect. The auditor checks each
+// suspect. If a group needs the object and two checks in a row fail, the suspect becomes a finding (a confirmed loss).
+// One check is not enough, because a lagging replica may still reference an object that was rightly deleted. A finding
+// stays until the object is readable again or no longer needed.
+//
+// The auditor also spot-checks the groups that the node leads. Each spot check reads one group's root and two of the
+// group's objects.
 package audit
 
 import (
@@ -38,7 +40,8 @@ const (
 type Groups interface {
 	// Led returns the groups that the node leads, in order.
 	Led() []uint32
-	// Checkpointed reports whether this process has seen the root of a group in the store.
+	// Checkpointed reports whether this process knows that the store has had a checkpoint of the group. A missing root
+	// counts as lost only in that case.
 	Checkpointed(group uint32) bool
 	// Objects returns the cold objects that the streams of a group need.
 	Objects(group uint32) []coldobject.ID
@@ -180,8 +183,9 @@ func (c *checker) checkSuspects(ctx context.Context) {
 	}
 }
 
-// recheckObjects forgets the lost objects that are readable again or no longer needed. Checking an object that is still
-// needed costs requests, so it limits those checks to the batch size.
+// recheckObjects checks the objects that are recorded as lost, and forgets those that are readable again or no longer
+// needed. Checking an object that streams still reference costs requests to the store. So once a batch of objects has
+// turned out to be still lost, recheckObjects skips the remaining referenced ones.
 func (c *checker) recheckObjects(ctx context.Context) {
 	findings, requests := c.Auditor.Objects(), 0
 	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })
@@ -254,8 +258,11 @@ func (c *checker) read(ctx context.Context, id coldobject.ID, d cold.Damage) err
 	return err
 }
 
-// checkRoots checks the root of one group, chosen round-robin. It also checks suspect roots: those that had a write
-// conflict, those of groups that this process has not checkpointed yet, and those already found damaged.
+// checkRoots spot-checks one of the groups that this node leads, taking the groups in turn. It also checks up to a
+// batch of suspect roots. A group's root is suspect if any of these holds:
+//   - a write of the root had a conflict;
+//   - this process has not checkpointed the group yet;
+//   - an earlier check found the root missing or damaged.
 func (c *checker) checkRoots(ctx context.Context) {
 	if c.Options.Roots == nil {
 		return
@@ -285,8 +292,8 @@ func (c *checker) checkRoots(ctx context.Context) {
 	}
 }
 
-// checkRoot returns a group's root if it is readable, and records whether it is missing or damaged. An error means that
-// the check was inconclusive.
+// checkRoot reads a group's root, and records in c.roots whether the root is lost (missing or damaged). It returns the
+// root, or nil if the root is unreadable. An error means that the check was inconclusive.
 func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()

@@ -63,8 +63,8 @@ type Manager struct {
 
 const (
 	kickCall = rpc.JSON[rpc.None, rpc.None](rpc.Backups)
-	// kickTimeout bounds the wait for members that may be down. A member that misses the call acts at its next
-	// checkpoint.
+	// kickTimeout bounds the wait for kickCall, which wakes another member's flusher, because that member may be down.
+	// A member that misses the call acts on the backup notes at its next checkpoint.
 	kickTimeout = time.Second
 )
 
@@ -170,9 +170,10 @@ func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
 	return err
 }
 
-// Keeps reports whether the given backup exists in a group and is not being deleted. The read is linearizable. A group
-// commits a backup's note before it writes its part to the store, so a stored part without a note belongs to a deleted
-// backup.
+// Keeps reports whether the given backup exists in a group and is not being deleted. The read is linearizable.
+//
+// Use it to tell whether a backup part that was found in a store is still wanted. A group commits a backup's note
+// before it writes its part, so a part without a note belongs to a deleted backup.
 func (m *Manager) Keeps(ctx context.Context, group uint32, id manifest.BackupID) (bool, error) {
 	notes, err := m.notes(ctx, group, cold.BackupNotes+id.Name)
 	return slices.ContainsFunc(notes, func(n cold.BackupNote) bool { return n.BackupID == id && !n.Gone }), err

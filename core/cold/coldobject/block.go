@@ -9,8 +9,9 @@ import (
 	"sort"
 )
 
-// A block is a header and up to BlockSize bytes of payload. The header comes first, so that a reader learns the length
-// of a short last block without knowing the object's size.
+// A block consists of a header and up to BlockSize bytes of payload. The last block of an object may be shorter than
+// the others. The header has the payload's length and precedes the payload, so a reader can find the end of that block
+// without knowing the object's size.
 const (
 	headerSize = 8 // checksum, version, and payload length minus one
 	stride     = headerSize + BlockSize
@@ -25,7 +26,8 @@ func sealBlock(header []byte, id ID, block uint64, version uint16, length int, s
 	binary.LittleEndian.PutUint32(header, blockSum(sum, id, block, header))
 }
 
-// positionSize is the number of extra bytes that blockSum feeds into the checksum after the payload.
+// positionSize is the number of bytes that blockSum adds to a block's checksum after the payload. They hold the
+// object's ID, the block's number and the rest of the header.
 const positionSize = 20
 
 // blockSum extends the checksum of a block's payload with the object's ID, the block's number and the rest of the
@@ -193,7 +195,7 @@ func (e Entry) Ends(from, to uint64) iter.Seq[uint64] {
 // markEvery is the approximate distance between two endMarks, in bytes of encoded record ends.
 const markEvery = 4 << 10
 
-// markMemory is the size of an endMark.
+// markMemory is the size of an endMark in memory, in bytes.
 const markMemory = 16
 
 // endMark is a position in the encoded record ends at which decoding can resume. Without these positions, a reader that
@@ -203,8 +205,8 @@ type endMark struct {
 	at  int    // byte offset in the encoded record ends
 }
 
-// markEnds returns the positions at which decoding can resume in a valid encoding of record ends, for a range with the
-// given start offset. A short encoding needs none.
+// markEnds computes the endMarks of a range that starts at the stream position from. The table argument is the range's
+// encoded record ends, which must be valid. A table of at most markEvery bytes gets no marks.
 func markEnds(from uint64, table []byte) (marks []endMark) {
 	for at, next := 0, markEvery; next < len(table); {
 		delta, n := binary.Uvarint(table[at:])

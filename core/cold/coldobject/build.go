@@ -17,7 +17,7 @@ type Range struct {
 	Ends  []uint64 // where records end, strictly ascending, within (From, To]
 
 	// Copied is set instead of Ends if the bytes are copied from other objects. It holds the index entries of the
-	// source ranges, which must be adjacent and cover [From, To).
+	// source ranges, from which Build takes the record ends. The source ranges must be adjacent and cover [From, To).
 	Copied []Entry
 }
 

@@ -51,8 +51,9 @@ type ID struct {
 	Object uint64
 }
 
-// Of returns the ID for an object number as used in a group's state, read plans or tables. After a split, the object
-// may belong to another group.
+// Of converts an object number from a group's state, read plans or tables to the object's ID. The ID's group can differ
+// from the given group: a child of a split still references objects of its parent, and the number then also encodes the
+// owning group.
 func Of(group uint32, object uint64) ID {
 	owner, number := stream.ObjectOwner(group, object)
 	return ID{Group: owner, Object: number}

@@ -96,9 +96,9 @@ const (
 	sampleSize = sampleRuns * sampleRun
 )
 
-// looksCompressible reports whether a sample of a payload has far more pairs of equal bytes than
-// random data. It costs a fraction of the block's checksum, and rules out encrypted and
-// compressed content without copying it.
+// looksCompressible guesses from a sample whether a payload will compress. It counts the pairs of equal bytes in the
+// sample, and returns true if there are far more than in random data. This rules out encrypted or already compressed
+// content without copying it, and takes much less time than computing the block's checksum.
 func looksCompressible(payload [][]byte) bool {
 	size := sizeOf(payload)
 	if size < sampleSize {

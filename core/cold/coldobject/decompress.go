@@ -26,8 +26,8 @@ func newDecoder() *decoder {
 	return &decoder{zstd: d}
 }
 
-// decode decompresses a frame, whose content must have exactly the given size. It reuses buf if that is large enough.
-// Decoding stops as soon as the content outgrows the buffer.
+// decode decompresses a zstd frame, and fails unless the result has exactly the given size. It reuses buf if that is
+// large enough. It stops as soon as the output would not fit in the buffer, so a corrupt frame cannot exhaust memory.
 func (d *decoder) decode(frame []byte, size int, buf []byte) ([]byte, error) {
 	if cap(buf) < size+decodeSlack {
 		buf = make([]byte, 0, size+decodeSlack)

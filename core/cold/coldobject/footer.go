@@ -27,7 +27,7 @@ type footer struct {
 	indexSum   uint32 // of the stored index
 }
 
-// plainSize returns the size that the object has without compression, in format version 2.
+// plainSize returns the size that the whole object would have in the uncompressed format, version 2.
 func (f footer) plainSize() int64 { return physicalSize(f.data) + int64(f.plainIndex) + footerSize }
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }

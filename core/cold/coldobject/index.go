@@ -43,8 +43,9 @@ func (x *Index) Entries() []Entry { return x.entries }
 // Memory is about how many bytes of memory the index holds.
 func (x *Index) Memory() int { return x.memory }
 
-// Find returns the stream's range that contains a logical offset of the object, as given by a read plan. It does not
-// compare incarnations, because the stream's incarnation number may have changed since the object was written.
+// Find returns the entry for the named stream's range that contains the given offset. That offset is a position in the
+// object's uncompressed payload, as in a read plan. Find does not compare incarnations, because the stream's
+// incarnation number may have changed since the object was written.
 func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	first := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].Name >= name })
 	for _, e := range x.entries[first:] {
@@ -113,8 +114,9 @@ func encodeIndex(entries []Entry) []byte {
 	return b
 }
 
-// decodeIndex decodes an index. Entries share the memory of b. Allocations are bounded by len(b), even if the given
-// number of ranges is corrupt.
+// decodeIndex decodes an index with the given number of ranges, for an object with the given payload size. The entries
+// share the memory of b. A corrupt number of ranges cannot cause a huge allocation, because it is first checked against
+// len(b).
 func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 	if ranges > len(b)/minEntry {
 		return nil, fmt.Errorf("%w: %d ranges in %d bytes", ErrFormat, ranges, len(b))

@@ -6,8 +6,9 @@ import (
 	"math"
 )
 
-// A compressed (version 3) object begins with its block table, which is framed like a block. The table holds the
-// object's total uncompressed payload size, followed by each block's stored payload length minus one.
+// A compressed (version 3) object begins with its block table, which has the same kind of header as a block. The table
+// holds the object's total uncompressed payload size. One number per block follows: the length of the block's stored
+// payload, minus one.
 const (
 	tableBlock = math.MaxUint32 // pseudo block number, used in the block table's checksum
 	tableFixed = 4              // size of the field that precedes the block lengths
@@ -53,8 +54,9 @@ func encodeTable(id ID, data uint64, lengths []int) []byte {
 	return b
 }
 
-// decodeLayout returns an object's layout, given its first bytes. Unless the first block header says version 3, it
-// assumes version 2 and verifies nothing; those blocks are verified when they are read.
+// decodeLayout returns an object's layout, given the object's first bytes. If the first header says version 3, it
+// verifies and decodes the block table. Otherwise it assumes version 2, which has no block table, and returns the zero
+// layout without any check. The blocks of such an object are verified when they are read.
 func decodeLayout(head []byte, id ID) (layout, error) {
 	if len(head) < headerSize || versionOf(head) != versionZstd {
 		return layout{}, nil

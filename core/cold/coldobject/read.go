@@ -19,8 +19,9 @@ type Source interface {
 	ReadAt(ctx context.Context, dst []byte, offset int64) (int, error)
 }
 
-// Copy is a Source, such as a cache, that may be damaged while the stored object is intact. Forget drops the copy and
-// reports whether there may have been one. A read that finds damage calls Forget and retries once.
+// Copy is a Source that reads from a copy of the stored object, such as a cache. The copy may be damaged while the
+// stored object is intact. So a read that finds damage calls Forget, which drops the copy and reports whether there may
+// have been one. If Forget returns true, the read is retried once.
 type Copy interface {
 	Source
 	Forget() bool
@@ -49,8 +50,9 @@ func Space(offset, length uint64) int {
 // objects of 8 MiB, or for 20,000 small or uncompressed ones.
 const layoutsMemory = 4 << 20
 
-// Reader reads ranges of objects. It caches their block layouts, so only the first read of an object may take two
-// requests. All methods may be called concurrently.
+// Reader reads ranges of objects. The first read of an object may take two requests: one for the positions of the
+// object's blocks (its layout), and one for the blocks. The Reader caches the layout, so that later reads take one
+// request. All methods may be called concurrently.
 type Reader struct {
 	layouts *lru.Cache[ID, layout]
 	// The pool is per Reader rather than global, because a decoder holds a channel, and a channel created in one
@@ -112,8 +114,8 @@ func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error
 		if err := q.readHead(ctx); err != nil {
 			return nil, err
 		}
-		// Do not fail yet: an apparently damaged block table may really be the damaged first block of an uncompressed
-		// object, whose other blocks are still readable.
+		// If the block table seems damaged, try the read anyway. The object may really be uncompressed, with a damaged
+		// first header that looks like that of a block table. The object's other blocks are still readable then.
 		l, tableErr = decodeLayout(q.head, q.id)
 	}
 	if l.compressed() {
@@ -159,9 +161,9 @@ type request struct {
 	whole bool   // the head field holds the entire object
 }
 
-// readHead reads the beginning of the object, which has its layout. If the requested range begins in the first block,
-// it also reads as many bytes as that range takes uncompressed. That nearly always covers the compressed range too, and
-// saves a second request.
+// readHead reads the beginning of the object, from which the object's layout is decoded. If the requested range begins
+// in the first block, readHead tries to get the range with the same request: it reads as many bytes as the range would
+// need in an uncompressed object. That is nearly always enough for a compressed object too.
 func (q *request) readHead(ctx context.Context) error {
 	size := int64(HeadSize)
 	if q.offset < BlockSize {
@@ -172,8 +174,8 @@ func (q *request) readHead(ctx context.Context) error {
 	return err
 }
 
-// fetch reads a byte range of the stored object into the start of q.buf, reusing q.head where possible. The result is
-// shorter if the object ends within the range.
+// fetch reads a byte range of the stored object into the start of q.buf. It makes no request if readHead has already
+// read those bytes into q.head. The result is shorter than size if the object ends within the range.
 func (q *request) fetch(ctx context.Context, from, size int64) ([]byte, error) {
 	dst, have := q.buf[:size], int64(len(q.head))
 	switch {

@@ -1,8 +1,9 @@
 // Package compaction decides which flushed ranges of a group's streams are copied into a new cold object.
 //
-// It merges small objects and joins adjacent ranges of a stream. Bytes are copied only into an object or range that is
-// much larger than their old one, or that has reached the target size. So the number of times that a byte is copied
-// grows only logarithmically: data that was written in a hundred flushes is uploaded at most three times.
+// It merges small objects, and joins adjacent ranges of a stream. To avoid copying the same bytes often, it waits until
+// the new object or range would be much larger than the old ones, or would reach the target size. The number of times
+// that a byte is copied therefore grows only logarithmically. For example, data that was written in a hundred flushes
+// is uploaded at most three times.
 //
 // The package does not access the object store and keeps no state between plans, so any leader can continue where the
 // previous one stopped.
@@ -30,8 +31,8 @@ type View interface {
 	// possibly for other streams too. It stops when the function returns false. The stream is valid only during the
 	// call.
 	EachFlushedTo(objects map[uint64]bool, visit func(*stream.Flushed) bool)
-	// EachFragmented is like EachFlushedTo, but visits the streams that have more than stream.FewRanges ranges, in any
-	// order.
+	// EachFragmented is like EachFlushedTo, but visits the streams that have more than stream.FewRanges ranges. The
+	// order of the streams is unspecified.
 	EachFragmented(visit func(*stream.Flushed) bool)
 }
 
@@ -51,8 +52,9 @@ type Marks struct {
 	Stale      map[uint64]bool // objects with deleted bytes, whose live ranges must be copied out regardless of size
 	Unreadable map[uint64]bool // objects that are damaged or missing, and are skipped
 
-	// Size returns an object's uncompressed size. If it is not nil, plans also empty objects that consist mostly of
-	// unreferenced bytes, even if they are not in Stale.
+	// Size returns an object's uncompressed size. Plan uses it to find objects that consist mostly of unreferenced
+	// bytes, and copies the live ranges out of those even if they are not in Stale. If Size is nil, Plan does not look
+	// for such objects.
 	Size func(object uint64) int64
 }
 
@@ -73,14 +75,15 @@ func Plan(v View, now int64, marks Marks) []Copy {
 	return planJoins(v, now, marks.Unreadable)
 }
 
-// plan collects copies until an object is full.
+// plan collects the copies for one new object, until maxBytes or maxPlaces is reached. The bytes field counts their
+// stream bytes. The places field estimates the size of the flush command that lists them.
 type plan struct {
 	copies        []Copy
 	bytes, places int
 }
 
-// add plans to copy s.Places[first:last] into one range, if that fits. It reports whether the new object has space for
-// more.
+// add adds a copy to the plan, which joins s.Places[first:last] into one range. It adds nothing if the plan already has
+// copies and this one would exceed maxBytes. It reports whether the caller should go on adding copies.
 func (p *plan) add(s *stream.Flushed, first, last int) bool {
 	from := start(s, first)
 	size := int(s.Places[last-1].To - from)
@@ -110,14 +113,14 @@ func start(s *stream.Flushed, place int) uint64 {
 // thus moves a byte into something this many times larger, which keeps the number of copies logarithmic.
 const growth = 12
 
-// usage measures an object's live content: its stream bytes, and the estimated size of a flush command that lists its
-// ranges.
+// usage measures the part of an object that streams still reference. The bytes field counts those stream bytes. The
+// places field estimates the size, in bytes, of a flush command that lists their ranges.
 type usage struct {
 	object        uint64
 	bytes, places int
 }
 
-// full reports whether an object is large enough not to be merged.
+// full reports whether an object is so large that merging it with others is not worthwhile.
 func (w usage) full() bool { return w.bytes >= maxBytes/8 || w.places >= maxPlaces/2 }
 
 // measure returns the usage of each readable object that has live ranges.
@@ -144,9 +147,11 @@ func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]b
 	return chosen
 }
 
-// sparse returns the objects of at least 1 MiB that are less than a quarter live. Emptying one frees at least three
-// times the bytes that it copies. The object's index counts as live, with usage.places as its estimated size. Otherwise
-// a freshly compacted object with a large index could count as sparse again.
+// sparse returns the objects that have at least 1 MiB, of which less than a quarter is live (still referenced).
+// Compacting such an object frees at least three times as many bytes as it copies.
+//
+// The object's index counts as live too, with usage.places as its estimated size. Otherwise a newly compacted object
+// with a large index could look sparse, and be compacted again.
 func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
 	found := map[uint64]bool{}
 	if size == nil {
@@ -160,8 +165,9 @@ func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64
 	return found
 }
 
-// small chooses small objects to merge. It returns none unless together they fill a new object, or are much larger than
-// each one alone.
+// small chooses small objects to merge into one new object. It chooses none unless one of these holds:
+//   - together they fill the new object;
+//   - together they are at least growth times as large as the largest of them.
 func small(objects map[uint64]usage) map[uint64]bool {
 	all := slices.SortedFunc(maps.Values(objects), func(a, b usage) int {
 		return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object))
@@ -208,7 +214,8 @@ const (
 	fewReads = stream.FewRanges // an idle stream should have at most this many ranges, plus one per oneRead bytes
 )
 
-// planJoins plans copies that join the ranges of fragmented streams.
+// planJoins plans copies for streams that are stored in many small ranges. Each copy joins adjacent ranges into one, so
+// that reading the stream takes fewer requests.
 func planJoins(v View, now int64, unreadable map[uint64]bool) []Copy {
 	var p plan
 	v.EachFragmented(func(s *stream.Flushed) bool {
@@ -266,8 +273,8 @@ func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 	return more
 }
 
-// join merges each sequence of adjacent runs that have at most limit bytes each, provided that the sequence totals at
-// least growth*limit bytes.
+// join looks for sequences of adjacent small runs, where small means at most limit bytes. If such a sequence has at
+// least growth*limit bytes in total, join merges it into one run. All other runs are returned unchanged.
 func join(all []run, limit uint64) (joined []run) {
 	for i := 0; i < len(all); {
 		sum, j := uint64(0), i

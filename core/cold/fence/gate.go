@@ -57,8 +57,9 @@ func (g *Gate) IsOpen() bool {
 	}
 }
 
-// Wait returns nil once the node has compared its state with its object store, or has found the store unreachable.
-// Otherwise it returns the reason why the node must not serve.
+// Wait blocks until the gate opens or shuts, or ctx is done. It returns nil if the gate is open: the node has compared
+// its state with the object store, or serves without that check, for example because the store is unreachable. If the
+// gate is shut, Wait returns the reason why the node must not serve.
 func (g *Gate) Wait(ctx context.Context) error {
 	if g == nil {
 		return nil
@@ -87,9 +88,9 @@ func (g *Gate) Admit(ctx context.Context, c *stream.Command) error {
 	return nil
 }
 
-// isBookkeeping reports whether a command changes only the cluster's internal records. Such commands may pass before
-// the gate opens. Otherwise the start could deadlock: the gate waits for the comparison with the store and for the
-// flusher's claim of the root, and both may need to commit such commands.
+// isBookkeeping reports whether a command changes only the cluster's internal records. Such commands may be proposed
+// before the gate opens, or the node could deadlock while it starts. The gate opens only after the node has compared
+// its state with the store and has claimed the root. Both steps may need to commit such commands.
 func isBookkeeping(c *stream.Command) bool {
 	if c.Op == stream.OpFlush {
 		return true

@@ -56,9 +56,9 @@ type Options struct {
 	Groups   Groups
 	Log      *slog.Logger
 
-	// Claimed is called with own=false when the first attempt to verify the store fails, and with own=true once the
-	// store is known to belong to this cluster. If it returns an error for own=true, that attempt at verification
-	// fails.
+	// Claimed tells the node whether the store is known to belong to this cluster. It is called with own=false if the
+	// first attempt to verify the store fails. It is called with own=true when an attempt has passed its checks; if
+	// Claimed then returns an error, that attempt fails after all.
 	Claimed func(ctx context.Context, own bool) error
 	// Verified is called once, when checkpoints may be written.
 	Verified func(manifest.Identity)
@@ -93,8 +93,10 @@ func (g *Guard) Gate() *Gate { return g.gate }
 // Stopped reports whether the store must not be written any more.
 func (g *Guard) Stopped() bool { return g.stopped.Load() }
 
-// Run verifies the store as soon as it answers. Then it starts the given heartbeat function, and watches the store's
-// identity until ctx is done.
+// Run does the Guard's work until ctx is done:
+//  1. It waits for the store to answer, and verifies it (see tryVerify).
+//  2. It starts the given function, which writes the heartbeat.
+//  3. It polls the store's identity, and stops the node if another cluster has taken the store over.
 func (g *Guard) Run(ctx context.Context, heartbeat func(context.Context, manifest.Identity)) {
 	defer g.gate.abandon()
 	var all sync.WaitGroup
@@ -116,8 +118,8 @@ func (g *Guard) open(ctx context.Context) {
 	}
 }
 
-// openUnlessAnswered opens the gate if a first read from the store fails or times out, so that the node can serve
-// during a store outage.
+// openUnlessAnswered tests with one read whether the store is reachable. If the read fails or times out, it opens the
+// gate, so that the node can serve during a store outage.
 func (g *Guard) openUnlessAnswered(ctx context.Context) {
 	reading, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -126,8 +128,9 @@ func (g *Guard) openUnlessAnswered(ctx context.Context) {
 	}
 }
 
-// openOnceClaimed opens the gate. If this node leads group 0, it first waits, up to answerTimeout, until it has claimed
-// that group's root. If two copies of a data directory start at the same moment, only one wins that claim.
+// openOnceClaimed opens the gate. If this node leads group 0, it first waits, for up to answerTimeout, until the
+// flusher has claimed that group's root. This guards against two copies of a data directory that start at the same
+// moment. Both copies can pass the comparison with the store, but only one wins the claim.
 func (g *Guard) openOnceClaimed(ctx context.Context) {
 	if g.options.Groups.Leads(0) {
 		select {
@@ -171,8 +174,9 @@ func (g *Guard) tryVerify(ctx context.Context) (manifest.Identity, error) {
 	o := &g.options
 	id, err := o.Identity.Ensure(ctx)
 	if err != nil {
-		// Group 0 has no quorum. A member that is merely waiting for its peers keeps blocking commands, but one that
-		// already leads other groups has to serve those.
+		// Group 0 has no quorum, so the identity is unavailable. If this node already leads other groups, open the
+		// gate, so that those groups can serve. Otherwise the node is merely waiting for its peers to start, and the
+		// gate keeps blocking commands.
 		if len(o.Groups.Led()) > 0 {
 			g.open(ctx)
 		}
@@ -218,10 +222,11 @@ func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
 	}
 }
 
-// GuardHeartbeat calls the given function to write the heartbeat, unless the stored heartbeat may come from a diverged
-// copy of the cluster. It detects divergence by comparing the root of group 0 with that group's lineage. It does so
-// before the write, if this node has not yet claimed that root in the given term, and after the write, if the write was
-// fenced.
+// GuardHeartbeat calls the given function to write the heartbeat, unless a diverged copy of the cluster uses the store.
+// It detects such a copy by comparing the root of group 0 with that group's lineage, and then stops the node. It
+// compares them in two cases:
+//   - before the write, if this node has not yet claimed that root in the given term;
+//   - after the write, if the write failed with manifest.ErrFenced.
 func (g *Guard) GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) (err error) {
 	h := history{g.options.Groups, g.options.Store, id}
 	if g.claimedTerm.Load() != term {
@@ -244,14 +249,15 @@ func mustStop(err error) bool {
 	return isSuperseded(err) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, objstore.ErrIncompatible)
 }
 
-// isSuperseded reports whether an error means that the data directory is outdated, rather than that the wrong store is
-// configured.
+// isSuperseded reports whether an error means that the node's data directory is outdated, for example after a disk
+// rollback or a restore. It returns false for errors that only mean that the wrong store is configured.
 func isSuperseded(err error) bool {
 	return errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrBehind)
 }
 
-// Stop stops the node. If the data directory is outdated, Stop records that in the directory. Otherwise the node could
-// serve again if it restarted during a store outage, when it cannot repeat the check.
+// Stop stops the node. If the reason is an outdated data directory, Stop also marks the directory, so that the node
+// refuses to start from it again. Without the mark, the node would serve outdated data if it restarted during a store
+// outage, because it could not compare its state with the store then.
 func (g *Guard) Stop(reason error) {
 	g.stopping.Do(func() {
 		g.stopped.Store(true)
@@ -264,7 +270,8 @@ func (g *Guard) Stop(reason error) {
 	})
 }
 
-// RootClaimed tells the guard that this node has claimed the root of a group in a term.
+// RootClaimed tells the guard that this node has claimed a group's root in the given term. The guard needs to know that
+// only for group 0, whose leader writes the heartbeat. It ignores other groups.
 func (g *Guard) RootClaimed(group uint32, term uint64) {
 	if group != 0 {
 		return

@@ -16,8 +16,9 @@ const rootsAtOnce = 32
 // history compares the roots and the heartbeat in an object store with the groups' lineages. It only reads, so a node
 // that fails the check leaves the store unchanged.
 //
-// It reads the store first and the groups' committed state afterwards. Everything in the store was committed before
-// that second read, so a replica that merely lags is never mistaken for a disk rollback.
+// The order matters: it reads the store first, and then lineages that cover all committed commands. Those lineages must
+// include every command that the store showed, unless there was a disk rollback. A replica that merely lags therefore
+// never fails the check.
 type history struct {
 	groups Groups
 	roots  objstore.Conditional
@@ -86,8 +87,10 @@ func ignoreUnreadable(err error) error {
 	return err
 }
 
-// compare checks one group's lineage against its root and its status in the heartbeat. A group without a quorum passes,
-// so that it does not block the other groups' use of the store. Its next leader compares again when it claims the root.
+// compare checks that a group's lineage has all commands that the group's root and its status in the heartbeat show.
+//
+// If the group has no quorum, its lineage is unavailable. compare then returns nil, so that this group does not keep
+// the others from using the store. The group's next leader checks the root when it claims it.
 func (h history) compare(ctx context.Context, root *manifest.Root, status manifest.GroupStatus) error {
 	if root == nil {
 		return nil

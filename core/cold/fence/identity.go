@@ -23,8 +23,11 @@ type Record interface {
 	Update(ctx context.Context, change func(value []byte) ([]byte, error)) error
 }
 
-// Identity gives access to the manifest.Identity that a cluster writes to its object store to mark the store as its
-// own. A cluster without a manifest has one too: edges use it to recognize a cluster that was recovered from this one.
+// Identity reads or creates the cluster's manifest.Identity, which is stored in the state of group 0. The cluster also
+// writes that value to its object store, to mark the store as its own.
+//
+// Even a cluster without a manifest has an identity. Edges use it to recognize a cluster that was recovered from this
+// one.
 type Identity struct {
 	Record Record // the metadata entry under IdentityKey
 	Groups int    // the number of groups that the cluster began with

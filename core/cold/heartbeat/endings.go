@@ -11,11 +11,11 @@ import (
 )
 
 // Endings tracks the streams that have ended (been deleted or expired) since a group's latest checkpoint, so that the
-// heartbeat can list them. The leader starts tracking at its first checkpoint, and records a deletion before it answers
+// heartbeat can list them. A leader starts tracking at its first checkpoint. It records a deletion before it answers
 // the client.
 //
-// Endings also tracks streams whose checkpoint entry is outdated, because a client has trimmed them or published a
-// stream snapshot beyond their checkpointed tail. The zero value is ready to use.
+// Endings also tracks live streams whose entry in the checkpoint would mislead readers. That happens, for example, when
+// a client trims a stream, or publishes a stream snapshot for a closed stream. The zero value is ready to use.
 type Endings struct {
 	mu   sync.Mutex
 	root struct{ term, applied, newest uint64 } // the root in the object store; term is 0 if unknown
@@ -24,7 +24,8 @@ type Endings struct {
 	bytes      int     // upper bound on the encoded size of e.list in a heartbeat
 	incomplete bool    // e.list lacks some streams that ended since the root's checkpoint
 
-	// The remaining fields describe the last cut (the state frozen for a checkpoint), which may not be stored yet.
+	// The remaining fields describe the last cut, which is the state that was frozen for the newest checkpoint. That
+	// checkpoint may not be in the object store yet.
 	beforeCut          int    // number of leading elements of e.list that ended before the cut
 	newest             uint64 // highest incarnation in the cut; newer streams are not tracked, so 0 disables tracking
 	known              uint64 // equals e.newest, or 0 if the cut has pending forks, which clients may see only later
@@ -39,8 +40,8 @@ type ended struct {
 	changed bool
 }
 
-// Applied records the streams that an applied log entry has deleted or expired. The number of groups is needed because
-// they share the heartbeat's size limit.
+// Applied records the streams that were deleted or expired by a log entry, given that entry's events. The groups
+// argument is the number of groups in the cluster. It determines this group's part of the heartbeat's size limit.
 func (e *Endings) Applied(events []stream.Event, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -60,8 +61,9 @@ func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 	}
 }
 
-// add appends to e.list. If the list outgrows this group's share of the heartbeat, it is discarded and counts as
-// incomplete. The caller holds e.mu.
+// add appends a stream to e.list, unless the stream is newer than the last cut. Each group may use an equal part of the
+// heartbeat's size limit. If the list outgrows that part, add discards the list and marks it incomplete. The caller
+// holds e.mu.
 func (e *Endings) add(s ended, groups int) {
 	if s.id > e.newest {
 		return
@@ -76,15 +78,15 @@ func (e *Endings) add(s ended, groups int) {
 // endedBytes returns an upper bound on a name's size in a heartbeat. JSON escaping can turn one byte into six.
 func endedBytes(name stream.Name) int { return 6*len(name) + 64 }
 
-// BeginCut is called before the state is frozen for a checkpoint. Streams that end from now on may or may not be in
-// that checkpoint.
+// BeginCut starts tracking for a new checkpoint. Call it just before the state is frozen for that checkpoint. A stream
+// that ends after this call may still be live in the checkpoint, so Published keeps it in the list.
 func (e *Endings) BeginCut() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.beforeCut, e.newest, e.incompleteSinceCut = len(e.list), math.MaxUint64, false
 }
 
-// EndCut is called after the state was frozen.
+// EndCut records the newest incarnation in the given cut. Call it after BeginCut, once the state is frozen.
 func (e *Endings) EndCut(cut *stream.Cut) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -106,7 +108,8 @@ func (e *Endings) Published(term, applied uint64) {
 	}
 }
 
-// Reset stops collecting, when the node no longer leads or its state was replaced.
+// Reset discards the list, and stops tracking until the next checkpoint. Call it when the node no longer leads the
+// group, or when the replica's state was replaced.
 func (e *Endings) Reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -121,8 +124,8 @@ func (e *Endings) overflowed() bool {
 	return e.root.term != 0 && e.incomplete
 }
 
-// status returns the group's status for the heartbeat, based on the state m. It is zero if the last checkpoint is from
-// another term, or the list of ended streams is incomplete.
+// status returns the group's status for the heartbeat, based on the state m. It returns a zero status if the last
+// checkpoint was not written in the given term, or if the list of ended streams is incomplete.
 func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.GroupStatus) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

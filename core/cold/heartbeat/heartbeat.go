@@ -43,7 +43,8 @@ type Group interface {
 	RequestCheckpoint()
 }
 
-// Fence keeps a node from overwriting a heartbeat that was written by a diverged copy of its cluster.
+// Fence guards against two copies of a cluster that use the same store, for example after data directories were copied.
+// It keeps a node from overwriting a heartbeat that the other copy has written.
 type Fence interface {
 	// RootClaims returns a channel that is signaled when this node has claimed the root of group 0.
 	RootClaims() <-chan struct{}
@@ -51,8 +52,8 @@ type Fence interface {
 	GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) error
 }
 
-// Reporter reports the status of this node's groups, and writes the heartbeat while this node leads group 0. To call
-// only the Statuses method, it suffices to set the Led field.
+// Reporter reports the status of this node's groups. It also writes the heartbeat while this node leads group 0. The
+// Statuses method needs only the Led field; the other fields are for Run.
 type Reporter struct {
 	Led   func() []Group // the groups that this node leads
 	Term  func() uint64  // the term in which this node leads group 0, or 0
@@ -115,8 +116,9 @@ func (r *Reporter) write(ctx context.Context, w *manifest.HeartbeatWriter, term 
 	return w.Write(ctx, term, groups, asked)
 }
 
-// collect asks all leaders for the status of their groups. The result is indexed by group number; a group whose leader
-// did not answer has a zero status, or is beyond the end. Leaders may report groups that this node has not heard of.
+// collect asks all leaders for the status of their groups. The result is indexed by group number. If a group's leader
+// did not answer, the group's status is zero, or the slice is too short to include it. The result may include groups
+// that this node does not know yet.
 func (r *Reporter) collect(ctx context.Context) (all []manifest.GroupStatus) {
 	var mu sync.Mutex
 	take := func(answer Statuses) {

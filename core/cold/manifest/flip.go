@@ -13,9 +13,9 @@ import (
 // maxFrame is the maximum length of the JSON envelope that precedes a document's content.
 const maxFrame = len(`{"version":1,"checksum":4294967295,"content":`)
 
-// CorrectFlip corrects one flipped bit in a damaged document, if the document then matches its checksum and is valid
-// JSON. Otherwise it leaves the document unchanged. An unknown version is not treated as damage, because a later
-// release may have written it.
+// CorrectFlip tries to repair a damaged document in place by flipping one bit, and reports whether it succeeded. It
+// succeeds if the result is valid JSON and matches its checksum. Otherwise the document stays unchanged. CorrectFlip
+// does not try to repair a document with an unknown version, because a later release may have written it.
 func CorrectFlip(data []byte) (corrected bool) {
 	check := func() error { return open("", data, new(json.RawMessage)) }
 	if len(data) <= maxFrame || !errors.Is(check(), ErrDamaged) {

@@ -41,26 +41,30 @@ type GroupStatus struct {
 
 	Share *slot.Share `json:"share,omitempty"` // the slots that the group has; see ShareOf
 
-	// Confirmed is the leader's applied log index. Comparing it with a node's log reveals even a disk rollback that
-	// lost only commands after the last checkpoint, which the root alone would not show.
+	// Confirmed is the leader's applied log index. A starting node whose log ends before this index has had a disk
+	// rollback. The root alone would not reveal a rollback that lost only commands after the last checkpoint.
 	Confirmed uint64 `json:"confirmed,omitempty"`
 }
 
-// Ended names a stream that is no longer visible to clients: this incarnation of the name and all earlier ones have
-// ended. A recreated stream always gets a higher incarnation. So a reader can apply this record to any root of the same
-// store epoch, older or newer, by comparing incarnations.
+// Ended is the heartbeat's record of a stream that was deleted or has expired. It says that the incarnation ID and all
+// earlier incarnations of the name have ended. (For a live stream with an outdated entry, see the Again field.)
+//
+// A recreated stream always gets a higher incarnation. So a reader can compare ID with the incarnation in a root's
+// entry to learn whether that stream has ended. This works for any root of the same store epoch, whether it is older or
+// newer than the heartbeat.
 type Ended struct {
 	Name  string `json:"name"`
 	ID    uint64 `json:"id"`              // the newest incarnation that has ended
 	Kept  bool   `json:"kept,omitempty"`  // forks still read the stream, so its name cannot be reused
 	Again bool   `json:"again,omitempty"` // the name has a new stream, or the root's entry is outdated; readers must ask a node
 
-	// Replaced is set, together with Again, if this incarnation has ended and a new stream of the same name exists.
+	// Replaced tells apart the two reasons for Again. It is true if this incarnation has ended and a new stream of the
+	// same name exists. It is false if the stream is still live and only the root's entry is outdated.
 	Replaced bool `json:"replaced,omitempty"`
 }
 
-// Deleted reports whether the incarnation is known to be deleted or expired. Otherwise it may be a
-// live stream that was trimmed or got a snapshot.
+// Deleted reports whether the incarnation is known to be deleted or expired. If it returns false, the stream may still
+// exist, and be listed only because it was trimmed or got a stream snapshot after the checkpoint.
 func (e Ended) Deleted() bool { return !e.Again || e.Replaced }
 
 // ReadHeartbeat returns the current heartbeat and its age by the store's clock. The error wraps objstore.ErrNotFound if
@@ -103,10 +107,12 @@ func NewHeartbeatWriter(b objstore.Conditional, store Identity) *HeartbeatWriter
 	return &HeartbeatWriter{objects: b, store: store}
 }
 
-// Write replaces the heartbeat, as the leader of group 0 in the given term. The given statuses, indexed by group, must
-// have been confirmed after askedAt. A group whose status is zero or missing keeps its previous status, with a greater
-// age. The error wraps ErrFenced or ErrForeign if another node now writes the heartbeat. After an error of the object
-// store, Write can be retried.
+// Write replaces the heartbeat. The caller leads group 0 in the given term. The statuses are indexed by group, and
+// their leaders must have confirmed them after askedAt. If a group's status is zero or missing, Write repeats the
+// group's previous status and increases its Age.
+//
+// The error wraps ErrFenced or ErrForeign if another node now writes the heartbeat. After an error of the object store,
+// Write can be retried.
 func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []GroupStatus, askedAt time.Time) error {
 	if w.term != term || w.version == "" {
 		w.term = term

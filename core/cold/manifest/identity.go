@@ -24,19 +24,23 @@ type Identity struct {
 	Groups int    `json:"groups"`
 	Slots  int    `json:"slots"`
 
-	// Incarnation is the lower bound of the stream incarnations that this epoch issues; 0 before the first restore.
+	// Incarnation is the lower bound for the incarnations of streams that are created in this epoch. A restore sets it,
+	// so it is 0 in a store that was never restored.
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	// Parent is the store that this one was restored or recovered from, if any.
 	Parent string `json:"parent,omitempty"`
-	// Compress says that the identity was created by a release that reads compressed cold objects.
+	// Compress is true unless release 0.2, which cannot read compressed cold objects, created the identity. With
+	// --cold-compress auto, nodes compress objects only if it is true.
 	Compress bool `json:"compress,omitempty"`
-	// Copy marks a store of copied backups. Only a restore may take it over: the cluster that the backups came from
-	// would consider their objects orphans, and delete them.
+	// Copy is true for a store that only holds backups copied from another store. No cluster may use it, except through
+	// a restore. In particular, the cluster that the backups came from would take the copied objects for orphans, and
+	// delete them.
 	Copy bool `json:"copy,omitempty"`
 }
 
-// Claim records the cluster's identity in the object store, or checks that it is there. The error
-// wraps ErrForeign, or ErrFenced if the cluster was restored since. After any other error the claim can be repeated.
+// Claim writes the cluster's identity to an object store that has none. If the store has an identity, Claim checks that
+// it matches. The error wraps ErrForeign if the store belongs to another cluster, and ErrFenced if a restore has taken
+// the store over. After any other error, Claim can be retried.
 func Claim(ctx context.Context, b objstore.Conditional, want Identity) error {
 	data, err := seal(want)
 	if err != nil {
@@ -90,9 +94,9 @@ func fencedByRestore(key string, has, want uint64) error {
 		"or recovered from the object store", ErrFenced, key, has, want)
 }
 
-// CheckOwner reads the identity of an object store that was claimed earlier. The error wraps
-// ErrFenced if a restore or a recovery has raised its epoch since, and ErrForeign if another store
-// has replaced it.
+// CheckOwner checks that an object store still belongs to the cluster that claimed it with the given identity. The
+// error wraps ErrFenced if a restore or a recovery has raised the store's epoch since. It wraps ErrForeign if the store
+// now has another cluster's identity.
 func CheckOwner(ctx context.Context, b objstore.Conditional, own Identity) error {
 	present, err := ReadIdentity(ctx, b)
 	if err != nil || present.Store == own.Store && present.Epoch <= own.Epoch {
@@ -101,9 +105,11 @@ func CheckOwner(ctx context.Context, b objstore.Conditional, own Identity) error
 	return present.admits(own)
 }
 
-// Succeed replaces a store's identity with that of a restored cluster, which usually has the next epoch. The error
-// wraps objstore.ErrConflict if the store does not have the old identity any more. Writers of earlier epochs are fenced
-// as soon as the roots are claimed in the new epoch.
+// Succeed makes a restored cluster the owner of a store, by replacing the old identity with the next one. The next
+// identity usually has the next epoch. The error wraps objstore.ErrConflict if the store does not have the old identity
+// any more.
+//
+// Leaders of earlier epochs can still write a root until the restored cluster has claimed that root.
 func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) error {
 	present, version, err := readIdentity(ctx, b)
 	if err != nil {
@@ -120,12 +126,15 @@ func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) er
 	return err
 }
 
-// A split moves slots to a new group, whose number is greater than all others. So if several groups list the same slot,
-// it belongs to the one with the highest number; the others' lists predate a split.
+// The functions below find the group that owns a slot. Several groups may list the same slot, because a parent's root
+// or status may predate a split. The slot then belongs to the group with the highest number, because a split always
+// gives the child a higher number than all existing groups.
 
-// ShareOf returns a group's slots, given the slot.Share stored in its root or heartbeat status. That argument is nil if
-// the writer's release had no splits, or the group has no checkpoint yet. In that case a group that existed from the
-// start has its initial slots, and any other group has none.
+// ShareOf returns a group's slots. The recorded argument is the Share field of the group's root or heartbeat status.
+//
+// That field is nil if a release without splits wrote it, or if the group has no checkpoint yet. For a nil field,
+// ShareOf returns the group's initial slots if the cluster began with that group. It returns no slots for a group that
+// a split has created.
 func (id *Identity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
 	switch {
 	case recorded != nil:
@@ -151,9 +160,10 @@ func (h *Heartbeat) Lists(group uint32) bool {
 	return int(group) < len(h.Groups) && h.Groups[group].Term != 0
 }
 
-// replaces reports whether a group's new status may replace its previous one in the heartbeat. If the group has lost
-// slots in a split, the statuses of higher-numbered groups must already include those slots. Otherwise readers would
-// find their streams in no group.
+// replaces reports whether a group's new status may replace its previous one in the heartbeat. That is in doubt only if
+// the group has lost slots in a split. Each lost slot must then already appear in the status of a higher-numbered
+// group; the later argument has those statuses. Otherwise the heartbeat would have no group for that slot, and readers
+// could not find the slot's streams.
 func (id *Identity) replaces(group uint32, next, before *GroupStatus, later []GroupStatus) bool {
 	now, had := id.ShareOf(group, next.Share), id.ShareOf(group, before.Share)
 	if before.Term == 0 || now == had {

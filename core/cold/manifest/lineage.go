@@ -12,8 +12,8 @@ type Span struct {
 	ID    string `json:"id"`    // random; empty for the part of the log before the first recorded leadership
 	First uint64 `json:"first"` // index of the command that recorded the span
 	Last  uint64 `json:"last"`  // index of the span's last command
-	// Pinned is set while an object store's root may name this span as its newest. Such a span is
-	// kept when older spans are dropped.
+	// Pinned keeps the span in the lineage when Extend drops old spans. It is set while this may be the newest span in
+	// the root of some object store. CheckRoot needs to find that span.
 	Pinned bool `json:"pinned,omitempty"`
 }
 
@@ -26,13 +26,14 @@ type Lineage []Span
 const (
 	maxRecentSpans = 64
 	maxPinnedSpans = 8
-	// afterPinned is how many spans are kept after each pinned one. A leader that stops right after claiming the root
-	// has no time to pin its own span, so the root may name a span shortly after the pinned one.
+	// afterPinned is how many spans are kept after each pinned one. A leader pins its span only after it has claimed
+	// the root, and may stop between the two steps. The root's newest span is then not pinned, but follows shortly
+	// after a pinned one.
 	afterPinned = 3
 )
 
-// At returns the lineage as of the given applied log index. An empty receiver stands for a log without recorded
-// leaderships.
+// At returns the lineage of the state at the given log index: it drops later spans, and ends the last remaining span no
+// later than that index. If l is empty, no leadership has been recorded, and the result is one span without an ID.
 func (l Lineage) At(applied uint64) Lineage {
 	if len(l) == 0 {
 		return Lineage{{Last: applied}}
@@ -78,9 +79,12 @@ func (l Lineage) Extend(next Span) Lineage {
 	return append(kept, next)
 }
 
-// Pin returns the lineage after the leader of the given term has claimed a root. It pins that term's span, and unpins
-// the span replacedID, which was the newest in the previous root. Spans pinned for object stores that are no longer in
-// use stay pinned, so that the cluster can return to those stores.
+// Pin returns the lineage with its Pinned flags updated. Call it after the leader of the given term has claimed a root.
+// That term's span is now the newest in the root, so Pin pins it. The span with replacedID was the newest in the
+// previous root, so Pin unpins it.
+//
+// Other pinned spans stay pinned. The roots in object stores that the cluster used earlier may name those spans, and
+// the cluster needs them to return to such a store.
 func (l Lineage) Pin(term uint64, replacedID string) Lineage {
 	pinned := slices.Clone(l)
 	for i, s := range pinned {
@@ -95,8 +99,9 @@ func (l Lineage) includes(other Lineage) bool {
 	return slices.ContainsFunc(l, func(s Span) bool { return s.ID == head.ID && s.Last >= head.Last })
 }
 
-// includesUnrecorded is like the includes method, for a root written by a release without lineages. A leader of such a
-// release recorded no span, so its commands belong to the last span that began before its term.
+// includesUnrecorded reports whether l contains the checkpoint of a root that has no lineage. Such a root was written
+// by an older release, whose leaders record no spans. In l, the commands of such a leader therefore extend the last
+// span that began before the leader's term.
 func (l Lineage) includesUnrecorded(r *Root) bool {
 	for _, s := range slices.Backward(l) {
 		if s.ID == "" || s.Term < r.Term {
@@ -109,8 +114,8 @@ func (l Lineage) includesUnrecorded(r *Root) bool {
 	return r.Applied == 0
 }
 
-// CheckRoot returns an error that wraps ErrBehind unless l includes every command that the writer of the root had
-// applied. The root must be of the same store and epoch.
+// CheckRoot checks that l includes every command that the root's writer had applied. If l lacks one, CheckRoot returns
+// an error that wraps ErrBehind. The root and l must belong to the same store and epoch.
 func (l Lineage) CheckRoot(r *Root) error {
 	if len(r.Lineage) > 0 && l.includes(r.Lineage) || len(r.Lineage) == 0 && l.includesUnrecorded(r) {
 		return nil
@@ -119,9 +124,11 @@ func (l Lineage) CheckRoot(r *Root) error {
 		ErrBehind, rootKey(r.Group), r.Term, max(r.Applied, r.Lineage.Head().Last))
 }
 
-// CheckConfirmed checks l against a term and log index from the heartbeat. It returns an error that wraps ErrBehind if
-// l's span of that term ends before that index. The check assumes that the term means the same leadership on both
-// sides, which is false for diverged copies, so CheckRoot must pass first.
+// CheckConfirmed checks that l has the commands that the heartbeat reports for a group: those of the given term, up to
+// the given log index. If l's span of that term ends before that index, it returns an error that wraps ErrBehind.
+//
+// Call it only after CheckRoot has passed. CheckConfirmed finds the span by its term alone, and two diverged copies of
+// a cluster can use the same term for different leaderships.
 func (l Lineage) CheckConfirmed(group uint32, term, index uint64) error {
 	for _, s := range l {
 		if s.ID != "" && s.Term == term && s.Last < index {
@@ -148,17 +155,19 @@ func (r Relation) String() string {
 	return [...]string{"same", "ancestor", "descendant", "diverged"}[r]
 }
 
-// Compare returns the relation between two states of one group, which must be of the same store and epoch. It ignores
-// trailing leaderships that committed nothing but their own span, as happens when a node starts and is then refused.
-// States that are more than 64 leaderships apart are reported as Diverged. States without recorded leaderships are
-// compared by log index.
+// Compare returns the relation between two states of one group, which must belong to the same store and epoch. There
+// are three special cases:
+//   - Leaderships at the end of a lineage are ignored if they only committed the command that records them. A node
+//     leaves such a leadership when it starts, and is then stopped because its data directory is outdated.
+//   - States that are more than 64 leaderships apart are reported as Diverged.
+//   - States without recorded leaderships are compared by log index.
 func Compare(a, b Lineage) Relation {
 	a, b = a.withoutIdleSpans(), b.withoutIdleSpans()
 	return relation(b.includes(a), a.includes(b))
 }
 
-// CompareRoot is like Compare, with the checkpoint in the given root as the first state. A root without a checkpoint in
-// its epoch is an ancestor of every state.
+// CompareRoot is like Compare, with the checkpoint in the given root as the first state. If the group has not written a
+// checkpoint in the root's epoch yet, the root counts as the empty state, from which all other states descend.
 func CompareRoot(r *Root, l Lineage) Relation {
 	if r.Applied == 0 {
 		return Compare(nil, l)
@@ -183,7 +192,8 @@ func relation(older, newer bool) Relation {
 	return Diverged
 }
 
-// withoutIdleSpans drops trailing spans that contain no command except the one that started the span.
+// withoutIdleSpans returns l without the idle spans at its end. A span is idle if its only command is the one that
+// recorded the span.
 func (l Lineage) withoutIdleSpans() Lineage {
 	if len(l) == 0 {
 		return l.At(0)

@@ -78,8 +78,9 @@ func ParseBackupKey(key string) (id BackupID, group uint32, ok bool) {
 // ErrOverlap means that the keys of two stores cannot be told apart.
 var ErrOverlap = errors.New("one store is in the directory private/ of another, so their objects cannot be told apart")
 
-// CheckOverlap returns ErrOverlap if another store is located at this store's private/ prefix. That store's cold
-// objects would have the same keys as this store's metadata objects, so IsStoreKey could not tell them apart.
+// CheckOverlap returns ErrOverlap if a second store is nested in this one, under the prefix private/. This store keeps
+// its objects with metadata entries under that prefix. The nested store's cold objects would have keys of the same
+// form, so IsStoreKey could not tell which store they belong to.
 func CheckOverlap(ctx context.Context, b objstore.Store) error {
 	for _, err := range b.List(ctx, coldobject.PrivatePrefix+IdentityKey) {
 		if err != nil {
@@ -93,8 +94,8 @@ func CheckOverlap(ctx context.Context, b objstore.Store) error {
 // Versions of the format. The version of a root is also that of its tables.
 const (
 	Version = 1
-	// VersionOfSplits is the version of documents that record a group's slots. Releases without splits must reject
-	// them, because they would miss the streams that moved.
+	// VersionOfSplits is the version of documents that record a group's slots. The higher version makes releases that
+	// do not support splits reject these documents. Those releases would not find the streams that a split has moved.
 	VersionOfSplits = 2
 )
 
@@ -140,8 +141,8 @@ func open(key string, data []byte, content any) error {
 	return nil
 }
 
-// maxConflicts limits the attempts of a conditional write. Few are needed: a competing leader of an earlier term can
-// cause at most one conflict, and then learns that it is fenced.
+// maxConflicts limits the attempts of a conditional write. Few attempts are needed, because a former leader can cause
+// at most one conflict. At its next write, that leader learns that it is fenced, and stops writing.
 const maxConflicts = 8
 
 // replacement is a conditional write of a document, with retries.

@@ -36,8 +36,8 @@ func NewReader(roots objstore.Conditional, objects objstore.Store, store Identit
 	return &Reader{roots: roots, objects: objects, blocks: coldobject.NewReader(), store: store, known: make(map[uint32]*known)}
 }
 
-// Root returns the cached root of a group. If none is cached, or the cached one is staleRoot, it fetches the root, once
-// for all concurrent callers. The caller must not modify the root.
+// Root returns a group's root, from the cache if possible. To replace a cached root that turned out to be outdated,
+// pass it as staleRoot; otherwise pass nil. Concurrent callers share one fetch. The caller must not modify the root.
 func (r *Reader) Root(ctx context.Context, group uint32, staleRoot *Root) (*Root, error) {
 	k := r.of(group)
 	if root := k.root.Load(); root != staleRoot {
@@ -70,8 +70,10 @@ func (r *Reader) of(group uint32) *known {
 }
 
 // Lookup returns the newest entry of a stream in a group, and the root that it used. The error wraps ErrNoEntry if the
-// root has no such stream, and ErrMoved if the group did not own the stream's slot at the checkpoint. A missing object
-// is never reported as a missing stream: Lookup retries with a fresh root, and then fails with objstore.ErrUnavailable.
+// root has no such stream. It wraps ErrMoved if the group did not own the stream's slot at the checkpoint.
+//
+// If an object with a table is missing, the cached root may be outdated, so Lookup retries once with a fresh root. If
+// an object is still missing, Lookup fails with objstore.ErrUnavailable, and never reports the stream as missing.
 func (r *Reader) Lookup(ctx context.Context, group, slot uint32, name string) (entry []byte, root *Root, err error) {
 	if root, err = r.Root(ctx, group, nil); err != nil {
 		return nil, nil, err

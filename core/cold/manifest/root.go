@@ -34,14 +34,16 @@ type Root struct {
 
 	Share *slot.Share `json:"share,omitempty"` // the group's slots at the checkpoint; see ShareOf
 
-	// Lineage is the writer's lineage when it wrote the root, which may be later than the checkpoint. A Writer fills it
-	// in. Releases without lineages ignore it, and drop it when they claim the root.
+	// Lineage is the group's lineage at the time when the root was written. It may include commands that are newer than
+	// the checkpoint. A Writer fills it in. Older releases that do not know this field ignore it, and drop it when they
+	// claim the root.
 	Lineage Lineage `json:"lineage,omitempty"`
 	// Stopped marks the final checkpoint of a leader that stopped cleanly and knew of no successor. The next leader
 	// clears it when it claims the root.
 	Stopped bool `json:"stopped,omitempty"`
-	// Earlier is set after a restore has claimed the root for a new epoch, until the first checkpoint in that epoch. It
-	// describes the old epoch's checkpoint, whose content the root still holds.
+	// Earlier holds the log position that the root's checkpoint had in an earlier store epoch. A restore sets it when
+	// it claims the root for a new epoch, because the root still has the old checkpoint's content then. The first
+	// checkpoint in the new epoch clears it.
 	Earlier *Checkpoint `json:"earlier,omitempty"`
 }
 
@@ -53,8 +55,8 @@ type Checkpoint struct {
 	Lineage Lineage `json:"lineage,omitempty"`
 }
 
-// AsCheckpointed returns the root as it was in the epoch of its checkpoint, before a restore claimed it for a later
-// epoch.
+// AsCheckpointed returns the root with the epoch, term, log index and lineage that it had when its checkpoint was
+// written. These differ from the root's own fields only after a restore has claimed the root (see Root.Earlier).
 func (r *Root) AsCheckpointed() *Root {
 	if r.Earlier == nil {
 		return r
@@ -142,20 +144,24 @@ func NewWriter(b objstore.Conditional, store Identity, group uint32) *Writer {
 	return &Writer{objects: b, store: store, group: group, stopped: errors.New("the root was not claimed")}
 }
 
-// WithLineage makes the writer record the current lineage of its group in each root, and refuse with ErrBehind to
-// replace a root whose lineage the group's does not include. Call it before Claim.
+// WithLineage sets the function that returns the group's current lineage. Call it before Claim. The writer then records
+// that lineage in each root. It also fails with ErrBehind instead of replacing a root that shows commands which the
+// group's lineage lacks.
 func (w *Writer) WithLineage(current func() Lineage) *Writer {
 	w.lineage = current
 	return w
 }
 
-// Replaced returns the ID of the newest lineage span in the root that Claim replaced, or "" if that root had no
-// lineage.
+// Replaced returns the ID of the newest leadership in the lineage of the previous root, which Claim has overwritten. It
+// returns "" if that root had no lineage. Lineage.Pin takes this ID.
 func (w *Writer) Replaced() string { return w.replaced }
 
-// Claim fences the leaders of earlier terms: it rewrites the root with the same content and this term, and returns it.
-// If there is no root, it creates one without tables, so that an earlier leader cannot create it later. Errors that
-// wrap ErrFenced, ErrForeign or ErrBehind are permanent. After an error of the object store, Claim can be retried.
+// Claim fences the leaders of earlier terms: it rewrites the root with the given term and otherwise the same content.
+// It returns the new root. If there is no root, Claim creates one without tables, so that a former leader cannot create
+// one afterwards.
+//
+// Errors that wrap ErrFenced, ErrForeign or ErrBehind are permanent. After an error of the object store, Claim can be
+// retried.
 func (w *Writer) Claim(ctx context.Context, term uint64) (Root, error) {
 	w.term = term
 	if w.stopped = w.reload(ctx); w.stopped != nil {
@@ -170,9 +176,9 @@ func (w *Writer) Claim(ctx context.Context, term uint64) (Root, error) {
 	return w.present, w.stopped
 }
 
-// Write replaces the root. After an error other than ErrFenced, ErrForeign or ErrBehind, the new root may be stored, or
-// may appear at any time until the next successful Write. The caller must then keep the objects of both the old and the
-// new root.
+// Write replaces the root. ErrFenced, ErrForeign and ErrBehind mean that this writer may not replace it. After any
+// other error the outcome is unknown: the new root may already be stored, or may appear at any time until the next
+// successful Write. In that case the caller must keep the objects of both the old and the new root.
 func (w *Writer) Write(ctx context.Context, r Root) error {
 	if w.stopped != nil {
 		return w.stopped

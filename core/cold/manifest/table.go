@@ -56,8 +56,8 @@ func (t *Table) find(name string) (Block, bool) {
 	return t.Blocks[after-1], true
 }
 
-// A root can have thousands of blocks, most of them contiguous. The JSON encoding groups contiguous blocks into a run,
-// which names its object and first offset once.
+// These types are the JSON form of a Table. A root can have thousands of blocks, and most directly follow one another
+// in the same object. To save space, such blocks form a run, which stores the object number and offset only once.
 type (
 	tableJSON struct {
 		Runs []run `json:"runs"`
@@ -118,7 +118,8 @@ func (t *Table) check() error {
 	return nil
 }
 
-// BlockSize is the minimum size of a table's block, except for the last block and blocks before a large entry.
+// BlockSize is the size at which a table's block is full, so that the next entry starts a new block. A block can be
+// smaller only if it is the last one, or if the next entry exceeds largeEntry.
 const BlockSize = 64 << 10
 
 // largeEntry is the size above which an entry has a block to itself, so that lookups of neighbouring entries do not
@@ -205,7 +206,8 @@ func readBlock(ctx context.Context, b objstore.Store, r *coldobject.Reader, grou
 	return data, nil
 }
 
-// entries iterates over the entries of one or more blocks. The cold object's checksums have already verified the bytes.
+// entries iterates over the stream entries in one or more blocks of a table. It verifies no checksum, because the bytes
+// were already verified when they were read from the cold object.
 type entries struct {
 	rest  []byte
 	name  string // initially empty, which sorts before all names
