@@ -92,37 +92,39 @@ func (e *Elections) Ended(ctx context.Context, id string) {
 	Failure{Leader: id}.Elect(ctx, e.Self, e.Replicas())
 }
 
-// Suspect elects a new leader for each group that the given member leads, provided that a majority of the group's
-// voters has not heard from any leader for the given duration. If id is "", it considers only groups without a known
-// leader.
+// Suspect handles a member that seems to have failed. It considers the groups that this member leads, and those without
+// a known leader. If id is "", it considers only the latter. It elects a new leader for such a group only if a majority
+// of the group's voters has not heard from any leader for the given duration.
 func (e *Elections) Suspect(ctx context.Context, id string, silence time.Duration) {
 	f := Failure{Leader: id, Silence: silence}
 	f.Elect(ctx, e.Self, e.agreed(ctx, f))
 }
 
-// Failure is the reason for a failover election. Leader is the failed node, or "" for groups without a known leader. A
-// replica campaigns against that node only if it has not heard from it for at least the duration in the Silence field.
+// Failure is the reason for a failover election. Leader is the id of the failed leader, or "" to select only the groups
+// without a known leader. Silence is how long a replica must have had no message from the failed leader before it
+// campaigns to replace that leader.
 type Failure struct {
 	Leader  string
 	Silence time.Duration
 }
 
 const (
-	// turnTimeout ends a node's turn to campaign (see Failure.Elect) when no group has elected a leader for this long.
+	// turnTimeout limits a node's turn to campaign (see Failure.Elect). The turn ends once this much time passes in
+	// which none of the groups elects a leader.
 	turnTimeout = 200 * time.Millisecond
 	// maxCampaigns limits a node's concurrent elections, because each one causes a disk write on every voter.
 	maxCampaigns = 64
 )
 
-// Elect elects new leaders for the affected groups. It returns when all have one, every candidate has had its turn,
-// or ctx has ended.
+// Elect elects a new leader for each of the given groups that needs one (see Failure.affects). It returns as soon as
+// all of them have a leader, all turns are over, or ctx has ended.
 //
-// The surviving voters campaign in turns, which avoids split votes. The order differs by group, which spreads the
-// leaderships over the nodes. A turn has no fixed length, because many concurrent elections or an overloaded host can
-// be slow. It ends once no group has elected a leader for turnTimeout.
+// The surviving voters of a group campaign in turns, which avoids split votes. Their order differs by group, which
+// spreads the leaderships over the nodes. A turn has no fixed length, because elections are slow when many run at once
+// or the host is overloaded. Instead, a turn ends once turnTimeout passes in which no group elects a leader.
 //
-// If only two voters survive and the first to campaign has the older log, it cannot win. The other voter then campaigns
-// as soon as it gets the vote request, without waiting for its turn.
+// If only two voters survive, the one whose log is behind cannot win. If that voter campaigns first, the other voter
+// does not wait for its own turn. It campaigns as soon as it gets the vote request.
 func (f Failure) Elect(ctx context.Context, self string, groups []Replica) {
 	left, turns := f.candidates(self, groups)
 	for _, c := range left {
@@ -142,7 +144,8 @@ func (f Failure) Elect(ctx context.Context, self string, groups []Replica) {
 	}
 }
 
-// affects reports whether the failure has left r's group without a leader, as far as this node knows.
+// affects reports whether r's group needs a new leader, as far as this node knows. That is the case if r knows no
+// leader. It is also the case if r's leader is the failed node, and has been silent for at least f.Silence.
 func (f Failure) affects(r Replica) bool {
 	id, _ := r.Leader()
 	return id == "" || id == f.Leader && r.Silence() >= f.Silence
@@ -154,8 +157,9 @@ type candidate struct {
 	turn, survivors int // this node's place in the campaign order, and the number of surviving voters
 }
 
-// candidates returns this node's voting replicas in the affected groups, and the largest number of turns that any of
-// these groups needs.
+// candidates returns a candidate for each group that needs a new leader and in which this node is a voter. Each
+// surviving voter of a group gets one turn to campaign. The result turns is the largest number of turns in any of these
+// groups.
 func (f Failure) candidates(self string, groups []Replica) (list []candidate, turns int) {
 	for _, r := range groups {
 		if !f.affects(r) {
@@ -171,8 +175,8 @@ func (f Failure) candidates(self string, groups []Replica) (list []candidate, tu
 	return list, turns
 }
 
-// await waits until all the given groups have a leader, or until turnTimeout has passed without any of them electing
-// one. It returns the groups that still have no leader.
+// await waits until all the given groups have a leader, and gives up when there is no progress for turnTimeout. Each
+// group that elects a leader restarts that timeout. await returns the groups that still have no leader.
 func (f Failure) await(ctx context.Context, list []candidate) []candidate {
 	left := f.leaderless(list)
 	timer := time.NewTimer(turnTimeout)
@@ -228,9 +232,12 @@ func (e *Elections) agreed(ctx context.Context, f Failure) []Replica {
 	return agreed
 }
 
-// ask calls Hears on the other voters of the given replicas' groups, except the failed leader. It returns each node's
-// responses, in the same order as the replicas. Every node is asked about all groups, so the caller must ignore the
-// responses for groups in which the node is not a voter.
+// ask asks other nodes whether they still hear from the leaders of the given replicas' groups (see Options.Hears). It
+// asks all voters of these groups, except this node and the failed leader. The result maps a node's id to its
+// responses, in the order of the replicas.
+//
+// Every node is asked about all of the groups. So the caller must ignore a node's response for a group in which that
+// node is not a voter.
 func (e *Elections) ask(ctx context.Context, f Failure, lost []Replica) map[string][]bool {
 	groups := make([]uint32, len(lost))
 	var others []string

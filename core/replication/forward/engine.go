@@ -70,8 +70,8 @@ func (e *Engine) propose(ctx context.Context, leader string, c *stream.Command) 
 	return e.Local.Propose(ctx, c)
 }
 
-// await returns a context that limits the wait for an election. If this node is the leader, it returns ctx itself,
-// to save a timer.
+// await returns a context that ends after electionTimeout, to limit the wait for an election. If this node is already
+// the leader, await returns ctx unchanged, which avoids the cost of a timer.
 func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc) {
 	if e.Local.Leads() {
 		return ctx, func() {}
@@ -79,8 +79,8 @@ func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc
 	return context.WithTimeout(ctx, electionTimeout)
 }
 
-// leader returns the node to send a request to. While no leader is known, it returns this node, whose local engine
-// waits for the election.
+// leader returns the node to send a request to, which is normally the group's leader. While no leader is known, it
+// returns this node. The request then goes to the local engine, which waits for the election.
 func (e *Engine) leader() (id string, changed <-chan struct{}) {
 	if e.Local.Leads() {
 		return e.self, nil
@@ -91,8 +91,8 @@ func (e *Engine) leader() (id string, changed <-chan struct{}) {
 	return id, changed
 }
 
-// mayRepeat reports whether it is safe to resend a command after err: the command was not executed, or the group
-// would detect the duplicate.
+// mayRepeat reports whether it is safe to resend a command that failed with err. It is safe if the command was
+// certainly not executed, or if the group would recognize the resent command as a duplicate.
 func mayRepeat(c *stream.Command, err error) bool {
 	var remote *remoteError
 	switch {
@@ -106,12 +106,13 @@ func mayRepeat(c *stream.Command, err error) bool {
 	return false
 }
 
-// retryOutcome checks the result of a command that was resent after an unknown outcome. If the retry was refused, it
-// returns group.ErrUnknownOutcome, because the refusal says nothing about the first attempt. The first attempt may
-// still be in flight, or may have been executed before the stream changed.
+// retryOutcome checks the result of a command that was resent because the outcome of its first attempt was unknown. If
+// the state machine refused the retry, retryOutcome returns group.ErrUnknownOutcome, because the first attempt may
+// still have succeeded. That attempt may be in flight even now, or may have been executed before the change to the
+// stream that caused the refusal.
 //
-// stream.ErrMoved is an exception, because the command is then sent to the stream's new group, which detects a
-// duplicate.
+// For a refusal with stream.ErrMoved, retryOutcome returns nil. The command is then sent to the stream's new group, and
+// that group detects whether it is a duplicate.
 func retryOutcome(r *stream.Result) error {
 	if r.Err == nil || errors.Is(r.Err, stream.ErrMoved) { // the stream's new group detects the duplicate
 		return nil
@@ -177,8 +178,9 @@ func (s *sender) checkRoute() error {
 
 var errLeft = fmt.Errorf("%w here", group.ErrShutdown)
 
-// send sends a command to the leader and returns its result. The caller passes a channel that is closed when another
-// node becomes the leader. send then stops waiting, if the command is still unsent or is safe to resend.
+// send sends a command to the leader and returns its result. The channel "replaced" is closed when another node becomes
+// the leader. That makes send give up early in two cases: the command has not been sent yet, or it is safe to resend.
+// Otherwise send keeps waiting for the old leader's response.
 func (s *sender) send(
 	ctx context.Context, leader string, replaced <-chan struct{}, m rpc.Method, c *stream.Command,
 ) (stream.Result, error) {
@@ -233,7 +235,8 @@ const (
 	// callTimeout limits a read-index call. Waiting longer is pointless, because a leader that has been unresponsive
 	// for that long has lost its lease.
 	callTimeout = 2 * time.Second
-	// hedgeDelay is the time after which a response counts as late, and other nodes are asked too.
+	// hedgeDelay is the time after which the response to a read-index call counts as late. Verify then asks the other
+	// voters too.
 	hedgeDelay = 20 * time.Millisecond
 )
 
@@ -263,8 +266,8 @@ func (b *requestQueue) stopTimer() {
 	b.armed, b.slow = false, false
 }
 
-// onTimer checks the call in flight. If it is late, onTimer wakes its readers and those of the next batch. If it has
-// timed out, onTimer cancels it.
+// onTimer checks how long the call in flight has taken. After hedgeDelay, it marks the call's batch and the next batch
+// as late, which wakes the readers that wait for them. After callTimeout, it cancels the call.
 func (b *requestQueue) onTimer() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -125,8 +125,9 @@ type planBatch struct {
 	retries map[int]*planBatch // calls that resend single queries, by index; guarded by planQueue.mu
 }
 
-// join adds a query to the next batch, and returns the batch and the query's index in it. If the most recently sent
-// batch has the same query, and was sent later than a nonzero sentAfter, join returns that batch instead.
+// join adds a query to the next batch, and returns that batch and the query's index in it. If sentAfter is not zero,
+// join first tries to reuse the batch that was sent last. It returns that batch if it was sent after sentAfter and has
+// an identical query.
 func (q *planQueue) join(query []byte, size uint64, sentAfter time.Time) (b *planBatch, place int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -246,8 +247,8 @@ func (q *planQueue) sendNext(b *planBatch) {
 	}
 }
 
-// sharedCallTimeout limits how long a slow query may delay the others in its call. After this time the slow query gets
-// an empty response, and the caller resends it in a call of its own.
+// sharedCallTimeout limits how long a slow query may delay the other queries of the same call. After this time, the
+// server gives the slow query an empty response. The sending node then resends that query in a separate call.
 const sharedCallTimeout = 50 * time.Millisecond
 
 // Plan answers rpc.Plan, which carries one or more queries. A slow query delays the others by sharedCallTimeout at

@@ -45,15 +45,17 @@ type Local interface {
 	Progress
 }
 
-// Progress is the part of a replica through which followers catch up with the leader's commit index.
+// Progress has the methods of a replica with which a leader reports its commit index, and a follower catches up with
+// it.
 type Progress interface {
 	CurrentTerm() uint64
 	// Position returns this node's commit position, and whether it is the leader.
 	Position() (p group.Position, leads bool)
-	// Idle reports whether the leader's whole log is committed at p, so that no entry in flight will carry the commit
-	// index to the followers.
+	// Idle reports whether p.Commit is the last index of the leader's log. If so, no entry is in flight that would
+	// carry the commit index to the followers.
 	Idle(p group.Position) bool
-	// Advance passes the leader's commit position to the local Raft, which validates it.
+	// Advance tells a follower's Raft how far the leader has committed. Raft checks the position against its own term
+	// and log before it commits.
 	Advance(leader string, p group.Position)
 	// Applied is the index of the last command applied here.
 	Applied() uint64
@@ -68,8 +70,10 @@ type Node interface {
 	// engine.
 	ProposeHere(ctx context.Context, group uint32, c *stream.Command) (stream.Result, error)
 	// BeginHere is the asynchronous form of ProposeHere. If it returns an error, the command was not executed, and
-	// reply is not called. The error is group.ErrNoLeader if this node is not the leader. It is ErrWaits if proposing
-	// the command might block. The command is then unchanged, and the caller must use ProposeHere instead.
+	// reply is not called. Two errors have a special meaning:
+	//   - group.ErrNoLeader: this node is not the leader.
+	//   - ErrWaits: proposing the command might block. The command is unchanged, and the caller must pass it to
+	//     ProposeHere instead.
 	BeginHere(group uint32, c *stream.Command, reply group.Reply) error
 	// DriveHere finishes creating a pending fork, in a group that this node leads.
 	DriveHere(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error)

@@ -13,14 +13,16 @@ import (
 // Query asks a node that has a replica of a group about one of the group's streams.
 type Query struct {
 	Name stream.Name
-	// Max is the number of bytes for which a read plan is wanted. They start at From, or at the tail if Now is set. If
-	// Max is 0, the query requests only the stream's metadata.
+	// Max is the number of bytes for which the query requests a read plan. The bytes start at From, or at the stream's
+	// tail if Now is set. If Max is 0, the query requests only the stream's metadata.
 	Max  uint64
 	From stream.Offset
 	Now  bool
-	// ID selects an incarnation of the stream, even if its name was since deleted or reused. 0 selects the current
-	// incarnation. Renew is used with ID, and counts the query as a use of that incarnation, which renews its TTL. It
-	// is set when a client reads the stream itself, and not when a fork reads inherited bytes from it.
+	// ID selects an incarnation of the stream, even if the stream's name has since been deleted or reused. 0 selects
+	// the current incarnation.
+	//
+	// Renew makes the query count as a use of the incarnation that ID selects, which renews that incarnation's TTL. Set
+	// Renew when a client reads the stream itself. Do not set it when a fork reads inherited bytes from the stream.
 	ID    uint64
 	Renew bool
 	// RecordEnd requests the end of the record that contains the byte at From, instead of a plan.
@@ -36,8 +38,9 @@ type Query struct {
 	// Touched requests the time of the stream's last use (Info.Touched) in a metadata-only query. Release 0.3 ignores
 	// it.
 	Touched bool
-	// Since is the time at which the reader began to wait, or zero (see store.ReadRequest). The query may reuse the
-	// response to an identical one that was sent after that time. The field is not sent to the other node.
+	// Since is the time at which the reader began to wait, or zero (see store.ReadRequest). If an identical query was
+	// sent after that time, its response is recent enough for this reader, and may be reused. Since is not sent to the
+	// other node.
 	Since time.Time
 }
 
@@ -61,9 +64,10 @@ type List struct {
 	Home     string      `json:"home,omitempty"`   // the key whose slot decides the metadata entries' group; see slot.Home
 	Bucket   string      `json:"bucket,omitempty"` // if set, only this bucket's usage is returned
 
-	// Leftovers and ForksOf hold the name of a bucket that is being deleted. Leftovers requests the bucket's streams
-	// that clients can no longer see (stream.Machine.Leftovers). ForksOf requests the forks of its streams in other
-	// buckets (stream.Machine.ForeignForks). Both need feature version 2.
+	// Leftovers and ForksOf are used while a bucket is being deleted. To make one of these requests, set its field to
+	// the bucket's name. Both need feature version 2.
+	//   - Leftovers requests the bucket's streams that clients can no longer see (stream.Machine.Leftovers).
+	//   - ForksOf requests the forks in other buckets whose source is in this bucket (stream.Machine.ForeignForks).
 	Leftovers string `json:"leftovers,omitempty"`
 	ForksOf   string `json:"forks_of,omitempty"`
 }

@@ -28,13 +28,17 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	}
 }
 
-// historyTimeout is how long a read of existing data, before the stream's tail, waits for an unresponsive leader. The
-// read then tries the local replica without catching up. The time counts from the first call that the leader left
-// unanswered, so later reads do not wait again. These reads never wait for an election.
+// historyTimeout is how long Current waits for an unresponsive leader. After that time, a read of existing data (before
+// the stream's tail) tries the local replica, even though the replica may be behind. Such reads never wait for an
+// election.
+//
+// The timeout starts at the first call that the leader left unanswered. So once it has passed, later reads do not wait
+// at all.
 const historyTimeout = 250 * time.Millisecond
 
-// Current brings this replica up to date, as Confirm does, and reports whether it succeeded. Unlike Confirm, it does
-// not wait for an election, and gives up if the known leader does not respond within historyTimeout.
+// Current tries to bring this replica up to date for a linearizable read, and reports whether it succeeded. It is like
+// Confirm, but gives up sooner. It does not wait for an election, and it waits at most historyTimeout for the known
+// leader.
 func (e *Engine) Current(ctx context.Context) bool {
 	if e.Local.Leads() {
 		ctx, cancel := context.WithTimeout(ctx, historyTimeout)
@@ -86,8 +90,8 @@ func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
 const (
 	// applyTimeout is how long a read waits for this replica to catch up before it asks the leader again.
 	applyTimeout = 2 * time.Second
-	// routeCheckInterval is how often a waiting read checks whether the replica has left the group, after which it
-	// would get no more entries.
+	// routeCheckInterval is how often a read calls checkRoute while it waits for this replica to catch up. A replica
+	// that has left the group gets no more entries, so the read must stop waiting.
 	routeCheckInterval = 100 * time.Millisecond
 )
 
@@ -155,9 +159,9 @@ type pending struct {
 // errLeaderChanged ends the wait for a response from a leader that has been replaced.
 var errLeaderChanged = fmt.Errorf("%w: another node leads", group.ErrNoLeader)
 
-// wait returns the response, or an error once leaderReplaced is closed or ctx ends. It starts to watch for these two
-// events only when the response is late (see hedgeDelay), because a select on them costs more than the rest of the
-// call.
+// wait returns the response to the request. It returns an error instead if leaderReplaced is closed or ctx ends first.
+// It notices these two events only once the response is late (see hedgeDelay). Watching for them from the start would
+// need a select, which costs more than the rest of the call.
 func (p pending) wait(ctx context.Context, leaderReplaced <-chan struct{}) (a response, err error) {
 	<-p.doneOrLate
 	select {
@@ -186,8 +190,9 @@ func (p pending) waitUnlessLate() (a response, there bool) {
 	}
 }
 
-// read returns the response once the call is done. A failed call yields the zero response, which confirms nothing.
-// That is safe, because a read-index request has no side effects and can be retried.
+// read returns the response to the request. Call it only after the call is done. If the call failed, read returns the
+// zero response, which confirms nothing. The caller need not know why it failed, because a read-index request has no
+// side effects and can always be retried.
 func (p pending) read() response {
 	if p.answer == nil {
 		return response{}
@@ -195,10 +200,12 @@ func (p pending) read() response {
 	return decodeResponse(p.answer[p.index*responseBytes:])
 }
 
-// Verify confirms that this node still leads the given group in the given term. It returns nil once enough other voters
-// have responded, to requests sent after Verify was called, that they know of no later term. The parameter need says
-// how many. Verify first asks only that many voters, skipping those that were recently unresponsive. If one of them
-// does not confirm the term or is late, it asks all.
+// Verify confirms that this node still leads the given group in the given term. It asks other voters whether they know
+// of a later term, and returns nil once "need" of them have answered no. Only responses to requests that were sent
+// after Verify was called count.
+//
+// At first, Verify asks only as many voters as it needs, and skips those that were recently unresponsive. If that does
+// not yield enough confirmations within hedgeDelay, it asks all voters.
 func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others []string, need int) error {
 	var places [4]pending
 	asked := places[:0]
@@ -219,11 +226,15 @@ func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others [
 	return r.verifyAll(ctx, id, term, others, need)
 }
 
-// verifyQueue returns the queue for the request with which a leader asks another voter to confirm its term. With three
-// voters, it is the queue that also carries followers' read-index requests, because a leader answers those without
-// asking other nodes. With more voters, the answer to a follower waits for the leader's own requests. In a shared
-// queue, those could be stuck behind a follower's request that waits in the same way on the other node, which is a
-// deadlock. So they get a separate queue.
+// verifyQueue returns the queue through which a leader asks the voter others[turn] to confirm its term.
+//
+// With three voters, this is the ordinary queue to that voter, which also carries the read-index requests that this
+// node sends as a follower. A leader answers such a request without asking other nodes, so it cannot block the queue.
+//
+// With more voters, a leader answers a follower only after further voters have confirmed its term. A shared queue could
+// then deadlock. Suppose that two nodes lead different groups, and each has a follower's request in flight to the
+// other. To answer, each node needs a confirmation, but would queue the request for it behind its own unanswered
+// request. So with more than three voters, confirmations use a separate queue.
 func verifyQueue(others []string, turn int) queueKey {
 	return queueKey{peer: others[turn], vote: len(others) > 2}
 }
@@ -253,6 +264,7 @@ func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, other
 	return fmt.Errorf("%w: %d more of %d nodes had to agree", group.ErrNoLeader, need, len(others))
 }
 
-// confirms reports whether a response confirms this node's leadership in the given term. The request must have carried
-// exactly that term. If it carried a later one, this node had already lost that leadership.
+// confirms reports whether a response confirms this node's leadership in the given term. The peer must know of no later
+// term than the request's, and the request must have carried exactly the given term. A request with a later term means
+// that this node had already lost its leadership of the given term.
 func (p pending) confirms(a response, term uint64) bool { return a.agrees && p.terms[p.index] == term }

@@ -110,8 +110,9 @@ func (s *Server) answerLocally(from string, payload []byte) (answers []byte, nee
 	return answers, needQuorum
 }
 
-// answerWithQuorum confirms this node's leadership with further voters, and if they confirm it, adds the read index to
-// encodedResponse in place.
+// answerWithQuorum completes the response to a request that answerLocally could not answer fully. It asks further
+// voters to confirm this node's leadership. If they confirm it, answerWithQuorum writes the read index into
+// encodedResponse.
 func (s *Server) answerWithQuorum(ctx context.Context, from string, encodedRequest, encodedResponse []byte) {
 	q, a := decodeRequest(encodedRequest), decodeResponse(encodedResponse)
 	g := s.node.Local(q.group)
@@ -124,8 +125,8 @@ func (s *Server) answerWithQuorum(ctx context.Context, from string, encodedReque
 	}
 }
 
-// request is a read-index request about a group. Its term is the newest one that the sender knows of, which proves that
-// the sender has not voted in a later term.
+// request is a read-index request about one group. The term field is the newest term that the sender knows of. It
+// proves to the receiver that the sender has not voted in a later term.
 type request struct {
 	group uint32
 	term  uint64
@@ -186,19 +187,21 @@ type requestQueue struct {
 	callWatch
 }
 
-// batch is a set of requests that are sent in one call. A request cannot join a batch in flight, because the peer may
-// have computed its response before the request's read began, and the read could then miss a write.
+// batch is a set of read-index requests that are sent in one call. A new request never joins a batch that is already in
+// flight. The peer may have computed its response before the new read began, so the read could miss a write.
 type batch struct {
 	silentSince time.Time // callWatch.silentSince when the batch was created; zero if the peer was responding
 	groups      []uint32
 	indexOf     map[uint32]int // maps a group id to its index in groups
-	// doneOrLate is closed when the call ends or becomes late (takes longer than hedgeDelay), whichever comes first.
-	// That lets a reader wait on this one channel in the common case, which is cheaper than a select.
+	// doneOrLate is closed as soon as the call has ended or is late. A call is late once it has taken longer than
+	// hedgeDelay. Having one channel for both events lets a reader wait with a plain receive in the common case, which
+	// is cheaper than a select.
 	doneOrLate chan struct{}
 	late       bool          // doneOrLate was closed because the call is late
 	done       chan struct{} // closed when the call is done, and the fields below are final
-	// terms holds this node's current term for each group. They are read when the call begins, not when a request
-	// joins, because this node may vote in between.
+	// terms holds the term that was sent with each group's request, which is this node's current term in that group.
+	// The terms are read when the call begins, and not when a request joins the batch, because this node may vote in a
+	// later term in between.
 	terms  []uint64
 	answer []byte // nil if the call failed
 }

@@ -60,7 +60,8 @@ func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 	})
 }
 
-// Plan sends a query to the leader. The result is linearizable if the query is for the stream's current incarnation.
+// Plan sends a query to the group's leader, and returns the response. The response is linearizable only if q.ID is 0,
+// which selects the stream's current incarnation.
 func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 	query, since := q.encode(r.id), q.Since
 	return askLeader(ctx, r, unanswered, func(leader string) (stream.Plan, error) {
@@ -96,10 +97,11 @@ func unanswered(err error) bool {
 	return errors.Is(err, group.ErrNoLeader) || errors.Is(err, group.ErrUnknownOutcome) || errors.Is(err, group.ErrShutdown)
 }
 
-// askLeader calls the ask function with the id of the group's leader, and retries after errors for which shouldRetry
-// returns true. If a node rejects the request because it has transferred its leadership, the new leader is asked
-// without a delay. The retry timeout starts before the first attempt, because that attempt may itself wait a long time
-// for an election.
+// askLeader calls the ask function with the id of the group's leader. It retries after each error for which shouldRetry
+// returns true, normally after a pause. It skips the pause if the node rejected the request because another node has
+// taken over as the leader.
+//
+// The retryTimeout starts before the first attempt, because even that attempt may wait a long time for an election.
 func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bool, ask func(leader string) (T, error)) (answer T, err error) {
 	waited, redirected := retries{end: time.Now().Add(retryTimeout)}, false
 	for {
@@ -165,8 +167,9 @@ func (r *Remote) lastLeader(ctx context.Context) (string, error) {
 	return r.Leader(ctx)
 }
 
-// leaderReplaced reports whether err says that the node refusedBy is not the leader, and a different node is known to
-// lead.
+// leaderReplaced reports whether both of these hold:
+//   - err is a group.ErrNoLeader that the node refusedBy has returned.
+//   - A different node is known to lead. If no leader is cached, leaderReplaced asks the replicas.
 func (r *Remote) leaderReplaced(ctx context.Context, refusedBy string, err error) bool {
 	var remote *remoteError
 	if !errors.As(err, &remote) || !errors.Is(err, group.ErrNoLeader) {
@@ -193,9 +196,11 @@ func (r *Remote) ask(ctx context.Context, refusedBy string) (string, error) {
 	}
 }
 
-// find asks all replicas for the leader in parallel, because a partitioned or removed replica may have missed an
-// election. refusedBy is the node that has just rejected a request, or "". find prefers a response that names a
-// different node, because some replicas may still believe that refusedBy leads.
+// find asks the group's replicas which node leads, and caches the result. It asks all of them in parallel, because a
+// partitioned or removed replica may have missed an election.
+//
+// refusedBy is the node that has just rejected a request, or "". Some replicas may still believe that this node leads,
+// so find prefers a response that names a different node.
 func (r *Remote) find(refusedBy string) (leader string, err error) {
 	asking, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()

@@ -63,8 +63,8 @@ func (s *Server) Drive(ctx context.Context, _ string, payload []byte) ([]byte, e
 	return encodeOutcome(&r, err), nil
 }
 
-// await returns a context that limits the wait for this node to become the leader. If it already leads, await
-// returns ctx itself, to save a timer.
+// await returns a context that ends after electionTimeout, to limit the wait for this node to become the group's
+// leader. If this node already leads, await returns ctx unchanged, which avoids the cost of a timer.
 func (s *Server) await(ctx context.Context, id uint32) (context.Context, context.CancelFunc, error) {
 	g := s.node.Local(id)
 	if g == nil {
@@ -87,8 +87,8 @@ func (s *Server) has(id uint32) error {
 
 func notOpen(id uint32) error { return fmt.Errorf("%w: group %d is not open", group.ErrNoLeader, id) }
 
-// Advance answers rpc.Advance, which carries the commit positions of groups that the sender leads and that have no
-// entry in flight (see Notices).
+// Advance answers rpc.Advance, and passes each commit position in the payload to the local replica of its group. A
+// leader sends this call when no log entry is in flight that would carry the commit index (see Notices).
 func (s *Server) Advance(_ context.Context, from string, payload []byte) ([]byte, error) {
 	const size = 4 + positionBytes
 	if len(payload)%size != 0 {

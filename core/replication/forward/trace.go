@@ -25,8 +25,9 @@ func (s *sender) traced(ctx context.Context, leader string, m rpc.Method) (head 
 	return appendContext(proposeHead(s.id|hasTrace), call.Context()), call
 }
 
-// tracedQuery adds the trace context to an encoded query, after its group id. Only queries with identical bytes share a
-// response, so a traced query always gets its own.
+// tracedQuery inserts the trace context into an encoded query, after the group id. If the request is not traced, it
+// returns the query unchanged. Plans lets queries share a response only if their bytes are identical, so a traced query
+// never shares one.
 func (s *sender) tracedQuery(ctx context.Context, leader string, query []byte) ([]byte, trace.Span) {
 	call := s.span(ctx, leader, rpc.Plan)
 	if call == nil {

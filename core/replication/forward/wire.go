@@ -76,10 +76,13 @@ func cutParts(payload []byte) (parts [][]byte, err error) {
 }
 
 // wireErrors lists the errors that errors.Is still recognizes after they were sent to another node. The first byte of a
-// response is the error's index in this list, or 0 for none (docs/internals/formats/forward.md). An error that matches
-// several is sent as the first match. ErrUnknownOutcome comes first, because a command that may have taken effect must
-// not look safe to resend. Any error that is not listed counts as a refusal of the command, and is sent inside the
-// stream.Result with the error codes of core/stream.
+// response is the error's index in this list, or 0 for none (docs/internals/formats/forward.md).
+//
+// The order matters, because an error that matches several list items is sent as the first of them. ErrUnknownOutcome
+// comes first, so that a command that may have taken effect never looks safe to resend.
+//
+// Any error that is not listed counts as a refusal of the command. It is sent inside the stream.Result, with the error
+// codes of core/stream.
 func wireErrors() []error {
 	return []error{
 		nil, group.ErrUnknownOutcome, group.ErrNoLeader, group.ErrOverloaded, group.ErrNoSpace, group.ErrShutdown,
@@ -101,8 +104,8 @@ func statusOf(err error) byte {
 	return 0
 }
 
-// encodeOutcome encodes the outcome of a call. An error from wireErrors is sent without the result. Any other error is
-// sent inside the result, as r.Err.
+// encodeOutcome encodes the result or error of a call as a response. If err is listed in wireErrors, the response has
+// the error's status byte and text, and no result. Any other error is stored in r.Err, and sent as part of the result.
 func encodeOutcome(r *stream.Result, err error) []byte {
 	if err != nil {
 		if status := statusOf(err); status != 0 {

@@ -25,9 +25,9 @@ type StorePosition struct {
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
 }
 
-// period summarizes consecutive changes, to bound the size of a Backlog. If a checkpoint covers only part of a period,
-// the whole period stays in the backlog. The oldest change then appears older than it is, by at most the period's
-// length.
+// period summarizes consecutive changes in one record, which bounds the size of a Backlog. The price is precision: if a
+// checkpoint covers only part of a period, the whole period stays in the backlog. The backlog then overestimates the
+// age of its oldest change, by at most the length of the period.
 type period struct {
 	began int64  // time of the first change
 	last  uint64 // log index of the last change
@@ -38,13 +38,13 @@ const (
 	maxPeriods   = 512  // at this count, adjacent periods are merged
 )
 
-// LineageKey is the key of the metadata entry in which a group records its lineage. A restored group starts a new log,
-// so its old lineage must not survive. The key has the prefix "cluster/" because a restore in any release drops such
-// entries.
+// LineageKey is the key of the metadata entry in which a group records its lineage. A restore from the object store
+// must drop this entry, because the restored group starts a new log, to which the old lineage does not apply. That is
+// why the key begins with "cluster/": in every release, a restore drops the entries with that prefix.
 const LineageKey = "cluster/lineage"
 
-// changesState reports whether a command made a change that calls for a new checkpoint. Refused commands and updates of
-// only the lineage do not.
+// changesState reports whether a command made a change that calls for a new checkpoint. It returns false for a refused
+// command, and for a command that only updates the group's lineage.
 func changesState(c *stream.Command, r *stream.Result) bool {
 	if r.Err != nil || !c.Op.NeedsCheckpoint() {
 		return false
@@ -90,8 +90,8 @@ func (b *Backlog) Checkpointed(index uint64) {
 	b.advance(StorePosition{Index: max(index, b.cutIndex)})
 }
 
-// HasCheckpointed reports whether this process has called Checkpointed, and therefore knows that the object store has a
-// checkpoint of the group.
+// HasCheckpointed reports whether this process has completed a checkpoint of the group (see Checkpointed). If so, the
+// object store is known to have one.
 func (b *Backlog) HasCheckpointed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -105,9 +105,9 @@ func (b *Backlog) Checkpoint() uint64 {
 	return b.known.Index
 }
 
-// Learn updates the backlog from a position that the leader reported, or that this node saved before a restart. Such a
-// position may include changes that the backlog never recorded, because this replica received them in a Raft snapshot
-// instead of applying them.
+// Learn tells the backlog how much of the group is checkpointed. The position s comes from the leader, or was saved by
+// this node before a restart. s.Oldest may refer to a change that this backlog never recorded, because the replica
+// received the change in a Raft snapshot instead of applying it.
 func (b *Backlog) Learn(s StorePosition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -136,10 +136,12 @@ func (r *Replica) Backlog() *Backlog { return &r.backlog }
 
 // Stored returns how much of the group is checkpointed, as far as this replica knows.
 //
-// Data that came from a Raft snapshot or a split is not in the backlog. So while no checkpoint is known and the backlog
-// is empty, any unflushed bytes count as a change made at the time of the last command. Once a checkpoint is known,
-// unflushed bytes no longer prove a missing change, because the checkpoint taken at shutdown stores bytes without
-// marking them as flushed.
+// The backlog records only changes that this replica applied. It misses data that came from a Raft snapshot or a split.
+// So if no checkpoint is known and the backlog is empty, Stored also looks for unflushed bytes. It reports them as a
+// change made at the time of the last command.
+//
+// Once a checkpoint is known, Stored ignores unflushed bytes. They may be in that checkpoint, because the checkpoint
+// taken at shutdown stores bytes without marking them as flushed.
 func (r *Replica) Stored() StorePosition {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -20,8 +20,8 @@ const (
 	maxQueuedCommands = 32 << 10
 	maxQueuedBytes    = 64 << 20
 
-	// smallCommand is the data size up to which a command is exempt from maxQueuedBytes, so that large commands
-	// cannot crowd out small ones.
+	// smallCommand is the largest data size of a command that is still accepted when the queue holds maxQueuedBytes.
+	// This keeps large commands from crowding out small ones.
 	smallCommand = 4 << 10
 )
 
@@ -99,7 +99,8 @@ func (b *Batcher) Close() {
 	<-b.idle
 }
 
-// enqueue adds p to the queue. If first is true, no batch is in flight and the caller must process the next one.
+// enqueue adds p to the queue. It returns true if no batch was in flight. The caller is then responsible for processing
+// the next batch.
 func (b *Batcher) enqueue(p *proposal) (first bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -30,13 +30,14 @@ func (g *gauge) total() int64 { return g.idle.Load() + g.pinned.Load() }
 func (g *gauge) full() bool   { return g.idle.Load() > g.limit }
 func (g *gauge) resetAlarm()  { g.alarm.Store(g.total() + g.limit/4 + 1) }
 
-// add adjusts the gauge, and reports whether Cache.Woken should be signaled.
+// add adds the given amounts, which may be negative, to the gauge. It returns true if the caller should signal
+// Cache.Woken, because the gauge has changed and is now over its limit or has reached its alarm value.
 func (g *gauge) add(idle, pinned int64) bool {
 	return (idle != 0 || pinned != 0) && (g.idle.Add(idle)+g.pinned.Add(pinned) >= g.alarm.Load() || g.full())
 }
 
-// NewCache returns a cache in which limit is the approximate maximum number of idle stream entries. The excess bytes of
-// large entries are limited to stream.ExcessLimit(limit).
+// NewCache returns a cache that should hold at most about limit idle stream entries. A second limit,
+// stream.ExcessLimit(limit), applies to the bytes by which large idle entries exceed the ordinary size.
 func NewCache(index *stream.Index, limit int) *Cache {
 	return &Cache{
 		Index: index, entries: gauge{limit: int64(limit)}, excess: gauge{limit: stream.ExcessLimit(limit)}, wake: make(chan struct{}, 1),
@@ -66,8 +67,10 @@ func (c *Cache) Load(m *stream.Machine) (load float64) {
 	return load
 }
 
-// Woken returns a channel that is signaled when the cache is full, when it has grown by a quarter of either limit since
-// the last call of Rest, and when Wake is called.
+// Woken returns a channel that is signaled in each of these cases:
+//   - The cache is full.
+//   - Since the last call of Rest, the number of entries or their excess bytes have grown by a quarter of their limit.
+//   - Wake is called.
 func (c *Cache) Woken() <-chan struct{} { return c.wake }
 
 // Wake signals the Woken channel. It does not block.

@@ -41,14 +41,18 @@ var (
 // Engine replicates the commands of one group. All methods may be called
 // concurrently.
 type Engine interface {
-	// Propose replicates and applies a command and returns its result. A refusal by the state machine is in Result.Err.
-	// A returned error means that the command was not executed, or that its outcome is unknown. The caller must not
-	// modify c or its data during the call. After an error it must never modify them again, because the engine may
-	// still be using them.
+	// Propose replicates a command, applies it, and returns its result. If the state machine refuses the command, the
+	// reason is in Result.Err, and the error is nil. A non-nil error means either that the command was not executed, or
+	// that its outcome is unknown.
+	//
+	// The caller must not modify c or its data during the call. If Propose returns an error, the caller must never
+	// modify them again, because the engine may still be using them.
 	Propose(ctx context.Context, c *stream.Command) (stream.Result, error)
-	// Confirm returns nil once this node is confirmed as the leader, and has applied everything that was
-	// acknowledged or visible on any replica before the call. A following read of the Replica is then linearizable.
-	// Otherwise it returns ErrNoLeader.
+	// Confirm prepares a linearizable read of the Replica. It returns nil once both of these hold:
+	//   - This node is confirmed as the leader.
+	//   - This node has applied every command that was acknowledged, or visible on any replica, before the call.
+	//
+	// If it cannot establish that, it returns ErrNoLeader.
 	Confirm(ctx context.Context) error
 	// Replica is the state of the group on this node.
 	Replica() *Replica

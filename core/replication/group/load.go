@@ -66,8 +66,8 @@ func (r *rate) count(n int, at int64) {
 	r.sum += float64(n)
 }
 
-// perSecond returns the average rate over the last hour, or since the first event if that was less than an hour ago.
-// The period is never shorter than a minute.
+// perSecond returns the average number of events per second over about the last hour. If the first event was less than
+// an hour ago, it averages over the time since that event, but over at least a minute.
 func (r *rate) perSecond(now int64) float64 {
 	known := max(float64(now-r.since), 60*1000)
 	sum := r.sum * math.Exp(min(0, float64(r.last-now))/hour)

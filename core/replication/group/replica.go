@@ -45,8 +45,9 @@ type Replica struct {
 	events []stream.Event
 }
 
-// NewReplica returns an empty replica of a group that initially owns the given slots. Until Lead(true) is called, the
-// replica evicts bytes as soon as they are flushed, so that replaying a long log does not fill the memory.
+// NewReplica returns an empty replica of a group that initially owns the given slots. The replica starts as a follower,
+// and so evicts bytes as soon as they are flushed (see Lead). That keeps the replay of a long log from filling the
+// memory.
 func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
 	r := &Replica{observer: observer, initialSlots: share, machine: stream.OldestMachine(group)}
 	r.machine.Own(share)
@@ -107,9 +108,9 @@ func publish(counter *atomic.Int64, n int) {
 	}
 }
 
-// Maintain calls the given function with the state machine, under the write lock. It is for changes that are not
-// replicated, such as those of stream.Machine.Due and Evict. As with View, the function must not block or keep the
-// machine.
+// Maintain calls the given function with the state machine, under the write lock. Use it for local changes that do not
+// go through the log, such as those that stream.Machine.Due and Evict make. The function must not block, and must not
+// use the machine after returning.
 func (r *Replica) Maintain(change func(*stream.Machine)) {
 	r.mu.Lock()
 	before := r.machine.Memory()
@@ -125,8 +126,9 @@ func (r *Replica) Maintain(change func(*stream.Machine)) {
 // ApplyEntry applies the commands of a committed log entry and returns their results. index and term identify the
 // entry, and are 0 for an engine without a log. t is nil unless the entry is traced.
 //
-// After stream.ErrIndex, the caller may repair the state and try again. If the entry cannot be decoded, the caller
-// must stop, because its state no longer matches the group's.
+// An error that wraps stream.ErrIndex means that the stream index is damaged. The caller may repair the state and call
+// ApplyEntry again. If the entry cannot be decoded, the caller must not apply any further entry, because this replica's
+// state no longer matches the group's.
 func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]stream.Result, error) {
 	results := make([]stream.Result, 0, stream.CommandsIn(entry))
 	missing := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchEntry(entry) })
@@ -184,8 +186,8 @@ func (r *Replica) Freeze() *stream.Snapshot {
 	return r.machine.Freeze()
 }
 
-// Cut begins a checkpoint. It returns a point-in-time copy of the replicated state, with the changes since the previous
-// checkpoint, which base identifies.
+// Cut begins a checkpoint, and returns an immutable view of the replicated state to write it from. base identifies the
+// previous checkpoint. The view has the streams that changed since then (see stream.Machine.Cut).
 func (r *Replica) Cut(base stream.Base) *stream.Cut {
 	r.mu.Lock()
 	defer r.mu.Unlock()

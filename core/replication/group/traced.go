@@ -105,8 +105,9 @@ func (b *Batcher) trace(ctx context.Context) *traced {
 	return t
 }
 
-// timingsOf returns new timings for a batch's entry, or nil if none of its commands is traced. The commands share one
-// log entry, so it links the span of each traced command to the span of the first one.
+// timingsOf returns new Timings for the log entry of a batch, or nil if no command in the batch is traced. It also
+// links the span of each traced command to the span of the first traced command. The links show in a trace that these
+// commands share one log entry.
 func (b *Batcher) timingsOf(batch []*proposal) *Timings {
 	if b.tracer == nil {
 		return nil

@@ -31,9 +31,9 @@ func (c *Elections) record(state raft.RaftState) {
 // Elections returns the current counts. It may be called at any time.
 func (e *Engine) Elections() Elections { return stats.Snapshot(e.options.Elections) }
 
-// Compete makes this node campaign as soon as it gets a vote request from a candidate whose log is behind its own. When
-// only two voters survive, that candidate cannot win, because this node refuses its vote. Calling the returned function
-// turns this behaviour off.
+// Compete speeds up an election in which only two voters survive. If the other voter campaigns with a log that is
+// behind this node's, it cannot win, because this node refuses its vote. After a call of Compete, this node reacts to
+// such a vote request by campaigning at once. Call the returned function to turn that off.
 func (e *Engine) Compete() (end func()) {
 	e.competing.Add(1)
 	e.counterCampaign(e.raft.CurrentTerm()) // the vote request may have arrived before this call
@@ -60,15 +60,17 @@ func (e *Engine) observeCandidate(r *raft.RequestVoteRequest) {
 	}
 }
 
-// counterCampaign makes this node a candidate if observeCandidate has seen a vote request in the given term from a node
-// whose log is behind. It does so at most once for each such request.
+// counterCampaign starts a campaign in response to a candidate whose log is behind this node's. It does nothing unless
+// observeCandidate has recorded a vote request from such a candidate in the given term. Each recorded request causes at
+// most one campaign.
 func (e *Engine) counterCampaign(term uint64) {
 	if term != 0 && e.staleCandidateTerm.CompareAndSwap(term, 0) {
 		e.injector.campaign(e.options.NodeID)
 	}
 }
 
-// candidateIsBehind reports whether the candidate's log is less up to date than this node's, by Raft's own rule.
+// candidateIsBehind reports whether the candidate's log is less up to date than this node's. Like Raft, it compares the
+// terms of the last entries, and then their indexes.
 func (e *Engine) candidateIsBehind(r *raft.RequestVoteRequest) bool {
 	var last raft.Log
 	if err := e.options.Logs.GetLog(e.raft.LastIndex(), &last); err != nil {
@@ -132,8 +134,8 @@ func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// storeTerm raises the stored term to the given one. If an earlier write of a higher term failed, it writes that higher
-// term instead.
+// storeTerm writes the given term to the stable store, unless the stored term is already at least as high. If an
+// earlier call failed to write a higher term, storeTerm writes that higher term instead.
 func (s *voteStore) storeTerm(term uint64) error {
 	s.termWrite.Lock()
 	defer s.termWrite.Unlock()
@@ -164,8 +166,9 @@ type termLog struct {
 // StoreLog implements raft.LogStore.
 func (l termLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements raft.LogStore. The request that rpcInjector.logEnd injects, recognized by sentinelIndex, is
-// allowed even if the term is not stored, because it writes nothing and must work on a full disk.
+// StoreLogs implements raft.LogStore. It fails while Raft's current term is not stored. The exception is the request
+// that rpcInjector.logEnd injects, whose first entry has sentinelIndex. That request writes nothing, and must work on a
+// full disk.
 func (l termLog) StoreLogs(entries []*raft.Log) error {
 	if err := l.votes.requireTerm(); err != nil && entries[0].Index != sentinelIndex {
 		return err
@@ -173,8 +176,8 @@ func (l termLog) StoreLogs(entries []*raft.Log) error {
 	return l.monotonicLog.StoreLogs(entries)
 }
 
-// DeleteRange implements raft.LogStore. Entries that a snapshot covers may always be deleted, because that frees the
-// disk space to store the term.
+// DeleteRange implements raft.LogStore. It fails while Raft's current term is not stored, with one exception: it always
+// deletes entries that a snapshot covers. Deleting those frees the disk space that is needed to store the term.
 func (l termLog) DeleteRange(from, to uint64) error {
 	if unstored := l.votes.requireTerm(); unstored != nil {
 		if newest, err := l.snapshots.List(); len(newest) == 0 || newest[0].Index < to {
@@ -217,16 +220,18 @@ func (s *voteStore) Set(key, value []byte) error {
 	if store, ok := s.StableStore.(atomicStore); ok {
 		return store.SetAll(map[string][]byte{voteTermKey: binary.BigEndian.AppendUint64(nil, term), voteCandidateKey: value})
 	}
-	// In-memory stores have no SetAll, so write the candidate first and the term last. A failure in between pairs the
-	// new candidate with the term of the previous vote, which is harmless because that term is over.
+	// In-memory stores have no SetAll, so write the candidate first and the term last. If only the first write
+	// succeeds, the store has the new candidate together with the term of the previous vote. That is harmless, because
+	// that term is over.
 	if err := s.StableStore.Set(key, value); err != nil {
 		return err
 	}
 	return s.StableStore.SetUint64([]byte(voteTermKey), term)
 }
 
-// Get implements raft.StableStore. Raft reads the candidate of the stored vote only to answer a vote request, and
-// grants the vote again if the same candidate asks. Get hides the candidate unless mayRepeat allows that.
+// Get implements raft.StableStore. To answer a vote request, Raft reads the candidate of its stored vote, and at no
+// other time. If the same candidate is asking again, Raft repeats the vote without comparing logs. Get prevents this by
+// hiding the stored candidate, unless mayRepeat allows the vote.
 func (s *voteStore) Get(key []byte) ([]byte, error) {
 	value, err := s.StableStore.Get(key)
 	if string(key) != voteCandidateKey || err != nil || value == nil {
@@ -242,8 +247,11 @@ func (s *voteStore) Get(key []byte) ([]byte, error) {
 	return value, nil
 }
 
-// mayRepeat reports whether the stored vote may be granted again: the current vote request must be for the same
-// term, and pass the same checks as a first request.
+// mayRepeat reports whether the vote that is stored for the given term may be granted again. The vote request that Raft
+// is handling (Engine.candidate) must meet three conditions:
+//   - It is for that term.
+//   - Engine.mayVote allows the vote.
+//   - The candidate's log is at least as up to date as this node's.
 func (s *voteStore) mayRepeat(term uint64) bool {
 	e := s.engine
 	request := &e.candidate

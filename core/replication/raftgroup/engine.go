@@ -100,9 +100,9 @@ func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
 	return e.batcher.Begin(c, reply)
 }
 
-// reserve reserves journal space for a command, or fails if the disk is full. Even the TTL renewals that reads cause
-// need a reservation, because an unlimited number of them may arrive while the disk is full. Commands that help to free
-// space need none: they use space that the journal sets aside for them.
+// reserve reserves journal space for a command, and fails if the disk is full. Commands that help to free space skip
+// the reservation, and use space that the journal sets aside for them. The TTL renewals that reads cause do not skip
+// it, because any number of them may arrive while the disk is full.
 func (e *Engine) reserve(c *stream.Command) error {
 	if e.options.Reserve == nil || !c.Op.ReservesDisk() {
 		return nil
@@ -110,8 +110,8 @@ func (e *Engine) reserve(c *stream.Command) error {
 	return e.options.Reserve(len(c.Data) + len(c.Attributes) + len(c.Name) + 256)
 }
 
-// submit replicates one entry. An error is group.ErrNoLeader only if Raft rejected the entry before accepting it.
-// After any other error the outcome is unknown.
+// submit replicates one log entry, and returns the results of its commands. It returns group.ErrNoLeader only if Raft
+// refused to take the entry, so that no command was executed. After any other error, the outcome is unknown.
 func (e *Engine) submit(entry []byte) ([]stream.Result, error) {
 	buggify.Delay("raftgroup: between forming an entry and proposing it")
 	e.proposalSlot <- struct{}{}
@@ -309,9 +309,9 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	return nil
 }
 
-// campaignAlone starts an election without waiting for the heartbeat timer: shortening the timeout makes a Raft
-// follower check for a missing leader at once. Call it only if this node is the only voter, so that no other leader
-// can exist.
+// campaignAlone starts an election without waiting for the heartbeat timer. It shortens the heartbeat timeout slightly,
+// because a Raft follower reacts to a shorter timeout by checking at once whether it has a leader. Call it only if this
+// node is the only voter, so that no other leader can exist.
 func (e *Engine) campaignAlone() error {
 	c := e.raft.ReloadableConfig()
 	c.HeartbeatTimeout -= time.Millisecond

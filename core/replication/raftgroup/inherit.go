@@ -13,9 +13,10 @@ import (
 	"ursula/core/stream"
 )
 
-// childSnapshots is the snapshot store of a group that was created by a split. Until the child has stored a snapshot of
-// its own, the store lists the child's initial state as a snapshot, which ends at the parent's log entry for the split.
-// That state is in memory, and durable only as part of the parent group.
+// childSnapshots is the snapshot store of a group that was created by a split. Raft accepts an initial state only in
+// the form of a snapshot. So until the child has stored a real snapshot, this store presents the child's initial state
+// as one. That snapshot ends at the parent's log entry for the split. The initial state is in memory, and is durable
+// only as part of the parent group.
 type childSnapshots struct {
 	raft.SnapshotStore
 	half *stream.Child // only the description of the split, without the child's streams
@@ -26,8 +27,9 @@ const firstID = "split"
 
 var errNotStored = errors.New("the state that the group began with is not on disk yet")
 
-// meta returns Raft's metadata for the child's initial state. It presents the log entry of the split as the entry that
-// set the child's configuration.
+// meta returns Raft's snapshot metadata for the child's initial state. The snapshot ends at the parent's log entry for
+// the split. Raft also needs the index of the entry that set the child's voters, so meta gives the split's index for
+// that too.
 func (s *childSnapshots) meta() *raft.SnapshotMeta {
 	h := s.half
 	m := &raft.SnapshotMeta{
@@ -48,9 +50,10 @@ func (s *childSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{s.meta()}, nil
 }
 
-// Open implements raft.SnapshotStore. Until the child's initial state is on disk, reading it as a snapshot fails. This
-// node's state machine never reads it, because it gets the state directly from memory. A follower that needs the
-// snapshot has to wait.
+// Open implements raft.SnapshotStore. The snapshot firstID stands for the child's initial state, which is not on disk
+// yet. Open returns that snapshot's metadata, and a reader that always fails. This node's state machine never uses the
+// reader, because it gets the state directly from memory. A follower that needs the snapshot has to wait until it is on
+// disk.
 func (s *childSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if id != firstID {
 		return s.SnapshotStore.Open(id)
@@ -75,9 +78,11 @@ func (s *childSnapshots) store(state *stream.Snapshot, t raft.Transport, named *
 	return named.store(stateSnapshot{s.half.Index, state}, sink)
 }
 
-// loadChildState initializes a child of a split from its initial state in Options.Half, and returns that state for Raft
-// to restore. It returns nil if childStateOutdated rules the state out. The engine keeps only the description of the
-// split, and no reference to the initial state, so that the state's index tables can be deleted later.
+// loadChildState prepares the child of a split to start from its initial state in Options.Half. It returns that state,
+// for Raft to restore. It returns nil if the group must not start from that state (see childStateOutdated).
+//
+// In either case, it removes the streams from the engine's copy of Options.Half, and keeps only the description of the
+// split. Otherwise the engine would keep the initial state's index tables from ever being deleted.
 func (e *Engine) loadChildState() (*decoder, error) {
 	o := &e.options
 	half := o.Half
@@ -102,10 +107,14 @@ func (e *Engine) loadChildState() (*decoder, error) {
 	return &decoder{applied: o.Half.Index, state: state}, nil
 }
 
-// childStateOutdated reports whether the group must not start from the initial state in Options.Half. That is so if
-// there is no such state, if this node has a snapshot of the group, or if it has dropped an earlier replica of the
-// group. The last case matters because the parent may report its split again after a restart. Initial voters that have
-// since left the child must not start it a second time, or they could elect a leader among themselves.
+// childStateOutdated reports whether the group must not start from the initial state in Options.Half. It returns true
+// in three cases:
+//   - Options.Half is nil.
+//   - This node has a snapshot of the group.
+//   - This node has dropped an earlier replica of the group.
+//
+// The last case can occur because the parent group may report its split again after a restart. If nodes that have since
+// left the child started it again from its initial state, they could elect a leader among themselves.
 func (o *Options) childStateOutdated() (bool, error) {
 	if o.Half == nil {
 		return true, nil
@@ -117,9 +126,10 @@ func (o *Options) childStateOutdated() (bool, error) {
 	return at != (End{}), err
 }
 
-// firstKey is the key, in Raft's stable store, for the index of the split entry that created this group. Until the
-// child's first snapshot is stored, only the parent's log has that entry. The node acknowledges it to the child's
-// leader all the same, so LogEnd must report at least this index.
+// firstKey is a key in the stable store of a group that was created by a split. Its value is the index of the split's
+// entry in the parent's log. Until the child stores its first snapshot, neither the child's log nor its snapshots show
+// this index. But this node already acknowledges the index to the child's leader, so LogEnd must not report a lower
+// one.
 const firstKey = "First"
 
 // raiseTerm raises the stored term to the given one if it is lower, so that the next leader is elected in a later term.
@@ -165,13 +175,14 @@ func (e *Engine) storeFirst(first *childSnapshots, state *stream.Snapshot) {
 	}
 }
 
-// Stored reports whether this node can restore the group without the state of its parent group. It is false for an
-// empty replica.
+// Stored reports whether this node could restart the group from the group's own stores. It is false for the child of a
+// split until the child has stored its first snapshot, because a restart would need the parent's state. It is also
+// false for an empty replica.
 func (e *Engine) Stored() bool { return e.stored.Load() && e.raft.LastIndex() > 0 }
 
-// LeadFirst makes this node the first leader of a child of a split. It campaigns only once a majority of the voters
-// has opened the group. An earlier vote request would be lost, and Raft would repeat it only after the election
-// timeout.
+// LeadFirst tries to make this node the first leader of the child of a split. It waits until a majority of the voters
+// has opened the child group, and only then campaigns. A vote request to a node that has not opened the group would be
+// lost, and Raft would repeat the request only after the election timeout.
 func (e *Engine) LeadFirst(ctx context.Context) error {
 	for h := e.options.Half; h != nil && e.raft.CurrentTerm() <= h.Term; {
 		others, need := e.quorum()

@@ -29,10 +29,11 @@ func (f rpcInjector) inject(message any, answer chan raft.RPCResponse) bool {
 	return f.transport != nil && f.transport.Inject(raft.RPC{Command: message, RespChan: answer})
 }
 
-// heartbeat injects an empty AppendEntries request which says that the leader has committed its log up to p.
-// Raft.appendEntries checks the term and the entry at p as usual, and then commits (at its comment "Update the commit
-// index"). Without this request, a follower would learn of the latest commit only with the next entry, or after the
-// commit timeout.
+// heartbeat tells the local Raft that the leader has committed its log up to p. Without it, a follower would learn of
+// the latest commit only with the next entry, or after the commit timeout.
+//
+// It injects an empty AppendEntries request. As for any such request, Raft.appendEntries checks the term, and checks
+// that the local log has the entry at p. It then commits (see the library's comment "Update the commit index").
 func (f rpcInjector) heartbeat(leader string, p group.Position) bool {
 	return f.inject(&raft.AppendEntriesRequest{
 		RPCHeader: rpcHeader(raft.ServerID(leader), raft.ServerAddress(leader)),
@@ -40,10 +41,14 @@ func (f rpcInjector) heartbeat(leader string, p group.Position) bool {
 	}, make(chan raft.RPCResponse, 1))
 }
 
-// campaign makes this node a candidate at once, by injecting the TimeoutNow request of a leadership transfer
-// (Raft.timeoutNow). Raft.runCandidate then skips the pre-vote. A normal election would wait for this node's timer, and
-// then for another follower's timer too, because a follower rejects pre-votes while it still knows a leader. The
-// returned channel receives a value when the node is a candidate. It is nil if the RPC was dropped.
+// campaign makes this node a candidate at once. It injects a TimeoutNow request, which a leader normally sends to
+// transfer its leadership (Raft.timeoutNow). After that request, Raft.runCandidate skips the pre-vote.
+//
+// A normal election would be slower. It would wait for this node's timer, and then for another follower's timer too,
+// because a follower rejects pre-votes while it still knows a leader.
+//
+// The returned channel receives a value once the node is a candidate. The channel is nil if the request could not be
+// queued.
 func (f rpcInjector) campaign(self string) <-chan raft.RPCResponse {
 	answer := make(chan raft.RPCResponse, 1)
 	if !f.inject(&raft.TimeoutNowRequest{RPCHeader: rpcHeader(raft.ServerID(self), raft.ServerAddress(self))}, answer) {
@@ -56,14 +61,17 @@ func (f rpcInjector) campaign(self string) <-chan raft.RPCResponse {
 // rpcInjector.logEnd, to correct the last index that Raft has cached.
 const sentinelIndex = 1<<63 - 1
 
-// logEnd sets the last index and term that Raft has cached to those of the given entry, which is the real end of the
-// log. The cached values are wrong after some failed writes on a full disk, and after Raft.installSnapshot has replaced
-// the log. Only an AppendEntries request can correct them.
+// logEnd corrects the last index and term that Raft has cached. It sets them to those of the given entry, which is the
+// real end of the log. The cached values are wrong after some failed writes on a full disk, and after
+// Raft.installSnapshot has replaced the log. Only an AppendEntries request can change them, so logEnd injects one.
 //
-// Raft.appendEntries passes entries beyond its last index to the log store ("Process any new entries"), and caches the
-// last of them as the end of the log ("Update the lastLog"). So the injected request has two entries. The first has
-// sentinelIndex, which is always beyond Raft's last index and tells tailLog to store nothing. The second is the real
-// last entry, which Raft then caches. The answer channel receives a value when Raft has handled the request.
+// Raft.appendEntries looks for the first entry of a request that is beyond Raft's last index. It passes that entry and
+// all following ones to the log store (see the library's comment "Process any new entries"). It then caches the last
+// one as the end of the log ("Update the lastLog"). So the injected request has two entries:
+//  1. An entry with sentinelIndex. It is always beyond Raft's last index, and tells tailLog to store nothing.
+//  2. The real last entry, which Raft then caches.
+//
+// The answer channel receives a value when Raft has handled the request.
 func (f rpcInjector) logEnd(r *raft.Raft, end raft.Log, answer chan raft.RPCResponse) bool {
 	address, id := r.LeaderWithID()
 	return f.inject(&raft.AppendEntriesRequest{

@@ -39,11 +39,12 @@ func newLeadership(changed func(bool)) *leadership {
 	return l
 }
 
-// follow updates the leadership from Raft's notifications until the engine is closed.
+// follow reads Raft's notifications that this node has gained or lost the leadership, and updates l. It runs until the
+// engine is closed.
 //
-// Notifications carry no term and may be handled late. If Raft is still the leader of the term in which this node last
-// began to serve, the notification must be about an earlier term. follow ignores it, so that the node never starts to
-// serve twice in one term.
+// A notification carries no term, and may be handled late. So follow remembers the last term in which this node began
+// to serve. If Raft still leads in that term, the notification must be about an earlier term, and follow ignores it.
+// This way, the node never starts to serve twice in one term.
 func (l *leadership) follow(notify <-chan bool, e *Engine) {
 	var served uint64
 	for {
@@ -79,9 +80,11 @@ func (e *Engine) servingTerm(elected bool) uint64 {
 	return term
 }
 
-// barrier returns when all earlier entries have been applied. If this node was re-elected while a leadership
-// transfer from its previous term is still running, Raft rejects the barrier until the transfer ends. Raft has no
-// event for that, so barrier polls.
+// barrier commits a barrier entry, and returns once all earlier entries have been applied.
+//
+// Raft rejects a barrier while a leadership transfer is running. A transfer from this node's previous term may still be
+// running when the node is re-elected. Raft does not signal the end of a transfer, so barrier retries until Raft
+// accepts the barrier.
 func barrier(r *raft.Raft) error {
 	for {
 		err := r.Barrier(0).Error()
@@ -116,8 +119,9 @@ func (l *leadership) term() uint64 {
 	return l.held
 }
 
-// wait returns nil once this node holds the leadership. While there is no leader, it waits for the election. It returns
-// group.ErrNoLeader as soon as the otherLeader function returns the id of another node.
+// wait returns nil once this node may serve as the leader. While the group has no leader, wait blocks until one is
+// elected. The otherLeader function tells whether another node leads. As soon as it returns a node's id, wait returns
+// group.ErrNoLeader.
 func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-chan struct{})) error {
 	for {
 		l.mu.Lock()

@@ -19,8 +19,8 @@ import (
 // A replica with a stream index uses two snapshot forms. On disk it stores local snapshots, which refer to its index
 // tables. To other nodes it sends portable snapshots, which are self-contained.
 
-// snapshotTables retains the index tables that stored snapshots refer to, so that they are not deleted. They stay
-// retained after the engine is closed.
+// snapshotTables holds a reference to each index table that a stored snapshot refers to, so that the table is not
+// deleted. Closing the engine does not release these references, because the snapshots stay on disk.
 type snapshotTables struct {
 	committing iolock.Mutex // serializes commit, so that if an id is reused, its recorded tables match the file
 
@@ -29,8 +29,8 @@ type snapshotTables struct {
 	newest []stream.Table            // tables of the most recently stored snapshot
 }
 
-// add retains the index tables of a snapshot. It is called before the snapshot file is committed, because the file may
-// exist even if the commit fails.
+// add retains the index tables that a snapshot refers to. Call it before committing the snapshot file. The file may
+// exist even if the commit fails, and then needs its tables.
 func (n *snapshotTables) add(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -43,8 +43,8 @@ func (n *snapshotTables) add(id string, tables []stream.Table) {
 	n.tables[id] = append(n.tables[id], tables...)
 }
 
-// stored is called once a snapshot is durable. It releases the index tables of the snapshots that this one replaces:
-// all with a smaller id, and any earlier one with the same id.
+// stored records that a snapshot is durable, and retains its index tables. It releases the tables of the snapshots that
+// the new one replaces. These are all snapshots with a smaller id, and any earlier snapshot with the same id.
 func (n *snapshotTables) stored(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -85,12 +85,13 @@ func (n *snapshotTables) commit(sink raft.SnapshotSink, tables []stream.Table) e
 	return err
 }
 
-// Unsaved estimates the number of stream entries in index tables that the stored snapshot does not refer to. A restart
-// would have to rebuild those entries from the log. The count is 0 while the feature version does not allow local
-// snapshots.
+// Unsaved helps the caller decide when to call Save. It estimates how many stream entries are in index tables that the
+// stored snapshot does not refer to. A restart would have to rebuild those entries from the log. The estimate is 0
+// while the group's feature version does not allow local snapshots.
 //
-// To make the caller take a snapshot, Unsaved returns math.MaxInt in two cases: the index was repaired since the last
-// Save, or the stored snapshot refers to a damaged table that the current state no longer uses.
+// In two cases, Unsaved returns math.MaxInt, so that the caller takes a snapshot:
+//   - The index was repaired since the last Save.
+//   - The stored snapshot refers to a damaged table that the current state no longer uses.
 func (e *Engine) Unsaved() (rows int) {
 	e.snapshotTables.mu.Lock()
 	saved := e.snapshotTables.newest
@@ -108,8 +109,8 @@ func (e *Engine) Unsaved() (rows int) {
 	return rows
 }
 
-// Replaced returns the size of the index tables that the stored snapshot refers to, but the current state no longer
-// uses. Calling Save frees that disk space.
+// Replaced returns the total size of the index tables that stay on disk only for the stored snapshot: the snapshot
+// refers to them, but the current state no longer uses them. Call Save to free that disk space.
 func (e *Engine) Replaced() (bytes int64) {
 	e.snapshotTables.mu.Lock()
 	replaced := slices.Clone(e.snapshotTables.newest)
@@ -128,9 +129,9 @@ func (e *Engine) Replaced() (bytes int64) {
 	return bytes
 }
 
-// Save takes a snapshot so that a restart has less log to replay. Unlike Compact, it keeps the whole log if the group
-// has other members, because a lagging follower would otherwise need the whole snapshot, which costs more than keeping
-// the log.
+// Save takes a snapshot so that a restart has less log to replay. If this node is the group's only member, Save
+// shortens the log as Compact does. Otherwise it keeps the whole log, so that a lagging follower can still catch up
+// from the log. Sending that follower the whole snapshot would cost more than keeping the log.
 func (e *Engine) Save(ctx context.Context) error {
 	repaired, trailing := e.repaired.Swap(false), uint64(math.MaxInt64)
 	if e.alone.Load() {
@@ -181,8 +182,8 @@ func isLocal(r *bufio.Reader) bool {
 	return err == nil && stream.IsLocal(header[appliedBytes:])
 }
 
-// NamesTables reports whether the newest snapshot in the given store may refer to index tables. That is so if it is a
-// local snapshot, and is assumed if it cannot be read.
+// NamesTables reports whether the newest snapshot in the given store may refer to index tables. It returns true for a
+// local snapshot. To be safe, it also returns true if the snapshot cannot be read.
 func NamesTables(store raft.SnapshotStore) bool {
 	newest, err := store.List()
 	if err != nil || len(newest) == 0 {

@@ -37,8 +37,9 @@ type aheadLog struct {
 	to     aheadSender
 }
 
-// StoreLogs implements raft.LogStore. It sends entries before storing them only if they are commands of the term in
-// which this node leads. That excludes entries that it stores as a follower, and membership changes, which are rare.
+// StoreLogs implements raft.LogStore. It sends the entries to the followers before it stores them, provided that this
+// node leads and all entries are commands of its term. Other entries are only stored: those that this node receives as
+// a follower, and membership changes, which are rare.
 func (l aheadLog) StoreLogs(entries []*raft.Log) error {
 	if term := l.engine.leadership.term(); term != 0 && allCommands(entries, term) {
 		l.to.SendAhead(entries, l.engine.raft.CommitIndex())
@@ -55,10 +56,11 @@ func allCommands(entries []*raft.Log, term uint64) bool {
 // memoryLogBytes is the size below which an in-memory log is never compacted.
 const memoryLogBytes = 1 << 20
 
-// memoryLog is an in-memory log store and stable store. It requests a snapshot, which shortens the log, when the log is
-// larger than both the last snapshot and memoryLogBytes. The log therefore uses about as much memory as the state at
-// most. And because each snapshot follows at least as many new log bytes as the previous snapshot had, the cost of
-// snapshots is proportional to the bytes appended.
+// memoryLog is an in-memory log store and stable store. To keep the log short, it requests a snapshot when the log is
+// larger than both the last snapshot and memoryLogBytes. This rule has two effects:
+//   - Beyond memoryLogBytes, the log uses at most about as much memory as the state.
+//   - The total cost of snapshots is proportional to the bytes appended. Between two snapshots, the log grows by at
+//     least the size of the earlier snapshot.
 type memoryLog struct {
 	*raft.InmemStore
 	snapshots *raft.InmemSnapshotStore
@@ -88,8 +90,9 @@ func (l *memoryLog) StoreLogs(entries []*raft.Log) error {
 	return l.InmemStore.StoreLogs(entries)
 }
 
-// DeleteRange implements raft.LogStore. It also updates the log's size limit from the newest snapshot. This is the
-// place for that, because Raft calls DeleteRange after taking a snapshot (and also to remove conflicting entries).
+// DeleteRange implements raft.LogStore. It also sets the log's size limit to the size of the newest snapshot, or to
+// memoryLogBytes if that is larger. The limit is updated here because Raft calls DeleteRange after each snapshot. (Raft
+// also calls it to remove conflicting entries.)
 func (l *memoryLog) DeleteRange(from, to uint64) error {
 	for i := from; i <= to; i++ {
 		var e raft.Log
@@ -103,15 +106,19 @@ func (l *memoryLog) DeleteRange(from, to uint64) error {
 	return l.InmemStore.DeleteRange(from, to)
 }
 
-// newcomerLog is a log store that learns from the leader how far an empty replica must catch up before it may vote
-// normally. The node may have acknowledged entries on a disk that has since been replaced. If it voted without those
-// entries, it could elect a candidate that lacks them too.
+// newcomerLog is a log store that finds out how far an empty replica must catch up before it may vote normally. The
+// replica may be empty because the node's disk was replaced, and the node may have acknowledged entries on the old
+// disk. If it voted without those entries, it could elect a candidate that lacks them too.
 //
-// A leader's first request to a new follower refers to the leader's last entry: Raft.startStopReplication sets
-// nextIndex after it, and the follower's Raft.appendEntries looks it up. On an empty replica that lookup fails, and
-// newcomerLog records the index. This happens before the replica receives any entry or snapshot. If the leader starts
-// with a snapshot instead, there is no lookup, and none is needed: the leader does that only when its log no longer has
-// that entry, so the snapshot covers it.
+// The replica must catch up to the leader's last index. newcomerLog learns that index before the replica receives any
+// entry or snapshot:
+//  1. A leader's first request to a new follower names the leader's last entry as the previous entry (see nextIndex in
+//     Raft.startStopReplication).
+//  2. The follower's Raft.appendEntries looks that entry up with GetLog.
+//  3. On an empty replica the lookup fails, and newcomerLog records the index.
+//
+// If the leader starts by sending a snapshot, there is no lookup, and none is needed. The leader does that only when
+// its log no longer has that entry, so the snapshot covers the entry.
 type newcomerLog struct {
 	*tailLog
 	engine *Engine
@@ -126,9 +133,9 @@ func (l newcomerLog) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// recordLeaderLogEnd durably records that the current leader's log has an entry at index, if this replica is empty.
-// The position is stored as a release position (see Release), as if the leader had removed the node and added it
-// again.
+// recordLeaderLogEnd durably records that the current leader's log reaches index. It does nothing unless this replica
+// is empty. It stores the current term and index as a release position (see Release), so this replica will not vote for
+// a candidate whose log ends earlier. The effect is as if the leader had removed the node and added it again.
 func (e *Engine) recordLeaderLogEnd(index uint64) {
 	last, err := e.options.Logs.LastIndex()
 	if last > 0 {
@@ -165,9 +172,11 @@ func (e *Engine) logs(base raft.Log) monotonicLog {
 	return logs
 }
 
-// progressLog is a log store that records the term and index of the last entry with commands, before that entry can be
-// committed. Engine.Position computes the read index from it. Raft's commit index cannot serve as the read index: it
-// may refer to an entry without commands, which never advances the applied index, so a reader could wait forever.
+// progressLog is a log store that remembers the term and index of the last stored entry with commands. It records them
+// before the write, and so before the entry can be committed. Engine.Position computes the read index from them.
+//
+// Raft's commit index cannot serve as the read index, because it may refer to an entry without commands. Such an entry
+// never advances the applied index, so a reader could wait for it forever.
 type progressLog struct {
 	monotonicLog
 	progress *progress

@@ -26,15 +26,16 @@ type machine struct {
 	engine *Engine
 	// arrived is a snapshot that is already decoded and that the next Restore uses, or nil.
 	arrived atomic.Pointer[decoder]
-	// broken is the error that stopped the state machine. After it, no entry is applied and no snapshot is taken:
-	// entries would be applied to the wrong state, and a snapshot would replace the log from which the right state
-	// can still be rebuilt.
+	// broken is the error that stopped the state machine, or nil. While it is set, the machine applies no entry,
+	// because the state is wrong. It also takes no snapshot, because a snapshot would replace the log, and only the log
+	// can still rebuild the right state.
 	broken error
-	// After a repair has copied a peer's state, ahead is the applied index of that state. seen is the index of the last
-	// entry with commands that Raft has delivered. While seen < ahead, the state is ahead of this replica's log.
+	// A repair may copy a peer's state that already includes entries which Raft has not delivered here yet. The field
+	// ahead is the applied index of that copied state. The field seen is the index of the last entry with commands that
+	// Raft has delivered. While seen < ahead, delivered entries are skipped, and no snapshot is taken.
 	ahead, seen uint64
-	// dropped is the index of the last entry that was not applied because a repair failed, or 0. retry limits the
-	// rate of further repair attempts.
+	// While a repair keeps failing, committed entries are dropped instead of applied. dropped is the index of the last
+	// such entry, or 0 if there is none. retry limits the rate of further repair attempts.
 	dropped uint64
 	retry   backoff.Gate
 }
@@ -171,7 +172,7 @@ type stateSnapshot struct {
 
 const appliedBytes = 8
 
-// Persist implements raft.FSMSnapshot. Raft itself closes or cancels the sink.
+// Persist implements raft.FSMSnapshot. It leaves the sink open, because Raft closes or cancels the sink afterwards.
 func (f stateSnapshot) Persist(sink raft.SnapshotSink) error {
 	buggify.Delay("raftgroup: between freezing the state and writing its snapshot")
 	if s, ok := sink.(*incomingSnapshot); ok {
@@ -197,7 +198,8 @@ func (f stateSnapshot) WriteTo(w io.Writer) (int64, error) {
 	return appliedBytes + n, err
 }
 
-// received returns the state in the snapshot content. It skips decoding if m.arrived already has the result.
+// received decodes a snapshot for Restore, and returns its applied index and state. If m.arrived holds the snapshot in
+// decoded form already, received takes it from there, and does not read content.
 func (m *machine) received(content io.Reader) (applied uint64, state *stream.Machine, err error) {
 	if r := m.arrived.Swap(nil); r != nil {
 		return r.applied, r.state, nil
@@ -291,9 +293,11 @@ type Digest struct {
 	Sum     [sha256.Size]byte
 }
 
-// Digest hashes the state as it is right after the first command at or after minIndex. Replicas that are given the same
-// future index therefore hash the same state, even while writes continue. If minIndex is already applied, or waitCtx
-// ends before it is, Digest hashes the current state. It does not block proposals. If ctx ends, it returns ctx's cause.
+// Digest hashes the state as it is right after the first command whose index is at least minIndex. It waits for that
+// command. So replicas that are given the same future index hash the same state, even while writes continue.
+//
+// Digest hashes the current state instead if minIndex is already applied, or if waitCtx ends during the wait. If ctx
+// ends, Digest stops hashing and returns ctx's cause. It does not block proposals.
 func (e *Engine) Digest(ctx, waitCtx context.Context, minIndex uint64) (Digest, error) {
 	f := e.stateLock.await(waitCtx, minIndex, e.freeze)
 	defer f.Release()
@@ -332,14 +336,16 @@ type stateLock struct {
 	waiters map[*indexWaiter]struct{}
 }
 
-// indexWaiter is a caller of stateLock.await that waits until the applied index has reached its from field.
+// indexWaiter represents a caller that is blocked in stateLock.await. The field from is the applied index that the
+// caller waits for.
 type indexWaiter struct {
 	from uint64
 	got  chan stateSnapshot // buffered for one snapshot
 }
 
-// change calls the given function under the lock. That function advances the state to the given index, and reports
-// whether it succeeded. On success, every waiter for that index or an earlier one gets a snapshot of the state.
+// change runs an update of the state under the lock. The change function must advance the state to the given index, and
+// report whether it succeeded. If it did, every waiter for that index or an earlier one gets a snapshot of the new
+// state.
 func (i *stateLock) change(index uint64, change func() bool, freeze func() stateSnapshot) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -378,7 +384,8 @@ func (i *stateLock) await(ctx context.Context, minIndex uint64, freeze func() st
 	}
 }
 
-// cancelWait removes a waiter and returns the current state, or the awaited state if that has just been delivered.
+// cancelWait removes a waiter that has given up, and returns a snapshot of the current state. If stateLock.change has
+// just sent the waiter a snapshot, cancelWait returns that snapshot instead.
 func (i *stateLock) cancelWait(a *indexWaiter, freeze func() stateSnapshot) stateSnapshot {
 	i.mu.Lock()
 	defer i.mu.Unlock()

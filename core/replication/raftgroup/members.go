@@ -31,8 +31,8 @@ func (e *Engine) View() View {
 	v := View{Term: e.raft.CurrentTerm(), Leads: e.Leads(), Last: e.raft.LastIndex(), Applied: e.progress.get()}
 	v.Leader, _ = e.Leader()
 	v.Voters, v.Learners = e.servers()
-	// A leader serves only after committing all entries of earlier terms, so only its own membership changes can be
-	// uncommitted.
+	// The configuration is committed if none of this leader's own membership changes is in progress. Changes by earlier
+	// leaders need no check, because a leader serves only after it has committed all entries of earlier terms.
 	v.Settled = v.Leads && e.changing.Load() == 0 && e.Term() == v.Term
 	return v
 }
@@ -77,10 +77,12 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 // Transfer makes another voter the leader. It fails at once if that voter is unreachable, because Raft would accept no
 // proposals while it waited for the voter.
 //
-// A failed transfer may leave a request queued in Raft's replication to the target node (Raft.leadershipTransfer). A
-// second transfer in the same term would block behind that request, forever if the leadership ends first, and this node
-// could not serve meanwhile. So after a failure, the next call for that target only starts a new term, which discards
-// the request, and returns an error. The call after that transfers the leadership.
+// A failed transfer cannot be retried in the same term. It may leave a request queued in Raft's replication to the
+// target node (Raft.leadershipTransfer), and a second transfer would block behind that request. This node could not
+// serve meanwhile, and if its leadership ended first, the transfer would block forever.
+//
+// So a retry for the same target takes two calls. The first call only starts a new term, which discards the queued
+// request, and returns an error. The second call transfers the leadership.
 func (e *Engine) Transfer(ctx context.Context, id string) error {
 	if to, ok := e.options.Transport.(waitingTransport); ok && !to.Reaches(id) {
 		return fmt.Errorf("%w: %s", errUnreachable, id)
@@ -179,8 +181,9 @@ func (e *Engine) quorum() (others []string, need int) {
 	return v.others, v.need
 }
 
-// Votes reports whether this node is a voter in its newest configuration, and is ready to vote. A node that is removed
-// from the group receives no further entries, so its replica falls behind.
+// Votes reports whether both of these hold: this node is a voter in the newest configuration that it knows, and Ready
+// returns nil. Callers use it to decide whether to serve requests from this replica. A node that was removed from the
+// group must not serve, because it receives no further entries, and its replica falls behind.
 func (e *Engine) Votes() bool { return e.newestVoters().self && e.Ready() == nil }
 
 func (e *Engine) newestVoters() *voters {
@@ -193,7 +196,8 @@ func (e *Engine) newestVoters() *voters {
 	return v
 }
 
-// voters caches the quorum of a configuration, which every linearizable read needs.
+// voters describes the voters of a Raft configuration, as Engine.quorum returns them. The engine caches this
+// description, because every linearizable read needs it.
 type voters struct {
 	servers []raft.Server // the configuration that it was computed from
 	others  []string
@@ -201,8 +205,9 @@ type voters struct {
 	self    bool // this node is a voter
 }
 
-// votersOf computes the quorum of c. It orders the other voters starting after this node, and wraps around. Each node
-// asks the first voters in its list to confirm its leadership, so this order spreads those requests evenly.
+// votersOf computes the other voters of the configuration c, and how many of them a majority needs. The list of other
+// voters starts after this node and wraps around: for node b of a, b and c, it is c, a. A leader asks the first voters
+// in its list to confirm its leadership, so this order spreads those requests evenly over the nodes.
 func votersOf(c raft.Configuration, self string) *voters {
 	v := &voters{servers: c.Servers}
 	var before []string
@@ -225,8 +230,8 @@ func votersOf(c raft.Configuration, self string) *voters {
 	return v
 }
 
-// of reports whether v was computed from c. Comparing the slices by identity is enough, because Raft allocates a new
-// one for each change.
+// of reports whether v was computed from the configuration c. It compares only the address and length of the server
+// slices. That is enough, because Raft allocates a new slice for each configuration change.
 func (v *voters) of(c raft.Configuration) bool {
 	if len(c.Servers) == 0 || len(v.servers) == 0 {
 		return len(c.Servers) == len(v.servers)
@@ -243,14 +248,16 @@ func without(list []string, id string) ([]string, bool) {
 	return slices.Delete(slices.Clone(list), i, i+1), true
 }
 
-// Promote makes a learner a voter, provided that the node consents. The agree function asks the node, and returns nil
-// if it does. This prevents the promotion of a node that has no replica: a node that is dropping its replica does not
-// consent, and a node drops its replica only while it is not in the group's configuration.
+// Promote makes a learner a voter, provided that the learner's node consents. The agree function asks the node, and
+// returns nil if it consents.
 //
-// Before it asks, Promote adds the learner again. That changes nothing except the log index of the configuration, and
-// Promote makes the promotion conditional on this index. So even if Raft handles the promotion late, perhaps in another
-// term, it succeeds only if the configuration is unchanged. The node has then been a member since it consented, and
-// therefore still has its replica.
+// Promote must never make a voter of a node that has no replica. Two rules prevent that. A node that is dropping its
+// replica does not consent. And a node drops its replica only while it is not in the group's configuration. So the node
+// still has its replica if it has stayed a member since it consented. Promote ensures this in three steps:
+//  1. It adds the learner again. That changes only the log index of the configuration.
+//  2. It asks the node for its consent.
+//  3. It promotes the learner, on the condition that the configuration still has the index from step 1. The condition
+//     protects the promotion even if Raft handles it late, perhaps in another term.
 func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Context) error) error {
 	if _, learners := e.servers(); !slices.Contains(learners, id) {
 		return fmt.Errorf("node %s is no learner of the group", id)
@@ -274,9 +281,11 @@ func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Cont
 	})
 }
 
-// MayRelease returns a nil error if the given node may drop its replica of the group. That requires that the committed
-// configuration does not include the node, and that a majority confirms this node's leadership after the call began. It
-// also returns the position of the last committed entry, which the node passes to Release.
+// MayRelease returns a nil error if the given node may drop its replica of the group. Both of these must hold:
+//   - A majority confirms, after the call began, that this node is the leader.
+//   - The committed configuration does not include the given node.
+//
+// MayRelease also returns the term and index of the last committed entry. The given node passes them to Release.
 func (e *Engine) MayRelease(ctx context.Context, id string) (at End, err error) {
 	if err := e.Confirm(ctx); err != nil {
 		return at, err

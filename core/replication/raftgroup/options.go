@@ -17,9 +17,9 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Transport carries a group's messages to the other voters. It must limit the commit index of an AppendEntries
-// request to the request's last entry. Otherwise a follower would commit its own entries up to the leader's commit
-// index, including entries that were never compared with the leader's log.
+// Transport carries a group's messages to the other voters. In each AppendEntries request, it must cap the commit index
+// at the index of the request's last entry. Without the cap, a follower would commit its own log up to the leader's
+// commit index. That could include entries that were never compared with the leader's log.
 type Transport = raft.Transport
 
 // Options configures an Engine. Observer, Logger and OnFatal are required.
@@ -38,15 +38,16 @@ type Options struct {
 	Bootstrap []string
 	// Share is the set of slots that a group without state starts with. The default is all slots.
 	Share slot.Share
-	// Half is the group's initial state, if the group is the child of a split. It is used only while the group has no
-	// snapshot. The group's log continues from the index of the split.
+	// Half is set if the group is the child of a split, and holds the child's initial state. The child's log continues
+	// from the index that the split has in the parent's log. The state is used only while the child has no snapshot.
 	Half *stream.Child
-	// Split is called with the child's initial state after each split of this group, and again after a restart if this
-	// group still keeps that state. It runs on the goroutine that applies entries and must not block. It may be nil if
-	// groups are never split.
+	// Split is called after each split of this group, with the child's initial state. This group keeps that state until
+	// all of the child's voters have stored it. If the node restarts in that time, Split is called again. It runs on
+	// the goroutine that applies entries, and must not block. It may be nil if groups are never split.
 	Split func(*stream.Child)
-	// Cache moves the entries of idle streams to the stream index. It requires a snapshot store in which the ids of
-	// later snapshots sort after those of earlier ones. If nil, all entries stay in memory.
+	// Cache lets the replica move the entries of idle streams from memory to the stream index. If Cache is nil, all
+	// entries stay in memory. If it is set, Snapshots must assign ids that sort in the order in which the snapshots
+	// were taken.
 	Cache  *group.Cache
 	Repair Repair
 	// Timers defaults to values for a group with a single voter.
@@ -59,10 +60,11 @@ type Options struct {
 	BatchBytes int
 	// TrailingLogs is the number of entries kept after a snapshot, for followers that lag slightly.
 	TrailingLogs uint64
-	// Clock returns the time in Unix milliseconds. The engine uses it to update the timestamp of commands that had to
-	// wait for an election. Optional.
+	// Clock returns the time in Unix milliseconds. If a command had to wait for an election, its timestamp is stale,
+	// and the engine sets it again from Clock. Optional.
 	Clock func() int64
-	// Pace is passed to group.Batcher.Pace. It blocks while the log is busy with other groups' entries. Optional.
+	// Pace is called before each log entry is formed (see group.Batcher.Pace). It should block while the journal is
+	// writing entries of other groups, so that more commands can join the entry. Optional.
 	Pace func()
 	// Reserve reserves journal space for an entry of about n bytes. It returns an error that wraps group.ErrNoSpace
 	// if the disk is full. Optional.
@@ -82,8 +84,8 @@ type Options struct {
 	Observer group.Observer
 	Tracer   trace.Tracer // nil disables tracing
 	Logger   *slog.Logger
-	// OnFatal is called when the group cannot continue, for example after a committed entry that this build cannot
-	// decode, or a damaged index that cannot be repaired.
+	// OnFatal is called when the group cannot continue. Examples are a committed entry that this build cannot decode,
+	// and a damaged stream index that cannot be repaired.
 	OnFatal func(error)
 }
 
@@ -187,19 +189,23 @@ func singleVoterTimers() Timers {
 	}
 }
 
-// heartbeatPerGroup is the heartbeat timeout per group of the cluster. With more groups, each sends heartbeats less
-// often, so that the total stays below about 1400 a second with two followers per group. That costs a few percent of a
-// core.
+// heartbeatPerGroup is how much each group of a cluster adds to the heartbeat timeout (see TimersFor). The more groups
+// there are, the less often each group sends heartbeats. With two followers per group, the cluster sends at most about
+// 1400 heartbeats a second, which costs a few percent of a core.
 const heartbeatPerGroup = 10 * time.Millisecond
 
-// TimersFor returns the timers of a cluster that was created with the given number of groups. Raft sends each follower
-// of each group 5 to 10 heartbeats per Timers.Heartbeat, so with fixed timers the cost of idle groups would grow with
-// their number. Long timers are acceptable because they rarely decide anything: core/replication/election replaces
-// failed leaders sooner, and Advance tells followers of commits at once.
+// TimersFor returns the Raft timers for a cluster that was created with the given number of groups.
 //
-// The count leaves out groups that were later created by splits. They add few heartbeats per node, because they are
-// spread over more nodes, or are so large that a node has few. Also, all nodes must use the same timers, no matter when
-// they started: a follower with short timers would time out between the heartbeats of a leader with long ones.
+// More groups get longer timers. Raft sends 5 to 10 heartbeats per Timers.Heartbeat to each follower of each group, so
+// with fixed timers, the cost of idle groups would grow with their number. Long timers are acceptable, because little
+// waits for them: core/replication/election replaces failed leaders sooner, and Advance tells followers of commits at
+// once.
+//
+// Do not count the groups that splits created later, for two reasons:
+//   - All nodes must use the same timers, no matter when they started. A follower with short timers would time out
+//     between the heartbeats of a leader with long timers.
+//   - Those groups add few heartbeats per node. They are either spread over more nodes, or so large that each node has
+//     only a few.
 func TimersFor(groups int) Timers {
 	heartbeat := max(1200*time.Millisecond, time.Duration(groups)*heartbeatPerGroup)
 	return Timers{

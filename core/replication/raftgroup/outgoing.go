@@ -21,12 +21,13 @@ var (
 	errDeposed   = errors.New("the term ended while the request was read from the log")
 )
 
-// checkedTransport is the transport that Raft uses. Raft reads the entries of a request one by one and without a
-// lock, so the log can change in between. checkedTransport fails the requests that this may have corrupted. Raft
-// then builds the request again, sends a snapshot, or finds that it no longer leads.
+// checkedTransport wraps the transport that Raft uses, and adds two checks.
 //
-// It also fails outgoing responses and vote requests until Raft's current term has been written to disk (see
-// voteStore).
+// First, it fails AppendEntries requests that may be corrupted. Raft reads a request's entries one by one and without a
+// lock, so the log can change between two reads. After the failure, Raft builds the request again, sends a snapshot, or
+// finds that it no longer leads.
+//
+// Second, it fails outgoing responses and vote requests while Raft's current term is not on disk yet (see voteStore).
 type checkedTransport struct {
 	raft.Transport
 	votes  *voteStore
@@ -56,8 +57,8 @@ func newCheckedTransport(t Transport, config *raft.Config, votes *voteStore) *ch
 	return &checkedTransport{Transport: t, votes: votes}
 }
 
-// check returns an error if the log was compacted, or may have been overwritten, while Raft read the request's
-// entries.
+// check returns an error if the request's entries may be invalid because the log changed while Raft read them. Either
+// compaction removed an entry, so that Raft read a placeholder, or a later leader may have overwritten entries.
 func (t *checkedTransport) check(request *raft.AppendEntriesRequest) error {
 	if len(request.Entries) == 0 {
 		return nil
@@ -100,8 +101,9 @@ func (t *checkedTransport) AppendEntriesPipeline(id raft.ServerID, to raft.Serve
 	return checkedPipeline{p, t}, nil
 }
 
-// RequestVote implements raft.Transport. It fails unless the term is on disk. The check in voteStore is not enough,
-// because a candidate's Raft may send vote requests before it stores its own vote.
+// RequestVote implements raft.Transport. It fails while Raft's current term is not on disk. voteStore makes the same
+// check when a candidate stores its vote for itself. That alone is not enough, because Raft may send the vote requests
+// first.
 func (t *checkedTransport) RequestVote(
 	id raft.ServerID, to raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
 ) error {

@@ -15,13 +15,14 @@ import (
 )
 
 // ReadIndex serves a follower's read-index request. The parameters voter and term are the follower's id and its current
-// term. It returns a position that covers everything committed before the follower sent the request. A replica that has
-// applied up to that position may serve a linearizable read (Raft thesis 6.4). It returns group.ErrNoLeader unless this
-// node is the leader.
+// term. The returned position covers everything that was committed before the follower sent the request. A replica that
+// has applied the log up to that position may serve a linearizable read (Raft thesis 6.4). If this node is not the
+// leader, ReadIndex returns group.ErrNoLeader.
 //
-// The request itself counts as the follower's confirmation of this leader, because its term shows that the follower has
-// not voted in a later one. Neither has this node, so a later leader would have needed a majority without these two.
-// With three voters there is no such majority, so no other node is asked (see TryReadIndex).
+// A majority must confirm that this node still leads. The follower counts towards that majority, because the term in
+// its request shows that it has not voted in a later term than this leader's. This node has not done so either. With
+// three voters, these two are a majority. No later leader can have been elected without them, so no other node is asked
+// (see TryReadIndex).
 func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (group.Position, error) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
@@ -39,8 +40,8 @@ func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (grou
 	return p, e.confirm(ctx, p.Term, others, need)
 }
 
-// TryReadIndex is the non-blocking form of ReadIndex. It succeeds only if this node and the given voter form a
-// majority.
+// TryReadIndex is the non-blocking form of ReadIndex. It succeeds only if no further voter has to be asked, because
+// this node and the given voter already form a majority.
 func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok bool) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
@@ -50,12 +51,15 @@ func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok b
 	return p, need <= 0 || need == 1 && slices.Contains(others, voter)
 }
 
-// Position returns this node's term, commit index and read index, and whether it is the leader. A serving leader has
-// committed an entry of its own term, so its commit index refers to an entry of that term. Position checks the term
-// again after reading the commit index, because a later leader may have advanced the index in between.
+// Position returns this node's term, commit index and read index, and whether this node is the leader.
 //
-// The read index includes a committed entry that is not applied here yet, because readers on a follower may have
-// seen it already. There is at most one such entry (see Engine.proposalSlot).
+// If this node is the leader, the commit index refers to an entry of the returned term, because a leader commits such
+// an entry before it serves. Position checks the term again after it has read the commit index, because a later leader
+// may have advanced the index in between.
+//
+// The read index may be that of a committed entry that this node has not applied yet. Such an entry must count, because
+// readers on a follower may have seen it already. There is at most one, since entries are proposed one at a time (see
+// Engine.proposalSlot).
 func (e *Engine) Position() (p group.Position, leads bool) {
 	p.Term = e.leadership.term()
 	applied, stored := e.progress.appliedAndStored()
@@ -67,8 +71,11 @@ func (e *Engine) Position() (p group.Position, leads bool) {
 	return p, e.leadsIn(p.Term)
 }
 
-// LogEnd returns this node's current term and the index of its last entry, or its release position if that is later.
-// The index is read first, so that if a later leader has truncated the log, the result has that leader's term.
+// LogEnd returns this node's current term and the index of its last log entry. If the node's release position is later
+// than that, LogEnd returns the release position instead.
+//
+// LogEnd reads the index before the term. So if a later leader has truncated the log, the lower index is always
+// returned with that leader's term, and never with the old term.
 func (e *Engine) LogEnd() End {
 	index := e.raft.LastIndex()
 	return End{e.raft.CurrentTerm(), index}.max(e.releasedEnd())
@@ -84,9 +91,12 @@ func (e *Engine) Idle(p group.Position) bool { return e.raft.LastIndex() == p.Co
 // Applied is the index of the last command applied here.
 func (e *Engine) Applied() uint64 { return e.progress.get() }
 
-// Published reports which log entries have had their events passed to the group.Observer. It has received the events of
-// every entry with restored < index <= applied, and of no entry with index > begun. restored is the applied index of
-// the last snapshot that replaced the state, whose entries produced no events here.
+// Published reports how far the events of log entries have been passed to the group.Observer. All three results are log
+// indexes:
+//   - restored is the applied index of the last snapshot that replaced the state. The entries in that snapshot produced
+//     no events on this node.
+//   - applied is the last applied entry. The observer has the events of all entries after restored, up to applied.
+//   - begun is the last entry that this node has begun to apply. The observer has no events of any later entry.
 func (e *Engine) Published() (restored, begun, applied uint64) {
 	applied = e.progress.get() // read first, so that if a snapshot set this index, restored includes that snapshot
 	return e.progress.restored.Load(), e.progress.begun.Load(), applied
@@ -178,20 +188,21 @@ func (p *progress) waitChan(index uint64) <-chan struct{} {
 	return p.moved
 }
 
-// Verify asks the other voters whether they know of a later term than the given one. It returns nil once enough of them
-// have answered no; the parameter need says how many. It must count only responses to requests that were sent after
-// Verify was called, because an earlier response may be stale.
+// Verify is a function that confirms a leadership. It asks the other voters whether they know of a later term than the
+// given one, and returns nil once "need" of them have answered no. It must count only responses to requests that were
+// sent after it was called, because an earlier response may be stale.
 type Verify func(ctx context.Context, term uint64, others []string, need int) error
 
 // Confirm implements group.Engine.
 //
-// If this node is the only voter and has applied its barrier, no other leader can exist. It also applies entries before
-// it acknowledges them, so its state is current.
+// If this node is the only voter and has applied its barrier, there is nothing to check. No other leader can exist, and
+// the state is current, because this node applies entries before it acknowledges them.
 //
-// With several voters, a majority must confirm, after the call began, that it is still in this node's term. That rules
-// out a later leader, because the majority that elected it would overlap with this one. The leader then waits until it
-// has applied its own read index, because a follower may have applied an entry, and shown it to a reader, before the
-// leader did.
+// With several voters, Confirm takes two steps:
+//  1. A majority must confirm, after the call began, that it is still in this node's term. That rules out a later
+//     leader, because a majority that had elected one would overlap with the confirming majority.
+//  2. This node waits until it has applied its own read index. A follower may have applied an entry before the leader
+//     did, and may have shown it to a reader already.
 func (e *Engine) Confirm(ctx context.Context) error {
 	if err := e.leadership.wait(ctx, e.otherLeader); err != nil || e.alone.Load() {
 		return err
@@ -230,8 +241,9 @@ func (e *Engine) leadsIn(term uint64) bool {
 	return term != 0 && e.leadership.term() == term && e.raft.CurrentTerm() == term
 }
 
-// pendingCommit is the newest commit position from the leader that could not be passed to Raft yet, because the
-// local log had not reached it. A committed entry may still be in transit to this node, or being written.
+// pendingCommit holds the newest commit position that the leader has reported, but that Advance could not pass to Raft
+// yet. That happens when the local log has not reached the position, because the committed entry is still in transit to
+// this node, or is being written.
 type pendingCommit struct {
 	mu     sync.Mutex
 	leader string
@@ -239,8 +251,9 @@ type pendingCommit struct {
 	delay  time.Duration // until the next retry; 0 while none is scheduled
 }
 
-// initialRetryDelay is the first delay between retries. In retryCommit and keepCorrecting, the delay doubles up to
-// Timers.Commit, the interval at which Raft itself resends the commit index.
+// initialRetryDelay is the delay before the first retry in several retry loops. In retryCommit and keepCorrecting, the
+// delay then doubles until it reaches Timers.Commit, which is the interval at which Raft itself resends the commit
+// index.
 const initialRetryDelay = 2 * time.Millisecond
 
 // Advance passes the leader's commit position to this node's Raft as an empty AppendEntries request, which Raft
@@ -264,7 +277,8 @@ func (e *Engine) Advance(leader string, p group.Position) {
 	}
 }
 
-// retryCommit tries once more to pass the pending commit to Raft.
+// retryCommit tries again to pass the commit position in e.pending to Raft. After a failure, it schedules another try
+// with twice the delay. It gives up when the delay reaches Timers.Commit.
 func (e *Engine) retryCommit() {
 	f := &e.pending
 	f.mu.Lock()

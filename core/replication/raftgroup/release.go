@@ -29,11 +29,12 @@ func (e End) max(o End) End {
 // releasedKey is the key of the release position in Raft's stable store, next to Raft's own keys.
 const releasedKey = "Released"
 
-// Release durably records that the node is dropping this replica. It stores the given position, which comes from
-// MayRelease, as the release position. If the replica's last entry is later, it stores that instead. A replica that is
-// later opened on the same stores does not vote for a candidate whose log ends before that position.
+// Release durably records that the node is dropping this replica, by storing a release position. That is the given
+// position, which comes from MayRelease, or the replica's last entry if that is later. If the node opens a new replica
+// on the same stores, that replica does not vote for a candidate whose log ends before the release position.
 //
-// The caller then deletes the log and the snapshots. It must keep the stable store, including Raft's term and vote.
+// After Release, the caller deletes the log and the snapshots. It must keep the stable store, including Raft's term and
+// vote.
 func (e *Engine) Release(at End) error {
 	last, _, err := lastEntry(e.options.Logs, e.options.Snapshots)
 	if err != nil {
@@ -91,9 +92,12 @@ var (
 	errReleased = errors.New("an earlier replica was released here, and this one does not have all that the group had committed by then")
 )
 
-// mayVote returns nil if this replica may vote in the given term. That is so if Ready returns nil, or if the replica is
-// not empty and the candidate's log reaches this node's release position. mayVote runs on Raft's main loop. If the
-// candidate is another node, observeCandidate has already stored its request in e.candidate.
+// mayVote returns nil if this replica may vote in the given term. It may vote in two cases:
+//   - Ready returns nil.
+//   - The replica is not empty, and its own log has not reached the release position, but the candidate's log has.
+//
+// mayVote runs on Raft's main loop. If the candidate is another node, observeCandidate has already stored the vote
+// request in e.candidate.
 func (e *Engine) mayVote(term uint64) error {
 	err := e.Ready()
 	c := &e.candidate
@@ -106,9 +110,12 @@ func (e *Engine) mayVote(term uint64) error {
 	return nil
 }
 
-// Ready returns nil if this replica may vote: it is not empty, and its log has reached the release position of any
-// earlier replica on this node. Initial members start with the group's first configuration entry, so they are never
-// empty. Other nodes become voters after they have received the log.
+// Ready returns nil if this replica may vote normally. Both of these must hold:
+//   - The replica is not empty.
+//   - If this node has a release position for the group, the replica's log has reached it.
+//
+// The first condition does not block a group's first election, because initial members start with the group's first
+// configuration entry. Other nodes become voters only after they have received the log.
 func (e *Engine) Ready() error {
 	if e.ready.Load() {
 		return nil
@@ -135,8 +142,8 @@ func (e *Engine) releasedEnd() (at End) {
 	return at
 }
 
-// openVoteStore loads the release position of an earlier replica, raises the stored term to that position's term,
-// and returns the stable store for Raft.
+// openVoteStore returns the stable store for Raft. If this node has dropped an earlier replica of the group,
+// openVoteStore also loads the release position, and raises the stored term to at least that position's term.
 func (e *Engine) openVoteStore() (*voteStore, error) {
 	stable := e.options.Stable
 	at, err := releasedAt(stable)
@@ -163,9 +170,11 @@ func Released(stable raft.StableStore) (bool, error) {
 	return at != (End{}), err
 }
 
-// lastEntry returns the last entry in the log or in the newest snapshot. Fields other than the index and term may be
-// unset. The result replaced is true if the log diverges from the snapshot. The log is then obsolete, and the
-// snapshot's last entry is returned.
+// lastEntry returns a replica's last entry: that of the log, or that of the newest snapshot if no log entry follows the
+// snapshot. Fields other than the index and term may be unset.
+//
+// The result "replaced" is true if the log does not match the snapshot (see diverges). The whole log is then obsolete,
+// and lastEntry returns the snapshot's last entry.
 func lastEntry(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, replaced bool, err error) {
 	last, err := logs.LastIndex()
 	if err != nil {
@@ -220,22 +229,25 @@ func stableUint64(stable raft.StableStore, key string) (uint64, error) {
 	return value, nil
 }
 
-// diverges reports whether a log lacks the given committed entry: the log ends before the entry's index, or has an
-// entry of another term there. It returns false for a log that is empty or begins after that index.
+// diverges reports whether a log does not match the given committed entry. That is the case if the log ends before the
+// entry's index, or has an entry of another term at that index. diverges returns false if the log is empty, or begins
+// after that index.
 func diverges(logs raft.LogStore, committed raft.Log) (bool, error) {
 	var entry raft.Log
 	err := logs.GetLog(committed.Index, &entry)
 	if !errors.Is(err, raft.ErrLogNotFound) {
 		return err == nil && entry.Term != committed.Term, err
 	}
-	// Read the first index after the lookup, because compaction may have just removed the entry.
+	// The log has no entry at that index, so it either ends earlier or begins later. Read the first index only now,
+	// after the lookup, because compaction may have just removed the entry.
 	first, err := logs.FirstIndex()
 	return first != 0 && first <= committed.Index, err
 }
 
-// snapshotEntry returns the last entry that a snapshot covers. A configuration entry can be rebuilt completely. Any
-// other entry is a placeholder with only index and term, for comparisons. checkedTransport keeps placeholders from
-// being sent.
+// snapshotEntry reconstructs the last log entry that a snapshot covers, from the snapshot's metadata. If that entry is
+// a configuration entry, the metadata has all of its content. For any other entry, the result is a placeholder with
+// only an index and a term, which is enough to compare logs. checkedTransport makes sure that no placeholder is sent to
+// another node.
 func snapshotEntry(s *raft.SnapshotMeta) raft.Log {
 	last := raft.Log{Index: s.Index, Term: s.Term, Type: logPlaceholder}
 	if s.ConfigurationIndex == s.Index {
@@ -260,12 +272,12 @@ func clearLog(logs raft.LogStore) error {
 // them is gone.
 var ErrGap = errors.New("the log does not continue the newest snapshot")
 
-// checkContinuity detects a gap between the newest snapshot and the log, on which Raft would panic. It returns the
-// last entry that the snapshot covers.
+// checkContinuity returns ErrGap if entries are missing between the newest snapshot and the log. Raft would panic on
+// such a gap. If there is no gap, it returns the last entry that the snapshot covers.
 //
-// It also clears a log that diverges from the snapshot. Such a log remains if the node crashed after storing a leader's
-// snapshot, but before deleting the old log. Nothing is lost, because any entries that it has after the snapshot's
-// index conflict with committed ones.
+// It also clears the log if the log does not match the snapshot (see diverges). Such a log is left over if the node
+// crashed after storing a leader's snapshot, but before deleting the old log. Clearing it loses nothing, because any of
+// its entries after the snapshot's index conflict with committed entries.
 func checkContinuity(o *Options) (base raft.Log, err error) {
 	if _, replaced, err := lastEntry(o.Logs, o.Snapshots); err != nil {
 		return base, err

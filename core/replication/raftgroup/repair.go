@@ -20,13 +20,16 @@ import (
 	"ursula/core/stream"
 )
 
-// This file repairs a damaged stream index. The damage loses stream entries, but no Raft log entry and no vote, so the
-// replica can stay a member of its group. Before it applies the next log entry, it makes one attempt to repair its
-// state. If that fails, it drops committed log entries without applying them, until it can copy the state from a peer.
+// This file repairs a damaged stream index. Such damage loses stream entries, but no Raft log entry and no vote, so the
+// replica can stay a member of its group.
 //
-// A peer may have applied more log entries than this replica. Its state is still safe to adopt, because all of these
-// entries are committed. The replica then skips them when Raft delivers them. See core/replication/group/DESIGN.md for
-// the reasons.
+// Before the replica applies the next log entry, it makes one attempt to repair its state. If the attempt fails, the
+// replica stops applying committed log entries. It drops them instead, until it succeeds in copying the state from a
+// peer.
+//
+// The peer may have applied more log entries than this replica. The peer's state is still safe to adopt, because all of
+// those entries are committed. When Raft later delivers them, this replica skips them. See
+// core/replication/group/DESIGN.md for the reasons.
 
 // Repair provides the sources from which a replica repairs a damaged stream index.
 type Repair struct {
@@ -41,8 +44,9 @@ type Repair struct {
 
 var errRepairing = errors.New("the replica is repairing its index")
 
-// repairPause cancels a snapshot request while the state machine is blocked in a repair. The goroutines that request
-// snapshots also serve other groups, so they must not wait for the repair.
+// repairPause keeps callers of Engine.snapshot from waiting for a repair. A repair blocks the state machine, so no
+// snapshot can be taken meanwhile. The callers also serve other groups and must not be held up, so repairPause cancels
+// their request.
 type repairPause struct {
 	mu     sync.Mutex
 	on     bool
@@ -110,9 +114,11 @@ func readState(index *stream.Index, r io.Reader) (applied uint64, state *stream.
 
 var errDropped = fmt.Errorf("%w: the replica waits for the state of another node", stream.ErrIndex)
 
-// repair tries to repair the state before the log entry at index is applied, and reports whether it succeeded. If it
-// fails and the group has other members, it drops the entry, because their state can be copied later. Without other
-// members, it marks the machine as broken.
+// repair tries to repair the state, so that the log entry at index can be applied. It reports whether it succeeded.
+// What happens after a failure depends on the group:
+//   - If the group has other members, repair drops the entry (see drop). A later repair can copy a peer's state that
+//     includes the entry.
+//   - If this node is the only member, repair marks the machine as broken.
 func (m *machine) repair(cause error, index uint64) bool {
 	e, o := m.engine, &m.engine.options
 	<-e.started
@@ -152,17 +158,18 @@ func (m *machine) repair(cause error, index uint64) bool {
 	return false
 }
 
-// drop skips the entry at index and stops serving as leader. A later repair must copy a state that includes the
-// entry.
+// drop records that the committed entry at index was not applied, and makes this node stop serving as the leader. From
+// now on, a repair must copy a peer's state that includes this entry.
 func (m *machine) drop(index uint64) {
 	m.dropped = index
 	m.engine.dropping.Store(true)
 	m.engine.leadership.set(0)
 }
 
-// Heal reports whether the replica's index needs a repair. A repair runs only when a log entry is applied, so if Heal
-// returns true, the caller should propose a command. If this node is the leader and has failed to repair itself, Heal
-// also starts a leadership transfer.
+// Heal reports whether the replica's stream index needs a repair. It does not repair the index itself: a repair runs
+// only when Raft delivers a committed log entry. So if Heal returns true, the caller should propose a command.
+//
+// Heal has one side effect. If this node is the leader and its repair has failed, Heal starts a leadership transfer.
 func (e *Engine) Heal() (damaged bool) {
 	dropping := e.dropping.Load()
 	if dropping && e.raft.State() == raft.Leader {
@@ -223,7 +230,7 @@ func (m *machine) rebuildIndex() error {
 	return e.replica.Err()
 }
 
-// copyState replaces the state by that of a peer.
+// copyState fetches the group's state from a peer, and replaces this replica's state with it.
 func (m *machine) copyState(peer string) error {
 	e := m.engine
 	from := max(e.progress.get(), m.dropped)

@@ -15,16 +15,20 @@ import (
 // entry.
 var ErrNoState = errors.New("the replica is empty")
 
-// Replayed is the state of a replica that is not running, with every entry of its log applied. That includes entries
-// that this replica does not know to be committed, because the leader may have acknowledged them to clients.
+// Replayed is the state of a replica that is not running, after every entry of its log has been applied. Even entries
+// that the replica does not know to be committed are applied, because the leader may have committed them and
+// acknowledged them to clients.
 type Replayed struct {
 	Machine *stream.Machine // keeps the bytes from the log in memory, even flushed ones
 	End     End             // the last entry
 	Applied uint64          // index of the last command
 
-	// Last describes the last log entry with commands. It maps each stream that this entry wrote to the stream's tail
-	// before the entry. Only this entry's commands may be uncommitted, because a leader proposes an entry with commands
-	// only after the previous one is committed. Later entries without commands do not prove that it was committed.
+	// Last describes the writes that may be uncommitted, which are those of the last log entry with commands. For each
+	// stream that this entry wrote to, Last holds the stream's tail before the entry.
+	//
+	// All earlier commands are committed, because a leader proposes an entry with commands only after the previous one
+	// is committed. Entries without commands do not follow that rule, so they do not prove that the last commands were
+	// committed.
 	Last map[stream.Name]uint64
 	// Committed is the index of the last command that is known to be committed.
 	Committed uint64
@@ -109,8 +113,8 @@ func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, e
 	return r, nil
 }
 
-// replayBase returns the state from which the replay starts. If that state comes from child, it also returns child as
-// the second result, which is otherwise nil.
+// replayBase returns the state from which the replay starts. That is the newest snapshot if there is one, otherwise the
+// initial state in child, and otherwise an empty state. The second result is child if that was used, and nil otherwise.
 func replayBase(
 	group uint32, child *stream.Child, snapshots raft.SnapshotStore, index *stream.Index,
 ) (r *Replayed, _ *stream.Child, err error) {

@@ -88,9 +88,10 @@ func (s sink) Close() error { return s.Commit() }
 // Cancel implements raft.SnapshotSink.
 func (s sink) Cancel() error { return s.Abort() }
 
-// snapshotStore is the snapshot store that Raft uses. It keeps the error of the last Open call, because Raft only logs
-// that error and does not return it. It also counts how often a snapshot is sent (see renew), and validates received
-// snapshots.
+// snapshotStore wraps the snapshot store that Raft uses, and adds three things:
+//   - It keeps the error of the last Open call, because Raft only logs that error and does not return it.
+//   - It counts how often a snapshot is sent, to detect a stuck follower (see renew).
+//   - It validates snapshots that arrive from the leader (see incomingSnapshot).
 type snapshotStore struct {
 	raft.SnapshotStore
 	tail           *tailLog
@@ -129,11 +130,14 @@ func (w *snapshotStore) setSender(r *raft.Raft) {
 	w.sender = r
 }
 
-// renew takes a new snapshot if the leader has sent the given snapshot more times than it has followers, which suggests
-// that a follower is stuck. That happens when the follower already has a later snapshot from a former leader, and its
-// log no longer has the last entry of this one. It can then neither install this snapshot nor append entries after it.
-// One of the leader's new snapshots will eventually be at least as recent as the follower's. The send that is in
-// progress still uses the old snapshot.
+// renew helps a follower that cannot use the leader's snapshot, by taking a new snapshot. It does so once the leader
+// has sent the given snapshot more times than there are followers, which suggests that a follower is stuck.
+//
+// A follower is stuck if it has a later snapshot from a former leader, and its log no longer has the last entry of the
+// leader's snapshot. The follower can then neither install the leader's snapshot nor append entries after it.
+// Eventually, one of the leader's new snapshots is at least as recent as the follower's.
+//
+// The send that is in progress still uses the old snapshot.
 func (w *snapshotStore) renew(id string) {
 	w.mu.Lock()
 	r := w.sender
@@ -144,8 +148,8 @@ func (w *snapshotStore) renew(id string) {
 	_ = r.Snapshot().Error() // if it fails, a later send tries again
 }
 
-// countSend counts one send of a snapshot, and reports whether it has now been sent more often than there are other
-// members.
+// countSend counts one send of the given snapshot. It returns true, and restarts the count, once the snapshot has been
+// sent more times than the leader has followers.
 func (w *snapshotStore) countSend(id string, r *raft.Raft) bool {
 	f := r.GetConfiguration()
 	if f.Error() != nil {
@@ -164,17 +168,19 @@ func (w *snapshotStore) countSend(id string, r *raft.Raft) bool {
 	return true
 }
 
-// heldError rejects a leader's snapshot whose entries this replica already has, because they arrived by normal
-// replication while the snapshot was in transit, or because the leader resent the snapshot after a lost response.
-// Installing it would make Raft delete the whole log, including acknowledged entries after the snapshot. Transports
-// report success to the leader, since the logs match up to the snapshot's index.
+// heldError rejects a leader's snapshot because this replica already has all of the snapshot's entries. Either the
+// entries arrived by normal replication while the snapshot was in transit, or the leader resent the snapshot after a
+// lost response.
+//
+// Installing such a snapshot would make Raft delete the whole log, including acknowledged entries after the snapshot.
+// Transports turn this error into a success for the leader, since the logs match up to the snapshot's index.
 type heldError struct{ index uint64 }
 
 func (e heldError) Error() string {
 	return fmt.Sprintf("the snapshot up to index %d is held already", e.index)
 }
 
-// Held tells transports that the snapshot need not be installed.
+// Held marks this error for transports, so that they report success to the leader (see heldError).
 func (heldError) Held() bool { return true }
 
 // Create implements raft.SnapshotStore.
@@ -197,8 +203,8 @@ func (w *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	}, nil
 }
 
-// holds reports whether the log or the newest snapshot contains all entries up to the given one. It runs on Raft's
-// main loop, so no entry is appended concurrently.
+// holds reports whether this replica already has all entries up to the one with the given index and term, in its log or
+// in its newest snapshot. It runs on Raft's main loop, so no entry is appended concurrently.
 func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) bool {
 	var entry raft.Log
 	if w.tail.GetLog(index, &entry) == nil {
@@ -207,9 +213,10 @@ func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) b
 	return len(newest) > 0 && newest[0].Index >= index
 }
 
-// incomingSnapshot is the sink for a snapshot that is being stored. If this node takes the snapshot itself,
-// stateSnapshot.Persist sets the field own, and the bytes are written unchanged. A snapshot from the leader is decoded
-// as it arrives, and Close then stores it as a local snapshot.
+// incomingSnapshot is the sink to which Raft writes a snapshot. It handles two kinds of snapshots:
+//   - A snapshot that this node takes itself is written unchanged. stateSnapshot.Persist marks it by setting the field
+//     own.
+//   - A snapshot from the leader is decoded as it arrives. Close then stores it as a local snapshot.
 type incomingSnapshot struct {
 	raft.SnapshotSink
 	last     raft.Log // the last entry that the snapshot covers

@@ -13,14 +13,16 @@ import (
 	"ursula/core/replication/group"
 )
 
-// tailLog is a log store that protects Raft from its own stale cache of the last index. The cached index is wrong in
-// two cases. In the first, Raft deleted conflicting entries from the end of the log, and then failed to store the
-// leader's entries in their place. In the second, Raft installed a snapshot over a conflicting log that reached the
-// snapshot's index.
+// tailLog is a log store that keeps Raft safe while the last log index that Raft has cached is wrong. That happens in
+// two cases:
+//   - Raft deleted conflicting entries from the end of the log, and then failed to store the leader's entries in their
+//     place.
+//   - Raft installed a snapshot over a conflicting log that reached the snapshot's index.
 //
-// Until Engine.correct has fixed the cached index, the log ends at the truncation point (truncatedAt). Entries from
-// that point on are hidden, even if some were stored, and only a write that starts exactly there is accepted. See
-// core/replication/group/DESIGN.md for why this is safe.
+// In both cases, tailLog records the index after the real end of the log as the truncation point (truncatedAt). Until
+// Engine.correct has fixed the cached index, tailLog hides all entries from that point on, even if some are stored. It
+// also accepts only a write that starts exactly at that point. See core/replication/group/DESIGN.md for why this is
+// safe.
 type tailLog struct {
 	raft.LogStore
 	snapshots raft.SnapshotStore
@@ -63,10 +65,12 @@ func (l *tailLog) LastIndex() (uint64, error) {
 	return last, err
 }
 
-// GetLog implements raft.LogStore. It also finds the last entry of the snapshot that precedes the log, usually as a
-// placeholder with only an index and a term (see snapshotEntry). A follower's Raft needs that entry to validate an
-// AppendEntries request that continues right after the snapshot, but looks for it only in the log, unless the log is
-// empty. Without the placeholder, it would reject such requests forever.
+// GetLog implements raft.LogStore. It can also return the entry just before the log, which is the last entry of the
+// snapshot. That entry is usually a placeholder with only an index and a term (see snapshotEntry).
+//
+// A follower's Raft needs that entry to validate an AppendEntries request that continues right after the snapshot.
+// Unless the log is empty, Raft looks for the entry only in the log. So without the placeholder, Raft would reject such
+// requests forever.
 func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	err := raft.ErrLogNotFound
 	if l.visible(index) {
@@ -99,8 +103,9 @@ func (l *tailLog) truncationIndex() uint64 {
 	return l.truncatedAt
 }
 
-// DeleteRange implements raft.LogStore. If it deletes the end of the log, it records the truncation point. A log
-// that a snapshot supersedes is hidden even if the deletion fails on a full disk.
+// DeleteRange implements raft.LogStore. When it deletes the end of the log, it records the truncation point (see
+// tailLog). When a snapshot replaces the whole log, the deletion may fail on a full disk. DeleteRange then hides the
+// old entries, as if they had been deleted.
 func (l *tailLog) DeleteRange(from, to uint64) error {
 	last, err := l.LastIndex()
 	if err != nil {
@@ -128,10 +133,12 @@ func (l *tailLog) DeleteRange(from, to uint64) error {
 	return failed
 }
 
-// deleteLimit returns the last index that DeleteRange must delete. When Raft deletes the end of the log, or a whole log
-// that a snapshot replaces, the range is extended to the last stored entry, because a failed write may have left
-// entries that Raft does not know of. When Raft deletes the start of the log to compact it, the range is never
-// extended, even if it covers all entries that Raft knows.
+// deleteLimit returns the last index that DeleteRange must delete, which may be after the range that Raft asked for.
+// There are two cases:
+//   - Raft deletes the end of the log, or a whole log that a snapshot replaces. The range is extended to the last
+//     stored entry, because a failed write may have left entries that Raft does not know of.
+//   - Raft deletes the start of the log to compact it. The range is never extended, even if it covers all entries that
+//     Raft knows.
 func (l *tailLog) deleteLimit(from, to uint64) (uint64, error) {
 	first, err := l.LogStore.FirstIndex()
 	if err != nil {
@@ -171,8 +178,8 @@ func (l *tailLog) StoreLogs(entries []*raft.Log) error {
 // StoreLog implements raft.LogStore.
 func (l *tailLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// prepareAppend returns an error unless an entry at index would continue the log without a gap. It also retries the
-// deletion of a log that a snapshot supersedes.
+// prepareAppend returns an error unless an entry at index would continue the log without a gap. If a snapshot has
+// replaced the log but the old entries could not be deleted then, prepareAppend deletes them now.
 func (l *tailLog) prepareAppend(index uint64) error {
 	last, err := l.LastIndex()
 	if err != nil {
@@ -199,9 +206,11 @@ func (l *tailLog) prepareAppend(index uint64) error {
 	return nil
 }
 
-// replace records that the log is replaced by a snapshot that ends with the given entry. Raft deletes the whole log
-// next. If the log reached the snapshot's index, Raft keeps its cached last index from the deleted log, so replace
-// starts a correction (see Engine.correct).
+// replace records that a snapshot replaces the whole log. The argument is the snapshot's last entry. Raft deletes the
+// log right afterwards.
+//
+// If the old log reached the snapshot's index, Raft keeps using that log's last index, which it has cached. In that
+// case, replace starts a correction of the cached index (see Engine.correct).
 func (l *tailLog) replace(last raft.Log) error {
 	end, err := l.LastIndex()
 	if err != nil {
@@ -279,7 +288,8 @@ func (l *tailLog) startCorrection(start func()) {
 	}
 }
 
-// open is called once Raft has started. It allows corrections of Raft's cached last index, and starts one if needed.
+// open allows corrections of Raft's cached last index, and starts one if the index is already wrong. Call it once Raft
+// has started.
 func (l *tailLog) open() {
 	l.mu.Lock()
 	l.correcting = false
@@ -297,8 +307,8 @@ func (l *tailLog) close() {
 	l.closed = true
 }
 
-// correctionDone reports whether Raft's cached last index is correct again. If so, it records that the correction
-// goroutine is exiting.
+// correctionDone reports whether Raft's cached last index is correct again. Only the correction goroutine calls it, and
+// must exit if the result is true. correctionDone records that exit, so that a later correction starts a new goroutine.
 func (l *tailLog) correctionDone() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -312,10 +322,11 @@ func (l *tailLog) end() (raft.Log, error) {
 	return end, err
 }
 
-// applyCorrection handles the request that rpcInjector.logEnd injects. If the given entry is still the last one of the
-// log, it clears the truncation point. It runs on Raft's main loop, so no write is concurrent. Entries that a failed
-// write left after the truncation point become visible again, but they are beyond Raft's last index, so Raft ignores
-// and overwrites them.
+// applyCorrection handles the request that rpcInjector.logEnd injects. It checks that the given entry is still the last
+// one of the log, and then clears the truncation point. It runs on Raft's main loop, so no write is concurrent.
+//
+// A failed write may have left entries after the truncation point, and these become visible again. That is harmless:
+// they are beyond Raft's corrected last index, so Raft ignores them, and later overwrites them.
 func (l *tailLog) applyCorrection(end *raft.Log) error {
 	now, err := l.end()
 	if err != nil {

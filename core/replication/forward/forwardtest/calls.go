@@ -66,9 +66,9 @@ func (c caller) Call(ctx context.Context, peer string, m rpc.Method, payload ...
 	return answer, c.calls.links.Carry(ctx, peer, c.node)
 }
 
-// CallUntil implements rpc.Caller. When u.Over is closed, a real caller abandons a call if its request is still unsent,
-// or if u.Again says that it is safe to repeat. This fake treats every request as sent at once, so only the second case
-// applies.
+// CallUntil implements rpc.Caller. When u.Over is closed, the real transport abandons a call in two cases: the request
+// has not been sent yet, or u.Again says that it is safe to repeat. This fake sends every request at once, so it
+// implements only the second case.
 func (c caller) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	if u.Again {
 		var leave context.CancelFunc
