@@ -177,7 +177,8 @@ func parseProducer(head http.Header) (p stream.Producer, err error) {
 	return p, nil
 }
 
-// parseContentType returns the request's content type unchanged, "" without one.
+// parseContentType validates the request's Content-Type header, and returns its value unchanged. It returns "" if the
+// header is absent.
 func parseContentType(head http.Header) (string, error) {
 	contentType, _ := header(head, "Content-Type")
 	if contentType == "" {
@@ -219,9 +220,10 @@ func isLateDuplicate(c *stream.Command, result *stream.Result) bool {
 	return result.Duplicate && c.Producer.Seq < result.Producer.Seq
 }
 
-// alignDuplicate corrects the result of a late duplicate (see isLateDuplicate), whose record numbers are those of the
-// original append but whose offset is that of a newer one. It looks up where the original's last record ends, and uses
-// that offset. If the lookup fails or takes too long, it removes the record numbers instead.
+// alignDuplicate makes the offset in the result of a late duplicate (see isLateDuplicate) agree with its record
+// numbers. Such a result has the record numbers of the original append, but the offset of the producer's newest append.
+// alignDuplicate replaces that offset with the one after the original append's last record. If looking it up fails or
+// takes too long, alignDuplicate removes the record numbers instead.
 func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result *stream.Result) {
 	if !isLateDuplicate(c, result) || !result.Records.Known() {
 		return

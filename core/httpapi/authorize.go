@@ -32,7 +32,8 @@ func Ask(policy access.Policy, r *http.Request, op access.Operation, name string
 	return grant, nil
 }
 
-// ask is Ask without charging the connection to the client.
+// ask asks the policy like Ask does. Unlike Ask, it does not record on the connection which client uses it, and it
+// leaves Grant.Client empty if the policy does.
 func ask(policy access.Policy, r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	grant, err := policy.Allow(r, op, name)
 	hidden := errors.Is(err, access.ErrHidden)
@@ -48,9 +49,11 @@ func ask(policy access.Policy, r *http.Request, op access.Operation, name string
 
 type refusalKey struct{}
 
-// refuseAfterAsk returns a copy of r for which Ask returns err instead of a grant. It rejects an invalid request: every
-// route calls Ask before it acts, so the request changes nothing. Rejecting it there, and not earlier, lets the
-// policy's own errors take precedence and counts the request against the client's rate limits.
+// refuseAfterAsk marks a request as invalid. It returns a copy of r for which Ask returns err instead of a grant. Every
+// route calls Ask before it acts, so the request changes nothing.
+//
+// The request is refused in Ask, and not earlier, for two reasons: the policy's own errors take precedence over err,
+// and the request counts against the client's rate limits.
 func refuseAfterAsk(r *http.Request, err error) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), refusalKey{}, err))
 }
@@ -86,8 +89,9 @@ func (a authorizer) allowed(r *http.Request, op access.Operation, name stream.Na
 
 var errRevoked = errors.New("the permission to read was revoked")
 
-// revocable is a response that ends when its grant is revoked. The policy calls revoke repeatedly. The first call lets
-// the response finish by itself. The second makes all writes fail, including one that is blocked on the client.
+// revocable is a response that ends when its grant is revoked. After a revocation, the access policy calls the revoke
+// method repeatedly. The first call gives the handler a chance to finish the response cleanly. The second call makes
+// all writes fail, including a write that is blocked on the client.
 type revocable struct {
 	http.ResponseWriter
 	endWait func() // ends the wait of a live read; nil for other responses

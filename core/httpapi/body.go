@@ -28,9 +28,9 @@ type body struct {
 	data []byte
 	mem  reservation
 
-	// The following fields are set if the body belongs to an append command. Before more than smallBody bytes are read,
-	// appender.precheck tests whether the command is certain to fail. If that finds the stream closed, b.tail receives
-	// the stream's tail offset.
+	// The following fields are set only for the body of an append. They avoid reading a large body in vain: before more
+	// than smallBody bytes are read, appender.precheck tests whether the append is certain to fail. If the reason is
+	// that the stream is closed, b.tail receives the stream's tail offset.
 	appends  *stream.Command
 	appender *appender
 	tail     stream.Offset
@@ -115,7 +115,8 @@ func (b *body) sizeFor(length int64) int {
 	return 2 * size
 }
 
-// limit returns the index in the buffer up to which the body may be read.
+// limit returns the index in b.data at which the next read must stop: the buffer's capacity, or the body's length if
+// that is smaller. A negative length means that the length is unknown.
 func (b *body) limit(length int64) int {
 	if length < 0 {
 		return cap(b.data)
@@ -172,8 +173,8 @@ func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 	return nil
 }
 
-// release returns the body's memory reservation. If reuse is true, it also returns the buffer to the pool. Pass false
-// if a failed write or a proxy may still refer to the data.
+// release gives up the body's memory reservation. If reuse is true, it also returns the buffer to the pool. Pass false
+// if b.data may still be in use, for example by a store write that returned an error, or by a proxy.
 func (b *body) release(reuse bool) {
 	b.mem.release()
 	if reuse {

@@ -11,9 +11,9 @@ import (
 	"ursula/core/stream"
 )
 
-// bootstrapTries limits the attempts to prepare a bootstrap response. An attempt can fail because a new snapshot, a
-// trim or a recreation of the stream moved the point where the response starts. The count restarts whenever that point
-// has moved.
+// bootstrapTries limits the attempts to prepare a bootstrap response. An attempt can fail if a new snapshot, a trim or
+// a recreation of the stream moves the point where the response starts. Only attempts with the same starting point
+// count: when the point has moved, the count begins again.
 const bootstrapTries = 3
 
 // bootstrap holds the content of a bootstrap response, which gives a new reader of a stream its snapshot, and the
@@ -34,7 +34,7 @@ func (b *bootstrap) size() uint64 {
 	return size
 }
 
-// buffer is the size of the buffer for the response.
+// buffer returns the size of the write buffer for the multipart response.
 func (b *bootstrap) buffer() int64 { return min(int64(b.size())+multipartOverhead, multipartBuffer) }
 
 // release releases both pages and their memory.

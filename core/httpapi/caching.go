@@ -19,8 +19,8 @@ type caching struct {
 	events []string // SSE
 }
 
-// neverStale forbids a cache to answer with an outdated response while the server fails. For
-// CloudFront the first directive is not enough.
+// neverStale holds the Cache-Control directives that forbid a cache to serve an expired response when the server fails.
+// CloudFront needs stale-if-error=0 in addition to must-revalidate.
 const neverStale = ", must-revalidate, stale-if-error=0"
 
 // cachings holds two sets of Cache-Control values: one for responses that anybody may read, and one for responses that
@@ -105,17 +105,17 @@ const cursorEpoch = 1728432000
 // cursors computes the cursors of live responses.
 type cursors struct{ now func() time.Time }
 
-// interval is the number of the current interval.
+// interval returns the number of whole periods of length cursorInterval that have passed since cursorEpoch.
 func (c cursors) interval() uint64 {
 	return uint64(max(0, c.now().Unix()-cursorEpoch)) / uint64(cursorInterval/time.Second)
 }
 
-// next returns the cursor to send to a client at the given stream position. The client argument is the cursor in its
-// request, or 0. The result is the number of the current interval, unless the client's cursor has already reached that
-// number; then it is a number above the client's cursor. With an unchanged cursor, the client could repeat its URL and
-// get the same response from a cache again.
+// next returns the Stream-Cursor value to send to a client at the given stream position. The client argument is the
+// cursor in the client's request, or 0. The result must be greater than that cursor. Otherwise the client could repeat
+// its URL, and get the same response from a cache again.
 //
-// In that case the result is the next number that isStop accepts. The accepted numbers depend only on the position, so
+// Normally the result is the number of the current interval. If the client's cursor has already reached that number,
+// the result is the next higher number that isStop accepts. The accepted numbers depend only on the position. So
 // clients with different cursors soon arrive at the same one, and a cache can collapse their requests.
 func (c cursors) next(client, position uint64) uint64 {
 	now := c.interval()

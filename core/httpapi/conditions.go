@@ -58,9 +58,9 @@ func ifMatch(head http.Header) (*stream.Condition, error) {
 	return streamCondition(tags), err
 }
 
-// streamCondition returns the condition that a stream's entity tag is one of the given tags. It returns nil for "*",
-// which only requires that the stream exists: a request for a missing stream fails anyway. Weak tags stay in the list,
-// but never match.
+// streamCondition converts the tags of an If-Match header into a condition: the stream's entity tag must be one of
+// them. Weak tags stay in the condition, but never match. It returns nil for no tags, and also for "*". That value only
+// requires that the stream exists, and a request for a missing stream fails anyway.
 func streamCondition(tags []string) *stream.Condition {
 	if tags == nil || tags[0] == stream.AnyTag {
 		return nil
@@ -73,8 +73,9 @@ func streamCondition(tags []string) *stream.Condition {
 	return &stream.Condition{Match: tags}
 }
 
-// versionOf converts the entity tag of a page (see pageTag) into the stream version that its reader saw. It succeeds
-// only for a strong tag of a page that ended at the tail.
+// versionOf converts the entity tag of a page (see pageTag) into the version that the stream had when the page was
+// read. This lets a client use a page's tag in If-Match. It returns false unless the tag is strong and the page ended
+// at the tail.
 func versionOf(tag string) (v stream.Version, ok bool) {
 	fields := strings.Split(strings.Trim(tag, `"`), ":")
 	if len(fields) < 3 || slices.Contains(fields[3:], "m") {
@@ -111,7 +112,8 @@ func attributesCondition(head http.Header) (*stream.Condition, error) {
 	return &stream.Condition{Match: match, NoneMatch: noneMatch}, nil
 }
 
-// headStatus sets the entity tag of a response to HEAD, and returns its status under the request's conditions.
+// headStatus sets the ETag header of a response to HEAD, and evaluates the request's conditions. It returns an error if
+// If-Match fails, 304 if If-None-Match matches, and otherwise 200.
 func headStatus(w http.ResponseWriter, r *http.Request, info *stream.Info) (int, error) {
 	tag := info.Version().Tag()
 	setETag(w.Header(), tag)
@@ -142,9 +144,11 @@ func resultTag(result *stream.Result) string {
 	return ""
 }
 
-// appendedTag returns the entity tag that a stream had right after an append, or "" if it is unknown. For a producer's
-// retry of an append that is already stored, it must not return the stream's current tag: the client's next conditional
-// append would then succeed although others have written since.
+// appendedTag returns the entity tag that a stream had right after an append, or "" if that tag is unknown.
+//
+// If the append is a producer's retry of one that is already stored, the result must be the tag after the original
+// append. With the stream's current tag, the client's next conditional append would succeed even though others have
+// written in between.
 func appendedTag(c *stream.Command, result stream.Result) string {
 	if isLateDuplicate(c, &result) {
 		return ""

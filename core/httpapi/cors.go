@@ -63,7 +63,8 @@ func preflight(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// maxFieldList bounds the header list that a preflight repeats.
+// maxFieldList is the maximum length, in bytes, of the list of header names that the response to a CORS preflight
+// copies from the request.
 const maxFieldList = 4 << 10
 
 // isFieldList reports whether text is a non-empty list of header names.
@@ -77,16 +78,16 @@ func isFieldList(text string) bool {
 	}) < 0
 }
 
-// writeOrigins decides which web pages may write. CORS alone does not stop writes from other origins: browsers send
-// simple requests without a preflight, and only hide the response from the web page. Clients without an Origin header
-// are not browsers and may write.
+// writeOrigins decides which web pages may write to the server. CORS alone does not stop writes from other origins: a
+// browser sends a simple request without a preflight, and then only hides the response from the web page. A client that
+// sends no Origin header is not a browser, so it may write.
 type writeOrigins struct {
 	protection *http.CrossOriginProtection
 	trusted    origins.Set
 }
 
-// newWriteOrigins allows writes from web pages of the server itself, of its public URL, and of the allowed origins. "*"
-// allows all.
+// newWriteOrigins allows writes from web pages with any of these origins: the server's own, that of the public URL, and
+// those in the allowed list. If the list contains "*", every origin may write.
 func newWriteOrigins(allowed []string, public string) writeOrigins {
 	if slices.Contains(allowed, AllOrigins) {
 		return writeOrigins{}

@@ -103,8 +103,9 @@ func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
 	return c, nil
 }
 
-// createBody sets the initial data. JSON data is stored differently from other data, so it needs the content type. For
-// a fork whose request names none, it looks up the type that the fork inherits from its source.
+// createBody sets c.Data to the stream's initial data from the request body. It needs the content type for that,
+// because JSON is stored differently from other data. A request that creates a fork may omit the content type.
+// createBody then looks up the type of the fork's source.
 func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error {
 	if len(b.data) == 0 {
 		return nil

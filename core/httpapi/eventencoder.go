@@ -58,11 +58,14 @@ func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 	})
 }
 
-// shared returns the SSE encoding of the given stream changes that all readers share, or nil if this client needs its
-// own. The shared encoding is usable only for a single change, and only if no bytes of a split character are held back,
-// the client reads neither records nor lines, and it has no cursor of its own. A change without data is never shared:
-// it may close a fork that has no bytes of its own, and the offset to send then has the incarnation of the fork's
-// source, which the shared encoding lacks.
+// shared returns the SSE encoding of the given stream changes that all readers share. It returns nil if this client
+// needs its own encoding, which is so in each of these cases:
+//   - there is more than one change;
+//   - bytes of an incomplete character are held back, before or after the change;
+//   - the client reads by record number or as NDJSON;
+//   - the client needs its own Stream-Cursor value;
+//   - the change has no data. Such a change may close a fork that has no bytes of its own. The offset to send then has
+//     the incarnation of the fork's source, which the shared encoding lacks.
 func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil
@@ -183,9 +186,9 @@ func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 	return out
 }
 
-// sharesCursor reports whether the client can use the Stream-Cursor value in the events that all readers share, which
-// is the number of the current time interval. It can if it has no cursor of its own, or if the current interval has
-// passed that cursor.
+// sharesCursor reports whether the client can use the Stream-Cursor value in the events that all readers share. That
+// value is the number of the current time interval. A client that needs a higher value has it in enc.cursor. Once the
+// current interval has passed enc.cursor, sharesCursor clears the field, and the client can share again.
 func (enc *eventEncoder) sharesCursor() bool {
 	if enc.cursor > 0 && enc.cursor < enc.frames.cursors.interval() {
 		enc.cursor = 0

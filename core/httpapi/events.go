@@ -50,8 +50,8 @@ func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	return nil
 }
 
-// openReader returns a live reader with its first page. The reader is nil after an error. It is also nil if the client
-// already knows that the stream is closed; the response has then been written.
+// openReader returns a live reader with its first page. It returns a nil reader and no error if the client is at the
+// end of a closed stream and already knows that. In that case openReader has written the response itself.
 func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) (*liveReader, *store.Page, error) {
 	if err := q.resume(r.Header); err != nil {
 		return nil, nil, err
@@ -136,8 +136,8 @@ func eventHeaders(head http.Header, cache []string, encoding sse.Encoding, page 
 	}
 }
 
-// serveEvents starts the live reader. It hijacks an HTTP/1.1 connection and returns, which frees net/http's
-// memory for it. Over HTTP/2 it returns after the last event.
+// serveEvents starts the live reader. Over HTTP/1.1 it hijacks the connection and returns while the reader continues,
+// so that net/http can free its memory for the connection. Over HTTP/2 it returns only after the last event.
 func (h *sseHandler) serveEvents(w http.ResponseWriter, r *http.Request, f *liveReader, page *store.Page) {
 	if r.ProtoMajor == 1 {
 		raw, err := h.conns.hijack(w)

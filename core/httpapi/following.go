@@ -113,9 +113,9 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 	return err
 }
 
-// admitList reads the list of streams from the request body, and charges the client for it. Streams that the client may
-// not read do not count against the limit on followed streams, but the memory for their error events is charged to the
-// memory budget for responses.
+// admitList reads the list of streams to follow from the request body, and charges the client for those streams. A
+// stream that the client may not read does not count against the limit on followed streams. But it needs memory until
+// its error event is sent, and that memory is charged to the budget for responses.
 func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	b := f.h.bodies.newBody(f.grant.Client)
 	defer b.release(true)
@@ -133,8 +133,9 @@ func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	return f.admit(r.Context(), f.list.Size())
 }
 
-// checkList parses a list and authorizes its streams. A long list takes milliseconds of CPU time, and even a client
-// without a credential can send one, so only a few long lists are checked at a time.
+// checkList parses the list of streams to follow, and authorizes each stream. A long list takes milliseconds of CPU
+// time, and even a client without a credential can send one. So the server checks only a few long lists at a time, and
+// the others wait.
 func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) error {
 	if b.mem.all > 0 { // the body is larger than freeBody
 		turn := f.h.listChecks.Claim(f.grant.Client, nil)
@@ -253,7 +254,8 @@ func (f *followRequest) load(ctx context.Context, page *store.Page) ([]byte, fun
 	return bytes.Join(parts, nil), mem.release, nil
 }
 
-// parseFollowList decodes one stream at a time, so that a long list is refused before it takes memory.
+// parseFollowList parses the JSON list of streams to follow. It decodes one entry at a time, so that it can refuse a
+// list that is too long before the whole list is decoded into memory.
 func parseFollowList(body []byte, bucket string) (starts []follow.Start, err error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
@@ -289,7 +291,7 @@ type member struct {
 	seen bool
 }
 
-// UnmarshalJSON implements json.Unmarshaler. Null leaves the default.
+// UnmarshalJSON implements json.Unmarshaler. A JSON null leaves m.text unchanged.
 func (m *member) UnmarshalJSON(text []byte) error {
 	if m.seen {
 		return errors.New("a member is given twice")

@@ -17,7 +17,7 @@ type frame struct {
 // encoder encodes a stream change for SSE. Its result is always a *frame.
 type encoder func(*stream.Event) any
 
-// frameEncoders encodes the frames that live readers share.
+// frameEncoders encodes each stream change as SSE events (a frame) that all live readers of the stream can share.
 type frameEncoders struct {
 	current, legacy [3]encoder // by sse.Encoding; legacy is for streams with legacy offsets
 	cursors         cursors
@@ -27,8 +27,9 @@ func newFrameEncoders(c cursors) *frameEncoders {
 	return &frameEncoders{current: newEncoders(c.interval, false), legacy: newEncoders(c.interval, true), cursors: c}
 }
 
-// newEncoders returns the encoder of each sse.Encoding. The control events that they produce have the number of the
-// current time interval as their Stream-Cursor value. If legacy is true, the events have legacy offsets.
+// newEncoders returns one encoder for each sse.Encoding. The interval function returns the number of the current time
+// interval, which the encoders put into control events as the Stream-Cursor value. If legacy is true, the events have
+// legacy offsets.
 func newEncoders(interval func() uint64, legacy bool) [3]encoder {
 	var encoders [3]encoder
 	for i := range encoders {

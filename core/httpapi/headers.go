@@ -143,9 +143,9 @@ func safeContentType(contentType string) string {
 	return stream.MediaType(contentType)
 }
 
-// runsScripts reports whether browsers run scripts in content of this type. Without a sandbox such scripts could read
-// and write all other streams. Any value with a comma is treated as such a type, because browsers use the type after
-// the comma.
+// runsScripts reports whether browsers may run scripts in content of this type. Such content must be served in a
+// sandbox, or its scripts could read and write all other streams. A content type with a comma always counts, because
+// browsers use the type after the comma.
 func runsScripts(contentType string) bool {
 	media := stream.MediaType(contentType)
 	return media == "text/html" || media == "text/xsl" ||

@@ -11,11 +11,12 @@ import (
 	"ursula/core/feed"
 )
 
-// A client queues its requests when its HTTP/2 connection has the maximum number of open HTTP/2 streams. A live read
-// keeps its HTTP/2 stream open for up to a minute, so live reads may use only some of them, and the rest stay free for
-// other requests.
+// An HTTP/2 connection has a limit on open HTTP/2 streams, and at that limit a client queues its further requests. A
+// live read keeps its HTTP/2 stream open for up to a minute. So live reads may use only a part of the limit, and the
+// rest stays free for other requests.
 const (
-	// MaxStreams is the SETTINGS_MAX_CONCURRENT_STREAMS that a server of a Handler must announce.
+	// MaxStreams is the limit on concurrent HTTP/2 streams (SETTINGS_MAX_CONCURRENT_STREAMS). An http.Server that
+	// serves a Handler must be configured with it.
 	MaxStreams = 2000
 
 	maxLiveStreams = 1800
@@ -23,8 +24,9 @@ const (
 	// Chromium opens at most 256 HTTP/2 streams, whatever the server announces.
 	maxChromiumLiveStreams = 250
 
-	// goAwayAfter is how long a connection refuses live reads before it sends GOAWAY. A client with a pool of
-	// connections would otherwise retry on this one forever, because it appears to have free HTTP/2 streams.
+	// goAwayAfter is the time, from the first live read that a connection refuses, after which a further refusal also
+	// sends GOAWAY. GOAWAY makes the client use another connection. Without it, a client with a connection pool would
+	// retry on this connection forever, because the connection appears to have free HTTP/2 streams.
 	goAwayAfter = 5 * time.Second
 )
 
@@ -36,14 +38,15 @@ type liveStreams struct {
 
 type liveStreamsKey struct{}
 
-// ConnContext is for http.Server.ConnContext. Without it, live reads can use up all concurrent requests that an HTTP/2
-// connection allows.
+// ConnContext adds a counter of live reads to a connection's context. Call it from http.Server.ConnContext. Without the
+// counter, live reads can use up all concurrent requests that an HTTP/2 connection allows.
 func ConnContext(ctx context.Context) context.Context {
 	return context.WithValue(ctx, liveStreamsKey{}, new(liveStreams))
 }
 
-// takeLiveStream counts a live read against the limit for its HTTP/2 connection, or returns feed.ErrTooManyWaiters. The
-// caller calls release on the result, which may be nil.
+// takeLiveStream counts a live read against the limit for its HTTP/2 connection. At the limit it returns
+// feed.ErrTooManyWaiters. When the read ends, the caller must call release on the result. The result is nil if no limit
+// applies, and release accepts that.
 func takeLiveStream(w http.ResponseWriter, r *http.Request) (*liveStreams, error) {
 	if r.ProtoMajor != 2 || isProxied(r.Header) {
 		return nil, nil

@@ -39,8 +39,8 @@ func (ids identities) set(head http.Header, info *stream.Info) {
 	}
 }
 
-// describeCreation sets the identity and the creation time, which distinguish a stream from others of the same name
-// and from its copies.
+// describeCreation sets the headers with a stream's identity and creation time. Together they let a client tell the
+// stream from other streams of the same name, and from copies of it.
 func (ids identities) describeCreation(head http.Header, info *stream.Info) {
 	ids.set(head, info)
 	head[hCreatedAt] = []string{time.UnixMilli(info.Created).UTC().Format("2006-01-02T15:04:05.000Z")}

@@ -19,11 +19,13 @@ type input struct {
 	where    string // hint for the error message: where the input is valid
 }
 
-// The TypeScript and Python clients have a handle object for each stream, and send the headers configured on it with
-// every request. They have no other way to send extension headers, and their documentation creates forks and sets TTLs
-// this way. To keep these clients working, reads of a stream ignore the headers meant for writes, and appends and
-// deletes ignore the headers meant for the create. A handle's query parameters are also sent with every request, so
-// writes ignore the parameters that limit reads.
+// Some routes ignore an input instead of refusing it, for the sake of the TypeScript and Python clients. These clients
+// have a handle object for each stream, and send the headers and query parameters configured on the handle with every
+// request. They have no other way to send extension headers, and their documentation creates forks and sets TTLs this
+// way. Therefore:
+//   - reads of a stream ignore the headers meant for writes;
+//   - appends and deletes ignore the headers meant for a create;
+//   - writes ignore the parameters that limit reads.
 const (
 	streamReads  = readStream | headStream
 	streamWrites = createStream | appendStream | deleteStream
@@ -100,8 +102,9 @@ func lookUp(table []input, name string) int {
 	return -1
 }
 
-// checkInputs refuses a request with a known header or parameter that would otherwise be silently ignored: one that has
-// no meaning there, is ambiguous, or does not parse. Handlers check the values.
+// checkInputs refuses a request in which a known header or query parameter would otherwise be silently ignored. That is
+// the case if the input has no meaning on this route, has conflicting values, or is malformed. The handlers validate
+// the values themselves.
 func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
 	on := routeOf(r, t)
 	if on == 0 {
@@ -124,8 +127,9 @@ func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
 	return nil
 }
 
-// reportIgnored sets a response header that lists the request headers or parameters that a write has ignored. It does
-// nothing for reads, because a cache may serve their responses to clients that sent other headers.
+// reportIgnored tells the client of a write which of its request headers or parameters were ignored. It lists their
+// names in the given response header. It does nothing for a read, because a cache may serve that response to clients
+// that sent other headers.
 func reportIgnored(response http.Header, header string, names []string, on routes) {
 	if names != nil && on&streamWrites != 0 {
 		slices.Sort(names)
@@ -157,8 +161,8 @@ func checkHeaders(response, request http.Header, on routes) error {
 // maxParameters is below the number of parameters at which package url discards a whole query.
 const maxParameters = 1000
 
-// checkParameters makes sure that URL.Query, which silently drops malformed pairs, will return each known parameter of
-// the request with exactly one value.
+// checkParameters refuses a query in which a known parameter is malformed, has conflicting values, or does not belong
+// on this route. The check is needed because handlers use URL.Query, which silently drops malformed pairs.
 func checkParameters(response http.Header, query string, on routes) error {
 	if query == "" {
 		return nil
@@ -193,8 +197,9 @@ func checkParameters(response http.Header, query string, on routes) error {
 	return nil
 }
 
-// parameterOf returns the index of the known parameter in a key=value pair, or -1. Some clients separate parameters
-// with semicolons, so it also checks the keys after a semicolon.
+// parameterOf returns the index in knownParameters of the key of a key=value pair, or -1 if the key is unknown. Some
+// clients separate parameters with ";" instead of "&". To detect that, parameterOf also checks each key that follows a
+// semicolon in the pair.
 func parameterOf(pair string) int {
 	for part := range strings.SplitSeq(pair, ";") {
 		key, _, _ := strings.Cut(part, "=")
@@ -224,8 +229,8 @@ func checkPosition(query url.Values, t target) error {
 	return nil
 }
 
-// checkPurge validates the purge parameter. It accepts "0" and "false" in any case, such as Python's "False", but only
-// the exact value "true".
+// checkPurge validates the purge parameter. Only the exact value "true" turns purging on. "0" and "false" turn it off,
+// and "false" may be in upper or lower case, as in Python's "False". Any other value is an error.
 func checkPurge(query url.Values) error {
 	if value := query.Get("purge"); query.Has("purge") && value != "true" && value != "0" && !strings.EqualFold(value, "false") {
 		return fmt.Errorf("%w: purge=%.20q is neither true nor false", errParameter, value)

@@ -15,9 +15,12 @@ import (
 	"ursula/core/stream"
 )
 
-// liveReader sends a stream to one SSE client: it reads and sends pages until it reaches the tail, and then sends the
-// changes that the change feed reports. While there is nothing to send, it sleeps (feed.Sleeper) and has no goroutine.
-// The goroutine that woke it owns its fields, except for timer, timerFired, hungUp and revoked.
+// liveReader sends a stream to one SSE client. It first reads and sends pages until it reaches the tail. Then it sends
+// the changes that the change feed reports.
+//
+// While there is nothing to send, the reader sleeps (see feed.Sleeper) and has no goroutine. Only the goroutine that
+// wakes the reader may use its fields. The exceptions are timer, timerFired, hungUp and revoked, which any goroutine
+// may use.
 type liveReader struct {
 	// The fields that relay uses come first, for CPU cache locality during a fan-out.
 	h           *sseHandler
@@ -51,8 +54,9 @@ func (r *liveReader) start(w wire, page *store.Page) {
 	go func() { r.sleepOrClose(r.run(r.h.tracker.stop, page)) }()
 }
 
-// sleepOrClose puts an idle reader to sleep, and closes one that is not idle. If new work arrives before the reader is
-// asleep, it does that work and tries again.
+// sleepOrClose ends a round of work. Its argument is the result of liveReader.run or liveReader.resume: true means that
+// the reader must wait for more data, and false that the connection must end. sleepOrClose puts the reader to sleep or
+// closes it accordingly. If new work arrives before the reader is asleep, it does that work and tries again.
 func (r *liveReader) sleepOrClose(idle bool) {
 	for ; idle; idle = r.resume() {
 		if r.sleep() {
@@ -68,8 +72,8 @@ func (r *liveReader) resume() (idle bool) {
 	return r.sendUnsent() && !r.handleSignals() && r.run(r.h.tracker.stop, nil)
 }
 
-// sleep parks the reader. If it returns true, the caller no longer owns the reader: another goroutine will wake it,
-// and may already have. It returns false if there is work to do.
+// sleep puts the reader to sleep until there is more work. It returns false if there already is work. After it has
+// returned true, the caller must not use the reader, because another goroutine may already have woken it.
 func (r *liveReader) sleep() bool {
 	return r.watch.Sleep(r, r.incarnation, r.enc.pos) && !(r.hasSignal() && r.watch.Rouse())
 }
@@ -200,9 +204,9 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 	return appendData(out, r.enc.encoding, parts, r.enc.next()), err
 }
 
-// appendMessages appends a data event with JSON messages. A single message may be much larger than a piece, so the
-// start of such an event is sent before the rest is read. If the rest cannot be read, the client drops the incomplete
-// event.
+// appendMessages appends an SSE data event with the page's JSON messages to out. A single message may be much larger
+// than a piece. To bound memory, appendMessages then sends the start of the event before it reads the rest of the page.
+// If that read fails, the client drops the incomplete event.
 func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
 	body := newPageBody(page, false)
 	for out = sse.AppendBegin(out, r.enc.next()); ; {

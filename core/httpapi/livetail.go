@@ -11,7 +11,7 @@ import (
 	"ursula/core/httpapi/writev"
 )
 
-// ended is the feed.Status of a connection that must end.
+// ended is an additional feed.Status, which liveReader.tail returns if the connection must end.
 const ended feed.Status = -1
 
 // tail sends the stream changes that the change feed has buffered, and returns feed.Idle when none is left. It returns
@@ -35,8 +35,9 @@ func (r *liveReader) tail(ctx context.Context) feed.Status {
 	}
 }
 
-// relay is the fast path, which handles nearly all wake-ups: it sends one event in its shared encoding without
-// blocking, and parks the reader again. It returns false if more work remains.
+// relay is the fast path, which handles nearly all wake-ups. It sends one change without blocking, as the SSE bytes
+// that all readers share, and puts the reader back to sleep. It returns false if the reader is still awake, and the
+// caller must do the remaining work.
 func (r *liveReader) relay() bool {
 	if r.direct == nil || r.hasSignal() {
 		return false
@@ -101,8 +102,9 @@ func (r *liveReader) hangUp() {
 	r.timer.Reset(0)
 }
 
-// revoke is called by the policy. The first call makes the timer fire, so that the reader ends between two events.
-// Later calls interrupt a send that is blocked on the client.
+// revoke is the callback that the access policy calls, repeatedly, after the client's permission is revoked. The first
+// call makes the timer fire, so that the reader ends between two events. Later calls interrupt a send that is blocked
+// on the client.
 func (r *liveReader) revoke() {
 	if !r.revoked.Swap(true) {
 		r.timer.Reset(0)
@@ -111,9 +113,11 @@ func (r *liveReader) revoke() {
 	}
 }
 
-// tick runs twice per heartbeat interval, and after a hang-up or a revocation. It sends a heartbeat if nothing was sent
-// since the previous tick. This way a send only clears a flag, and need not read the clock. It returns false if the
-// connection must end: it has reached its lifetime, the client has left, or the grant is revoked.
+// tick handles the reader's timer, which fires twice per heartbeat interval, and also after a hang-up or a revocation.
+// tick sends a heartbeat if nothing was sent since the previous tick. Thanks to this scheme, sending data only has to
+// clear r.silent, and need not read the clock.
+//
+// tick returns false if the connection must end: its lifetime is over, the client has left, or the grant is revoked.
 func (r *liveReader) tick() bool {
 	r.timerFired.Store(false)
 	left := time.Until(r.rotate)
@@ -134,7 +138,8 @@ func (r *liveReader) tick() bool {
 	return r.flush(sse.AppendOpenID(r.h.buffers.Get(0), r.enc.next()))
 }
 
-// askToReconnect tells the client to reconnect soon. It returns false.
+// askToReconnect sends the final SSE fields, which make the client reconnect soon at its current offset. It always
+// returns false, which its callers pass on to mean that the connection must end.
 func (r *liveReader) askToReconnect() bool {
 	r.flush(sse.AppendOpenID(append(r.h.buffers.Get(0), sse.Last...), r.enc.next()))
 	return false

@@ -89,8 +89,8 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	return err
 }
 
-// endOfRecords returns the offset after the last record that the given append result covers. It returns false if the
-// lookup fails or the stream no longer has that position.
+// endOfRecords looks up the offset at which the records of an append end, by their numbers in result.Records. It
+// returns false if the lookup fails, or if the stream no longer has that position.
 func (l *locator) endOfRecords(ctx context.Context, name stream.Name, result *stream.Result) (end stream.Offset, ok bool) {
 	if l.records == nil || ctx.Err() != nil {
 		return end, false

@@ -62,10 +62,12 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	return nil
 }
 
-// poll waits until the stream has data after the client's offset or is closed, and returns that page. It returns an
-// empty page at the timeout and when the server drains. Normally it reads first and then waits. If the client's offset
-// is probably the tail, it waits first, so that readers woken by the same change can share one read. Either way, the
-// page shows a state that the stream had during the request.
+// poll returns the page at the client's offset, as soon as the stream has data there or is closed. It returns an empty
+// page at the timeout, and when the server drains.
+//
+// Normally poll reads the stream first, and waits only if the page is empty. If the client's offset is probably the
+// tail, poll waits first, so that readers woken by the same change can share one read. Either way, the page shows a
+// state that the stream had during the request.
 func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time, name stream.Name, read store.ReadRequest) (*store.Page, error) {
 	last := !read.Now && h.isTail(name, read.From) && !h.awaitEvent(ctx, watch, timeout)
 	for {

@@ -46,8 +46,8 @@ type reservation struct {
 	transfer   *transfer // nil until the reservation exceeds freeBody
 }
 
-// transfer is the part of a reservation that other requests can access, in order to abort its upload or download and
-// free its memory.
+// transfer represents the upload or download for which a reservation holds memory. It is the only part of the
+// reservation that other requests may access. They use it to abort the upload or download when they need the memory.
 type transfer struct {
 	memory     *memory
 	all, large fair.Claim
@@ -62,10 +62,10 @@ type transfer struct {
 
 var errEvicted = fmt.Errorf("%w: other requests needed the memory of this one", store.ErrUnavailable)
 
-// interrupter is a transfer that another goroutine can end. Interrupt must not block.
+// interrupter is an upload or download that another goroutine can abort, to free its memory. Interrupt must not block.
 type interrupter interface{ Interrupt() }
 
-// interruptFunc is a function as an interrupter.
+// interruptFunc adapts a function to the interrupter interface.
 type interruptFunc func()
 
 // Interrupt calls f.
@@ -78,7 +78,8 @@ func (t *transfer) Evict() bool {
 	return t.evict()
 }
 
-// evict interrupts the transfer if it can be evicted, and reports whether it is evicted. The caller holds memory.mu.
+// evict aborts the upload or download, unless the transfer has no interrupter at the moment. It reports whether the
+// transfer has been evicted, by this call or an earlier one. The caller holds memory.mu.
 func (t *transfer) evict() bool {
 	if t.source != nil {
 		t.source.Interrupt()
@@ -88,7 +89,8 @@ func (t *transfer) evict() bool {
 	return t.evicted
 }
 
-// stop makes the transfer non-evictable. The caller holds memory.mu.
+// stop removes the transfer's interrupter, so that the transfer cannot be evicted, and no longer watches it for stalls.
+// It does not stop the upload or download. The caller holds memory.mu.
 func (t *transfer) stop() {
 	if t.element != nil {
 		t.memory.active.Remove(t.element)
@@ -96,8 +98,9 @@ func (t *transfer) stop() {
 	t.source, t.element = nil, nil
 }
 
-// reset sets the interrupter that an eviction calls, and removes the transfer from stall detection. It reports whether
-// the transfer has already been evicted.
+// reset replaces the interrupter that an eviction calls. With a nil interrupter, the transfer cannot be evicted. In
+// either case the transfer does not count as stalled until the next markProgress. reset reports whether the transfer
+// has already been evicted.
 func (t *transfer) reset(source interrupter) (evicted bool) {
 	t.memory.mu.Lock()
 	defer t.memory.mu.Unlock()
@@ -146,9 +149,10 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 	return err
 }
 
-// whileWaiting runs a blocking callback on behalf of a reservation, which must be larger than freeBody. Meanwhile the
-// reservation does not count as stalled. It can still be evicted in favour of a client that uses less memory, which
-// cancels the callback's context. The error is errEvicted or ctx.Err().
+// whileWaiting runs the wait callback, in which the request waits for the server and not for its client. So the
+// reservation does not count as stalled meanwhile. It can still be evicted in favour of a client that uses less memory.
+// An eviction cancels the callback's context, and whileWaiting then returns errEvicted. Otherwise it returns ctx.Err().
+// The reservation must be larger than freeBody.
 func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Context)) error {
 	evictable, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -161,12 +165,14 @@ func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Contex
 	return ctx.Err()
 }
 
-// evictionRounds is how many times one wait for memory looks for transfers to evict.
+// evictionRounds is the number of rounds into which a wait for memory is divided. Each round looks again for uploads or
+// downloads to evict.
 const evictionRounds = 4
 
-// await waits until the claim has grown by n bytes, and reports whether it has. The wait is divided into evictionRounds
-// rounds. Each round evicts stalled transfers at once. It evicts the transfers of clients that use more memory only
-// after a fifth of the round, because in a burst these soon finish by themselves.
+// await waits until n bytes have been added to the claim, and reports whether that happened. The wait is divided into
+// evictionRounds rounds. Each round begins by evicting stalled transfers. After a fifth of the round, await also evicts
+// transfers of clients that use more memory than this one. It delays that step because, in a burst of requests, those
+// transfers soon finish by themselves.
 func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	for i := 0; i < evictionRounds && ctx.Err() == nil; i++ {
 		m.evictStalled(n)
@@ -196,8 +202,9 @@ func (m *memory) evictStalled(n int64) {
 	}
 }
 
-// markProgress records that the transfer has made progress, and so is not stalled. If the source argument implements
-// interrupter, the transfer can be evicted from then on, by a call of its Interrupt method.
+// markProgress records that the upload or download has made progress, and so is not stalled. The source argument is
+// what the request may block on, usually its body or its connection. If source implements interrupter, other requests
+// may from now on evict the transfer by calling source.Interrupt.
 func (s *reservation) markProgress(source any) {
 	if s.all == 0 {
 		return
@@ -214,8 +221,8 @@ func (s *reservation) markProgress(source any) {
 	}
 }
 
-// endTransfer makes the transfer non-evictable until the next markProgress. It reports whether the transfer has been
-// evicted.
+// endTransfer protects the reservation from eviction until the next call of markProgress. It returns true if the
+// reservation has already been evicted.
 func (s *reservation) endTransfer() (evicted bool) { return s.transfer != nil && s.transfer.reset(nil) }
 
 // release returns all memory.

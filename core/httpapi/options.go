@@ -14,7 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Tails lets live readers wait. Watch returns feed.ErrTooManyWaiters at its limit.
+// Tails lets live readers wait at the tail of a stream for its next change. Watch returns feed.ErrTooManyWaiters if too
+// many readers are already waiting.
 type Tails interface {
 	Watch(stream.Name) (*feed.Watch, error)
 	WakeAll() // wakes all watches
@@ -33,18 +34,21 @@ type Options struct {
 	Changes follow.Feed  // for requests that follow many streams
 	Control http.Handler // serves requests below __ds; default: 404
 
-	// IsTail reports whether the given offset is probably the tail of an open stream, and Tails will be notified of the
-	// stream's next change. A long-poll from that offset then reads the stream after its wait instead of before, so
-	// that readers woken by one change can share a read. Default: always false.
+	// IsTail reports whether both of these hold:
+	//   - the given offset is probably the tail of an open stream;
+	//   - Tails will learn of the stream's next change.
+	//
+	// If they do, a long-poll from that offset waits first and reads the stream afterwards. That way, all readers that
+	// one change wakes can share a read. Default: always false.
 	IsTail func(name stream.Name, at stream.Offset) bool
 
 	// Level returns the cluster's feature version. It must not block. Default: the newest version that this build
 	// supports.
 	Level func() uint64
 
-	// Elsewhere forwards a request to another server. It gets all requests except reads of streams, and also the reads for
-	// which Reader or Tails return store.ErrElsewhere. If it returns an error, it must have written nothing. Default: no
-	// forwarding.
+	// Elsewhere forwards a request to another server. If it is set, the handler serves only reads of streams itself,
+	// and passes all other requests to Elsewhere. The handler also passes on a read for which Reader or Tails return
+	// store.ErrElsewhere. If Elsewhere returns an error, it must not have written a response. Default: no forwarding.
 	Elsewhere func(w http.ResponseWriter, r *http.Request) error
 
 	LongPoll  time.Duration // longest wait of a long-poll

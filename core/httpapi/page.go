@@ -30,8 +30,9 @@ func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
 // Interrupt makes writes to the client fail.
 func (set writeDeadline) Interrupt() { _ = set(time.Unix(1, 0)) }
 
-// finish is called after the last write of a response. If the response was evicted too late to interrupt that write,
-// finish clears the write deadline that the eviction set, so that the connection stays usable.
+// finish must be called after the last write of a response. An eviction interrupts a response by setting a write
+// deadline in the past. If that happened too late to interrupt the last write, finish clears the deadline, so that the
+// connection stays usable.
 func (set writeDeadline) finish(mem *reservation) {
 	if mem.endTransfer() {
 		_ = set(time.Time{})
@@ -62,9 +63,9 @@ func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) 
 	return s, nil
 }
 
-// loadEvents is the variant of pageWriter.load for SSE. If maxRecords is not 0, the whole page is encoded at once,
-// which needs three times the page's size in memory. loadEvents reserves that much if the page is larger than a piece,
-// which happens only if it is a single large record.
+// loadEvents does what pageWriter.load does, for a page that is sent as SSE events. If maxRecords is not 0, the whole
+// page is encoded at once, which needs three times the page's size in memory. loadEvents reserves this extra memory
+// only for a page that is larger than a piece. Such a page consists of a single large record.
 func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
 	mem, err := p.load(ctx, client, page)
 	if size := page.Next - page.From; err == nil && maxRecords > 0 && size > store.PieceBytes {

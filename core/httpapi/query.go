@@ -123,7 +123,8 @@ func (q *query) setLimit(value string) error {
 	return nil
 }
 
-// setTimeout accepts any number. A long-poll waits for at least a millisecond, and never longer than the server's timeout.
+// setTimeout parses the timeout_ms parameter. It does not refuse a number for being too small or too large: a long-poll
+// waits for at least a millisecond, and never longer than the server's own timeout.
 func (q *query) setTimeout(value string) error {
 	ms, err := number(value, "timeout_ms")
 	q.timeout = time.Duration(min(max(ms, 1), math.MaxInt32)) * time.Millisecond

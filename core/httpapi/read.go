@@ -143,7 +143,7 @@ func (h *readHandler) checkPage(w http.ResponseWriter, r *http.Request, page *st
 	return err
 }
 
-// describe sets the headers of a catch-up response.
+// describe sets the response headers of a catch-up read: the page's position, Cache-Control and the entity tag.
 func (h *readHandler) describe(head http.Header, r *http.Request, page *store.Page, q *query) {
 	setPosition(head, page)
 	describeStart(head, &page.Info, q)
@@ -200,8 +200,8 @@ func setRetainedOffset(head http.Header, info *stream.Info) {
 	head[hRetainedOffset] = []string{info.At(info.First).String()}
 }
 
-// describeStart tells a client that reads from offset -1 where its response begins. Other reads do not get the header,
-// because a later trim would make it wrong in their cached responses.
+// describeStart sets Stream-Retained-Offset for a read from offset -1, to tell the client at which offset the response
+// begins. Other reads do not get the header, because a later trim would make it wrong in their cached responses.
 func describeStart(head http.Header, info *stream.Info, q *query) {
 	if q.earliest() {
 		setRetainedOffset(head, info)
@@ -211,7 +211,8 @@ func describeStart(head http.Header, info *stream.Info, q *query) {
 // earliest reports whether q reads from offset -1, which is also the default.
 func (q *query) earliest() bool { return !q.explicit && !q.now && q.records.by == byOffset }
 
-// relative reports whether the start of q depends on what the stream retains.
+// relative reports whether a trim can move the position at which q starts. That is so for a read from offset -1, and
+// for a read of the last records (tail_records) without an explicit offset.
 func (q *query) relative() bool { return q.earliest() || q.records.by == fromTail && !q.explicit }
 
 // followRetention runs a read, and retries it if a concurrent trim removed its start. This applies only to reads whose

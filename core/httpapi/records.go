@@ -30,7 +30,7 @@ type recordError struct {
 
 func (e *recordError) Unwrap() error { return e.error }
 
-// explain sets the headers with the range of retained records.
+// explain sets the headers that tell the client which record numbers the stream currently has.
 func (e *recordError) explain(head http.Header) {
 	advertise(head, tokenRecords)
 	setUint(head, hRecordFirst, e.info.FirstRecord)
@@ -178,7 +178,8 @@ func (q *query) checkRecords() error {
 	return nil
 }
 
-// in returns the number of the first record that the query selects in the given stream.
+// in returns the number of the record at which the query starts to read the given stream. It fails if that record has
+// been trimmed or is beyond the tail.
 func (r *recordQuery) in(info *stream.Info) (uint64, error) {
 	first := info.FirstRecord
 	switch {
@@ -265,8 +266,8 @@ func describeRecords(head http.Header, page *store.Page, q *query, count uint64)
 	}
 }
 
-// recordsOf returns a copy of a page's bytes. Unless maxRecords is 0, it stops after the piece in which that many
-// records are complete.
+// recordsOf reads a page piece by piece, and returns a copy of its bytes. If maxRecords is not 0, it reads no further
+// piece once it has that many complete records. The result may contain more than maxRecords records.
 func recordsOf(ctx context.Context, page *store.Page, maxRecords uint64) (all []byte, _ error) {
 	if maxRecords == 0 {
 		all = make([]byte, 0, page.Next-page.From)

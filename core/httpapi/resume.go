@@ -15,7 +15,8 @@ type resumeAdvisor struct {
 	public  publicURL
 }
 
-// goneOffsetError is stream.ErrForeignOffset with the offset at which the client can resume.
+// goneOffsetError is the error for an offset that belongs to another stream, such as a deleted one of the same name
+// (stream.ErrForeignOffset). It adds the offset at which the client can resume.
 type goneOffsetError struct{ resume stream.Offset }
 
 func (e goneOffsetError) Error() string {
@@ -62,7 +63,8 @@ func (a *resumeAdvisor) suggestBootstrap(w http.ResponseWriter, r *http.Request,
 	head["Link"] = []string{"<" + a.public.base(r) + t.subresource(partBootstrap, "", tokenQuery(r)) + `>; rel="alternate"`}
 }
 
-// explainTrimmed sets Stream-Next-Offset to the given earliest retained offset, if err reports trimmed data.
+// explainTrimmed tells a client that asked for trimmed data where it can continue. It sets Stream-Next-Offset to first,
+// the earliest retained offset. It does nothing for other errors.
 func explainTrimmed(head http.Header, err error, first stream.Offset) {
 	if isTrimmed(err) {
 		head["Cache-Control"] = noStore

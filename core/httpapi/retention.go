@@ -16,7 +16,7 @@ type retentionHandler struct {
 	locator *locator
 }
 
-// serve serves PUT of a stream's first retained offset, which trims the data before it.
+// serve serves a PUT that trims a stream. The URL names the first offset or record to keep.
 func (h *retentionHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPut {
 		return notAllowed(w, "PUT, OPTIONS")

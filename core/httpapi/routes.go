@@ -37,7 +37,7 @@ const (
 
 	allRoutes routes = 1<<iota - 1
 
-	// positioned routes have an offset or a record in their URL.
+	// positioned is the set of routes whose URL can name a position in the stream, as an offset or a record number.
 	positioned = getSnapshot | putSnapshot | deleteSnapshot | putRetention
 )
 

@@ -11,16 +11,17 @@ import (
 )
 
 const (
-	// evictInterval is how long an evicted live read has to end by itself. Then its writes fail.
+	// evictInterval is the time that an evicted live read gets to end cleanly. After that time, its writes are made to
+	// fail.
 	evictInterval = 500 * time.Millisecond
 
 	// slotWait bounds the wait for an evicted live read to end.
 	slotWait = 5 * time.Second
 )
 
-// slot is a live read's share of the server's limit on live reads. At the limit, a read can be evicted in favour of
-// another client. It then ends in the same way as when its permission is revoked, and its client reconnects at its last
-// offset.
+// slot is what one live read holds of the server's limit on live reads. When that limit is reached, a read can be
+// evicted to make room for another client's read. An evicted read ends as if its permission were revoked, and its
+// client reconnects at its last offset.
 type slot struct {
 	claim   fair.Claim
 	evicted atomic.Bool
@@ -30,8 +31,8 @@ type slot struct {
 	released bool
 }
 
-// newSlot returns a slot that holds no units of the budget yet. It modifies the grant, so that grant.Watch also reports
-// an eviction, and grant.End releases the slot.
+// newSlot returns an empty slot in the given budget; slot.take fills it. newSlot also changes the grant in two ways:
+// grant.Watch reports an eviction of the slot as a revocation, and grant.End releases the slot.
 func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	s := new(slot)
 	s.claim = of.Claim(grant.Client, s)
@@ -52,8 +53,8 @@ func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	return s
 }
 
-// take adds n units to the slot. If none are free, it evicts live reads of a client that holds more units than this
-// one.
+// take adds n units of the budget to the slot, and reports whether it succeeded. If too few units are free, it evicts
+// live reads of clients that hold more units than this slot's client, and waits up to slotWait for them to end.
 func (s *slot) take(ctx context.Context, n int) bool {
 	if s.claim.TryGrow(int64(n)) {
 		return true

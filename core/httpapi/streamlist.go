@@ -79,7 +79,8 @@ func (h *streamLister) serve(w http.ResponseWriter, r *http.Request, t target) e
 	return writeJSON(w, list)
 }
 
-// anySuffix turns a prefix into the pattern of all names that begin with it.
+// anySuffix is the wildcard for any text. A prefix followed by anySuffix is the pattern for all stream names with that
+// prefix, which the access policy is asked about.
 const anySuffix = "**"
 
 // entryOf returns the JSON object that describes a stream in a listing.

@@ -37,8 +37,9 @@ const (
 	partBuckets     = "buckets"      // of the server
 )
 
-// streamParts are the subresources at the end of a stream's path. They are not allowed as stream names after an
-// affinity key, where /{bucket}/{key}/{name} would be ambiguous.
+// streamParts are the names of a stream's subresources, which follow the stream's name in a URL. A stream with an
+// affinity key cannot have one of these names. For example, /{bucket}/a/snapshot would otherwise mean both the snapshot
+// of stream "a" and the stream "snapshot" with the affinity key "a".
 var streamParts = []string{partSnapshot, partRetention, partBootstrap, partAttributes, partBatch, partTransaction}
 
 const (

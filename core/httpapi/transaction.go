@@ -106,8 +106,9 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 	return nil
 }
 
-// operations decodes a transaction's body, and reserves three times the body's size for the result. It stops as soon
-// as there are more than maxOperations, because tiny operations take thirty times their size when decoded.
+// operations decodes a transaction's body into its appends. It reserves memory of three times the body's size for them.
+// A tiny operation needs thirty times its size once decoded, so decoding stops as soon as there are more than
+// maxOperations.
 func (b *body) operations(ctx context.Context) (all []transactionAppend, err error) {
 	if size := int64(len(b.data)); size > freeBody {
 		if err := b.mem.growTo(ctx, b.mem.all+3*size); err != nil {
@@ -133,8 +134,9 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 	return all, nil
 }
 
-// expect reads the given JSON tokens from d, and fails on any other; a nil token stands for the end of the input. The
-// list argument names the only field of the expected object, for the error message.
+// expect reads the given JSON tokens from d, and fails on any other token. A nil token stands for the end of the input.
+// The input should be an object with a single array field. The list argument is the name of that field, and is used
+// only in the error message.
 func expect(d *json.Decoder, list string, tokens ...json.Token) error {
 	for _, want := range tokens {
 		token, err := d.Token()
@@ -169,8 +171,8 @@ type producer struct {
 	Seq   uint64 `json:"producer_seq"`
 }
 
-// command returns the append without its data. t is the target of the request, which names the bucket and the affinity
-// key.
+// command converts the operation into an append command that has no data yet. t is the target of the transaction's
+// request, which supplies the bucket and the affinity key of the stream's name.
 func (o *transactionAppend) command(t target) (c stream.Command, err error) {
 	if strings.Contains(o.Stream, "/") {
 		return c, fmt.Errorf("%w: a slash in %.80q", stream.ErrName, o.Stream)
@@ -217,7 +219,7 @@ func (o *transactionAppend) check() error {
 	return nil
 }
 
-// store adds the stored form of the payload to dst.
+// store appends the payload to dst, converted to the form in which the stream stores it.
 func (o *transactionAppend) store(dst []byte) ([]byte, error) {
 	if stream.IsJSON(o.ContentType) {
 		return stream.FrameJSON(dst, o.Payload, false)

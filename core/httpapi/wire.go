@@ -62,7 +62,8 @@ type sseConns struct {
 	random  func(n int) int
 }
 
-// lifetime returns the age at which an SSE connection ends. It varies, so that clients do not reconnect together.
+// lifetime returns how long a new SSE connection may stay open. The result is s.rotate, reduced at random by up to a
+// tenth, so that clients do not all reconnect at the same time.
 func (s *sseConns) lifetime() time.Duration {
 	age := s.rotate
 	if spread := int(age / 10 / time.Millisecond); spread > 0 {

@@ -47,9 +47,9 @@ const (
 	// then for Scope, and counts only once against the client's limits.
 	Scope Operation = "scope"
 
-	// Follow is a request to follow a list of streams on one SSE connection; its name is "bucket/". It grants access to
-	// no stream: each stream gets its own Allow call, on a request marked by Further. It needs no credential, but
-	// refuses an invalid one.
+	// Follow is a request to follow a list of streams on one SSE connection; its name is "bucket/". Follow alone gives
+	// access to no stream: each stream in the list is authorized by its own Allow call (see Further). A request without
+	// a credential is allowed, but one with an invalid credential is refused.
 	Follow Operation = "follow"
 
 	// Administer is any request to the admin port; its name is the URL's path.
@@ -69,13 +69,15 @@ type Policy interface {
 
 type furtherKey struct{}
 
-// Further marks r for the additional Allow calls that a long request makes after its first. These calls do not count
-// against the client's limits, and their grants need no Watch, because the caller asks again before it sends more.
+// Further returns a copy of r that is marked as already counted. A long request uses the copy for each Policy.Allow
+// call after its first. These calls do not count against the client's limits. Their grants need no Watch, because the
+// caller calls Allow again before it sends more data.
 func Further(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), furtherKey{}, true))
 }
 
-// IsFurther reports whether r was marked by the function Further.
+// IsFurther reports whether r was returned by Further, which means that the policy has already been asked about this
+// request.
 func IsFurther(r *http.Request) bool { return r.Context().Value(furtherKey{}) != nil }
 
 // AllowAll allows everything.
@@ -92,33 +94,36 @@ type Grant struct {
 	Signed  bool      // the credential is the token of a signed URL, for a stream or a prefix
 	Done    func()    // releases the request's share of a concurrency limit; nil: there is none
 
-	// Client identifies the client that is charged for the request's share of the server's resources. A policy leaves it
-	// empty if it does not know, and httpapi.Ask then uses the address.
+	// Client is the name under which the request is charged for the server's shared resources. A policy leaves it empty
+	// if it does not know the client. httpapi.Ask then fills in a name based on the client's network address.
 	Client string
 
-	// Subscriptions are the ids that the client may use, and prefixes of ids followed by "*". Nil is every id.
-	// They must not be modified, and are valid for the operation Scope only.
+	// Subscriptions lists the subscription ids that the client may use. An entry that ends in "*" stands for all ids
+	// with that prefix. A nil slice allows every id. The field is meaningful only in a grant for the operation Scope,
+	// and must not be modified.
 	Subscriptions []string
 
-	// Watch registers a callback for the revocation of a read that may take long. It is nil if the permission cannot be
-	// revoked. Starting a few seconds after a revocation, the policy runs the callback about once a second, until stop
-	// is called. The calls do not overlap, must not block, and are over when stop returns. If live is true, reaching
-	// Grant.Until also counts as a revocation.
+	// Watch registers a callback that ends a long read when its permission is revoked. Watch is nil if the permission
+	// cannot be revoked. If live is true, reaching Grant.Until also counts as a revocation.
+	//
+	// The policy first runs the callback a few seconds after the revocation, and then about once a second until stop is
+	// called. The calls do not overlap and must not block. No call is running once stop has returned.
 	Watch func(live bool, revoked func()) (stop func())
 
-	// Follow sets how many streams the request follows on its SSE connection. They count against the client's limit
-	// until Done is called. Raising the number may fail with an error that wraps a *Throttled, which leaves the number
-	// unchanged. Follow is nil if there is no limit.
+	// Follow reports to the policy how many streams the request now follows on its SSE connection. These streams count
+	// against the client's limit until Done is called. If a higher number would exceed that limit, Follow keeps the old
+	// number and returns an error that wraps a *Throttled. Follow is nil if there is no limit.
 	Follow func(streams int) error
 
-	// Notify registers a callback for a request that follows a list of streams. The policy runs the callback within a
-	// few seconds after the client's permission to read any of them may have changed. As with Watch, the calls do not
-	// overlap, must not block, and are over when stop returns. Notify is nil if the permissions cannot change.
+	// Notify registers a callback that tells a request to check its permissions again. It is for requests that follow a
+	// list of streams. When the client's permission to read any of these streams may have changed, the policy runs the
+	// callback within a few seconds. The calls do not overlap and must not block. No call is running once stop has
+	// returned. Notify is nil if the permissions cannot change.
 	Notify func(changed func()) (stop func())
 }
 
-// End calls Done. The caller of Allow calls End exactly once: when the response has ended, or immediately if the grant
-// is for an additional stream that the request names.
+// End calls g.Done if it is set. The caller of Policy.Allow must call End exactly once, normally when the response has
+// ended. A grant for an additional stream that the request names, such as a fork's source, is ended immediately.
 func (g Grant) End() {
 	if g.Done != nil {
 		g.Done()

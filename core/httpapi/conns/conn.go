@@ -32,8 +32,8 @@ type Conn struct {
 	lingering atomic.Bool
 }
 
-// usedBonus is how much longer a connection that has served requests may stay idle before eviction, compared with one
-// that has served none.
+// usedBonus makes the listener evict unused connections before those that have served a request. MarkIdle adds it to
+// the time at which a connection became idle, so that the connection appears to have been idle for less time.
 const usedBonus = 10 * time.Second
 
 // MarkIdle records that the server waits for the next request. The connection may be
@@ -44,8 +44,8 @@ func (c *Conn) idleSince(moment time.Time) {
 	c.state.CompareAndSwap(active, max(1, int64(moment.Sub(c.listener.began))))
 }
 
-// MarkActive records the arrival of a request. It returns false if the connection was already closed, or is being
-// closed to make room for another.
+// MarkActive records the arrival of a request. It returns false if the connection is already closed, or if the listener
+// is closing it to make room for another connection.
 func (c *Conn) MarkActive() bool {
 	for {
 		state := c.state.Load()
@@ -119,7 +119,7 @@ func (c *Conn) hasUnread() (unread bool) {
 
 type contextKey struct{}
 
-// Context is for http.Server.ConnContext. From needs it.
+// Context stores the connection in ctx, where the function From finds it. Call it from http.Server.ConnContext.
 func Context(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, contextKey{}, Of(conn))
 }
@@ -130,9 +130,9 @@ func From(ctx context.Context) *Conn {
 	return c
 }
 
-// Charge attributes the connection to the client of its current request. It returns false if the connection was
-// accepted above the connection limit and no room can be made for it; the server must then refuse the request. c may be
-// nil.
+// Charge records which client sent the connection's current request, so that the connection counts as that client's. If
+// the connection was accepted above the connection limit, Charge tries to make room for it. It returns false if that
+// fails, and the server must then refuse the request. c may be nil.
 func (c *Conn) Charge(client string) bool {
 	if c == nil {
 		return true
@@ -151,8 +151,9 @@ func (c *Conn) Charge(client string) bool {
 	return !c.spare.Load() || c.listener.promote(c, client)
 }
 
-// MarkRefused records that a request was refused before its client was identified. If no earlier request identified a
-// client either, the connection is evicted before those that still wait for their first request. c may be nil.
+// MarkRefused records that a request was refused before its client was identified. The listener then evicts this
+// connection before connections that are still waiting for their first request. MarkRefused does nothing if an earlier
+// request on the connection has identified a client. c may be nil.
 func (c *Conn) MarkRefused() {
 	if c != nil && c.client.Load() == nil {
 		c.refused.Store(true)
@@ -175,7 +176,9 @@ func (c *Conn) Client() string {
 // another.
 const displacedWait = time.Second
 
-// displace ends an active connection. To its server it looks as if the client had left.
+// displace closes a connection to make room for another one, even if a request is in progress. It closes the reading
+// side first, so to the HTTP server it looks as if the client had left. It closes the whole connection after
+// displacedWait.
 func (c *Conn) displace() {
 	c.displaced.Store(true)
 	_ = c.CloseRead()

@@ -21,15 +21,15 @@ type Options struct {
 	// for each new connection, and its result may change.
 	Max func() int
 
-	// KeepUsed is how long a connection is not evicted after a request, because its client
-	// may be sending the next one. At most 10 s.
+	// KeepUsed is how long after a request the connection is protected from eviction, because its client may already be
+	// sending the next request. Values above 10 s count as 10 s.
 	KeepUsed time.Duration
 
 	// Refusal is the complete HTTP response to a connection above the limit.
 	Refusal []byte
 
-	// Spare accepts up to MaxRefused connections above the limit instead of sending Refusal. The server must then call
-	// Conn.Charge for each request.
+	// Spare makes the listener accept up to MaxRefused connections above the limit, instead of sending Refusal. The
+	// HTTP server must then call Conn.Charge for each request, which decides whether such a connection may stay.
 	Spare bool
 
 	Log *slog.Logger // nil discards
@@ -79,8 +79,8 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// recover waits before the next attempt. It closes an idle connection, because the
-// process may have run out of file descriptors.
+// recover handles a failed Accept. It closes an idle connection, because the process may have run out of file
+// descriptors. Then it waits for the given pause before Accept is tried again.
 func (l *Listener) recover(err error, pause time.Duration) {
 	l.options.Log.Warn("cannot accept connections", "error", err, "pause", pause)
 	l.evict()
@@ -154,7 +154,7 @@ func (l *Listener) remove(c *Conn) {
 	l.conns = l.conns[:last]
 }
 
-// Stats are counts of a listener.
+// Stats holds the connection statistics of a Listener.
 type Stats struct {
 	Open    int           // connections
 	Evicted stats.Counter // connections that others have replaced since the start
@@ -170,8 +170,8 @@ func (l *Listener) Stats() Stats {
 	return s
 }
 
-// searchLimit limits how many connections one search examines. With more connections, a search finds one that has been
-// idle for long, but not necessarily the longest.
+// searchLimit is the most connections that one search for a connection to evict examines. If more are open, the search
+// may miss the one that has been idle for longest.
 const searchLimit = 256
 
 // evictTries limits the retries when the chosen connection becomes active before it can be closed.
@@ -193,8 +193,9 @@ func (l *Listener) evict() bool {
 	return false
 }
 
-// longestIdle returns the examined connection that has been idle for longest, or nil. Each search continues where the
-// last one ended, so that all connections are examined eventually.
+// longestIdle examines up to searchLimit connections, and returns the one that has been idle for longest. It returns
+// nil if none may be evicted. Each call continues where the last one ended, so that all connections are examined
+// eventually.
 func (l *Listener) longestIdle() (found *Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -209,16 +210,17 @@ func (l *Listener) longestIdle() (found *Conn) {
 	return found
 }
 
-// MaxRefused is the highest number of open connections that were refused. A listener needs that many file descriptors
-// in addition to Options.Max.
+// MaxRefused is the most connections that a listener keeps open above its limit, either to send them Options.Refusal or
+// as spare connections. A listener needs that many file descriptors in addition to Options.Max.
 const MaxRefused = 32
 
-// refusalWait bounds the time in which a refused client sends its request, and then the
-// time in which it reads the response.
+// refusalWait is how long the listener waits for a refused client to send its request. The client then gets the same
+// time again to read the response.
 const refusalWait = time.Second
 
-// refuse sends Options.Refusal in the background. If MaxRefused refused connections are open, it closes the oldest,
-// whose client is the least likely to still send a request.
+// refuse sends Options.Refusal to the client, and closes the connection, in the background. At most MaxRefused such
+// connections may be open. To stay within that number, refuse first closes the oldest one, whose client is the least
+// likely to still send a request.
 func (l *Listener) refuse(c *net.TCPConn) {
 	oldest := &l.refused[l.countRefusal()%MaxRefused]
 	if *oldest != nil {

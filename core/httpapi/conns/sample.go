@@ -8,7 +8,8 @@ import (
 	"ursula/core/base/fair"
 )
 
-// sample is a sample of a listener's connections. It decides which of them to evict when the limit is reached.
+// sample holds up to searchLimit of a listener's connections. At the connection limit, the listener chooses the
+// connection to evict from such a sample.
 type sample struct {
 	now      int64 // nanoseconds since the listener's start, as in Conn.state
 	keepUsed time.Duration
@@ -45,9 +46,11 @@ func (l *Listener) takeSample() *sample {
 	return s
 }
 
-// expendable returns the idle connections that may be closed, in eviction order. A connection qualifies if it has been
-// idle for the duration usedBonus. It qualifies after only s.keepUsed if its client has many connections: more than the
-// floor argument, and at least half as many as the client with the most.
+// expendable returns the idle connections that may be closed, in the order in which to close them. A connection
+// qualifies in either of two cases:
+//   - it has been idle for at least usedBonus;
+//   - it has been idle for at least s.keepUsed, and its client has many connections. "Many" means more than the floor
+//     argument, and at least half as many as the client with the most.
 func (s *sample) expendable(floor int) (order []*Conn) {
 	_, largest := s.clients.Largest()
 	var found []idleConn
@@ -66,8 +69,9 @@ func (s *sample) expendable(floor int) (order []*Conn) {
 	return order
 }
 
-// ofLargestUser returns a connection of the client with the most connections, preferably an idle one. It returns nil
-// unless that client has at least two more connections than the given client.
+// ofLargestUser returns a connection of the client that has the most connections, preferably an idle one. The caller
+// wants to give its place to the client named by the other argument. That is fair only if the largest client has at
+// least two connections more, so otherwise ofLargestUser returns nil.
 func (s *sample) ofLargestUser(other string) *Conn {
 	first, count := s.clients.Largest()
 	if count <= s.clients.Count(other)+1 {
@@ -81,11 +85,15 @@ func (s *sample) ofLargestUser(other string) *Conn {
 	return first
 }
 
-// evictionOrder returns the connections that may be evicted for a new one whose client is still unknown, in order:
-// connections that were already refused or displaced, then idle ones that s.expendable selects, and then unidentified
-// ones. Among the last, the oldest from the address with the most connections goes first. Unidentified connections
-// count as one client when compared with other clients. So a flood of new connections mostly evicts its own, and takes
-// only idle connections from other clients.
+// evictionOrder returns the connections that may be closed to make room for a new one, whose client is still unknown.
+// The order is:
+//   - connections that were refused, or that the listener is already closing;
+//   - the idle connections that s.expendable selects;
+//   - the other connections in spares and s.unidentified. Those from the address with the most of them come first, and
+//     among these the oldest.
+//
+// When s.expendable compares clients, the last group counts as one client. So a flood of new connections mostly evicts
+// its own connections, and takes only idle ones from other clients.
 func (s *sample) evictionOrder(spares []*Conn) []*Conn {
 	var refused, waiting []*Conn
 	byAddress := make(map[string]int)

@@ -2,9 +2,10 @@ package conns
 
 import "slices"
 
-// admitSpare accepts a connection even if the limit is reached, because its client is unknown until it sends a request.
-// A connection above the limit is called spare. admitSpare closes another connection only if l.spares is full, or if
-// the limit was lowered.
+// admitSpare accepts a connection even if the limit is reached. The listener cannot yet decide whether the connection
+// deserves a place, because its client is unknown until it sends a request. A connection above the limit is called
+// spare, and is kept in l.spares. admitSpare closes another connection only if l.spares is full, or if the limit was
+// lowered.
 func (l *Listener) admitSpare(c *Conn) {
 	for l.Stats().Open > l.limit() {
 		if !l.evictExpendable() {
@@ -28,7 +29,8 @@ func (l *Listener) addSpare(c *Conn) bool {
 	return true
 }
 
-// evictForSpare closes one connection, to make room for a new one, unless l.spares has a free element by now.
+// evictForSpare closes one connection to make room for a new one. It does nothing if a place in l.spares has become
+// free in the meantime.
 func (l *Listener) evictForSpare() {
 	l.mu.Lock()
 	s, spares := l.takeSample(), l.spares
@@ -53,8 +55,8 @@ func (l *Listener) evictForSpare() {
 	}
 }
 
-// evictExpendable closes an idle connection of a client that has many, or one that has long been idle. It reports
-// whether there was one.
+// evictExpendable closes one idle connection, and reports whether it found one to close. The connection must have been
+// idle for a long time, or belong to a client with many connections (see sample.expendable).
 func (l *Listener) evictExpendable() bool {
 	l.mu.Lock()
 	s := l.takeSample()
@@ -69,8 +71,10 @@ func (l *Listener) evictExpendable() bool {
 }
 
 // promote moves a connection from above the limit (l.spares) to within it (l.conns), and reports whether it succeeded.
-// If l.conns is full, it tries to take the place of a connection whose client is unknown, then of an idle one that
-// sample.expendable selects, and finally of one whose client has more connections than the given client.
+// If l.conns is full, c takes the place of another connection. promote tries these in order:
+//   - a connection whose client is unknown;
+//   - an idle connection that sample.expendable selects;
+//   - a connection of a client that has at least two connections more than the given client.
 func (l *Listener) promote(c *Conn, client string) bool {
 	if l.takeSlot(c, client, false) {
 		return true
@@ -86,10 +90,10 @@ func (l *Listener) promote(c *Conn, client string) bool {
 	return false
 }
 
-// takeSlot moves c from l.spares to l.conns. If l.conns is full, another connection moves to l.spares in exchange, so
-// the number of open descriptors is unchanged. It prefers a connection whose client is unknown, which stays usable in
-// l.spares. Otherwise, and only if displace is true, it picks a connection of the client with the most connections, and
-// closes it.
+// takeSlot moves c from l.spares to l.conns, and reports whether it succeeded. If l.conns is full, c swaps places with
+// another connection, so the number of open descriptors is unchanged. The other connection is:
+//   - preferably one whose client is unknown. It stays usable in l.spares;
+//   - otherwise one of the client with the most connections. It is then closed. This requires that displace is true.
 func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 	limit := l.limit()
 	l.mu.Lock()

@@ -60,8 +60,9 @@ type Options struct {
 	// TLS says that clients connect by HTTPS.
 	TLS bool
 
-	// Proxied says that requests are forwarded by other nodes, so their Host header can be trusted: the forwarding node
-	// sets it to the address at which the client reached that node (see Arrival).
+	// Proxied says that this handler gets its requests from other nodes, which forward them. The Host header can then
+	// be trusted, because the forwarding node sets it to the address at which the client reached that node (see
+	// Arrival).
 	Proxied bool
 
 	Log *slog.Logger // of the server's own failures; nil discards
@@ -96,8 +97,7 @@ func routes() []route {
 	}
 }
 
-// New returns the handler of all paths below Root. Requests have their full
-// path.
+// New returns the handler of all paths below Root. Do not strip Root from the paths of the requests passed to it.
 func New(subscriptions Subscriptions, options Options) http.Handler {
 	if options.Log == nil {
 		options.Log = slog.New(slog.DiscardHandler)
@@ -162,8 +162,8 @@ func (h *handler) base(r *http.Request) string {
 	return scheme + host + Root
 }
 
-// Arrival returns the local address of the request's connection. For a client on the same
-// machine that used the name localhost, it returns that name.
+// Arrival returns the address at which a request arrived: the local address of its connection. If the request came over
+// the loopback interface with the Host "localhost:PORT", Arrival returns that Host instead.
 func Arrival(r *http.Request) string {
 	address, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if address == nil {

@@ -22,8 +22,11 @@ type Hop struct {
 
 type driverKey struct{}
 
-// NewHop returns a Hop. The open function connects to another node, and the inject function writes a request's trace
-// context into headers.
+// NewHop returns a Hop that uses three functions:
+//   - leader returns the node that leads a subscription's group, and whether that is this node. Its argument is the
+//     result of subscription.Home;
+//   - open connects to another node;
+//   - inject writes a request's trace context into headers.
 func NewHop(leader func(home string) (node string, here bool),
 	open func(ctx context.Context, node string) (net.Conn, error), inject func(context.Context, http.Header),
 ) *Hop {

@@ -13,8 +13,8 @@ import (
 	"ursula/core/subscription"
 )
 
-// Limits of a report: the body of a callback, an ack or a release. They bound the memory for decoding, because a report
-// is decoded before its token is verified.
+// Limits of a report, which is the body of a worker's callback, ack or release request. A report is decoded before its
+// token is verified, so anybody can send one. These limits bound the memory that the decoding needs.
 const (
 	maxAcks     = 20_000                  // twice the most streams that one wake lists
 	maxAckBytes = 2 * stream.MaxNameBytes // of an ack's decoded path and offset

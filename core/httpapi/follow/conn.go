@@ -33,7 +33,8 @@ func (s *Server) open(ctx context.Context, client *Client) (context.Context, *co
 	return ctx, c
 }
 
-// close tells an EventSource to reconnect soon.
+// close cancels the connection's context and stops its timers. It also sends a final SSE field that makes an
+// EventSource reconnect soon.
 func (c *conn) close() {
 	c.end()
 	c.tick.Stop()
@@ -51,8 +52,9 @@ func (c *conn) beginLifetime() {
 	}
 }
 
-// heartbeat runs at each tick, and buffers an SSE comment if nothing was sent since the previous tick. It also ends the
-// connection of an idle client whose credential is revoked.
+// heartbeat is called at each tick of c.tick. If the request is no longer allowed, heartbeat ends the connection, so
+// that a revocation also reaches an idle client. Otherwise it buffers an SSE comment if nothing was sent since the
+// previous tick.
 func (c *conn) heartbeat() {
 	if c.MayFollow() != nil {
 		c.end()

@@ -48,7 +48,8 @@ func (s *Start) request() store.ReadRequest {
 	return store.ReadRequest{From: s.From, Now: s.Now, Earliest: s.Earliest, Max: turnBytes, Live: true}
 }
 
-// covers reports whether the client has already received everything in a change.
+// covers reports whether the client has already received everything that the change e reports, so that e can be
+// skipped.
 func (c *cursor) covers(e *stream.Event) bool {
 	return e.ID == c.present && c.id != 0 && e.To <= c.From.Position && !e.Closed && !e.Gone
 }
@@ -73,7 +74,8 @@ func (c *cursor) held(p *part) int {
 	return store.UnfinishedRune(p.data)
 }
 
-// takeChange advances the cursor past a contiguous change, and returns the content to send.
+// takeChange advances the cursor past a change, and returns the content to send. The change must begin at the cursor's
+// offset (see cursor.isContiguous).
 func (c *cursor) takeChange(e *stream.Event) part {
 	p := part{data: e.Data, upToDate: true, closed: e.Closed}
 	if p.data = p.data[:len(p.data)-c.held(&p)]; len(p.data) == 0 {

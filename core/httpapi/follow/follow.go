@@ -57,31 +57,33 @@ type Options struct {
 	Heartbeat time.Duration // longest silence on a connection
 }
 
-// Client is the connection and the permissions of one request. Only Load and Holder are called concurrently.
+// Client connects one request to its HTTP connection, its memory budget and its permissions. Load and Holder must be
+// safe for concurrent use. The other functions are called by one goroutine at a time.
 type Client struct {
 	// Name identifies the client that is charged for the request.
 	Name string
-	// Holder ends the request when it is evicted.
+	// Holder's Evict method ends the request, for example when another client needs its memory.
 	Holder fair.Holder
-	// Shrink reports the size of a list after streams have left it.
+	// Shrink is called with the new size of the list whenever a stream is dropped from it.
 	Shrink func(Size)
 	// Send writes whole events. It fails if the client has left or does not read.
 	Send func([]byte) error
 	// Load returns the bytes of a page, and accounts for their memory until release is called.
 	Load func(context.Context, *store.Page) (data []byte, release func(), err error)
-	// Reserve charges the client for other data that waits to be sent, until release is called.
+	// Reserve charges the client for memory that holds data other than pages, such as a listing that waits to be sent.
+	// The charge lasts until release is called.
 	Reserve func(ctx context.Context, bytes int64) (release func(), err error)
 	// MayRead returns nil if the client may read the stream now, and otherwise the error that a GET of the stream would
 	// get.
 	MayRead func(stream.Name) error
 	// MayFollow authorizes the whole request again. It returns an error if the request is no longer allowed.
 	MayFollow func() error
-	// Lifetime is how long the connection lasts after all streams have been reported once.
+	// Lifetime is how long the connection stays open. It starts to count only when every stream has been reported once.
 	Lifetime time.Duration
 }
 
 const (
-	// MaxStreams is the length of the longest list.
+	// MaxStreams is the most streams that one List may follow.
 	MaxStreams = 10_000
 
 	// maxQueued bounds the bytes of changes queued for one request, and maxAllQueued bounds them for all requests
@@ -91,14 +93,15 @@ const (
 	maxQueued    = 256 << 10
 	maxAllQueued = 64 << 20
 
-	// changeOverhead is the memory of a waiting change without its name and data.
+	// changeOverhead estimates the bytes of memory that a queued change needs besides its name and data.
 	changeOverhead = 96
 
 	// retryEvery is the pause before a read that failed temporarily is repeated.
 	retryEvery = time.Second
 
-	// maxTurns limits the concurrent reads of all requests, to bound their CPU use. A read that takes longer than turnTime
-	// is presumably waiting for a disk or another node, and stops counting against the limit.
+	// maxTurns is the most stream reads that may run at a time, for all requests together. It bounds their CPU use. A
+	// read that takes longer than turnTime is presumably waiting for a disk or another node, so it stops counting
+	// against this limit.
 	maxTurns = 64
 	turnTime = 10 * time.Millisecond
 )
@@ -106,8 +109,8 @@ const (
 // Size measures the streams that a request follows. A prefix counts as one stream.
 type Size struct{ Streams, NameBytes int }
 
-// Slots returns the request's weight against the limit on requests: 10 streams take about as much memory as one
-// request, and so do 4 KiB of names.
+// Slots returns how many requests this one counts as, against the server's limit on requests that follow many streams.
+// The count reflects memory: 10 streams need about as much as one request, and so do 4 KiB of names.
 func (s Size) Slots() int { return max((s.Streams+9)/10, s.NameBytes/(4<<10)) }
 
 // Server holds the limits that all clients share. Its methods may be called concurrently.
@@ -135,7 +138,8 @@ func (s *Server) inTurn(ctx context.Context, client *Client, read func() error) 
 	return read()
 }
 
-// allowance is one request's share of the memory for waiting changes. The owner's mutex guards it.
+// allowance counts the bytes of the changes that are queued for one request, and charges them to the server's budget
+// for such changes. The mutex of the struct that contains the allowance guards it.
 type allowance struct {
 	claim fair.Claim // covers the bytes beyond freeQueued
 	used  int
@@ -154,7 +158,7 @@ func (a *allowance) take(bytes int) bool {
 	return true
 }
 
-// shrinkTo reduces the allowance to the given number of bytes.
+// shrinkTo reduces the counted bytes to the given number, and returns the difference to the server's budget.
 func (a *allowance) shrinkTo(bytes int) {
 	if a.used > freeQueued {
 		a.claim.Shrink(int64(max(0, bytes-freeQueued)))

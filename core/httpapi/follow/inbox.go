@@ -56,7 +56,7 @@ func (in *inbox) Gap() {
 	dirty.Wake(in.signal)
 }
 
-// forget removes the streams that have left the list.
+// forget removes the cursors of streams that the List no longer follows.
 func (in *inbox) forget() {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -38,11 +38,12 @@ type refusal struct {
 	problem *Problem
 }
 
-// refusalOverhead is the memory of a refusal without its name.
+// refusalOverhead is the size of a refusal struct in bytes, not counting the text of the stream's name.
 const refusalOverhead = 32
 
-// List prepares a request for streams with distinct names. It acquires no resources before Run, and needs client.Send
-// and client.Load only then. The error is that of client.MayFollow.
+// List prepares a request that follows the given streams, whose names must be distinct. The result holds no resources
+// until Run is called. client.Send and client.Load need not be set until then. List fails only if client.MayFollow
+// fails, and returns that error.
 func (s *Server) List(client *Client, starts []Start) (*List, error) {
 	l := &List{server: s, client: client, recheck: make(chan struct{}, 1)}
 	problems := make(map[Problem]*Problem) // most are the same
@@ -112,12 +113,13 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	}
 }
 
-// recheckWithin is how long a slow client may delay the permission check that Recheck asks for. After that its request
-// is ended, because the client could be receiving a stream that it is no longer allowed to read.
+// recheckWithin is the time in which a List must complete the permission check that Recheck asks for. A slow client can
+// delay the check, because the List blocks while it sends. After this time the request is ended, because the client
+// could be receiving a stream that it may no longer read.
 const recheckWithin = 3 * time.Second
 
-// Recheck makes the list ask again which of its streams the client may read. It does not wait. It may run concurrently
-// with Run, but not with itself.
+// Recheck tells Run to check again, for each stream in the list, whether the client may read it. Recheck does not wait
+// for the check. It may be called while Run is running, but not from two goroutines at once.
 func (l *List) Recheck() {
 	if l.overdue.Load() == nil {
 		l.overdue.Store(time.AfterFunc(recheckWithin, func() { l.client.Holder.Evict() }))
@@ -138,7 +140,8 @@ func (l *List) checkAll(ctx context.Context) {
 	}
 }
 
-// step starts the reads that are due, and then waits for and handles one event.
+// step is one iteration of the loop in Run. It starts as many queued reads as it may. Then it waits for one thing to
+// handle: new changes, a finished read, a Recheck, or a timer.
 func (l *List) step(ctx context.Context) {
 	for c := l.reads.next(); c != nil && ctx.Err() == nil; c = l.reads.next() {
 		if c.phase != queued { // the stream was dropped while it was queued
@@ -177,7 +180,9 @@ func (l *List) step(ctx context.Context) {
 	}
 }
 
-// mayRead asks the access policy before bytes are read or sent, so a revocation takes effect at once.
+// mayRead asks the access policy whether the client may still read a stream. It is called before bytes are read or
+// sent, so that a revocation takes effect at once. It also handles a refusal, for example by dropping the stream from
+// the list.
 func (l *List) mayRead(c *cursor) bool {
 	err := l.conn.MayRead(c.Name)
 	switch {
@@ -219,7 +224,8 @@ func (l *List) readAll() {
 	}
 }
 
-// reread makes sure that a read of a stream begins after this call.
+// reread schedules a new read of a stream. If the stream is idle, reread adds it to the given queue. If a read is
+// already running, it may miss the newest data, so reread asks for another read after it.
 func (l *List) reread(c *cursor, queue *[]*cursor) {
 	switch c.phase {
 	case idle:
@@ -256,8 +262,9 @@ func (l *List) takeResult(r *result) {
 	}
 }
 
-// deliver sends the result of cursor.takeChange or cursor.takePage, and drops the stream from the list if it is closed.
-// It skips a part without data, unless the stream is closed or the always argument is true.
+// deliver sends p, the result of cursor.takeChange or cursor.takePage, as an SSE data event. An event without data is
+// sent only if the stream is closed, or if the always argument is true. If the stream is closed, deliver also drops it
+// from the list.
 func (l *List) deliver(c *cursor, p part, always bool) {
 	if len(p.data) > 0 || p.closed || always {
 		c.send(l.conn, p)

@@ -12,9 +12,9 @@ import (
 	"ursula/core/stream"
 )
 
-// AttributeBatch is how many streams are looked up together with their attributes, which then take at most 1 MiB. The
-// look-ups are needed because nodes omit attributes from listings. Nodes of every release include them when asked for a
-// single stream.
+// AttributeBatch is how many streams have their attributes looked up at a time. The attributes of one batch need at
+// most 1 MiB. Each stream needs its own look-up, because nodes omit attributes from listings. Nodes of every release
+// include attributes when they are asked about a single stream.
 const AttributeBatch = 64
 
 // Found is the outcome of a look-up.
@@ -28,8 +28,9 @@ func (f *Found) Deleted() bool {
 	return errors.Is(f.Err, stream.ErrNotFound) || errors.Is(f.Err, stream.ErrGone)
 }
 
-// Since returns the looked-up state, and fills in the time of the last write from an earlier listing if it is missing.
-// A node of release 0.3 reports that time only in listings.
+// Since returns the state that the look-up found. If that state lacks the time of the last write, Since takes the time
+// from listed, the stream's entry in an earlier listing. This is needed because a node of release 0.3 reports that time
+// only in listings.
 func (f *Found) Since(listed *stream.Info) *stream.Info {
 	f.Touched = cmp.Or(f.Touched, max(listed.Touched, f.Created))
 	return &f.Info

@@ -101,7 +101,8 @@ func (p *prefix) allowed(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// list reports all streams, unless the connection ends.
+// list sends the states of all streams with the prefix, between a "listing" and a "listed" event. It retries after
+// temporary errors, and stops early only if the connection ends.
 func (p *prefix) list(ctx context.Context) {
 	p.conn.event("listing", struct{}{})
 	for after, more := stream.Name(""), true; more; {
@@ -155,7 +156,8 @@ func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.N
 	return after, more, nil
 }
 
-// attributeBytes returns the maximum memory that attributes need while the given number of streams is reported.
+// attributeBytes returns the most memory that stream attributes can need while the given number of streams is sent to
+// the client. Only one batch of attributes is in memory at a time.
 func (p *prefix) attributeBytes(streams int) int64 {
 	if !p.attributes {
 		return 0
@@ -250,8 +252,8 @@ type state struct {
 	Attributes json.RawMessage `json:"attrs,omitempty"`
 }
 
-// send reports a stream's state, unless the client may not read the stream. A nil info reports that the stream was
-// deleted. It returns false if the connection has ended.
+// send sends an SSE event with a stream's state, or a "deleted" event if info is nil. It sends nothing if the client
+// may not read the stream. It returns false if the connection has ended.
 func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) bool {
 	switch err := p.conn.MayRead(name); {
 	case ctx.Err() != nil:
@@ -281,8 +283,8 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 	return ctx.Err() == nil
 }
 
-// changedNames is the feed.Consumer of a prefix. If its memory allowance is used up, it stops recording names, and sets
-// the gap flag, which causes all streams to be listed again.
+// changedNames collects the names of the changed streams under a prefix. It implements feed.Consumer. If the names need
+// more memory than c.mem allows, it stops collecting them and sets c.gap. The request then lists all streams again.
 type changedNames struct {
 	prefix string
 	signal chan struct{}
@@ -334,7 +336,8 @@ func (c *changedNames) take() (names map[stream.Name]struct{}, gap bool) {
 	return names, gap
 }
 
-// releaseTaken releases the memory of the names that changedNames.take has returned.
+// releaseTaken stops charging the client for the names that changedNames.take has returned. Call it when those names
+// are no longer needed.
 func (c *changedNames) releaseTaken() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

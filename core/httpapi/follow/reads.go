@@ -13,7 +13,7 @@ const (
 	// it.
 	turnBytes = 64 << 10
 
-	// maxReads bounds the pages of one client that are being read or wait to be sent.
+	// maxReads is the most pages that one request may have in progress: being read, or waiting to be sent.
 	maxReads = 16
 )
 
@@ -104,7 +104,9 @@ func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err 
 	return err
 }
 
-// resumeAt returns the offset that a GET would suggest after err, and the error to report.
+// resumeAt returns the offset at which the client can continue after a read failed with err. A GET of the stream would
+// suggest the same offset. The offset is nil if there is none. resumeAt also returns the error to report, which may
+// differ from err.
 func (rs *reads) resumeAt(ctx context.Context, s *Start, err error) (*stream.Offset, error) {
 	trimmed := errors.Is(err, stream.ErrTrimmed)
 	if !trimmed && !errors.Is(err, stream.ErrForeignOffset) {

@@ -82,7 +82,8 @@ func (s *Store) Append(_ context.Context, c *stream.Command) (stream.Result, err
 	return s.change("append", c)
 }
 
-// Change applies any other command. For a trim it sets the number of records before the new start, as a node does.
+// Change applies a command that has no method of its own in Store. For a trim, it first sets c.Before to the number of
+// records before the trim position, as a real node does.
 func (s *Store) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	if info, err := s.Head(ctx, c.Name); c.Op == stream.OpTrim && err == nil && info.Counted {
 		before, err := s.Seek(ctx, &info, stream.Seek{Number: c.Position, ByPosition: true})

@@ -47,7 +47,8 @@ func (c *conn) serve() {
 	c.end()
 }
 
-// serveRequests reports whether it stopped at a request that needs net/http.
+// serveRequests serves the connection's requests one after another. It returns true if it stopped at a request that
+// needs net/http, and false if the connection must be closed.
 func (c *conn) serveRequests() (fallback bool) {
 	for {
 		size, length, err := c.request.parse(c.input.bytes())

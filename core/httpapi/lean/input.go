@@ -118,7 +118,8 @@ func (in *input) arm(now time.Time) error {
 	return in.conn.SetReadDeadline(in.deadline)
 }
 
-// setBodyDeadline sets the deadline for a body. The next wait for a request sets its own.
+// setBodyDeadline sets the connection's read deadline while a request body is read. It clears in.deadline, so that the
+// next wait for a request sets the idle deadline again.
 func (in *input) setBodyDeadline(deadline time.Time) {
 	in.deadline = time.Time{}
 	_ = in.conn.SetReadDeadline(deadline)

@@ -15,8 +15,8 @@ const (
 	maxBody   = 64 << 10
 )
 
-// liveQuery occurs in the query of every live read. Such requests go to net/http, because their handler must detect a
-// disconnect or hijack the connection, and the fast path supports neither.
+// liveQuery is a substring of the URL query of every live read. Such requests go to net/http. Their handler must detect
+// a disconnect or hijack the connection, and the fast path supports neither.
 const liveQuery = "live"
 
 var (
@@ -24,7 +24,7 @@ var (
 	errFallback   = errors.New("request needs net/http")
 )
 
-// target is a parsed request line. The strings share memory.
+// target is a parsed request line. The other fields are substrings of line, so they need no allocation.
 type target struct {
 	line   string // without the trailing CRLF
 	method string
@@ -33,8 +33,8 @@ type target struct {
 	query  string
 }
 
-// parseTarget parses a request line. It refuses a path or query that decoding or cleaning
-// would change.
+// parseTarget parses a request line. It returns false if the request needs net/http. That includes any path or query
+// that percent-decoding or path cleaning would change, because the fast path does neither.
 func parseTarget(line []byte) (t target, ok bool) {
 	t.line = string(line)
 	method, rest, _ := strings.Cut(t.line, " ")
@@ -79,8 +79,8 @@ const (
 	length
 )
 
-// field is a parsed header line. The strings share memory, unless the name was not in
-// canonical form.
+// field is a parsed header line. name and value are substrings of line, so they need no allocation. The exception is a
+// name that had to be converted to canonical form.
 type field struct {
 	line    string // without the trailing CRLF
 	name    string // canonical
@@ -89,8 +89,8 @@ type field struct {
 	length  int // of the body, from Content-Length
 }
 
-// parseField parses a header line. It refuses fields that change the framing of the
-// message or the use of the connection.
+// parseField parses a header line. It returns false if the line is malformed or needs net/http. Examples of the latter
+// are Transfer-Encoding, which changes how the body is framed, and Upgrade, which changes the protocol.
 func parseField(line []byte) (f field, ok bool) {
 	f.line = string(line)
 	name, value, found := strings.Cut(f.line, ":")
@@ -129,8 +129,9 @@ func parseLength(text string) (n int, ok bool) {
 	return int(value), err == nil && value <= maxBody && (text == "0" || text[0] != '0')
 }
 
-// cutLine splits off the first line of a request head. The line must end with CRLF; a lone LF sends the request to
-// net/http. So does a lone CR, which the parsers of the line reject later.
+// cutLine splits off the first line of a request head. It returns errFallback if the line ends with LF instead of CRLF,
+// so that net/http handles the request. It does not look for a CR inside the line: parseTarget and parseField reject
+// that, with the same effect.
 func cutLine(head []byte) (line, rest []byte, err error) {
 	end := bytes.IndexByte(head, '\n')
 	switch {

@@ -63,7 +63,8 @@ func (r *request) reset() {
 	r.current.Header = r.header
 }
 
-// parseFields parses header lines up to the empty one that ends the head.
+// parseFields parses header lines, up to the empty line that ends them. It returns the bytes after that line, and the
+// value of Content-Length.
 func (r *request) parseFields(head []byte) (rest []byte, size int, err error) {
 	for i := 0; ; i++ {
 		var line []byte
@@ -105,7 +106,7 @@ func (r *request) field(i int, line []byte) *field {
 	return &r.fields[i]
 }
 
-// add adds a field to the request. It returns false for a repeated name.
+// add adds a header field to the request. It returns false if the request already has a field of that name.
 func (r *request) add(f *field) bool {
 	if f.purpose == host {
 		first := r.current.Host == ""
@@ -139,7 +140,7 @@ func (b *body) open(in *input, n int) io.ReadCloser {
 	return b
 }
 
-// Read returns io.EOF with the last bytes.
+// Read implements io.Reader. The call that returns the last bytes of the body also returns io.EOF.
 func (b *body) Read(p []byte) (int, error) {
 	switch {
 	case b.closed:

@@ -105,8 +105,8 @@ func (w *response) FlushError() error {
 	return w.err
 }
 
-// SetReadDeadline is not supported: package pace sets the deadlines of bodies. Without this
-// method http.ResponseController would allocate to find that out.
+// SetReadDeadline always returns http.ErrNotSupported, because package pace decides the deadlines of request bodies.
+// The method exists to save an allocation: without it, http.ResponseController would build its own error.
 func (w *response) SetReadDeadline(time.Time) error { return http.ErrNotSupported }
 
 // SetWriteDeadline bounds later writes, in addition to the bound of package pace.
@@ -174,8 +174,9 @@ func (w *response) declare(values []string) {
 	w.declared = n
 }
 
-// encodeRest completes the head with the fields that depend on the body and the
-// connection. The body begins with the collected bytes and p.
+// encodeRest appends the remaining response headers to w.head, and the empty line that ends them. These headers depend
+// on the body or on the connection. p holds the body bytes that follow those in w.body, and is used to detect the
+// content type.
 func (w *response) encodeRest(p []byte) {
 	switch {
 	case w.declared != unknown:
@@ -195,8 +196,8 @@ func (w *response) encodeRest(p []byte) {
 	w.head = append(w.head, "\r\n"...)
 }
 
-// sniff adds a Content-Type that it detects from the first bytes of the body, unless the handler has set one or encoded
-// the body.
+// sniff detects the content type from the first bytes of the body, and adds the Content-Type header. It does nothing if
+// the handler has set Content-Type or Content-Encoding.
 func (w *response) sniff(p []byte) {
 	const enough = 512
 	if w.hasType || w.written == 0 {
@@ -275,8 +276,8 @@ func (w *response) sendWhole() {
 	w.release()
 }
 
-// send writes the collected bytes and p. After the first call the body is written without
-// being collected.
+// send writes the buffered part of the body, and then p, to the connection. The first call also writes the status line
+// and headers. From then on, Write no longer buffers the body.
 func (w *response) send(p []byte) {
 	if w.sent {
 		w.sendPart(p)
@@ -312,7 +313,8 @@ func (w *response) frame(parts ...[]byte) [][]byte {
 	return append(append([][]byte{head}, parts...), []byte("\r\n"))
 }
 
-// finishHead completes the head; p is the part of the body that follows the collected bytes.
+// finishHead decides whether to close the connection after this response, and then completes the response headers. p
+// holds the body bytes that follow those in w.body.
 func (w *response) finishHead(p []byte) {
 	w.closeAfter = w.closeAfter || w.conn.body.isBroken() || w.conn.server.isDraining()
 	w.encodeRest(p)

@@ -155,7 +155,7 @@ func (s *Server) Close() error {
 	return err
 }
 
-// stop closes the listener. Only the first call can fail.
+// stop marks the server as draining and closes the listener. Later calls do nothing and return nil.
 func (s *Server) stop() error {
 	if s.draining.Swap(true) {
 		return nil
@@ -163,7 +163,8 @@ func (s *Server) stop() error {
 	return s.listener.Close()
 }
 
-// drain closes idle connections, and returns a channel that is closed when no connection is left.
+// drain closes the idle connections. It returns a channel that signals, by being closed, that the server has no
+// connections left.
 func (s *Server) drain() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -127,7 +127,8 @@ func (s Set) Contains(origin string) bool {
 	return s.exact[origin]
 }
 
-// isSubdomain reports whether text consists of DNS labels only, so that it cannot hide another host.
+// isSubdomain reports whether text, the part of an origin that a wildcard matched, consists of DNS labels only. Other
+// characters, such as "/" or "@", could make the origin name a different host.
 func isSubdomain(text string) bool {
 	for label := range strings.SplitSeq(text, ".") {
 		if label == "" || strings.Trim(label, "abcdefghijklmnopqrstuvwxyz0123456789-_") != "" {

@@ -26,9 +26,9 @@ import (
 	"ursula/core/httpapi/conns"
 )
 
-// Pacer applies limits to the bodies of one or several servers, and bounds how many of them the servers wait for.
-// Above the bound it interrupts the longest-waiting body of the client with the most waiting bodies, so that silent
-// clients do not keep others from being served.
+// Pacer enforces Limits on the request bodies of one or several servers. It also limits how many bodies the servers
+// wait for at a time, so that silent clients do not keep others from being served. At that limit, it finds the client
+// with the most such bodies, and interrupts the one that has waited longest.
 type Pacer struct {
 	limits    Limits
 	maxBodies int
@@ -52,8 +52,8 @@ func New(limits Limits, maxBodies int) *Pacer { return &Pacer{limits: limits, ma
 // Begin returns the deadline of a body that begins now.
 func (p *Pacer) Begin(now time.Time) Deadline { return Begin(p.limits, now) }
 
-// Await records that a goroutine waits for more of b, and allows the Pacer to interrupt b until the result is passed to
-// Done.
+// Await records that a goroutine is about to wait for more bytes of b. Pass the result to Done when the wait is over.
+// Until then, the Pacer may interrupt b to make room for another body.
 func (p *Pacer) Await(b Interrupter) *list.Element {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,8 +75,9 @@ func (p *Pacer) Done(e *list.Element) {
 	p.awaited.Remove(e)
 }
 
-// Limits bound the time of a body. Each part of Step bytes must arrive within Wait, and the whole body within Total.
-// The deadline is renewed lazily, so a part may get only three quarters of Wait.
+// Limits say how fast a request body must arrive. Each Step bytes must arrive within Wait, and the whole body within
+// Total. The deadline is moved only when it gains at least a quarter of Wait, so in the worst case a client has only
+// three quarters of Wait for a step.
 type Limits struct {
 	Step  int
 	Wait  time.Duration
@@ -86,8 +87,8 @@ type Limits struct {
 // Default returns the limits of docs/reference/limits.md.
 func Default() Limits { return Limits{Step: 1 << 10, Wait: 30 * time.Second, Total: 10 * time.Minute} }
 
-// Dropped returns the limits for discarding a body that the handler did not read. They determine how long the client
-// may keep sending after the response.
+// Dropped returns the limits for discarding a request body that the handler did not read. In effect, the client may
+// keep sending for 10 seconds after the response.
 func Dropped() Limits { return Limits{Step: 1 << 30, Wait: 10 * time.Second, Total: 10 * time.Second} }
 
 // Deadline is the time by which more of a body must arrive. The zero value belongs to a
@@ -128,12 +129,13 @@ func (d *Deadline) Received(n int) (moved bool) {
 	return true
 }
 
-// Handler wraps the handler of an http.Server. It bounds the time of request bodies and, over HTTP/2, of responses that
-// the client does not read. Over HTTP/1, the connection itself limits slow readers, by writing with the function Send.
+// Handler wraps the handler of an http.Server, and limits how slowly clients may send request bodies. Over HTTP/2 it
+// also limits how slowly they may read responses. Over HTTP/1 that is left to the connection, which writes with the
+// function Send.
 //
-// A handler may respond before the body has arrived. Over HTTP/1 the rest is then
-// dropped and the connection closed. Closing it at once would reset it, and a client
-// that sends its whole request first would never see the response.
+// A handler may respond before the whole body has arrived. Over HTTP/1, the wrapper then reads and discards the rest of
+// the body before the connection is closed. Closing it at once would cause a TCP reset, and a client that sends its
+// whole request before it reads would never see the response.
 func (p *Pacer) Handler(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor > 1 {
@@ -172,8 +174,8 @@ func (b *body) drop(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, b.ReadCloser)
 }
 
-// body is a request body with a read deadline. The deadline is set at the beginning, so
-// that it also bounds reads by net/http itself.
+// body is a request body with a read deadline. The deadline is set before the handler runs, and not at the first Read,
+// so that it also applies when net/http itself reads the body.
 type body struct {
 	io.ReadCloser
 	pacer    *Pacer
@@ -225,7 +227,8 @@ func (b *body) fail() {
 	b.ended = true
 }
 
-// complete lifts the deadline, because the connection waits for the next request now.
+// complete records that the whole body has arrived. It removes the read deadline, which must not apply to the wait for
+// the next request, and withdraws the "Connection: close" header.
 func (b *body) complete() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -236,7 +239,7 @@ func (b *body) complete() {
 	}
 }
 
-// extend sets the next deadline. It returns false if reading was interrupted.
+// extend applies the current value of b.deadline to the connection. It returns false if Interrupt has ended the body.
 func (b *body) extend() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -263,7 +266,8 @@ func (b *body) Interrupt() {
 	}
 }
 
-// A client must read minProgress bytes of a response in each sendWait.
+// A client must read at least minProgress bytes of a response in each period of length sendWait. Otherwise the write
+// fails.
 const (
 	minProgress = 1 << 10
 	sendWait    = 30 * time.Second
@@ -301,8 +305,8 @@ func newResponse(w http.ResponseWriter) *response {
 // writeChunk is how many bytes are written under one deadline.
 const writeChunk = 16 << 10
 
-// Write implements http.ResponseWriter. The deadline also covers the bytes that it
-// leaves in the server's buffer.
+// Write implements http.ResponseWriter. It sets a new write deadline for each writeChunk bytes. The last deadline stays
+// set after Write returns, so it also applies to the bytes that net/http has only buffered.
 func (r *response) Write(p []byte) (n int, err error) {
 	for {
 		_ = r.stream.SetWriteDeadline(time.Now().Add(sendWait))
@@ -313,8 +317,8 @@ func (r *response) Write(p []byte) (n int, err error) {
 	}
 }
 
-// FlushError sends all written bytes and lifts the deadline, because the handler may
-// take any time before it writes again.
+// FlushError sends all written bytes. Then it removes the write deadline, because the handler may wait for any length
+// of time before it writes again.
 func (r *response) FlushError() error {
 	err := r.stream.Flush()
 	_ = r.stream.SetWriteDeadline(time.Time{})

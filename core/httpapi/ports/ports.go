@@ -33,10 +33,11 @@ const (
 	// reuse it, and many clients do not retry a request that they sent on a connection that had just been closed.
 	keepUsed = 250 * time.Millisecond
 
-	// adminConnections is the limit of the admin port, and of the port for health checks.
+	// adminConnections is the connection limit of the admin port. The port for health checks has the same limit.
 	adminConnections = 32
 
-	// ReservedDescriptors is how many file descriptors the ports need besides those of clients.
+	// ReservedDescriptors is how many file descriptors the three ports need in addition to the public port's connection
+	// limit.
 	ReservedDescriptors = 2*adminConnections + 3*conns.MaxRefused
 )
 
@@ -193,13 +194,14 @@ func (p *Public) Close() (err error) {
 	return errors.Join(err, p.Server.Close())
 }
 
-// Late is a handler that is set while its port is already open. The zero value is ready to use.
+// Late is an http.Handler whose real handler is set later, so that a port can be opened while the server is still
+// starting. The zero value is ready to use.
 type Late struct{ handler atomic.Pointer[http.Handler] }
 
 // Set passes all later requests to h.
 func (l *Late) Set(h http.Handler) { l.handler.Store(&h) }
 
-// ServeHTTP implements http.Handler. Until Set is called, it tells clients to retry.
+// ServeHTTP passes the request to the handler given to Set. Before Set is called, it responds with 503 and Retry-After.
 func (l *Late) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h := l.handler.Load(); h != nil {
 		(*h).ServeHTTP(w, r)
@@ -209,8 +211,8 @@ func (l *Late) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	problem.Write(w, problem.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: "the node is starting"})
 }
 
-// Under returns a handler that passes requests with the given path prefix to l, once Set has been called. All other
-// requests go to the handler in the second argument.
+// Under returns a handler that routes by path. Requests with the given path prefix go to l, and all others go to the
+// rest handler. Until Set is called, all requests go to the rest handler.
 func (l *Late) Under(prefix string, rest http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h := l.handler.Load(); h != nil && strings.HasPrefix(r.URL.Path, prefix) {

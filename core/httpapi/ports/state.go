@@ -61,7 +61,8 @@ func (s *State) SetStopping() { s.stopping.Store(true) }
 // SetClosing makes the handlers from UntilClosing refuse requests.
 func (s *State) SetClosing() { s.closing.Store(true) }
 
-// Unready says why the server should get no requests, or returns "".
+// Unready returns the reason why a load balancer should send the server no requests. It returns "" if the server is
+// ready.
 func (s *State) Unready() string {
 	switch {
 	case s.stopping.Load():
@@ -72,9 +73,10 @@ func (s *State) Unready() string {
 	return s.Unserved()
 }
 
-// DelayStop returns a context that is canceled once the given delay has passed since the stop context ended. /readyz
-// fails during the delay, while everything that runs under the returned context keeps serving. A server that was never
-// ready gets no requests from a load balancer, so it does not wait.
+// DelayStop delays a shutdown, so that load balancers can first stop sending requests. It returns a context that is
+// canceled the given delay after the stop context ends. During the delay /readyz fails, but everything that runs under
+// the returned context keeps serving. There is no delay if the server was never ready, because then no load balancer
+// sends it requests.
 func (s *State) DelayStop(stop context.Context, delay time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(stop))
 	unregister := context.AfterFunc(stop, func() {
@@ -95,8 +97,9 @@ func (s *State) DelayStop(stop context.Context, delay time.Duration) (context.Co
 	}
 }
 
-// WithProbes answers /healthz and /readyz, and passes other requests to the given handler. Probes bypass that handler's
-// checks, because they may have any Host header, and their responses reveal nothing that needs a credential.
+// WithProbes returns a handler that answers /healthz and /readyz itself, and passes other requests to the given
+// handler. The two probes skip the checks of that handler on purpose: a probe may have any Host header, and its
+// response reveals nothing that needs a credential.
 func (s *State) WithProbes(rest http.Handler) http.Handler {
 	mux := probes(func(w http.ResponseWriter, r *http.Request) {
 		why := s.Unready()

@@ -48,7 +48,7 @@ func (f *forwarded) add(element string) {
 	}
 }
 
-// list returns the elements of a header with commas between them.
+// list splits the lines of a comma-separated header into their elements.
 func list(lines []string) (elements []string) {
 	for _, line := range lines {
 		for element := range strings.SplitSeq(line, ",") {

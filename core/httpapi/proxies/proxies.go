@@ -79,8 +79,9 @@ func (t Trusted) original(r *http.Request) *http.Request {
 	return original
 }
 
-// client returns the last address that is not a proxy's: a client can forge the addresses before it. It returns the
-// zero address if there is none.
+// client picks the client's address from a list of forwarded addresses. That is the last one that does not belong to a
+// trusted proxy, because the client can forge all earlier ones. The result is the zero address if there is no such
+// address, or if it is malformed.
 func (t Trusted) client(addresses []string) netip.Addr {
 	for _, text := range slices.Backward(addresses) {
 		address, err := netip.ParseAddr(text)

@@ -203,8 +203,9 @@ const (
 // id's offset.
 const stillOpen = ":open"
 
-// AppendOpenID appends an SSE block that has only an id, and so dispatches no event. It serves as a heartbeat. When an
-// EventSource reconnects with this id, its suffix tells the server that the client has not seen the stream close.
+// AppendOpenID appends a heartbeat to dst: an SSE block that has only an id, and so dispatches no event. The id is the
+// given offset followed by ":open". If an EventSource reconnects with this id, that suffix tells the server that the
+// client has not seen the stream close.
 func AppendOpenID(dst []byte, next stream.Offset) []byte {
 	return appendID(dst, next, stillOpen+"\n\n")
 }

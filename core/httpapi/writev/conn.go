@@ -87,7 +87,7 @@ func (c *Conn) CloseWrite() error {
 
 type key struct{}
 
-// Context is for http.Server.ConnContext. Of needs it.
+// Context stores the connection in ctx, where the function Of finds it. Call it from http.Server.ConnContext.
 func Context(ctx context.Context, conn net.Conn) context.Context {
 	if c, ok := conn.(*Conn); ok {
 		return context.WithValue(ctx, key{}, c)
@@ -128,9 +128,10 @@ func send(w io.Writer, pieces [][]byte, announce func([]byte)) error {
 	return nil
 }
 
-// Write implements net.Conn. During Send it buffers p instead of writing it. If p is a suffix of the slice that Send is
-// passing to net/http, it stays valid and is not copied. Otherwise p is a buffer that net/http will reuse, and is
-// copied.
+// Write implements net.Conn. While Send is running, Write buffers p instead of writing it. net/http passes two kinds of
+// slices:
+//   - the rest of a slice that the caller gave to Send. It stays valid until Send returns, so Write does not copy it;
+//   - one of net/http's own buffers. net/http will reuse it, so Write copies it.
 func (c *Conn) Write(p []byte) (int, error) {
 	switch {
 	case !c.buffering:
@@ -159,7 +160,7 @@ func (c *Conn) tryWrite(p []byte) (int, error) {
 	return socket.TryWrite(c.direct, p)
 }
 
-// isSuffix reports whether p is a suffix of the other slice and shares its memory.
+// isSuffix reports whether p is the last len(p) bytes of piece itself, at the same addresses, and not a copy of them.
 func isSuffix(p, piece []byte) bool {
 	return len(p) > 0 && len(p) <= len(piece) && &p[len(p)-1] == &piece[len(piece)-1]
 }

@@ -6,12 +6,13 @@ import (
 	"ursula/core/httpapi/pace"
 )
 
-// Large is the size from which one write might not fit into the socket's buffer.
+// Large is the size, in bytes, at and above which a write might not fit into the socket's send buffer.
 const Large = 64 << 10
 
-// WriteWhole writes p, such as an SSE event, to a response whose end is marked only by closing the connection. If the
-// connection ends before all of p is written, because the client reads too slowly or the process dies, the client gets
-// a TCP reset. After a normal close it would mistake the truncated p for a complete one.
+// WriteWhole writes a unit, such as an SSE event, that the client must not accept in part. It is for responses whose
+// end is marked only by closing the connection. There, a normal close would make a truncated p look complete. So if the
+// connection ends before all of p is written, the client gets a TCP reset instead. That can happen if the client reads
+// too slowly, or if this process dies.
 func (c *Conn) WriteWhole(p []byte) error {
 	if len(p) >= Large { // the process may die after the kernel has accepted only part of p
 		c.markPartial()
@@ -52,8 +53,8 @@ func (c *Conn) resetAtEnd(reset bool) {
 	}
 }
 
-// Close closes the connection. After a partial write it skips the TLS close_notify, which would tell the client that
-// nothing is missing.
+// Close closes the connection. If a unit, such as an SSE event, has been written only in part, Close bypasses TLS. A
+// TLS close_notify alert would tell the client that nothing is missing.
 func (c *Conn) Close() error {
 	if c.partial {
 		return innermost(c.Conn).Close()

@@ -36,7 +36,7 @@ func Parse(payload []byte) (Set, error) {
 	return s, nil
 }
 
-// UnmarshalJSON implements json.Unmarshaler, as Parse does.
+// UnmarshalJSON implements json.Unmarshaler by calling Parse.
 func (s *Set) UnmarshalJSON(payload []byte) (err error) {
 	*s, err = Parse(payload)
 	return err
@@ -131,11 +131,12 @@ func text(value any) (string, bool) {
 	return "", false
 }
 
-// maxExponent bounds the digits that a short number can expand to.
+// maxExponent is the largest exponent, and the greatest length, of a number that the function decimal converts. Without
+// it, a short number such as 1e999999999 would expand to a huge string.
 const maxExponent = 400
 
-// decimal writes a JSON number exactly, without an exponent and without zeros at the end of its
-// fraction, so that 42, 42.0 and 4.2e1 are the same identity.
+// decimal returns the canonical text of a JSON number: its exact value, without an exponent and without trailing zeros
+// in the fraction. So a claim identifies the same user whether it is written as 42, 42.0 or 4.2e1.
 func decimal(number string) string {
 	if !strings.ContainsAny(number, ".eE") || len(number) > maxExponent {
 		return number
@@ -153,13 +154,15 @@ func decimal(number string) string {
 	return exact.FloatString(digits)
 }
 
-// millisecondsFrom is the smallest timestamp that is rejected as probably being in milliseconds. As milliseconds it is
-// in 2001, and as seconds in the year 33658, so the end of 9999 in seconds is still valid.
+// millisecondsFrom detects timestamps that were written in milliseconds by mistake: values from this one upwards are
+// rejected. Read as milliseconds, it is a time in 2001. Read as seconds, it is in the year 33658, so a token that
+// expires at the end of the year 9999 is still accepted.
 const millisecondsFrom = 1e12
 
 var errNoExpiry = errors.New("lacks the claim exp")
 
-// time returns a claim that is a NumericDate, to the second. A missing or null claim is not found.
+// time parses the named claim as a JWT NumericDate (seconds since 1970), and drops any fraction of a second. found is
+// false if the claim is missing or null.
 func (s Set) time(name string) (t time.Time, found bool, err error) {
 	if s[name] == nil {
 		return t, false, nil

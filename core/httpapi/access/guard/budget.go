@@ -19,8 +19,8 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// account is the key of a budget, which tracks the use of one limit. A subject has one account for each [[limit]] rule,
-// however many credentials it uses.
+// account says whose usage of which [[limit]] rule a budget tracks. It is the map key of that budget. All credentials
+// of one subject share the same account for a rule.
 type account struct {
 	rule   *limitRule
 	holder policy.Identity // zero for a shared limit
@@ -54,7 +54,7 @@ func (b *budget) setLimit(l *policy.Limit, now time.Time) {
 	}
 }
 
-// spent returns the fraction of the burst that is used up.
+// spent returns how much of the rate limiter's burst the account has used up, from 0 (none) to 1 (all).
 func (b *budget) spent(now time.Time) float64 {
 	if b.rate == nil {
 		return 0
@@ -62,7 +62,7 @@ func (b *budget) spent(now time.Time) float64 {
 	return 1 - b.rate.TokensAt(now)/float64(b.rate.Burst())
 }
 
-// entry is one request's share of a budget.
+// entry records what one request has been charged to one budget, so that the charge can be released or refunded.
 type entry struct {
 	budget   *budget
 	reserved *rate.Reservation // nil without a rate
@@ -125,7 +125,7 @@ const (
 	retryConcurrent = time.Second
 )
 
-// budgets holds all budgets of a guard. Guard.Reset does not discard it.
+// budgets holds the budget of every account. Guard.Reset keeps this struct, so that clients keep their recorded usage.
 type budgets struct {
 	seed   maphash.Seed
 	shards [shards]budgetShard
@@ -208,8 +208,9 @@ func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
 	return e, 0
 }
 
-// evict samples the budgets that have no request in progress, and deletes the one that has used the least of its burst.
-// It returns false if it found none.
+// evict deletes one budget to make room for a new one, and reports whether it found one. It considers a sample of the
+// budgets that have no request in progress. Deleting a budget resets its rate limiter, so evict picks the one that has
+// used the least of its burst.
 func (s *budgetShard) evict(now time.Time) bool {
 	var victim account
 	least, seen := math.Inf(1), 0
@@ -228,7 +229,8 @@ func (s *budgetShard) evict(now time.Time) bool {
 	return victim.rule != nil
 }
 
-// retain deletes the budgets whose rule is no longer among the given rules, and applies the new limits to the others.
+// retain updates the budgets after a reload of the policy file. It deletes the budgets of rules that no longer exist,
+// and applies the new limits to the other budgets.
 func (all *budgets) retain(rules limitRules, now time.Time) {
 	for i := range all.shards {
 		s := &all.shards[i]
@@ -252,16 +254,17 @@ type limitRule struct {
 	limit    atomic.Pointer[policy.Limit] // the rule's values in the newest policy file
 }
 
-// limitRules maps each limit of a policy file to the limitRule that identifies it across reloads.
+// limitRules maps each [[limit]] rule of the current policy file to its limitRule. A reload of the file replaces the
+// keys, but keeps the limitRule of each rule that still exists.
 type limitRules map[*policy.Limit]*limitRule
 
 func selectorOf(l *policy.Limit) string {
 	return fmt.Sprintf("%#v %t %t %q", l.Who, l.Public, l.Shared, l.Bucket)
 }
 
-// inherit maps the limits of a reloaded policy file to limitRules. It reuses the previous limitRule, and with it the
-// budgets, of a rule that selects the same requests. If there are several, it prefers one with the same values, and
-// then one that limits the same quantities.
+// inherit returns the limitRules for a reloaded policy file. A new rule takes over the limitRule of an old rule that
+// selects the same requests, so that clients keep their recorded usage. If several old rules qualify, inherit prefers
+// one with the same values (sameNumbers), and then one that limits the same quantities (sameKind).
 func (old limitRules) inherit(limits []*policy.Limit) limitRules {
 	free := make(map[string][]*limitRule)
 	for _, rule := range slices.SortedFunc(maps.Values(old), func(a, b *limitRule) int { return cmp.Compare(a.position, b.position) }) {

@@ -24,7 +24,8 @@ type client struct {
 
 func (c *client) expired(now time.Time) bool { return !c.until.IsZero() && !now.Before(c.until) }
 
-// client applies the rules to a principal.
+// client returns the permissions and limit accounts that the current rules give to a principal. A nil principal is a
+// client without a credential.
 func (s *state) client(p *policy.Principal) *client {
 	c := &client{grants: s.rules.Grants(p), accounts: s.accounts(p)}
 	if p != nil {

@@ -45,7 +45,8 @@ type Guard struct {
 	reset    sync.Mutex // serializes Reset, because policy files and keys are reloaded independently
 }
 
-// state is derived from the current rules and credentials. Reset replaces it.
+// state holds the current rules, and the cached clients that were authenticated under them. Guard.Reset replaces the
+// whole state.
 type state struct {
 	generation uint64 // counts the calls of Reset
 	rules      *policy.Rules
@@ -123,7 +124,8 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 	return grant, nil
 }
 
-// grantFollowing completes the grant of a request that follows a list of streams, or all streams with a prefix.
+// grantFollowing sets the Watch, Notify and Follow functions of a grant, as far as they apply. It is for a request that
+// follows many streams on one SSE connection, either by a list or by a prefix.
 func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p permit, acquired entries) {
 	if p.credential != "" {
 		grant.Watch = g.leases.watch(s, p)
@@ -163,7 +165,8 @@ func (g *Guard) inPublicBucket(name string) bool {
 	return g.options.IsPublic != nil && g.options.IsPublic(bucket)
 }
 
-// isVisibleToAll reports whether a write is about a public stream, whose existence need not be hidden.
+// isVisibleToAll reports whether even a client without a credential may know that the named stream exists, because the
+// stream is public. A refused write to such a stream gets 403 instead of 404.
 func (g *Guard) isVisibleToAll(s *state, op access.Operation, name string) bool {
 	return g.isPublic(s, access.Read, name) || errors.Is(s.public.grants.Decide(op, name), access.ErrDenied)
 }
@@ -188,7 +191,8 @@ func (g *Guard) hasSecret(r *http.Request) bool {
 // stream that receives the subscription's wakes, and must not be mistaken for the PUT of a snapshot.
 const subscriptions = "/v1/stream/__ds/subscriptions/"
 
-// isSnapshotOrTrim reports whether a request publishes a snapshot of a stream, or trims a stream.
+// isSnapshotOrTrim reports whether a request publishes a stream snapshot or trims a stream. These are PUT requests that
+// are authorized as access.Append and access.Delete.
 func isSnapshotOrTrim(r *http.Request, op access.Operation) bool {
 	return r.Method == http.MethodPut && (op == access.Append || op == access.Delete) && !strings.HasPrefix(r.URL.Path, subscriptions)
 }
@@ -213,8 +217,9 @@ func hasWakeToken(r *http.Request, name string) bool {
 	return r.Method == http.MethodPost && (action == "ack" || action == "callback" || action == "release")
 }
 
-// isFirstCheck reports whether this is the first Allow call for a request. A fork's source and a subscription's
-// streams get further calls, which must not count as additional requests.
+// isFirstCheck reports whether this is the first Allow call for a request, judging by the HTTP method and the
+// operation. Only the first call counts against the client's limits. Later calls authorize other names in the same
+// request, such as a fork's source or a subscription's streams.
 func isFirstCheck(r *http.Request, op access.Operation) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:

@@ -14,13 +14,14 @@ const (
 	// sweepPeriod is the time between two checks of all reads in progress.
 	sweepPeriod = time.Second
 
-	// maxUnverified is how many periodic checks (sweeps) a read may continue for while its credential has not been
-	// verified again after Guard.Reset. Then the read is ended, and the client's next request is authorized from
-	// scratch. Without this bound a slow identity provider would delay every revocation.
+	// maxUnverified limits how long a read may continue after Guard.Reset before its credential has been verified
+	// again. It is a number of sweeps (periodic checks). After that the read is ended, and the client's next request is
+	// authorized from scratch. Without this limit, a slow identity provider would delay every revocation.
 	maxUnverified = 4
 )
 
-// permit records how a read was authorized, so that the decision can be repeated.
+// permit holds the inputs of the decision that allowed a read. The guard uses them to authorize the read again after
+// the rules or credentials have changed.
 type permit struct {
 	op         access.Operation // Read for one stream, Follow for a list of streams, ReadAll for a prefix
 	name       string
@@ -50,9 +51,9 @@ type verdict struct {
 	until      time.Time
 }
 
-// leases ends the reads whose permission is gone. One timer serves all of them, and runs only while there are any. Its
-// periodic check (sweep) only compares a few fields of each read; credentials are verified again only after
-// Guard.Reset.
+// leases tracks the reads in progress, and ends those that are no longer permitted. One timer checks all reads
+// periodically (a sweep), and runs only while there are reads. A sweep is cheap, because it only compares a few fields
+// of each read. Credentials are verified again only after Guard.Reset.
 type leases struct {
 	guard     *Guard
 	verifying atomic.Bool
@@ -72,8 +73,8 @@ func (ls *leases) watch(s *state, p permit) func(live bool, revoked func()) (sto
 	}
 }
 
-// revision captures everything that determines which streams of a bucket a valid credential may read: the version of
-// the rules, and whether the bucket is public. While it is unchanged, so are the permissions.
+// revision holds everything that determines which streams of a bucket a valid credential may read: the version of the
+// rules, and whether the bucket is public. A client's permissions can change only when the revision changes.
 type revision struct {
 	generation uint64
 	public     bool
@@ -83,8 +84,8 @@ func (ls *leases) revision(s *state, name string) revision {
 	return revision{s.generation, ls.guard.inPublicBucket(name)}
 }
 
-// notify returns the function for access.Grant.Notify, for a request that follows a list of streams and was allowed
-// under state s.
+// notify returns the function for access.Grant.Notify, which is used by a request that follows a list of streams. s is
+// the guard's state at the time when the request was allowed.
 func (ls *leases) notify(s *state, name string) func(changed func()) (stop func()) {
 	seen := ls.revision(s, name)
 	return func(changed func()) func() {
@@ -103,8 +104,8 @@ func (ls *leases) add(l *lease) (stop func()) {
 	return func() { ls.remove(l) }
 }
 
-// observe runs the lease's callback if the revision differs from the last one observed. It is only for leases that
-// leases.notify created.
+// observe runs the lease's callback if the client's permissions may have changed, that is, if the given revision
+// differs from l.seen. Call it only on leases that leases.notify created.
 func (l *lease) observe(now revision) {
 	if *l.seen == now {
 		return
@@ -126,8 +127,8 @@ func (ls *leases) remove(l *lease) {
 	l.mu.Unlock()
 }
 
-// revoke ends a read by running its callback. The first call asks the read to finish cleanly and the second aborts it,
-// so calls are at least sweepPeriod apart, to give the read time to finish.
+// revoke ends a read by running its callback. The first run of the callback asks the read to finish cleanly, and the
+// second aborts the read. To give the read time to finish, revoke runs the callback at most once per sweepPeriod.
 func (l *lease) revoke() {
 	l.ended.Store(true)
 	l.mu.Lock()
@@ -163,7 +164,8 @@ func (ls *leases) sweep() {
 	time.AfterFunc(sweepPeriod, ls.sweep)
 }
 
-// reverifyAll starts to verify all reads with a credential after a Reset, so that they need not wait for a sweep.
+// reverifyAll starts to authorize all reads in progress again, except those without a credential. Guard.Reset calls it,
+// so that the verification does not have to wait for the next sweep.
 func (ls *leases) reverifyAll() {
 	ls.mu.Lock()
 	all := slices.Collect(maps.Keys(ls.all))
@@ -179,16 +181,17 @@ func (ls *leases) startVerifying(outdated []*lease) {
 	}
 }
 
-// mayContinue reports whether a read may continue, and increments l.unverified if the read has not been authorized
-// again since the last Guard.Reset.
+// mayContinue reports whether a read in progress may continue. It also counts, in l.unverified, the sweeps for which
+// the read has waited to be authorized again after a Guard.Reset.
 func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 	if l.credential == "" {
 		return ls.guard.isPublic(s, access.Read, l.name)
 	}
 	v := l.verdict.Load()
-	// A read that is not live may outlast the expiry that its credential had at the start, because its content was
+	// A live read ends when its credential expires. Any other read may continue past that time, because its content was
 	// determined while the credential was valid. Otherwise a slow client with short-lived tokens could never complete a
-	// download. An expiry that has changed since the start does apply.
+	// download. But if the credential's expiry has been changed since the read began, the new expiry applies to every
+	// read.
 	expires := !v.until.IsZero() && (l.live || !v.until.Equal(l.until))
 	if !v.allowed || expires && !now.Before(v.until) {
 		return false
@@ -196,8 +199,9 @@ func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 	return v.generation >= s.generation || l.unverified.Add(1) <= maxUnverified
 }
 
-// verify authorizes reads again with the current rules and keys, as of the time of each request. It revokes those that
-// are refused.
+// verify authorizes the given reads again with the current rules and keys, and revokes those that are refused. It
+// validates each credential for the time at which the read was first allowed, so a token that has merely expired since
+// then is not refused here.
 func (ls *leases) verify(outdated []*lease) {
 	defer ls.verifying.Store(false)
 	refusedBy := make(map[string]*state) // caches refused credentials, because the guard caches only valid ones

@@ -49,12 +49,12 @@ type Grants struct {
 	single        bool // the grants are for one stream, whose name may look like a pattern
 }
 
-// Decide returns nil, access.ErrDenied or access.ErrHidden. Op and name are as for
-// access.Policy.
+// Decide returns nil if the principal may perform op on the named resource. The arguments are those of
+// access.Policy.Allow.
 //
-// The error is ErrDenied if the principal has at least one permission on the stream, and so may know that it exists,
-// and otherwise ErrHidden. Create, ReadAll and Manage never get ErrHidden, because their refusal reveals nothing about
-// any stream.
+// If the principal has some other permission on the stream, it may know that the stream exists, and the error is
+// access.ErrDenied. Otherwise the error is access.ErrHidden. Create, ReadAll and Manage never get ErrHidden, because
+// their refusal reveals nothing about any stream.
 func (g *Grants) Decide(op access.Operation, name string) error {
 	switch op {
 	case access.Administer:
@@ -106,9 +106,12 @@ func (g *Grants) seesTransaction(name string) bool {
 	return isBelow(g.prefix) || slices.ContainsFunc(g.streams, isBelow)
 }
 
-// mayConfigureBuiltIn reports whether the principal may change the settings of the built-in bucket, which can make all
-// its streams public or trim them. In release 0.2, a rule to manage all buckets gave no access to those streams, and an
-// upgrade must not widen it. So such a rule suffices only if the principal may also read and delete the streams.
+// mayConfigureBuiltIn reports whether the principal may change the settings of the built-in bucket. These settings can
+// make all streams in that bucket public, or trim them.
+//
+// A rule to manage that bucket by name is enough. A rule to manage all buckets is enough only if the principal may also
+// read and delete the built-in bucket's streams. The reason is that in release 0.2 such a rule gave no access to those
+// streams, and an upgrade must not widen it.
 func (g *Grants) mayConfigureBuiltIn() bool {
 	var may operations
 	for _, granted := range g.streams {

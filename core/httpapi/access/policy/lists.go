@@ -15,17 +15,19 @@ import (
 // rule for each combination.
 const maxAlternatives = 1000
 
-// Lists says which keys of a file's tables take both a string and an array of strings.
+// Lists names the TOML keys whose value may be either a string or an array of strings.
 type Lists struct {
 	Items        []string // keys of slices: a string is an array of one item
 	Alternatives []string // keys of strings: an array repeats the table for each item
 }
 
-// Numbers lets error messages refer to a TOML table by its position in the file, although one table may have been
-// expanded into several. For each table name, it maps the index of a decoded table to that position.
+// Numbers lets error messages refer to a TOML table, such as the third [[allow]], by its position in the file. That
+// position can differ from the index after decoding, because DecodeLists may expand one table into several. For each
+// table name, Numbers maps the index after decoding to the position in the file.
 type Numbers map[string][]int
 
-// Of returns the number in the file, starting at 1, of the decoded table i.
+// Of returns the position in the file, starting at 1, of the TOML table that has index i after decoding. kind is the
+// table's name, such as "allow".
 func (n Numbers) Of(kind string, i int) int {
 	if i < len(n[kind]) {
 		return n[kind][i]
@@ -33,9 +35,11 @@ func (n Numbers) Of(kind string, i int) int {
 	return i + 1
 }
 
-// DecodeLists is like Decode, for a file that consists of arrays of TOML tables. The keys that the lists argument names
-// may each hold a string or an array. The TOML library accepts only one type for each key, so tables that use the other
-// type are rewritten first. Errors in such a file name the table instead of the line.
+// DecodeLists is like Decode, for a file that consists of arrays of TOML tables, such as [[allow]]. In addition, it
+// accepts both a string and an array for each key that the lists argument names.
+//
+// The TOML library accepts only one type for each key. So DecodeLists first rewrites the tables that use the other
+// type. If it has rewritten any, its errors name the table instead of the line.
 func DecodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err error) {
 	plainErr := Decode(raw, &file)
 	if plainErr == nil {
@@ -73,8 +77,8 @@ func DecodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err e
 	return all, numbers, err
 }
 
-// withoutLine removes the line from an error of Decode, because line numbers in a rewritten table do not match the
-// file.
+// withoutLine removes the line number from an error of Decode. It is for errors in a TOML table that Lists.rewrite
+// produced, whose line numbers do not match the user's file.
 func withoutLine(err error) error {
 	at, ok := errors.AsType[*toml.DecodeError](err)
 	switch {
@@ -86,9 +90,10 @@ func withoutLine(err error) error {
 	return at
 }
 
-// rewrite converts a TOML table to the types that the decoder expects. It wraps a single string in an array for the
-// keys in l.Items, and repeats the table for each array item of the keys in l.Alternatives. It also reports whether it
-// changed anything.
+// rewrite converts the values in a TOML table to the types that the decoder expects, and reports whether it changed
+// anything:
+//   - for a key in l.Items, it wraps a single string in an array;
+//   - for a key in l.Alternatives, it replaces an array by making one copy of the table for each item.
 func (l Lists) rewrite(table map[string]any) (tables []map[string]any, changed bool, err error) {
 	for _, key := range l.Items {
 		if item, ok := table[key].(string); ok {
@@ -113,7 +118,8 @@ func (l Lists) rewrite(table map[string]any) (tables []map[string]any, changed b
 	return tables, changed, nil
 }
 
-// combine returns a copy of each table for each value of a key.
+// combine returns one TOML table for each combination of a given table and a given value. Each result is a copy of the
+// table, with the key set to that value.
 func combine(tables []map[string]any, key string, values []any) (all []map[string]any) {
 	for _, table := range tables {
 		for _, value := range values {

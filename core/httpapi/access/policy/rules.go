@@ -26,7 +26,7 @@ type Rules struct {
 	warnings     []string
 }
 
-// allowRule is an Allow that has been checked.
+// allowRule is an [[allow]] rule of the policy file (type Allow), in its validated and parsed form.
 type allowRule struct {
 	who           Who
 	streams       []grant
@@ -34,15 +34,15 @@ type allowRule struct {
 	administer    bool
 }
 
-// Default returns the rules that apply if there is no policy file: each principal may do everything with streams,
-// buckets and subscriptions.
+// Default returns the rules for a server without a policy file. They allow every authenticated client to do everything
+// with streams, buckets and subscriptions.
 func Default() *Rules {
 	all := []grant{{streamSet{anyBucket, true}, read | appends | create | remove | manage}}
 	return &Rules{allow: []allowRule{{who: Who{Subject: Everyone}, streams: all, subscriptions: []string{"*"}}}}
 }
 
-// Administered reports whether a rule says who may use the admin port. Without such a rule, anyone who can reach the
-// port may use it.
+// Administered reports whether at least one rule grants access to the admin port. If none does, the port is open to
+// anyone who can reach it.
 func (r *Rules) Administered() bool { return r.administered }
 
 // Grants returns what a principal may do. A nil principal is a client without a credential.
@@ -118,7 +118,7 @@ type Limit struct {
 	Followed   int     `toml:"followed-streams"`    // streams followed at a time by multi-stream requests; a prefix counts as one; 0: any
 }
 
-// Only holds the permissions of a signed URL.
+// Only holds the permissions of a signed URL. The URL's holder may do only what these fields allow.
 type Only struct {
 	Bucket string // "" is the default bucket
 	Stream string // path in the bucket, with the affinity key if there is one
@@ -126,8 +126,9 @@ type Only struct {
 	May    []string
 }
 
-// grants returns the permissions for the stream. The right to append to a stream below an affinity key includes
-// starting a transaction on that key; each operation of the transaction is still checked against the stream.
+// grants converts the permissions of a signed URL into grants. The first grant is for the URL's stream or prefix. If
+// the URL allows appends below an affinity key, a second grant allows starting a transaction on that key. Each
+// operation of such a transaction is still authorized for its own stream.
 func (o *Only) grants() []grant {
 	var may operations
 	for _, word := range o.May {
@@ -147,9 +148,11 @@ func (g *Grants) Signed() bool { return g.single || g.prefix.may != 0 }
 // EachBucket is the value of Limit.Bucket for a limit that has a separate budget for each bucket.
 const EachBucket = anyBucket
 
-// BucketOf returns the bucket in which a limit applies to a principal, who may be nil: a name, EachBucket, or "" for
-// all buckets together. If the bucket is a variable such as {claims.tenant} and the principal has no value for it, the
-// variable is returned unexpanded, and so matches no bucket.
+// BucketOf returns the bucket in which the limit applies to a principal. The principal may be nil. The result is a
+// bucket name, EachBucket, or "" for all buckets together.
+//
+// l.Bucket may be a variable such as {claims.tenant}. If the principal has no value for it, BucketOf returns the
+// variable unexpanded, which matches no bucket.
 func (l *Limit) BucketOf(who *Principal) string {
 	if who == nil {
 		return l.Bucket

@@ -16,15 +16,18 @@ const treeWildcard = "**"
 // anyBucket is the bucket name of rules that apply to every bucket.
 const anyBucket = "*"
 
-// streamSet is a stream, or a tree of streams.
+// streamSet is the set of streams that a rule names. It is either one stream or, if the tree field is true, a path and
+// all streams below that path.
 type streamSet struct {
 	name string // "bucket/path", or "bucket" for all of it; the bucket may be anyBucket
 	tree bool
 }
 
-// covers reports whether the set contains a stream. If the name is a pattern with wildcards, it reports whether the set
-// contains every stream that the pattern matches. One prefix comparison handles both cases: the set's path has no
-// wildcards, so a pattern begins with that path only if all its wildcards lie below it.
+// covers reports whether the set contains the named stream. The name may also be a pattern with wildcards. covers then
+// reports whether the set contains every stream that the pattern matches.
+//
+// The same prefix comparison works for patterns, because the set's own path has no wildcards. If a pattern begins with
+// that path, all its wildcards come after the path.
 func (p streamSet) covers(name string) bool {
 	path := p.name
 	if below, found := strings.CutPrefix(path, anyBucket); found {
@@ -74,7 +77,7 @@ const (
 	claimsPrefix = "{claims."
 )
 
-// controlSegment begins the paths of the server's own resources.
+// controlSegment is the path segment that is reserved for the server's own resources, such as subscriptions.
 const controlSegment = "__ds"
 
 func isVariable(segment string) bool {
@@ -96,8 +99,8 @@ func segments(name string) (all []string) {
 	}
 }
 
-// resolve fills in the set's variables. It returns false if a variable has no value, or if its value is not a plain
-// single segment.
+// resolve replaces the variables in the set's name, such as {subject}, with the principal's values. It returns false if
+// a variable has no value, or if a value is not safe to use as one path segment.
 func (p streamSet) resolve(who *Principal) (streamSet, bool) {
 	if !strings.Contains(p.name, openBrace) {
 		return p, true
@@ -108,7 +111,8 @@ func (p streamSet) resolve(who *Principal) (streamSet, bool) {
 			continue
 		}
 		value := who.valueOf(segment)
-		// The built-in bucket has the streams of all users, so a variable must never expand to its name.
+		// If the variable is the bucket name (i == 0), it must never expand to the built-in bucket, because that bucket
+		// has the streams of all users.
 		if !isPlain(value) || i == 0 && value == DefaultBucket {
 			return streamSet{}, false
 		}
@@ -118,7 +122,8 @@ func (p streamSet) resolve(who *Principal) (streamSet, bool) {
 	return p, true
 }
 
-// valueOf returns the value of a variable, or "" if there is none.
+// valueOf returns the principal's value for a variable, which is "{subject}" or "{claims.NAME}". It returns "" if the
+// principal has no such value.
 func (p *Principal) valueOf(variable string) string {
 	if variable == subject {
 		return p.Subject
@@ -127,9 +132,9 @@ func (p *Principal) valueOf(variable string) string {
 	return value
 }
 
-// isPlain reports whether a value is one segment that has no special meaning in a name or a pattern. JSON decoding
-// replaces invalid text with U+FFFD, so values with that character are refused: different principals could end up with
-// the same one.
+// isPlain reports whether a variable's value is safe to insert into a stream name or a pattern: it must be one path
+// segment without special meaning. Values with U+FFFD are refused too. JSON decoding replaces invalid text with that
+// character, so different principals could end up with the same value.
 func isPlain(value string) bool {
 	special := func(r rune) bool { return r == '/' || r == '*' || r == unicode.ReplacementChar || r < ' ' }
 	return value != "" && value != "." && value != ".." && value != controlSegment && !strings.ContainsFunc(value, special)
@@ -148,8 +153,8 @@ func cutVariable(pattern string) (variable, rest string) {
 	return pattern[:end], pattern[end:]
 }
 
-// checkIDPattern returns an error if a pattern for subscription ids uses variables in a way that cannot be expanded.
-// Such a pattern is taken literally, as in release 0.2.
+// checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be expanded safely. The
+// policy file is still accepted: the variable in such a pattern is treated as literal text, as it was in release 0.2.
 func checkIDPattern(pattern string) error {
 	variable, rest := cutVariable(pattern)
 	switch {
@@ -171,5 +176,6 @@ func resolveIDPattern(pattern string, who *Principal) (string, bool) {
 	return value + rest, isPlain(value) && (rest == "" || !strings.Contains(value, rest[:1]))
 }
 
-// Subscriptions returns the subscription ids that the principal may use, in the format of access.Grant.Subscriptions.
+// Subscriptions returns the subscription ids that the principal may use. An entry that ends in "*" stands for all ids
+// with that prefix, as in access.Grant.Subscriptions.
 func (g *Grants) Subscriptions() []string { return g.subscriptions }

@@ -21,8 +21,8 @@ const (
 	SignedURL Kind = "url"
 )
 
-// Identity tells principals apart. Each kind of credential has subjects of its own: the identity
-// provider's user "backend" is not the holder of the file token "backend".
+// Identity is the unique key of a principal. It includes the kind of credential, because a subject name is unique only
+// within one kind. For example, a JWT for "backend" and a token-file entry for "backend" are different principals.
 type Identity struct {
 	Kind    Kind
 	Subject string
@@ -70,7 +70,8 @@ func (w *Who) matches(p *Principal) bool {
 	return true
 }
 
-// check validates w, and replaces the values of its claims with their text.
+// check validates w. It also converts the values in w.Claims to strings, the form in which they are compared with a
+// token's claims.
 func (w *Who) check() error {
 	switch {
 	case !slices.Contains([]Kind{"", JWT, FileToken, SignedURL}, w.Credential):

@@ -53,7 +53,8 @@ func ParseKeys(raw []byte) (Keys, error) {
 	return append(keys, marked...), nil
 }
 
-// isComment reports whether a line looks like a comment in an editor, which hides characters such as the zero-width space.
+// isComment reports whether a line begins with "#", ignoring white space and invisible characters such as the
+// zero-width space. Such a line looks like a comment in an editor, so it must not become a secret.
 func isComment(line []byte) bool {
 	invisible := func(c rune) bool { return unicode.Is(unicode.Cf, c) || unicode.IsSpace(c) }
 	return bytes.HasPrefix(bytes.TrimLeftFunc(line, invisible), []byte("#"))

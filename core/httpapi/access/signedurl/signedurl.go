@@ -34,7 +34,12 @@ var (
 	errBucket    = errors.New(`the claim "bucket" of the signed URL is not the name of a bucket; name a stream below /v1/stream/ with "stream"`)
 )
 
-// Permission is the content of a token. It has either Stream, or Bucket and Path, or Prefix with or without Bucket. Paths are not percent-encoded.
+// Permission is the content of a token. It names its streams in one of three ways:
+//   - Stream names one stream in the built-in bucket;
+//   - Bucket and Path name one stream in another bucket;
+//   - Prefix, with or without Bucket, names all streams whose paths begin with it.
+//
+// Paths are not percent-encoded.
 type Permission struct {
 	Stream  string   `json:"stream,omitempty"` // path below /v1/stream/
 	Bucket  string   `json:"bucket,omitempty"`
@@ -47,7 +52,7 @@ type Permission struct {
 	NotBefore *jwt.NumericDate `json:"nbf,omitempty"`
 }
 
-// check reports whether p is complete, and names exactly one stream or prefix.
+// check returns an error unless p has all required claims and names exactly one stream or prefix.
 func (p *Permission) check() error {
 	known := []string{"read", "append", "create", "delete"}
 	unknown := func(word string) bool { return !slices.Contains(known, word) }
@@ -94,8 +99,9 @@ func (k Keys) Sign(p Permission, expiry time.Time) (string, error) {
 	return jwt.Signed(signer).Claims(p).Serialize()
 }
 
-// Verify returns the principal of a token that is valid at the given time, or nil if the token is not a JWT signed with
-// HS256. The error is for the client.
+// Verify checks the token of a signed URL at the given time, and returns the token's principal. It returns nil and no
+// error if the token is not a JWT signed with HS256, because that is another kind of credential. The text of an error
+// is meant for the client.
 func (k Keys) Verify(token string, now time.Time) (*policy.Principal, error) {
 	parsed, err := jwt.ParseSigned(token, []jose.SignatureAlgorithm{jose.HS256})
 	if err != nil {
@@ -116,8 +122,9 @@ func (k Keys) Verify(token string, now time.Time) (*policy.Principal, error) {
 	return p.principal(), nil
 }
 
-// permission returns what the claims of a token permit, if they are complete and valid at the given time. A number is
-// accepted where a name is expected, because backends often have numeric ids.
+// permission converts the claims of a token into a Permission. It fails if a required claim is missing, or if the token
+// is not valid at the given time. A claim that holds a name may also be a JSON number, because application backends
+// often have numeric ids.
 func permission(all claims.Set, now time.Time) (*Permission, error) {
 	var p Permission
 	for _, claim := range []struct {

@@ -17,7 +17,8 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// maxTokens bounds the time of a look-up.
+// maxTokens is the most tokens that a token file may have. It bounds the time of Tokens.Find, which compares a token
+// with every entry.
 const maxTokens = 10_000
 
 // Entry is a token in a file.
@@ -28,7 +29,7 @@ type Entry struct {
 	Expires time.Time `toml:"expires,omitempty"` // zero: never
 }
 
-// file is the file with the entries.
+// file is the TOML structure of a token file.
 type file struct {
 	Token []Entry `toml:"token"`
 }
@@ -45,7 +46,7 @@ func (e Entry) TOML() ([]byte, error) {
 	return append([]byte("\n"), text...), err
 }
 
-// Tokens is the content of a file.
+// Tokens holds the parsed entries of a token file.
 type Tokens struct{ known []token }
 
 type token struct {
