@@ -62,8 +62,9 @@ func newIdentity(node string, d Directory) Identity {
 	return id
 }
 
-// install installs the desired release and restarts the process without draining it. For a serving member, the agent
-// uses the roll method instead. A rollout plan left over from an earlier data directory is deleted.
+// install installs the desired release and restarts the process at once, without first moving its leaderships away. A
+// member that serves requests is normally restarted by the roll method instead. If a rollout plan is left over from an
+// earlier data directory, install deletes it.
 func (a *Agent) install(ctx context.Context, v View) error {
 	want := v.release()
 	if v.Rolling && v.Directory.Cluster == "" {

@@ -25,8 +25,8 @@ type Disk interface {
 	Describe() (Directory, error)
 	// Claim assigns an id to an empty directory. A directory that has an id keeps it.
 	Claim() error
-	// Bootstrap makes the directory the only member of the new cluster in identity.json. The next process starts that
-	// cluster.
+	// Bootstrap prepares the data directory for the new cluster that the Identity describes, with this node as the only
+	// member. That cluster starts when the node's process is next started.
 	Bootstrap(Identity, Wanted) error
 	// Secret is the cluster's admin secret, "" while it is not known.
 	Secret() string
@@ -198,8 +198,8 @@ const (
 	planFile  = "rollout.json"
 )
 
-// state records what the agent has fetched, installed and started on this machine. If the state is lost, the agent
-// reinstalls and restarts the process.
+// state records which binary the agent has downloaded, which release it has installed, and which release it has
+// started. If the file with this state is lost, the agent installs the release again and restarts the process.
 type state struct {
 	Fetched   string  `json:"fetched"`
 	Installed Release `json:"installed"`

@@ -51,8 +51,8 @@ func alarm(format string, args ...any) *Step {
 	return &Step{Do: Wait, Why: fmt.Sprintf(format, args...), Alarm: true}
 }
 
-// misplaced raises an alarm if cluster.json does not name this node, or if its data directory belongs to another
-// cluster.
+// misplaced raises an alarm in two cases: cluster.json has no entry for this node, or the node's data directory belongs
+// to another cluster.
 func misplaced(v View) *Step {
 	_, wanted := v.Wanted.Nodes[v.Node]
 	switch d := v.Directory; {
@@ -64,8 +64,9 @@ func misplaced(v View) *Step {
 	return nil
 }
 
-// join returns the next step for a data directory that is not in the cluster yet: bootstrap the cluster, or wait until
-// the member list has an entry for this node that the directory can take.
+// join returns the next step for a data directory that is not in the cluster yet. The directory either bootstraps the
+// cluster, or waits until the member list has an entry for this node. That entry must have this directory's id, or no
+// directory id yet. The result is nil once there is nothing more to do or wait for.
 func join(v View) *Step {
 	switch d := v.Directory; {
 	case d.Disk == "":
@@ -124,7 +125,7 @@ func release(v View) *Step {
 	return &Step{Do: Roll, Why: "the node runs something else than wanted"}
 }
 
-// lockedOut reports whether this node's object store has failed ever since the process started.
+// lockedOut reports whether this node has been unable to use its shared object store ever since its process started.
 func (v View) lockedOut() bool {
 	self, _ := v.Status.Member(v.Node)
 	return self.LockedOut()

@@ -86,11 +86,12 @@ func (v View) peerWithData() string {
 // foreign reports whether a machine's directory belongs to a cluster other than the current one.
 func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v.Identity.Cluster }
 
-// entry returns this node's entry in the newest member list that a machine of the current cluster has reported. Reports
-// from former clusters are ignored, although their lists may have higher versions.
+// entry returns this node's entry in the member list. It uses the newest list in the reports of the current cluster's
+// machines. Reports from former clusters are ignored, although their lists may have higher versions.
 //
-// Agents of earlier releases report no cluster id. Such a report counts if its data directory is in the newest list
-// that was reported with the current cluster's id, or if there is no such list.
+// Agents of earlier releases put no cluster id in their reports. To tell whether such a report is from the current
+// cluster, entry first finds the newest list among the reports with the current cluster's id (named). A report without
+// an id is used if that list contains the report's data directory, or if there is no such list.
 func (v View) entry() (entry MemberEntry, known bool) {
 	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
 	newest := v.newestList(func(id string, m Machine) bool {
@@ -109,8 +110,9 @@ func (v View) newestList(counts func(id string, m Machine) bool) (newest Machine
 	return newest
 }
 
-// release returns the release that the node should run. A member switches to a new binary only when all nodes have
-// downloaded it, so that a rollout does not stall halfway.
+// release returns the binary and settings that the node should run. A member switches to a new binary only when all
+// nodes have downloaded it, so that a rollout does not stall halfway. A node that has nothing installed, or is in no
+// cluster yet, does not wait for the others.
 func (v View) release() Release {
 	r := Release{Program: v.Installed.Program, Settings: v.Settings.sum()}
 	alone := v.Installed == Release{} || v.Directory.Cluster == ""
@@ -180,9 +182,9 @@ func (a *Agent) observe(ctx context.Context) (v View, err error) {
 // storeTimeout bounds the check of the object store for cold objects.
 const storeTimeout = 15 * time.Second
 
-// storeUse checks whether the object store is in use. An unreadable store counts as unused, so that a cluster can start
-// during a store outage. This is safe because a node checks the store's owner itself, and refuses another cluster's
-// store.
+// storeUse returns what a former cluster has left in the object store. An unreadable store counts as unused, so that a
+// cluster can start during a store outage. This is safe because each node also checks who owns the store, and refuses
+// another cluster's store.
 func (a *Agent) storeUse(ctx context.Context, s Settings) StoreUse {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -235,8 +237,8 @@ func (a *Agent) fetch(ctx context.Context, p Program) {
 	}
 }
 
-// certificatePeriod is the time between reads of the secret that holds the CA. It is long because each read costs a
-// request.
+// certificatePeriod is how often the agent checks whether certificates need renewal. It is long because each check
+// makes a request to read the secret that holds the CA.
 const certificatePeriod = time.Hour
 
 // refreshCertificates renews the node's certificates when due, if the cluster uses certificates.
@@ -309,8 +311,9 @@ func (a *Agent) publish(ctx context.Context, version objstore.Version, previous,
 	return m, nil
 }
 
-// machine builds this machine's report. While the process is not serving, it keeps the member list of the previous
-// report, unless that report came from another data directory.
+// machine builds this machine's report. The report includes the member list, which only a serving process can supply.
+// While the process is not serving, the list is copied from the previous report, provided that the data directory is
+// still the same.
 func (a *Agent) machine(v *View, previous Machine) Machine {
 	m := Machine{Disk: v.Directory.Disk, Cluster: v.Directory.Cluster, HasData: v.Directory.HasData, Program: a.state.Fetched, Halted: a.halted}
 	if v.Process != Serving {

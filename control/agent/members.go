@@ -9,9 +9,11 @@ import (
 	"ursula/control/placement"
 )
 
-// changeMembers returns the next step that adds, replaces or removes a member. Changes require a leader in every
-// group, and replacements and removals happen one at a time. Only one agent makes changes; if two believe that they
-// are responsible, the member list rejects the conflicting change.
+// changeMembers returns the next step that adds, replaces or removes a member, or nil if none can be made now. Any
+// change requires a leader in every group. Replacements and removals happen one at a time.
+//
+// Only one agent makes these changes (see managesMembers). If two agents both believe that they are responsible, the
+// member list rejects the conflicting change.
 func changeMembers(v View) *Step {
 	if s := nextMemberStep(v); s != nil && s.Do != Wait {
 		return s
@@ -78,8 +80,9 @@ func (v View) memberStep(id string) *Step {
 	return s
 }
 
-// leaving returns a Remove step for a member that is no longer wanted. A member that is absent from cluster.json is
-// kept while it is reachable; its own agent raises an alarm.
+// leaving returns a Remove step if the member should leave the cluster, and nil otherwise. A member should leave if
+// cluster.json marks it as leaving, or if it is both absent from cluster.json and unreachable. An absent member that is
+// reachable stays, and its own agent raises an alarm.
 func (v View) leaving(id string) *Step {
 	node, named := v.Wanted.Nodes[id]
 	m, there := v.Status.Member(id)
@@ -116,8 +119,9 @@ func (v View) missing(id string) *Step {
 	return &Step{Do: Replace, Peer: id, Why: "another data directory has come, and the member does not answer"}
 }
 
-// blocker returns the reason why a membership change must wait, or "". An addition need not wait for other changes,
-// because the cluster promotes new members one at a time.
+// blocker returns the reason why a membership change must wait, or "" if it need not. Every change waits while some
+// group has no leader. A removal or replacement also waits while another member is joining or leaving. An addition does
+// not wait for that, because the cluster itself promotes new members one at a time.
 func (v View) blocker(s *Step) string {
 	if leaderless := slices.ContainsFunc(v.Status.Groups, func(g placement.GroupStatus) bool { return g.Leader == "" }); leaderless {
 		_, why := admin.Healthy(v.Status)

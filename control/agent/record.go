@@ -11,8 +11,9 @@ import (
 	"ursula/core/objstore"
 )
 
-// recordKey is the key of the recovery record. A recovery stores the new cluster's identity there, because the
-// machines' IAM role may write under nodes/, but may neither replace nor delete identity.json.
+// recordKey is the object key of the Record. A recovery stores the new cluster's identity in this object rather than in
+// identity.json. The reason is that the machines' IAM role may write under nodes/, but may neither replace nor delete
+// identity.json.
 const recordKey = "nodes/recovery/state.json"
 
 // maxReplaced is how many former clusters the record remembers.
@@ -20,8 +21,8 @@ const maxReplaced = 100
 
 // Record is the content of nodes/recovery/state.json: the last recovery, and the one under way.
 type Record struct {
-	// Identity is that of the recovered cluster. It takes precedence over identity.json for as long as the cluster id
-	// in that file equals Overrides.
+	// Identity is the identity of the recovered cluster. Overrides is the cluster id that identity.json held at the
+	// time of the recovery. As long as that file still holds this id, agents use Identity in place of the file.
 	Identity  Identity `json:"identity,omitzero"`
 	Overrides string   `json:"overrides,omitempty"`
 	Source    string   `json:"source,omitempty"` // what the cluster was recovered from
@@ -35,13 +36,15 @@ type Record struct {
 type Attempt struct {
 	ID   string `json:"id"` // random
 	Node string `json:"node"`
-	// Store is the object store's identity before the recovery first changed anything. Retired is the location to which
-	// the old cluster's objects are moved. If an attempt repeats or takes over an earlier one, it inherits both.
+	// Store is the result of Builder.StoreIdentity from before the recovery changed the object store. A different
+	// result later shows that the store has changed. Retired is the location to which the old cluster's objects are
+	// moved. An attempt that repeats or takes over an earlier one keeps both values.
 	Store   string `json:"store,omitempty"`
 	Retired string `json:"retired,omitempty"`
 }
 
-// identity returns the effective identity, given the content of identity.json.
+// identity returns the current cluster's identity, given the content of identity.json (file). That is r.Identity if a
+// recovery has overridden this content, and the file's content otherwise.
 func (r Record) identity(file Identity) Identity {
 	if file != (Identity{}) && file.Cluster == r.Overrides {
 		return r.Identity
@@ -49,10 +52,11 @@ func (r Record) identity(file Identity) Identity {
 	return file
 }
 
-// replaces reports whether the given cluster was replaced by a recovery.
+// replaces reports whether a recovery has replaced the cluster with this id by a new cluster.
 func (r Record) replaces(cluster string) bool { return slices.Contains(r.Replaced, cluster) }
 
-// replace records the clusters as replaced.
+// replace adds the given cluster ids to r.Replaced, the list of clusters that a recovery has replaced. It skips the
+// recovered cluster itself, and keeps only the newest maxReplaced ids.
 func (r *Record) replace(clusters ...string) {
 	for _, cluster := range clusters {
 		if cluster != "" && cluster != r.Identity.Cluster && !r.replaces(cluster) {
@@ -62,7 +66,8 @@ func (r *Record) replace(clusters ...string) {
 	r.Replaced = r.Replaced[max(0, len(r.Replaced)-maxReplaced):]
 }
 
-// identity reads the effective identity and the recovery record.
+// identity reads identity.json and the recovery record. It returns the current cluster's identity and the record. The
+// identity comes from the record if a recovery has overridden identity.json.
 func (o objects) identity(ctx context.Context) (Identity, Record, error) {
 	var file Identity
 	var r Record
@@ -139,7 +144,8 @@ type Lease struct {
 // objects reads and writes the JSON objects that the agents share.
 type objects struct{ bucket objstore.Conditional }
 
-// read returns version "" when there is no such object.
+// read decodes a JSON object into the given value, and returns the object's version. If the object does not exist, it
+// returns the version "" and no error.
 func (o objects) read(ctx context.Context, key string, into any) (objstore.Version, error) {
 	text, version, err := o.bucket.Read(ctx, key, maxObject)
 	if errors.Is(err, objstore.ErrNotFound) {

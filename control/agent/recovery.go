@@ -20,11 +20,15 @@ import (
 type Builder interface {
 	// Check returns an error if it can tell, without changing anything, that Build would fail.
 	Check(ctx context.Context, s Settings, r Request, newDir string) error
-	// Build fills newDir and returns its data directory id. oldDir is this machine's old directory, or "" if that must
-	// not be used. All nodes are stopped during the call, which can be repeated after an error. If Build moves the
-	// store's objects aside, it calls onRetire with their new location before it deletes any.
+	// Build creates the new cluster's data directory in newDir, and returns its data directory id. oldDir is this
+	// machine's old data directory, or "" if the old data must not be used. All nodes are stopped during the call. The
+	// call can be repeated after an error.
+	//
+	// Build may move the old cluster's objects to another location in the object store. It then calls onRetire with
+	// that location before it deletes any of the originals.
 	Build(ctx context.Context, s Settings, r Request, oldDir, newDir string, onRetire func(to string) error) (disk string, err error)
-	// StoreIdentity returns a non-empty string that changes when the object store is taken over or claimed again.
+	// StoreIdentity returns a non-empty string that identifies the object store's current ownership. The string changes
+	// when a restore takes the store over, or when a new cluster claims the store.
 	StoreIdentity(ctx context.Context, s Settings) (string, error)
 }
 
@@ -40,18 +44,20 @@ type Recovery struct {
 const (
 	// commandLock is the lock file, in the agent's directory, that a running Recovery holds.
 	commandLock = "recover.lock"
-	// agentTimeout limits each wait for an agent. When waiting for something that an agent notices only at its next
-	// poll, Options.Interval is added.
+	// agentTimeout limits how long a recovery waits for an agent to act. An idle agent notices a change only at its
+	// next poll, so waits that depend on a poll get Options.Interval in addition.
 	agentTimeout = 3 * time.Minute
-	// gracePolls is how long to wait, in units of Options.Busy, for a node in Request.Without to stop, in case it is
-	// still running.
+	// gracePolls limits how long a recovery waits for nodes that the operator has given up (Request.Without) to stop.
+	// Such a node may still be running. The limit is gracePolls times Options.Busy.
 	gracePolls = 6
 	// undoTimeout bounds the cleanup after a failure, which also runs after an interrupt.
 	undoTimeout = 30 * time.Second
 )
 
-// Run executes a request and waits until this node serves. After a failure it restores the old directory and lets
-// the nodes start again, unless the object store has changed. It can be repeated after a crash.
+// Run executes a recovery request, and waits until this node serves. It can be called again after a crash.
+//
+// If building the new data directory fails, Run puts the old one back and lets the old nodes start again. It does not
+// do so if the recovery has already changed the object store, because the old nodes could not start on it.
 func (r *Recovery) Run(ctx context.Context, request Request) error {
 	if err := r.exclusively(ctx, func() error { return r.replace(ctx, request) }); err != nil {
 		return err
@@ -68,8 +74,8 @@ func (r *Recovery) Run(ctx context.Context, request Request) error {
 	return nil
 }
 
-// Cancel abandons an interrupted recovery. If that recovery was started on another machine, which is now lost, the
-// given node ids must include that machine's.
+// Cancel abandons an interrupted recovery. To cancel a recovery that was started on another machine, which is now lost,
+// include that machine's node id in without.
 func (r *Recovery) Cancel(ctx context.Context, without []string) error {
 	return r.exclusively(ctx, func() error {
 		j, err := r.Data.Journal()
@@ -262,7 +268,8 @@ func (r *Recovery) build(ctx context.Context, v View, request Request, j datadir
 	return r.Builder.Build(ctx, v.Settings, request, own, r.Data.Scratch(), retiring)
 }
 
-// awaitHalt stops this node, and waits until the other nodes that have data have been stopped by their agents.
+// awaitHalt stops this node. It then waits until the agents of the other nodes with data report that they have stopped
+// their nodes.
 func (r *Recovery) awaitHalt(ctx context.Context, v View, request Request, attempt string) error {
 	if err := r.Stop(ctx); err != nil {
 		return err
@@ -322,8 +329,8 @@ func (r *Recovery) finish(ctx context.Context, j datadir.Journal) error {
 	return r.Data.Finish()
 }
 
-// publish records the newly built directory as the one that bootstraps the cluster, overriding identity.json, and ends
-// the pending recovery attempt.
+// publish announces the new cluster to all agents. It writes the new cluster's identity to the recovery record, where
+// it takes precedence over identity.json. The same write ends the pending recovery attempt.
 func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 	next, o := newIdentity(r.Node, Directory{Disk: j.Disk}), r.objects()
 	// Report the new directory as holding data, so that a later recovery on another machine does not overlook it.

@@ -55,7 +55,9 @@ func recovering(v View) *Step {
 	return nil
 }
 
-// mayBootstrap reports whether this node may be about to bootstrap a cluster with an empty directory.
+// mayBootstrap reports whether this node might be about to create a new, empty cluster. Its data directory must have an
+// id, but no streams and no cluster. In addition, either v.Identity chooses this directory for the bootstrap, or
+// nothing has been chosen yet and no other node has data.
 func (v View) mayBootstrap() bool {
 	d := v.Directory
 	if d.Disk == "" || d.HasData || d.Cluster != "" {
@@ -64,8 +66,9 @@ func (v View) mayBootstrap() bool {
 	return v.Identity.Disk == d.Disk || v.Identity == Identity{} && v.peerWithData() == ""
 }
 
-// occupied returns a step if this node is about to bootstrap an empty cluster on an object store that a former cluster
-// has claimed, because the new nodes would refuse that store.
+// occupied handles an object store that a former cluster has claimed, when this node is about to bootstrap an empty
+// cluster on it. The new nodes would refuse such a store. If the store has data, occupied raises an alarm. Otherwise
+// the node that bootstraps gets a Vacate step, which moves the former cluster's objects aside.
 func occupied(v View) *Step {
 	switch {
 	case !v.mayBootstrap():
@@ -133,13 +136,16 @@ func (o *Options) dropPlan() error {
 	return nil
 }
 
-// The code below tracks what a recovery does to the object store. The old nodes cannot start on a store that was
-// taken over or moved aside, so from then on the recovery cannot be undone.
+// The code below tracks what a recovery does to the object store. A recovery may give the store to the new cluster, or
+// move the old cluster's objects aside. After either, the old nodes cannot start on the store, so the recovery can no
+// longer be undone.
 
 var errTakenOver = errors.New("another machine has taken the recovery over, or canceled it: run the command with --cancel here")
 
-// recordStore saves the object store's identity in the pending recovery attempt, unless an earlier attempt has done so.
-// It returns a callback that records the location to which the old objects are moved.
+// recordStore saves the result of Builder.StoreIdentity in the pending recovery attempt, so that the reversible method
+// can tell later whether the object store has changed. A value saved by an earlier attempt is kept.
+//
+// It returns the onRetire callback for Builder.Build. That callback saves where the old cluster's objects are moved.
 func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journal) (retiring func(to string) error, err error) {
 	store, err := r.Builder.StoreIdentity(ctx, s)
 	if err != nil {
@@ -170,14 +176,15 @@ func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journa
 	return retiring, update(func(a *Attempt) { a.Store = cmp.Or(a.Store, store) })
 }
 
-// owns reports whether the pending recovery attempt is the one that j records, or was started by this node. The undo
-// method cancels only such an attempt.
+// owns reports whether this machine is responsible for the pending recovery attempt. It is if the local journal (j) has
+// the attempt's id, or if this node started the attempt. The undo method cancels only such an attempt.
 func (r *Recovery) owns(j datadir.Journal, pending Attempt) bool {
 	return pending.ID == j.Attempt || pending.Node == r.Node
 }
 
-// reversible returns an error unless it is safe to undo the recovery. It is unsafe if the object store has been taken
-// over or its objects moved, or if that cannot be ruled out, because the old nodes could not start on that store.
+// reversible returns nil if the recovery can be undone safely. It returns an error if the recovery has given the object
+// store to the new cluster or has moved the old objects, because the old nodes could not start on that store. It also
+// returns an error if it cannot check this.
 func (r *Recovery) reversible(ctx context.Context, j datadir.Journal) error {
 	_, record, err := r.objects().identity(ctx)
 	pending := record.Pending

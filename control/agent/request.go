@@ -11,8 +11,8 @@ import (
 	"ursula/control/placement"
 )
 
-// Request describes what an operator wants to recover. The zero value requests the newest state on this machine's
-// disk and in the object store.
+// Request describes what an operator wants to recover. The zero value asks for the newest state that can be recovered
+// from this machine's disk and the object store.
 type Request struct {
 	Backup string // name of a backup
 	From   string // an object store to recover from instead of the cluster's
@@ -29,8 +29,9 @@ type Copy struct {
 	Written    time.Time // when its Raft journal was last modified; zero if that is unknown
 }
 
-// copies describes the copies for the confirmation prompt. The operator has to decide whether each copy is current: an
-// old copy has the same data directory id, and the agents' reports contain no log positions to compare with.
+// copies returns the part of the confirmation prompt that lists the copied data directories (Request.Also). It warns
+// that the operator must make sure that each copy is current. The program cannot check that: an outdated copy has the
+// same data directory id, and the agents' reports contain no log positions to compare with.
 func (r Request) copies() string {
 	if len(r.Also) == 0 {
 		return ""
@@ -46,8 +47,8 @@ func (r Request) copies() string {
 		"Later appends are not recovered from that node: its own directory moves to previous/ there, unread."
 }
 
-// newest reports whether the request recovers the cluster's own latest state, rather than starting from a backup,
-// another store or nothing.
+// newest reports whether the request recovers the cluster's own latest state. It is false if the new cluster starts
+// from a backup, starts from another object store, or starts empty.
 func (r Request) newest() bool { return r.Backup == "" && r.From == "" && !r.Empty }
 
 // Source describes the state that the new cluster starts from.
@@ -105,7 +106,8 @@ func (r Request) check(v View) error {
 	return nil
 }
 
-// mayTakeOver keeps two machines from recovering at once: each would fence the other.
+// mayTakeOver returns an error if another node has a recovery under way, unless the request declares that node lost
+// (Request.Without). Two machines must not recover at once, because each would fence the other.
 func (r Request) mayTakeOver(node string, pending Attempt) error {
 	if pending.ID == "" || pending.Node == node || slices.Contains(r.Without, pending.Node) {
 		return nil

@@ -154,9 +154,10 @@ func (w Wanted) Settings(node string, own Settings) Settings {
 	return s
 }
 
-// sum returns a checksum of the settings. A changed checksum restarts the node, so the "peers" setting is left out;
-// otherwise adding a node would restart all others. That is safe because a member reads "peers" only if it has lost its
-// member list.
+// sum returns a checksum of the settings. The agent restarts the node when the checksum changes.
+//
+// The checksum leaves out the "peers" setting, because adding a node would otherwise restart all others. An outdated
+// value is safe, because a member reads "peers" only if it has lost its member list.
 func (s Settings) sum() string {
 	hash := sha256.New()
 	for _, key := range slices.Sorted(maps.Keys(s)) {

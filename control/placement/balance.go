@@ -19,9 +19,9 @@ type balancer struct {
 	stuck   map[imbalance]bool // imbalances that no move or swap reduces
 }
 
-// thresholds decide when moving a replica is worthwhile. They provide hysteresis: balancing starts only if high
-// thresholds are exceeded, but then continues down to lower ones. That leaves a margin, so that the next small change
-// in load moves nothing.
+// thresholds decide when moving a replica is worthwhile. The balancer uses high thresholds for its first move, and
+// lower ones for the moves after it (hysteresis). So balancing ends well below the point at which it starts, and the
+// next small change in load moves nothing.
 type thresholds struct {
 	deviation float64 // a node is imbalanced if it is off its target by more than this fraction
 	minGain   float64 // required reduction of the squared deviations, relative to the size of the moved load
@@ -134,9 +134,11 @@ func (b *balancer) shiftLoad(from, to int, why string) bool {
 	return helps
 }
 
-// best chooses the group to move from one node to another: the one that most reduces the nodes' squared deviations from
-// their targets, relative to the size of the moved load. In a swap, reverseLoad is the load that moves in the opposite
-// direction. The boolean result is true if the gain exceeds minGain and the move creates no other imbalance.
+// best chooses the group to move from one node to another. It picks the group with the highest gain: the reduction of
+// the nodes' squared deviations from their targets, divided by the size of the moved load.
+//
+// The result helps is true if the gain exceeds minGain and the move creates no other imbalance. Groups for which that
+// holds are preferred. If the move is half of a swap, reverseLoad is the load that moves in the opposite direction.
 func (b *balancer) best(from, to int, reverseLoad amounts) (best int, helps bool) {
 	move := newMoveCost(&b.loads[from], &b.loads[to])
 	returned := move.size(&reverseLoad)
@@ -169,8 +171,9 @@ type amounts [4]float64
 // kinds names the elements of amounts: replicas, bytes, streams, and appends per second.
 var kinds = [...]string{"groups", "bytes", "streams", "appends"}
 
-// minShares returns, for each kind of load, the minimum denominator of a relative deviation. Smaller loads, such as
-// fewer than 2,500 streams, vary by more than the tolerance by chance alone, which should not cause moves.
+// minShares returns a lower bound for each kind of load. A node's deviation is normally a fraction of its target. If
+// the target is below this bound, the deviation is a fraction of the bound instead. Small loads, such as fewer than
+// 2,500 streams, vary by more than the tolerance by chance alone, and that should not cause moves.
 func minShares() amounts { return amounts{1, 1 << 30, 2500, 100} }
 
 // load is a node's actual load and its target, which is its fair share of the total.
@@ -198,7 +201,8 @@ func (l *load) cost(delta amounts, sign float64) (cost float64) {
 	return cost
 }
 
-// moveCost holds precomputed coefficients for the cost of moving any group between two given nodes.
+// moveCost holds precomputed coefficients for one pair of nodes. With them, the cost method quickly calculates how
+// moving any group from one of the nodes to the other would affect the balance.
 type moveCost struct {
 	linear, square amounts // coefficients of the moved amount and of its square
 	parts          amounts // converts an amount to a fraction of the receiver's target
@@ -214,7 +218,8 @@ func newMoveCost(from, to *load) (w moveCost) {
 	return w
 }
 
-// cost returns the change in both nodes' squared deviations if the given load moves.
+// cost returns how much the sum of the two nodes' squared deviations from their targets changes if the given load moves
+// between them. A negative cost is an improvement.
 func (w *moveCost) cost(of *amounts) (cost float64) {
 	for kind, amount := range of {
 		cost += amount * (w.linear[kind] + amount*w.square[kind])
@@ -222,7 +227,8 @@ func (w *moveCost) cost(of *amounts) (cost float64) {
 	return cost
 }
 
-// size returns the Euclidean norm of a load, relative to the receiving node's target.
+// size reduces a load to one number. It expresses each kind of load as a fraction of the receiving node's target, and
+// returns the Euclidean norm of these fractions.
 func (w *moveCost) size(of *amounts) (size float64) {
 	for kind, amount := range of {
 		part := amount * w.parts[kind]
@@ -231,8 +237,11 @@ func (w *moveCost) size(of *amounts) (size float64) {
 	return math.Sqrt(size)
 }
 
-// fits reports whether each deviation stays within the tolerance, or at least does not grow, if delta is added to the
-// load (sign 1) or removed from it (sign -1). The replica count may always deviate by less than one group.
+// fits reports whether the node's load stays acceptable if delta is added (sign 1) or removed (sign -1). For each kind
+// of load, one of these must hold afterwards:
+//   - the deviation from the target is within the tolerance;
+//   - the deviation has not grown;
+//   - the kind is the replica count (kind 0), and the count is less than one replica away from its target.
 func (l *load) fits(delta amounts, sign float64) bool {
 	for kind := range delta {
 		off := math.Abs(l.deviation(kind) + sign*delta[kind]/l.unit(kind))
@@ -269,9 +278,11 @@ func (p *planner) nodeLoads() []load {
 	return loads
 }
 
-// shares returns the fraction of all groups that each node should hold, given the nodes' zones. The shares add up
-// to the number of replicas. They are equal unless the zones differ too much in size: the replicas of a group are
-// spread evenly over the zones first, and only then over the nodes.
+// shares returns, for each node, the fraction of all groups that the node should hold. The zones argument has each
+// node's zone number. The fractions add up to the number of replicas per group.
+//
+// A group's replicas are spread evenly over the zones first, and only then over the nodes. So the fractions are equal
+// unless the zones differ too much in size.
 func shares(zones []int, replicas int) []float64 {
 	var sizes []int
 	for _, zone := range zones {
@@ -288,9 +299,11 @@ func shares(zones []int, replicas int) []float64 {
 	return result
 }
 
-// replicasPerZone returns the average number of a group's replicas in each zone, given the zones' node counts. For
-// any one group the numbers differ by at most one, except in zones with too few nodes. Larger zones get the extra
-// replica more often.
+// replicasPerZone returns how many replicas of a group each zone holds, on average over all groups. The sizes argument
+// is the number of nodes in each zone.
+//
+// Each group's replicas are spread evenly: every zone gets the same number (base) or one more. A zone with too few
+// nodes for that gets one replica per node. Larger zones get the additional replica for more of the groups.
 func replicasPerZone(sizes []int, replicas int) []float64 {
 	base := 0
 	for sum(sizes, func(size int) float64 { return float64(min(size, base+1)) }) <= float64(replicas) && base < replicas {

@@ -1,7 +1,7 @@
 // Package placement decides which nodes hold and lead each group. It is pure: it uses no clock,
 // network or Raft. Package reconciler executes its plans.
 //
-// There are two planners. Plan computes the next Placement, the target replica set of each group,
+// There are three planners. Plan computes the next Placement, the target replica set of each group,
 // which is stored beside the member list in group 0 and replaced by compare-and-set. NextSplit
 // chooses the next group to split. Moves computes the Raft configuration changes and leadership
 // transfers that bring a View, assembled from the members' reports, closer to that target.
@@ -17,5 +17,6 @@
 //     voter is removed only when a majority of the others is known to have them;
 //   - leadership never goes to a node that lags, drains, leaves, is under disk pressure or is
 //     giving up the group;
-//   - leadership moves only if that evens out the number of groups per leader.
+//   - a leader that may keep its group gives it up only if that evens out the number of groups per
+//     leader.
 package placement

@@ -9,9 +9,9 @@ type Health struct {
 	StoreError   string     `json:"store_error,omitempty"`  // the latest error, while the store is failing
 	FailingSince time.Time  `json:"failing_since,omitzero"` // start of the current failure
 
-	// Lag is the age in seconds of the oldest change that is not yet in the object store, among the groups that the
-	// member leads or that have no leader. LagLimit is the value of Lag above which checkpoints count as overdue, or 0
-	// if checkpoints are off.
+	// Lag is the age in seconds of the oldest change that is not yet in the object store. It covers the groups that
+	// this member leads, and the groups without a leader. Checkpoints count as overdue when Lag exceeds LagLimit.
+	// LagLimit is 0 if checkpoints are off.
 	Lag      int64 `json:"store_lag_seconds"`
 	LagLimit int64 `json:"store_lag_limit_seconds,omitempty"`
 
@@ -54,9 +54,9 @@ type Stored struct {
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
 }
 
-// Avoided reports whether a member should not become a leader, because its object store is failing or has only just
-// recovered. This applies only to a shared store. Without one, a leader also writes its cold objects to the other
-// members' disks.
+// Avoided reports whether a member should not become a leader because its shared object store is failing or has only
+// just recovered. A member that keeps cold objects on its own disk is never avoided, because as a leader it also writes
+// them to the other members' disks.
 func Avoided(c Cold, h Health) bool {
 	return c.Store != "" && (h.Store == StoreFailing || h.Store == StoreRecovering)
 }
@@ -65,8 +65,8 @@ func (m Member) avoided() bool { return Avoided(m.Cold, m.Health) }
 
 func (m Member) storeFails() bool { return m.avoided() && m.Health.Store == StoreFailing }
 
-// handOff plans leadership transfers from leaders whose object store fails to voters whose store works. If the store
-// fails for all of them, nothing moves.
+// handOff plans leadership transfers away from leaders that cannot use the shared object store. Each group goes to a
+// voter that can use the store. If the group has no such voter, its leader stays.
 func (p *movePlanner) handOff() {
 	trustSilent := p.storeMayWork()
 	works := func(m Member) bool { return m.Health.Store == StoreVerified || m.Health.Store == "" && trustSilent }
@@ -80,9 +80,11 @@ func (p *movePlanner) handOff() {
 	}
 }
 
-// storeMayWork reports whether leaderships may go to members that do not report store health, because they run an
-// earlier release. That is worth trying unless the store seems to be down for everyone: so if some member has verified
-// the store, or if at most one member reports store health.
+// storeMayWork reports whether it is worth transferring leaderships to members whose access to the object store is
+// unknown. Members that run an earlier release do not report it. A transfer is pointless if the store is down for
+// everyone, so the result is true only in two cases:
+//   - some member has verified that the store works;
+//   - at most one member reports on the store, so that a failure may be that member's alone.
 func (p *movePlanner) storeMayWork() bool {
 	reporting := 0
 	for _, m := range p.Members {
@@ -96,8 +98,8 @@ func (p *movePlanner) storeMayWork() bool {
 	return reporting <= 1
 }
 
-// NeedsStoreCheck reports whether members should verify their access to the object store, because a leader whose
-// store is failing needs a member to hand its groups to.
+// NeedsStoreCheck reports whether some member leads groups while its requests to the shared object store fail. All
+// members should then test their own access to the store, so that those groups can get a leader whose access works.
 func (s Status) NeedsStoreCheck() bool {
 	for _, m := range s.Members {
 		if m.Leads > 0 && m.Cold.Store != "" && m.Health.Store == StoreFailing {
@@ -107,7 +109,8 @@ func (s Status) NeedsStoreCheck() bool {
 	return false
 }
 
-// LockedOut reports whether the member's shared object store has failed ever since its start.
+// LockedOut reports whether the member uses a shared object store and has been unable to use it ever since its process
+// started. Cold.Unseen shows this, because it stays above 0 until the store has been writable.
 func (m MemberStatus) LockedOut() bool {
 	return m.Cold.Store != "" && m.Cold.Unseen > 0 && m.Health.Store == StoreFailing
 }

@@ -48,9 +48,9 @@ func (p *movePlanner) canLead(g Group, m Member) bool {
 	return m.ID != g.Leader && m.mayLead() && g.votes(m.ID) && p.wants(g, m) && g.caughtUp(m.ID, p.limits.Lag)
 }
 
-// transfer plans a leadership transfer, unless the leader has reached its limit of concurrent transfers. It updates
-// p.leads even for a postponed transfer, so that the leaders of the remaining groups are chosen as if there were no
-// limit.
+// transfer plans a leadership transfer. If the leader has reached its limit of concurrent transfers, the transfer is
+// left for a later plan. The counts in p.leads are updated in both cases, so that the limit does not affect which
+// leaders are chosen for the remaining groups.
 func (p *movePlanner) transfer(g Group, to, why string) {
 	p.leads[g.Leader]--
 	p.leads[to]++
@@ -162,8 +162,8 @@ func chain(before map[int]int, to int) []int {
 	return way
 }
 
-// hasGroup reports whether the first member leads a group that the second could lead and that has no planned transfer
-// yet.
+// hasGroup reports whether a leadership can be transferred from one member (from) to another (to). That requires a
+// group that the first leads, that the second could lead, and that has no planned transfer yet.
 func (b *leaderBalancer) hasGroup(from, to int) bool {
 	left := b.groups[from][to]
 	for len(left) > 0 && b.moved[left[0].ID] {

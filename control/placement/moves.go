@@ -150,15 +150,16 @@ func (p *movePlanner) changeMembers() {
 	}
 }
 
-// placed reports whether the group's target replica set is known. It is not for a new group that the placement does not
-// list yet.
+// placed reports whether the group's target replica set is known. The result is false for a new group that has not been
+// added to the placement yet.
 func (p *movePlanner) placed(g Group) bool {
 	return p.Placement.Groups == nil || int(g.ID) < len(p.Placement.Groups)
 }
 
-// changeGroup plans the first configuration change that applies to the group. The order ensures that no step
-// reduces the number of failures that the group tolerates. An unreachable voter only enlarges the quorum, so it is
-// removed first. A reachable voter is removed last, after its replacement has become a voter.
+// changeGroup plans one change of the group's Raft configuration. It tries the kinds of change in an order that never
+// reduces the number of failures that the group tolerates. Of the voters that must go, an unreachable one is removed
+// first, because it only enlarges the quorum. A reachable one is removed last, after its replacement has become a
+// voter.
 func (p *movePlanner) changeGroup(g Group) {
 	for _, step := range []func(Group) bool{p.removeNonVoting, p.promote, p.add, p.removeVoter} {
 		if step(g) {
@@ -167,8 +168,8 @@ func (p *movePlanner) changeGroup(g Group) {
 	}
 }
 
-// removeNonVoting plans to remove a member that is outside the group's target replica set and casts no votes, because
-// it is unreachable or a learner.
+// removeNonVoting plans to remove a learner or an unreachable voter that is outside the group's target replica set.
+// Neither of them helps to reach a quorum, so the removal need not wait for a replacement.
 func (p *movePlanner) removeNonVoting(g Group) bool {
 	for _, id := range slices.Concat(g.Voters, g.Learners) {
 		m := p.member(id)
@@ -201,10 +202,11 @@ func (p *movePlanner) promote(g Group) bool {
 	return false
 }
 
-// waitsForJoiner reports whether the learner's promotion must wait, because another voter of the group is still joining
-// the cluster. A write of a cold object does not wait for members that are still joining, so two such voters could form
-// a majority that lacks the newest objects. A learner waits only for voters with a lower id, so that no two wait for
-// each other.
+// waitsForJoiner reports whether the learner's promotion must wait because one of the group's voters is still joining
+// the cluster. A leader that writes a cold object does not wait for joining members to store their copies. So two
+// joining voters could form a majority that lacks the newest objects.
+//
+// A learner waits only for reachable voters with a lower id, so that two members never wait for each other.
 func (p *movePlanner) waitsForJoiner(g Group, learner Member) bool {
 	return slices.ContainsFunc(p.Members, func(m Member) bool {
 		return m.State == membership.Joining && m.Reachable && m.ID < learner.ID && g.votes(m.ID)
@@ -231,9 +233,11 @@ func (p *movePlanner) lacksVoter(g Group) bool {
 	return slices.ContainsFunc(p.wanted(g), func(id string) bool { return !g.votes(id) })
 }
 
-// removeVoter plans to remove a voter that is outside the target replica set. It waits until all members of that set
-// are voters, and the remaining voters have a quorum and the cold objects. It removes no voter during a split, because
-// a voter needs its replica of the parent group until the child's initial state is on its disk.
+// removeVoter plans to remove a voter that is outside the target replica set. It does so only if all of these hold:
+//   - all members of the target replica set are voters;
+//   - a majority of the remaining voters is reachable, and they have the cold objects (see coldObjectsSafe);
+//   - the group is not being split. A voter needs its replica of the parent group until the child's initial state is
+//     on its disk.
 func (p *movePlanner) removeVoter(g Group) bool {
 	if p.lacksVoter(g) || g.Into != 0 {
 		return false

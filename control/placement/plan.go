@@ -8,8 +8,10 @@ import (
 )
 
 // Plan returns the next placement, and its changes with their reasons. If nothing needs to change, it returns the
-// current placement. A replica set changes by one node at a time, and only when the group's voters match it, so most
-// nodes in a set always know the group's leader.
+// current placement.
+//
+// A replica set changes by one node at a time, and only after the group's voters have come to match it. So most nodes
+// in a set are always voters, and know the group's leader.
 func Plan(v Input, current Placement) (next Placement, why []Change) {
 	next = current
 	if current.Groups != nil {
@@ -43,8 +45,8 @@ func Extend(v Input, current Placement) Placement {
 	return current
 }
 
-// initialSets returns the first replica sets for a cluster that has none: the current voters of each group. It
-// returns nil if the cluster needs no replica sets, or if some group's voters are unknown.
+// initialSets returns the first replica sets for a placement that has none. Each group's set consists of its current
+// voters. The result is nil if every group should stay on every member, or if some group's voters are unknown.
 func (v Input) initialSets() (initialSets [][]string) {
 	staying := 0
 	for _, n := range v.Nodes {
@@ -211,8 +213,8 @@ func (p *planner) nodeIDs(g int) []string {
 	return sorted(ids)
 }
 
-// noIndex is the index that means "none". It is used for groups, and for the missing node in an exchange that only adds
-// or only removes one.
+// noIndex stands for "no group" or "no node". For example, an exchange that only adds a node has noIndex as the node to
+// remove.
 const noIndex = -1
 
 // exchange describes replacing one node (out) by another (in) in a group's replica set, and the effects of doing so.
@@ -272,9 +274,9 @@ func (p *planner) do(x exchange, why string) {
 	p.changes = append(p.changes, c)
 }
 
-// canExchange reports whether the group's replica set may change now, which requires the voters to match the set. There
-// is one exception: if the node to remove (out) has not become a voter yet, it suffices that all other nodes of the set
-// are voters.
+// canExchange reports whether the group's replica set may change now. Normally the previous change must be complete, so
+// that the voters are exactly the nodes of the set. The exception is a node to remove (out) that has not become a voter
+// yet. Then it suffices that all other nodes of the set are voters.
 func (p *planner) canExchange(g, out int) bool {
 	group := &p.groups[g]
 	for _, n := range group.nodes {

@@ -8,8 +8,9 @@ import (
 	"ursula/control/membership"
 )
 
-// Startup tracks whether a member that has just started counts towards the quorums of its groups.
-// Until it does, the cluster tolerates one failure less than the number of running members suggests.
+// Startup tracks whether a member that has just started is a caught-up voter of its groups, and so counts towards their
+// quorums. Until then, the member is running but cannot stand in for another one. So the cluster tolerates one failure
+// less than it appears to.
 type Startup struct {
 	Member  string
 	NewDisk bool // it started with an empty directory, perhaps in place of a lost replica of any group
@@ -17,8 +18,9 @@ type Startup struct {
 	caughtUp map[uint32]bool // groups in which it has caught up in any view; under load, no single view may show all
 }
 
-// Pending describes what the member is still waiting for, or returns "" if it is ready. The replicas argument is the
-// minimum number of voters per group. Call it with successive views.
+// Pending describes what the member is still waiting for, or returns "" if the member is ready. Call it again with each
+// new view: it remembers the groups in which the member has caught up. The replicas argument is the minimum number of
+// voters per group.
 func (s *Startup) Pending(v View, replicas int, l Limits) string {
 	if len(v.Groups) == 0 {
 		return "waiting for the reports of the other members"
@@ -56,10 +58,12 @@ func (s *Startup) Pending(v View, replicas int, l Limits) string {
 	return ""
 }
 
-// RolloutBlocked returns why a Kubernetes rolling update must not continue past the given member, or "" if it may. A
-// StatefulSet updates its pods from the highest ordinal to the lowest, so the update is blocked if restarting any
-// member with a lower ordinal would cost a group its quorum. The lowest running member is never blocked, so that one
-// member always takes requests.
+// RolloutBlocked returns why Kubernetes must not go on to restart the members that follow the given one in a rolling
+// update, or "" if it may. A StatefulSet restarts its pods from the highest ordinal to the lowest. So the update is
+// blocked if a reachable member with a lower ordinal cannot restart without costing a group its quorum.
+//
+// A blocked member fails its readiness probe. The running member with the lowest ordinal is never blocked, so at least
+// that one keeps getting requests.
 func (v View) RolloutBlocked(from string, l Limits) string {
 	for _, m := range v.Members {
 		if !m.Reachable || cmp.Or(cmp.Compare(len(m.ID), len(from)), cmp.Compare(m.ID, from)) >= 0 {

@@ -65,9 +65,9 @@ func (p *planner) leaving(nodes []int) []int {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return p.nodes[n].State != membership.Leaving })
 }
 
-// choose plans the best exchange that removes one node of the first list (out) from the group's replica set and adds
-// one of the second list (in). It considers only exchanges that add fewer than crowdingLimit pairs of replicas in the
-// same zone.
+// choose plans the best change of the group's replica set that removes one node of the first list (out) and adds one of
+// the second list (in). A list that holds only noIndex means that no node is removed, or none added. A change is ruled
+// out if it raises the number of replica pairs that share a zone by crowdingLimit or more.
 func (p *planner) choose(g int, out, in []int, crowdingLimit int, why func(exchange) string) {
 	best := exchange{crowding: crowdingLimit}
 	for _, o := range out {

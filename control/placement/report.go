@@ -43,10 +43,11 @@ type Report struct {
 	Led        []Led    `json:"led,omitempty"` // the groups that it leads
 }
 
-// Features are the feature versions of a member's running process. Releases up to 0.3 report none.
+// Features holds the highest feature version that a member's running process supports, and the version recorded in the
+// member's data directory. Releases up to 0.3 report neither.
 type Features struct {
 	Supported uint64 `json:"supported"`
-	Recorded  uint64 `json:"recorded,omitempty"` // version recorded in its data directory; releases that lack it refuse the directory
+	Recorded  uint64 `json:"recorded,omitempty"` // releases that do not support this version refuse to open the directory
 }
 
 // Log is the log position of a replica: its last index and its applied index.
@@ -155,8 +156,8 @@ func count(n int64, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// coldObjectsSafe reports whether every majority of the voters includes a reachable member that has all cold
-// objects.
+// coldObjectsSafe reports whether every possible majority of these voters includes a reachable member that has all cold
+// objects. That holds if the voters that are unreachable or lack objects are too few to form a majority.
 func (p *movePlanner) coldObjectsSafe(voters []string) bool {
 	lacking := 0
 	for _, id := range voters {

@@ -25,10 +25,12 @@ const (
 	perNode    = 4 // minimum groups per node; with fewer, the load cannot be spread evenly
 )
 
-// NextSplit returns the most urgent split, if one is due. Only one split runs at a time. All voters of the group
-// must be reachable, because a split finishes only when all of them have the child's state on disk. No split starts
-// while members migrate between object stores: the child would get no replica set, and nodes would not know where
-// to find its objects.
+// NextSplit returns the most urgent split, if one is due. It returns no split:
+//   - while another split is in progress;
+//   - of a group with an unreachable voter, because a split finishes only when all voters have the child's state on
+//     disk;
+//   - while members migrate between object stores, because the child would get no replica set, and nodes would not
+//     know where to find its objects.
 func NextSplit(v Input, current Placement) (next Split, due bool) {
 	if v.Splitting || len(v.Groups) >= membership.MaxGroups || current.Groups != nil && !v.Shared {
 		return next, false
@@ -47,8 +49,10 @@ func NextSplit(v Input, current Placement) (next Split, due bool) {
 	return next, false
 }
 
-// divisible reports whether the group can be split now: it has more than one slot, and its voters are reachable and
-// match the placement.
+// divisible reports whether the group can be split now. All of these must hold:
+//   - the group has more than one slot;
+//   - its Raft configuration is committed, and its voters match the placement;
+//   - all its voters are reachable.
 func (v Input) divisible(g GroupLoad, current Placement) bool {
 	answers := func(id string) bool {
 		return slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.ID == id && n.Ready })
@@ -57,9 +61,9 @@ func (v Input) divisible(g GroupLoad, current Placement) bool {
 		!slices.ContainsFunc(g.Voters, func(id string) bool { return !answers(id) })
 }
 
-// separate returns a reason to split group 0 if the placement has replica sets. That split moves all of the group's
-// slots to the child, so that group 0 keeps only cluster metadata such as the member list. For other groups it returns
-// "".
+// separate returns a reason to split the group, or "" for none. It gives a reason only for group 0, and only if the
+// placement has replica sets. That split moves all slots of group 0 to the child, so that group 0 keeps only cluster
+// metadata such as the member list.
 func (p Placement) separate(g GroupLoad) string {
 	if g.ID != 0 || p.Groups == nil {
 		return ""
@@ -77,9 +81,12 @@ func tooLarge(g GroupLoad) string {
 	return ""
 }
 
-// tooFew returns a function that gives a reason to split a group if the cluster has too few groups for its nodes, and
-// "" otherwise. A group is split if it has more slots than it would with PerNode equal groups per node. Groups have
-// similar numbers of slots, so when the cluster grows they all exceed that limit together, and their number doubles.
+// tooFew returns a function that decides whether to split a group because the cluster has too few groups for its nodes.
+// That function returns the reason for the split, or "" for none.
+//
+// Ideally each node has PerNode groups of equal size. A group is split if it has more slots than such an ideal group.
+// Groups have similar numbers of slots, so in a growing cluster they all exceed that size together, and the number of
+// groups doubles.
 func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {

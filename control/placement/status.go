@@ -141,7 +141,8 @@ func (s Status) Member(id string) (MemberStatus, bool) {
 	return MemberStatus{}, false
 }
 
-// wanted is like the Replicas method, but omits leaving members if the placement has no replica sets.
+// wanted returns the ids of the members that should be the group's voters. That is the group's replica set. If the
+// placement has no replica sets, it is all members that are not leaving.
 func (s Status) wanted(g GroupStatus) (ids []string) {
 	if g.Nodes != nil {
 		return g.Nodes

@@ -25,8 +25,8 @@ func (m Member) mayLead() bool {
 	return m.State == membership.Active && m.Reachable && m.Unfit == ""
 }
 
-// mustNotLead reports whether the member's leaderships must be transferred away. A joining member that won an
-// election may keep its leadership.
+// mustNotLead reports whether the member's leaderships must be transferred away. This is not the opposite of mayLead: a
+// joining member is given no leaderships, but may keep one that it won in an election.
 func (m Member) mustNotLead() bool {
 	return m.State == membership.Draining || m.State == membership.Leaving || m.Unfit != ""
 }
@@ -72,8 +72,8 @@ type View struct {
 	Splitting bool      // a split is in progress
 }
 
-// wants reports whether the member should be a voter of the group. A leaving member is wanted as long as the
-// placement names it, because there may be no replacement yet.
+// wants reports whether the member should be a voter of the group. A leaving member should stay a voter as long as it
+// is in the group's replica set, because there may be no replacement for it yet.
 func (v View) wants(g Group, m Member) bool {
 	if v.Placement.Groups == nil {
 		return m.stays()
@@ -81,8 +81,8 @@ func (v View) wants(g Group, m Member) bool {
 	return slices.Contains(v.Placement.Of(g.ID, nil), m.ID)
 }
 
-// Limits keep a plan from overloading the nodes. They apply per leader, so that a stuck node cannot block the moves
-// of other nodes.
+// Limits bound how many moves run at once, so that the nodes are not overloaded. Each leader has its own allowance, so
+// that a stuck node cannot block the moves of other nodes.
 type Limits struct {
 	Lag       uint64 // entries that a member may be behind and still count as caught up
 	Changes   int    // concurrent configuration changes
@@ -118,14 +118,16 @@ func (v View) Unserved(own []Replica) (groups []uint32) {
 	return groups
 }
 
-// FullyJoined reports whether committed configurations show the member as a voter of every group assigned to it.
-// This is trivially true of a new member that the placement does not name yet.
+// FullyJoined reports whether the member is a voter of every group that is assigned to it. All groups' Raft
+// configurations must be committed. A new member that is in no replica set yet has no groups to wait for, so it counts
+// as fully joined.
 func (v View) FullyJoined(id string) bool {
 	m := v.member(id)
 	return v.all(func(g Group) bool { return g.votes(id) || m.stays() && !v.wants(g, m) })
 }
 
-// FullyRemoved reports whether the member is in no group's committed configuration and in no target replica set.
+// FullyRemoved reports whether the member has left all groups: it is not a voter or learner in any group, and it is in
+// no target replica set. The result is false while any group's Raft configuration is not known to be committed.
 func (v View) FullyRemoved(id string) bool {
 	named := func(g Group) bool { return v.Placement.Groups != nil && v.wants(g, Member{ID: id}) }
 	return v.all(func(g Group) bool { return !g.votes(id) && !g.learns(id) && !named(g) })
@@ -138,9 +140,11 @@ func (v View) all(cond func(Group) bool) bool {
 	return len(v.Groups) > 0 && !slices.ContainsFunc(v.Groups, fails)
 }
 
-// Assemble builds a view from the member list, the slots and the members' reports, including this node's. Members
-// without a report are unreachable. The state of the local replicas must be read before the reports are requested, so
-// that a follower that keeps up does not appear to lag.
+// Assemble builds a view from the member list, the slots and the members' reports. The reports must include this
+// node's. A member without a report counts as unreachable.
+//
+// The caller must read the state of the local replicas (own) before it requests the reports. Otherwise the log of a
+// local leader would be newer than the reports, and followers that keep up would appear to lag.
 func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]Report) View {
 	v := View{Splitting: slots.splitting()}
 	for _, m := range r.Members {
@@ -232,8 +236,9 @@ func (s Slots) splitting() bool {
 	return slices.ContainsFunc(s.Into, func(group uint32) bool { return group != 0 })
 }
 
-// groups returns the number of groups: initialCount, or more if the slot map, a local replica or a report shows more.
-// The child of a split in progress counts only once a replica or report shows it.
+// groups returns the number of groups in the cluster. Splits raise that number above initialCount, so it also considers
+// the groups in s, in the local replicas and in the reports. The child of a split in progress appears in s before it
+// exists, so it counts only once a local replica or a report shows it.
 func (s Slots) groups(initialCount int, own []Replica, reports map[string]Report) int {
 	n := max(initialCount, len(s.Of))
 	if s.splitting() {

@@ -36,16 +36,16 @@ type Nodes interface {
 type Executor struct {
 	Cluster Cluster
 	Nodes   Nodes
-	// Save persists the plan. It is called after each step, and after recording a boot id, before that process is
-	// stopped.
+	// Save persists the plan. It is called after each step. It is also called before a process is stopped, to store the
+	// boot id that identifies that process.
 	Save     func(Plan) error
 	Progress func(progress string)
 	Timeout  time.Duration // for each step
 	Pause    time.Duration // between polls
 }
 
-// StuckError reports a step that did not complete in time, or whose action failed. Nothing is undone, and the plan
-// can be resumed.
+// StuckError reports a step that did not complete within Executor.Timeout. A failed action is retried until then.
+// Nothing is undone, and the plan can be resumed.
 type StuckError struct {
 	Step  Step
 	Index int

@@ -16,9 +16,11 @@ type Observation struct {
 	NodeErr    error        // ErrDown if the node is not running
 }
 
-// down reports whether the node's process has exited. A container's host disappears with its process, so an
-// unreachable host also counts, but only if the process was asked to stop and the other members cannot reach it
-// either. Otherwise the cause could be a wrong host name or a local network fault.
+// down reports whether the node's process has exited. That is clear if nothing listens on its admin port.
+//
+// In a container, the host disappears together with the process. So an unreachable host also counts as down, provided
+// that the process was asked to stop and the other members cannot reach it either. Without these two conditions, a
+// wrong host name or a local network fault would look like an exit.
 func (s Observation) down(n Node) bool {
 	if errors.Is(s.NodeErr, ErrDown) {
 		return true

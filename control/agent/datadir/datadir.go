@@ -52,11 +52,12 @@ const (
 type Journal struct {
 	Stage Stage  `json:"stage"`
 	Aside string `json:"aside"` // name of the subdirectory with the old contents
-	// Source and Attempt are opaque to this package. They identify the origin of the new contents and the recovery
-	// attempt.
+	// Source describes what the new contents are recovered from, and Attempt is the id of the recovery attempt. This
+	// package only stores them for its caller.
 	Source  string `json:"source,omitempty"`
 	Attempt string `json:"attempt,omitempty"`
-	// Cluster is the cluster of the old contents, and Disk the id of the new directory once it is built.
+	// Cluster is the id of the cluster that the old contents belong to. Disk is the data directory id of the new
+	// contents, which is set once they are built.
 	Cluster string `json:"cluster,omitempty"`
 	Disk    string `json:"disk,omitempty"`
 }
@@ -67,7 +68,7 @@ type Dir struct {
 	Path string
 }
 
-// Scratch is where the new directory is built.
+// Scratch returns the path of the subdirectory in which a recovery builds the new contents of the data directory.
 func (d Dir) Scratch() string { return filepath.Join(d.Path, scratchDir) }
 
 // Aside is where the old contents are kept.
@@ -193,7 +194,7 @@ func (d Dir) move(from, to string) error {
 	return errors.Join(d.FS.SyncDir(to), d.FS.SyncDir(from))
 }
 
-// list treats a missing directory as empty.
+// list returns the names of a directory's entries. It treats a missing directory as empty.
 func (d Dir) list(dir string) ([]string, error) {
 	names, err := d.FS.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {

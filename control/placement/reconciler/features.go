@@ -25,15 +25,17 @@ func (k *Reconciler) features() placement.Features {
 	return placement.Features{Supported: k.Traits().Level, Recorded: k.Directory.FeatureVersion()}
 }
 
-// raiseFeatureVersion advances the two-phase upgrade of the feature version. First, each member records a version
-// in its data directory once all members' running processes support it; that member cannot be rolled back
-// afterwards. Second, the leader of group 0 raises the cluster's version once all members have recorded it. A
-// member without a report counts as supporting version 0.
+// raiseFeatureVersion takes the next step towards a higher feature version. The upgrade has two phases:
+//  1. Once all members' running processes support a version, each member records it in its data directory. From then
+//     on, that member cannot be rolled back to a release without that version.
+//  2. Once all members have recorded the version, the leader of group 0 raises the cluster's version.
+//
+// The decides argument is true on that leader. A member without a report counts as supporting version 0.
 func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List, reports map[string]placement.Report, decides bool) (progress bool) {
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })
-	// After a disk rollback, the cluster's version (l.Decided) can exceed the one in this data directory, which must
-	// then be raised again.
+	// After a disk rollback, this data directory may hold a lower version than the cluster has already decided on
+	// (l.Decided). The directory must then record the cluster's version again.
 	if due := min(max(supported, l.Decided), own.Supported); due > own.Recorded {
 		err := k.Directory.RecordFeatureVersion(due)
 		if err != nil {

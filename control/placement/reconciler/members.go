@@ -8,8 +8,8 @@ import (
 	"ursula/control/placement"
 )
 
-// bootstrap writes the cluster's first member list, if this node leads group 0. Only an initial member can be that
-// leader, because nodes that join later have no vote yet.
+// bootstrap writes the cluster's first member list. It does nothing unless this node leads group 0. At this stage only
+// an initial member can lead that group, because nodes that join later have no vote yet.
 func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (progress bool) {
 	defer k.finish()
 	if k.First.Version == 0 || !leads(own, 0) || !k.bootstrapPlacement(ctx) {
@@ -23,8 +23,8 @@ func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (pr
 	})
 }
 
-// bootstrapPlacement stores the initial placement, which every initial member knows from the start. It must be
-// written before the member list, whose presence marks the bootstrap as complete.
+// bootstrapPlacement stores the initial placement, which every initial member knows from the start. Call it before
+// writing the first member list, because the bootstrap counts as complete as soon as that list exists.
 func (k *Reconciler) bootstrapPlacement(ctx context.Context) (known bool) {
 	first := k.Members.Placement()
 	if first.Version == 0 {

@@ -18,9 +18,9 @@ type outage struct {
 	logged bool                 // the outage has been logged
 }
 
-// observe records the unserved groups of a round. A slow move or disk can delay a round. If more than maxGap has passed
-// since the last observation, the timers restart. A group may have had a leader in between, and two short elections
-// must not count as one long outage.
+// observe records which groups were unserved in this round. If more than maxGap has passed since the previous call, all
+// timers restart. Such a gap occurs when a slow move or disk delays a round. A group may have had a leader during the
+// gap, and two short elections must not count as one long outage.
 func (o *outage) observe(own []placement.Replica, v placement.View, now time.Time, maxGap time.Duration) {
 	if now.Sub(o.polled) > maxGap {
 		o.since = nil
@@ -51,9 +51,9 @@ func (k *Reconciler) voting(own []placement.Replica) []placement.Replica {
 	return slices.DeleteFunc(slices.Clone(own), func(o placement.Replica) bool { return !slices.Contains(o.Voters, k.Self) })
 }
 
-// worse reports whether another member serves more groups than this one, or this one serves none. The comparison
-// matters because no member can serve a group that has lost its majority, and that must not make all members
-// unready.
+// worse reports whether another member serves more groups than this node, or this node serves no group at all. Only
+// then does an outage make this node unready. Without this check, one group that has lost its majority would make all
+// members unready, because none of them can serve that group.
 func (k *Reconciler) worse(v placement.View, reports map[string]placement.Report) bool {
 	unserved := len(k.outage.since)
 	for id, r := range reports {
@@ -64,10 +64,11 @@ func (k *Reconciler) worse(v placement.View, reports map[string]placement.Report
 	return unserved == len(v.Groups)
 }
 
-// Unserved returns the reason why this node is not ready, or "" if it is. The node is not ready if two conditions hold:
-// it has been unable to reach some group's leader for longer than longestOutage, which exceeds a normal election; and
-// another member serves more groups, or this one serves none. One round in which all groups are served makes it ready
-// again.
+// Unserved returns the reason why this node is not ready, or "" if it is ready. The node is not ready if both hold:
+//   - it has been unable to reach some group's leader for longer than longestOutage, which exceeds a normal election;
+//   - another member serves more groups than this node, or this node serves none.
+//
+// The node is ready again after one round in which it serves all groups.
 func (k *Reconciler) Unserved() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -11,8 +11,10 @@ import (
 )
 
 // reconcilePlacement stores the next placement, if one is due. A group's replica set changes again only after its
-// voters match the current set. While members migrate between object stores no group moves, but the child of a
-// split still gets a replica set, because a rollout waits until every group matches the placement.
+// voters match the current set.
+//
+// While members migrate between object stores, no group moves. Even then, the child of a split gets a replica set.
+// Without one the child would never match the placement, and a rollout waits until every group does.
 func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placement.View) (progress bool) {
 	next, why := r.placement, []placement.Change(nil)
 	switch {
@@ -45,15 +47,17 @@ func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placem
 	return true
 }
 
-// setsUnneeded reports whether the placement's replica sets can be dropped: they assign every group to every
-// member, and the cluster is small or has no shared object store.
+// setsUnneeded reports whether the placement's replica sets can be deleted. Both of these must hold:
+//   - the cluster should have every group on every member, for example because it is small or has no shared object
+//     store;
+//   - the replica sets already assign every group to every member.
 func (r records) setsUnneeded() bool {
 	return r.placement.Groups != nil && !r.list.Spread() && r.placement.Everywhere(r.list.Settled())
 }
 
-// reconcileSplits requests the next split, if a group is too large or the nodes need more groups. The request is
-// recorded in the slot map, where the group's leader finds it and performs the split. No split is requested while some
-// member runs a release that does not support splits.
+// reconcileSplits requests the next split if one is due, because a group is too large or the nodes need more groups.
+// The request is recorded in the slot map, which assigns slots to groups. The group's leader finds the request there
+// and performs the split. No split is requested while some member runs a release that does not support splits.
 func (k *Reconciler) reconcileSplits(ctx context.Context, r records, v placement.View) (progress bool) {
 	input := v.Input(r.list.Replicas(), r.list.Shared())
 	input.PerNode = k.PerNode
@@ -108,8 +112,9 @@ func (k *Reconciler) reconcileReplicas(ctx context.Context, r records, own []pla
 	return all.Wait() == nil && progress
 }
 
-// assigned returns a function that reports whether the member should have a replica of a group. If the cluster
-// needs replica sets but has none yet, no group is assigned, so that a joining member waits for the placement.
+// assigned returns a function that reports whether the member should have a replica of a group. A cluster may need
+// replica sets before any have been stored. The function then returns false for every group, so that a joining member
+// waits for the placement instead of opening all groups.
 func (r records) assigned(id string) func(group uint32) bool {
 	if r.placement.Groups != nil {
 		return func(group uint32) bool { return slices.Contains(r.placement.Of(group, nil), id) }

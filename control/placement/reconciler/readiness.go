@@ -8,8 +8,8 @@ import (
 	"ursula/core/base/backoff"
 )
 
-// AwaitVoting returns once this node counts towards the quorums of its groups: see placement.Startup. Meanwhile it
-// passes a description of what it is waiting for to the callback. The reconciler must be running.
+// AwaitVoting blocks until this node counts towards the quorums of its groups (see placement.Startup). While it waits,
+// it calls step with a description of what is still missing. The reconciler must be running.
 func (k *Reconciler) AwaitVoting(ctx context.Context, newDisk bool, step func(string)) error {
 	startup := placement.Startup{Member: k.Self, NewDisk: newDisk}
 	// At first, trigger extra rounds, so that a node that catches up quickly need not wait for the next regular round.

@@ -68,8 +68,9 @@ type Options struct {
 	// Unfit returns why this node must not lead, such as a full disk, or "" if it may. It must not block. If nil, the
 	// node may always lead.
 	Unfit func() string
-	// Cold returns how complete this node's copies of cold objects are. The result must cover everything that earlier
-	// calls of Groups.View showed as applied. It must not block. If nil, the copies count as complete.
+	// Cold returns how complete this node's copies of cold objects are. The result must account for the objects of all
+	// log entries that earlier calls of Groups.View reported as applied. Cold must not block. If it is nil, the copies
+	// count as complete.
 	Cold func() placement.Cold
 	// Health returns the state of this node's object store and certificates. It must not block. If nil, none is
 	// reported.
@@ -172,7 +173,7 @@ func (k *Reconciler) Wake() { dirty.Wake(k.wake) }
 
 // Report returns this node's report for the other members.
 func (k *Reconciler) Report() placement.Report {
-	own := k.Groups.View() // read before k.Cold is called, so that its result covers everything applied here
+	own := k.Groups.View() // read first, so that k.Cold accounts for all entries that own shows as applied
 	return k.report(k.records(), own)
 }
 
@@ -209,9 +210,12 @@ func (r records) upToDate(reports map[string]placement.Report) bool {
 	return true
 }
 
-// agreed reports whether r is up to date, and all group leaders use the same versions of the member list and placement.
-// Only then can the configurations that they report be trusted: a leader with an older member list could still add a
-// removed member back.
+// agreed reports whether both of these hold:
+//   - no member knows a newer member list or placement than r;
+//   - every group leader uses exactly the versions in r.
+//
+// Only then can the Raft configurations that the leaders report be trusted. A leader with an older member list could
+// still add a removed member back.
 func (r records) agreed(reports map[string]placement.Report) bool {
 	for _, report := range reports {
 		if len(report.Led) > 0 && (report.MemberList != r.list.Version || report.Placement != r.placement.Version) {
@@ -221,8 +225,8 @@ func (r records) agreed(reports map[string]placement.Report) bool {
 	return r.upToDate(reports)
 }
 
-// round polls the members once and acts on the result. It reports whether it changed anything, in which case the
-// next round should start soon.
+// round polls the members once and acts on the result. It returns true if it changed anything. The next round should
+// then start soon.
 func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	own, slots, known := k.Groups.View(), k.Groups.Slots(), k.records() // must be read before the reports are fetched; see placement.Assemble
 	if known.list.Version == 0 {
@@ -248,9 +252,9 @@ func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	return progress
 }
 
-// collect requests all members' reports concurrently. The result omits members that do not answer in time. It also
-// omits members whose data directory id is unknown, because the node that answers under such a member's id may not be
-// the expected one.
+// collect requests all members' reports concurrently. The result omits members that do not answer in time. A member
+// that has no data directory id in the member list yet is not asked, because nothing would prove that the node which
+// answers is that member.
 func (k *Reconciler) collect(ctx context.Context, own []placement.Replica, r records) map[string]placement.Report {
 	self := k.report(r, own)
 	var ids []string
@@ -341,8 +345,9 @@ type silence struct {
 	polled time.Time
 }
 
-// observe records the unreachable members of a round, and sets Gone on those that have been unreachable for at least
-// the given limit. As in outage.observe, the timers restart if more than maxGap has passed since the last observation.
+// observe records which members were unreachable in this round. It sets Gone on those that have been unreachable for at
+// least limit. If more than maxGap has passed since the previous call, all timers restart, because a member may have
+// been reachable in between.
 func (s *silence) observe(members []placement.Member, now time.Time, limit, maxGap time.Duration) {
 	if now.Sub(s.polled) > maxGap {
 		s.since = nil
