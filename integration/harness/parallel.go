@@ -15,8 +15,8 @@ const (
 	loadWindow = time.Second
 	// spareCPUs is how much of a CPU must have been idle in that time.
 	spareCPUs = 0.4
-	// slotPause is the time between two attempts to get a CPU slot.
-	slotPause = 100 * time.Millisecond
+	// spareBusyCPUs is the same for a test that needs a CPU of its own.
+	spareBusyCPUs = 0.8
 )
 
 // Parallel is t.Parallel for a test whose processes mostly wait. Such tests start one by one, in all
@@ -28,24 +28,25 @@ func Parallel(t *testing.T) {
 	t.Helper()
 	t.Parallel()
 	defer unlock(lock(t, "queue", 0))
-	for idleCPUs() < spareCPUs && !takeSlot(t) {
+	for idleCPUs() < spareCPUs && !takeSlot(t, "cpu") {
 	}
 }
 
-// ParallelBusy is Parallel for a test that keeps a CPU busy. It waits for a CPU slot.
+// ParallelBusy is Parallel for a test that keeps a CPU busy at times. It waits for a CPU slot. The holders of
+// these also wait for timers, so it takes a spare slot instead when most of a CPU has been idle.
 func ParallelBusy(t *testing.T) {
 	t.Helper()
 	t.Parallel()
-	for !takeSlot(t) {
-		time.Sleep(slotPause)
+	defer unlock(lock(t, "busy-queue", 0))
+	for !takeSlot(t, "cpu") && (idleCPUs() < spareBusyCPUs || !takeSlot(t, "spare")) {
 	}
 }
 
-// takeSlot holds a CPU slot until the test ends, if one is free. There is one for each CPU.
-func takeSlot(t *testing.T) bool {
+// takeSlot holds a slot of a kind until the test ends, if one is free. Each CPU has one of each kind.
+func takeSlot(t *testing.T, kind string) bool {
 	t.Helper()
 	for cpu := range runtime.NumCPU() {
-		if slot := lock(t, fmt.Sprint("cpu", cpu), syscall.LOCK_NB); slot != nil {
+		if slot := lock(t, fmt.Sprint(kind, cpu), syscall.LOCK_NB); slot != nil {
 			t.Cleanup(func() { unlock(slot) })
 			return true
 		}
