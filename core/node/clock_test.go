@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/scenario"
 )
 
 // journalist keeps what a node logs about clocks.
@@ -80,6 +81,7 @@ func TestAClockThatJumpsIsToldOf(t *testing.T) {
 
 // Members notice when the clock of one that leads differs from theirs.
 func TestClocksThatDifferAreToldOf(t *testing.T) {
+	scenario.Large(t)
 	var logs [3]journalist
 	observed := func(c *trio) {
 		c.peers[2].set(2 * time.Hour)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // Expiry goes by the clock of the leader of the moment. All nodes judge alike,
@@ -32,6 +33,7 @@ func TestExpiryGoesByTheLeadersClock(t *testing.T) {
 // A clock that is set after the leader's was heard of changes nothing: what is over by it is
 // asked about.
 func TestExpiryWhenAClockIsSet(t *testing.T) {
+	scenario.Large(t)
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		c.move("v1/a", c.peers[0])
 		command := creation("v1/a", octets)

@@ -13,6 +13,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // compresses writes a stream that is flushed, and reports whether the store has compressed objects then.
@@ -41,6 +42,7 @@ func compresses(t *testing.T, n *Node, store objstore.Store, name stream.Name) (
 }
 
 func TestWhenAStandaloneNodeCompresses(t *testing.T) {
+	scenario.Large(t)
 	for name, row := range map[string]struct {
 		mode            Compression
 		shared, earlier bool // the store has a manifest, and an earlier release created it
@@ -85,6 +87,7 @@ func earlierIdentity(t *testing.T, o Options) {
 }
 
 func TestAClusterCompressesOnlyWhatAllCanRead(t *testing.T) {
+	scenario.Large(t)
 	for name, row := range map[string]struct {
 		mode    Compression
 		level   uint64

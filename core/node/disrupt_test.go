@@ -3,6 +3,8 @@ package node
 import (
 	"testing"
 	"time"
+
+	"ursula/integration/scenario"
 )
 
 // terms are those in which the groups are led, as a member knows them.
@@ -16,6 +18,7 @@ func terms(p *peer) (terms []uint64) {
 // A member that hears of no leader for a while, though all others do, unseats none: neither
 // when it is cut off and comes back, nor while it only does not hear.
 func TestOneThatHearsNothingUnseatsNobody(t *testing.T) {
+	scenario.Large(t)
 	for _, row := range []struct {
 		what string
 		lost func(leader, deaf string) func(from, to string) bool

@@ -10,6 +10,7 @@ import (
 
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // wrongClock is a node's that can be set.
@@ -91,6 +92,7 @@ func TestAStartWithTheClockAhead(t *testing.T) {
 // A member whose clock is ahead expires the streams of the groups that it leads. They are
 // back under the next leader, on every node.
 func TestALeaderWithItsClockAhead(t *testing.T) {
+	scenario.Large(t)
 	patient := func(c *trio) { c.tune = func(o *Options) { o.ExpiryGrace = 24 * time.Hour } }
 	onTrio(t, patient, func(t *testing.T, c *trio) {
 		c.move("v1/a", c.peers[0])
@@ -145,6 +147,7 @@ func TestExpiredStreamsGiveWay(t *testing.T) {
 // Streams that come and go take at most twice the room of those that live, however many
 // there are at once.
 func TestShortLivedStreamsDoNotPileUp(t *testing.T) {
+	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		o, _ := forgiving(t, faultfs.New(), Memory)
 		n := open(t, o)

@@ -12,6 +12,7 @@ import (
 	"ursula/core/replication/group"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // largeEntry returns the creation of a stream with attributes that do not compress.
@@ -97,6 +98,7 @@ func fillIndexWith(t *testing.T, n *Node, next int, data string) int {
 }
 
 func TestDeletingStreamsFreesADiskThatTheIndexHasFilled(t *testing.T) {
+	scenario.Large(t)
 	for _, groups := range []int{1, 4} {
 		synctest.Test(t, func(t *testing.T) {
 			disk := faultfs.New()
@@ -129,6 +131,7 @@ func TestDeletingStreamsFreesADiskThatTheIndexHasFilled(t *testing.T) {
 
 // A start compacts small cold objects, which changes the entries of all their streams.
 func TestCompactionLeavesTheReserveOfAFullDisk(t *testing.T) {
+	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New()
 		disk.SetFree(12 << 20)

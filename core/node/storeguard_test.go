@@ -18,6 +18,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/scenario"
 )
 
 // storeLink is one node's way to a shared store, which a test can break.
@@ -333,6 +334,7 @@ func TestAStartDoesNotWaitForATimeout(t *testing.T) {
 }
 
 func TestManyRestartsDuringAnOutageAreNoRollback(t *testing.T) {
+	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		l, disk, _ := rolledBack(t)
 		l.down.Store(true)
@@ -395,6 +397,7 @@ func (c *trio) restartAll(between func(*peer)) {
 }
 
 func TestAClusterOnOldDisksIsRefused(t *testing.T) {
+	scenario.Large(t)
 	var s shared
 	var fatal fatalErrors
 	onTrio(t, func(c *trio) { guardedTrio(c, &s, &fatal) }, func(t *testing.T, c *trio) {

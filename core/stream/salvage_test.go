@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ursula/integration/scenario"
 )
 
 // lossyTables is a Salvager whose damaged tables have lost some adjacent rows.
@@ -169,6 +171,7 @@ func isListed(losses []error, name Name) bool {
 // A table loses some rows, and the log is replayed with no checkpoint, or with one from any moment. Each stream is then as it was,
 // or listed, and no offset names other bytes.
 func TestSalvagedStreamsAreWholeOrListed(t *testing.T) {
+	scenario.Large(t)
 	var whole, renumbered, all int
 	for seed := range uint64(600) {
 		random := rand.New(rand.NewPCG(seed, 0))

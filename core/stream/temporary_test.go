@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"ursula/integration/scenario"
 )
 
 const minute = 60 * 1000
@@ -59,6 +61,7 @@ func (x *sharedStream) state() *state {
 }
 
 func TestTwentyThousandTemporaryProducersAMinute(t *testing.T) {
+	scenario.Large(t)
 	const perMinute = 20_000
 	x := newSharedStream(t, Level, 0)
 	x.want(x.append("idle", 0), nil, false)

@@ -12,6 +12,7 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/access/tokenfile"
 	"ursula/integration/harness"
+	"ursula/integration/scenario"
 )
 
 // nodeAndEdge runs a node and an edge whose live reads do not end by themselves.
@@ -103,6 +104,7 @@ func readToEnd(client *http.Client, r *http.Request) error {
 }
 
 func TestLiveReadsLeaveHTTP2StreamsForWrites(t *testing.T) {
+	scenario.Large(t)
 	t.Parallel()
 	for i, s := range nodeAndEdge(t, config.Default().Access) {
 		client, url := clientOfVersion(t, 2), fmt.Sprint(s.url, i)

@@ -14,6 +14,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/membership"
 	"ursula/integration/harness"
+	"ursula/integration/scenario"
 	"ursula/integration/wire"
 )
 
@@ -173,6 +174,7 @@ func growAndSplit(t *testing.T, store coldstore.Description) {
 // them serve everything, also while one leaves and another comes, which a node without the list arranges.
 func groupsOnSome(t *testing.T, store coldstore.Description) {
 	t.Helper()
+	scenario.Large(t)
 	one := func() config.Config {
 		k := plain(t)
 		k.Groups, k.Cold.Store = 4*7, store

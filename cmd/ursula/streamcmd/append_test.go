@@ -18,6 +18,7 @@ import (
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/httpapitest"
+	"ursula/integration/scenario"
 )
 
 const (
@@ -110,12 +111,14 @@ func TestReadThenAppendRoundTripsBeyondTheBodyLimit(t *testing.T) {
 }
 
 func TestInputBeyondWhatIsHeldInMemory(t *testing.T) {
+	scenario.Large(t)
 	url, content := newServer(t, 0).create(typeBinary), strings.Repeat("x", maxWhole+1000)+"\nend"
 	do(t, content, "append", url, "--close")
 	expectContent(t, url, content)
 }
 
 func TestLargeInputIsOneAppendIfTheServerTakesIt(t *testing.T) {
+	scenario.Large(t)
 	s := newServer(t, 2*maxWhole)
 	url, content := s.create(typeBinary), strings.Repeat("x", maxWhole+1000)
 	broken := io.MultiReader(strings.NewReader(content), iotest.ErrReader(io.ErrClosedPipe))

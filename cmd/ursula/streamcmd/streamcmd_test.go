@@ -13,6 +13,7 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/core/client"
 	"ursula/core/client/clienttest"
+	"ursula/integration/scenario"
 )
 
 // shell runs `stream ARGS` as a shell would.
@@ -125,6 +126,7 @@ func TestMistakesAreToldFromFailures(t *testing.T) {
 }
 
 func TestAMessageThatIsTooLongIsRefused(t *testing.T) {
+	scenario.Large(t)
 	for _, read := range []func(io.Reader) items{jsonLines, jsonValues} {
 		var last error
 		for _, last = range read(io.MultiReader(strings.NewReader(`["`), letters{})) {

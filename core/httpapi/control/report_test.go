@@ -12,6 +12,7 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/stream"
 	"ursula/core/subscription"
+	"ursula/integration/scenario"
 )
 
 // lastReport accepts every report, and keeps the last one.
@@ -47,6 +48,7 @@ func reportOf(count int, path string) string {
 }
 
 func TestOneReportAcknowledgesTheLargestWake(t *testing.T) {
+	scenario.Large(t)
 	const streams, longest = 10_000, stream.MaxNameBytes - len(stream.DefaultBucket+"/")
 	for action, character := range map[string]string{"ack": `\u0026`, "callback": "&"} {
 		status, report := postReport(action, reportOf(streams, strings.Repeat(character, longest)))

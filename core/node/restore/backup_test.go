@@ -15,6 +15,7 @@ import (
 	"ursula/core/node"
 	"ursula/core/node/restore"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/scenario"
 )
 
 func backUp(t *testing.T, n *node.Node, name string) {
@@ -60,6 +61,7 @@ func restored(t *testing.T, from shared, o restore.Options) *node.Node {
 // A backup outlives the streams that it has, the restore of an older one, and splits of its groups. It has all streams, also
 // if it is made while groups split.
 func TestBackupsAreRestored(t *testing.T) {
+	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, copies := newShared(t), newShared(t)
 		n := open(t, s.options(t, faultfs.New()))

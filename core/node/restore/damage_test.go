@@ -26,6 +26,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // wreck is the disk of a standalone node that was killed, with its cold objects in "cold", and what the node had acknowledged.
@@ -200,6 +201,7 @@ type fileKind struct {
 
 // One flipped bit costs nothing, wherever it is. Wider damage costs what it hits, and all of that is listed.
 func TestDamageStaysSmall(t *testing.T) {
+	scenario.Large(t)
 	const block, group = 125, wreckStreams * 6 / 10 // streams in two blocks of a table or new in the journal, and in a group
 	kinds := []fileKind{
 		{pattern: `\.sst$`, most: block}, {pattern: `\.sst$`, most: block}, {pattern: `\.sst$`, last: 900, most: block}, {pattern: `\.sst$`, last: 57},

@@ -15,9 +15,11 @@ import (
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
+	"ursula/integration/scenario"
 )
 
 func TestAForkKeepsItsOwnBytesWhenItsSourceIsBehind(t *testing.T) {
+	scenario.Large(t)
 	groupOf := func(i int) (g uint32) {
 		for !slot.First(3, g).HasKey(name(i).Affinity()) {
 			g++

@@ -10,6 +10,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/node/restore"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/scenario"
 )
 
 // The store alone tells which backups it has, and which of them lack parts or objects.
@@ -56,6 +57,7 @@ func TestBackupsAreListedWithoutNodes(t *testing.T) {
 
 // A restore forgets which objects a group has lent, unless live streams use them. A backup of the borrower still needs them.
 func TestABackupKeepsBorrowedObjectsAfterARestore(t *testing.T) {
+	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		n := open(t, s.options(t, faultfs.New()))

@@ -21,6 +21,7 @@ import (
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // survivor opens the data directory on a disk, and fails the test if anything changes it.
@@ -94,6 +95,7 @@ func deleteAll(t *testing.T, s shared, which func(key string) bool) {
 }
 
 func TestRecoverKeepsWhatOnlyTheDiskHas(t *testing.T) {
+	scenario.Large(t)
 	for _, splits := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			s, disk := newShared(t), faultfs.New()
@@ -461,6 +463,7 @@ func TestAPartialRestoreWithoutARoot(t *testing.T) {
 
 // A lost table hides streams whose bytes are in the store. These must stay there.
 func TestAPartialRestoreWithoutATable(t *testing.T) {
+	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		n := open(t, s.options(t, faultfs.New()))

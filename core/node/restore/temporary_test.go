@@ -197,6 +197,7 @@ func TestATemporaryErrorIsNoLossOfARecovery(t *testing.T) {
 
 // A verification whose own files fail has found nothing.
 func TestAFailureOfScratchFilesIsNoDamage(t *testing.T) {
+	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := on(t, filled(t).store)
 		for _, op := range []faultfs.Op{faultfs.OpCreate, faultfs.OpWrite, faultfs.OpRead} {

@@ -15,6 +15,7 @@ import (
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
 // scratch makes a verification keep nearly all entries in files.
@@ -146,6 +147,7 @@ func TestAnObjectThatNobodyKnows(t *testing.T) {
 // A node that ends between the first object of a group and the first root that names it leaves an object that is no fault. The
 // next leader deletes it.
 func TestAnObjectBeforeTheFirstCheckpoint(t *testing.T) {
+	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := newShared(t), faultfs.New()
 		n := open(t, s.options(t, disk))
@@ -181,6 +183,7 @@ func TestAnObjectBeforeTheFirstCheckpoint(t *testing.T) {
 
 // Nodes flush objects before the next checkpoint. However old the last one is, they are needed.
 func TestObjectsBeforeTheNextCheckpoint(t *testing.T) {
+	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShared(t)
 		o := s.options(t, faultfs.New())

@@ -8,6 +8,7 @@ import (
 
 	"ursula/core/objstore/blockcache"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/integration/scenario"
 )
 
 const (
@@ -31,6 +32,7 @@ func readAll(t *testing.T, c *blockcache.Cache, key string, data []byte) {
 // TestSequentialReadsTakeLargeRequests reads 64 MiB, as catch-up does: from one object, and
 // from those of eight flushes, which have an index behind their data.
 func TestSequentialReadsTakeLargeRequests(t *testing.T) {
+	scenario.Large(t)
 	const size, index = 64 << 20, 70_000
 	for name, row := range map[string]struct {
 		objects, requests int
@@ -134,6 +136,7 @@ func TestSmallReadsTakeSmallRequests(t *testing.T) {
 // TestOneScanLeavesWhatOthersRead reads many times the budget once, after an object that was read
 // more than once: that one costs no request afterwards.
 func TestOneScanLeavesWhatOthersRead(t *testing.T) {
+	scenario.Large(t)
 	for name, o := range map[string]blockcache.Options{
 		"Memory": {Memory: 16 << 20},
 		"Disk":   {Memory: 2 << 20, Disk: 16 << 20, Dir: "cache"},
