@@ -21,14 +21,16 @@ UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist recovery terraf
 # using prints the packages of UNITS in which a file matches a pattern.
 using = $(filter $(UNITS),$(shell git grep -lE '$(1)' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|ursula/|'))
 
+# The tests of this package run whole clusters in real time.
+SERVER := ursula/cmd/ursula/server
+
 # Packages that start goroutines or share memory. The race detector can find nothing in the others.
-CONCURRENT = $(filter-out ursula/integration,$(call using,^\s*go |\.Go\b|"sync|synctest|net/http))
+CONCURRENT = $(filter-out ursula/integration $(SERVER),$(call using,^\s*go |\.Go\b|"sync|synctest|net/http))
 
 # Packages whose tests use virtual time. The race detector of Go 1.26 crashes (a nil slot in
 # __tsan::SlotLock) when timers of one bubble fire on two threads at once, because they share one
 # race context. With one thread that cannot happen, and it still sees every unordered access.
-# The tests of the server run in real time, and need their threads.
-BUBBLES = $(filter-out ursula/cmd/ursula/server,$(call using,testing/synctest))
+BUBBLES = $(filter-out $(SERVER),$(call using,testing/synctest))
 
 # The version of the program, and of the files of a release: the git tag without its v, such as 0.9.0.
 # Without a tag, the next version and the commit. `make dist VERSION=...` sets another.
@@ -39,10 +41,15 @@ override VERSION := $(or $(patsubst v%,%,$(shell git describe --tags --exact-mat
 endif
 LINK_VERSION = -X ursula/cmd/ursula/release.version=$(VERSION)
 DIST := $(CURDIR)/dist
-DIST_PROGRAMS := $(foreach program,ursula ursula-lambda,$(foreach arch,amd64 arm64,$(CURDIR)/bin/linux-$(arch)/$(program)))
+DIST_ARCHS := amd64 arm64
+DIST_PROGRAMS := $(foreach program,ursula ursula-lambda,$(foreach arch,$(DIST_ARCHS),$(CURDIR)/bin/linux-$(arch)/$(program)))
 
-# `make lint` runs go vet. Tests allocate much and keep little, so they collect garbage less often.
-UNIT := GOGC=400 go test -vet=off
+# Each set of build flags compiles the whole program again, so `make test` has three: that of a release, the tag
+# invariants, and -race. The race detector runs without the tag, whose marks would order accesses that race.
+#
+# `make lint` runs go vet. Tests and compilers allocate much and keep little, so they collect garbage less often.
+RACE := GOGC=400 GORACE=atexit_sleep_ms=0 go test -vet=off -race -short -timeout 30m
+UNIT := GOGC=400 go test -vet=off -tags invariants
 PROVE := URSULA_TEST_BINARY=$(BINARY) go test -vet=off -count=1
 
 .PHONY: help
@@ -51,7 +58,7 @@ help: ## print the targets
 
 .PHONY: build
 build: ## build bin/ursula
-	go build -ldflags '$(LINK_VERSION)' -o $(BINARY) ./cmd/ursula
+	CGO_ENABLED=0 go build -trimpath -ldflags '$(LINK_VERSION)' -o $(BINARY) ./cmd/ursula
 
 PREFIX ?= $(shell [ -w /usr/local/bin ] && echo /usr/local || echo "$$HOME/.local")
 
@@ -95,16 +102,16 @@ $(DIST_PROGRAMS): $(CURDIR)/bin/linux-%:
 check: ## lint, and run the unit tests with fewer random seeds: before each commit
 	@MAKE=$(MAKE) integration/stages.sh lint test-short
 
-# Tests with real deadlines (the server's, and those on processes) do not run beside other stages.
+# Tests with real deadlines (the server's, and those on processes) do not run beside stages that keep all CPUs busy.
 .PHONY: test
 test: ## install what is missing, run all tests, and print a summary
 	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' 'terraform-tools helm-tools node-modules python-modules' -- \
-	    test-modules test-production 'lint lint-new test-monitoring test-sim test-recovery fuzz test-dist' -- \
-	    'test-unit test-race' -- test-e2e test-e2e-race
+	    test-modules test-production 'lint test-monitoring test-recovery test-dist' 'test-sim lint-new' -- \
+	    'test-unit test-race' -- test-e2e 'test-server-race test-e2e-race'
 
 .PHONY: test-long
-test-long: ## the tests on real processes with all repetitions and deployments, and longer fuzzing: before a release
-	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/stages.sh 'test-e2e test-recovery test-e2e-race fuzz'
+test-long: ## all repetitions, deployments and architectures, large tests under the race detector, and fuzzing: before a release
+	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/stages.sh 'test-e2e test-recovery test-dist test-race test-server-race test-e2e-race fuzz'
 
 .PHONY: test-unit
 test-unit: s3-server ## test every package that needs no ursula process
@@ -115,9 +122,14 @@ test-short: s3-server
 	$(UNIT) -short $(UNITS)
 
 .PHONY: test-race
-test-race: s3-server ## run the unit tests under the race detector, with fewer random seeds
-	$(UNIT) -race -short -parallel 1 -timeout 30m $(filter-out $(BUBBLES),$(CONCURRENT))
-	$(UNIT) -race -short -cpu 1 -timeout 30m $(BUBBLES)
+test-race: s3-server ## run the unit tests under the race detector, with fewer random seeds, except those of the server
+	$(RACE) -parallel 1 $(filter-out $(BUBBLES),$(CONCURRENT))
+	$(RACE) -cpu 1 $(BUBBLES)
+
+# Several of these at a time lose their leaders. One at a time, they mostly wait.
+.PHONY: test-server-race
+test-server-race: s3-server ## run the tests of cmd/ursula/server under the race detector
+	$(RACE) -parallel 1 $(SERVER)
 
 .PHONY: test-sim
 test-sim: ## simulate an hour of faults with fixed seeds, and the named scenarios
@@ -125,7 +137,7 @@ test-sim: ## simulate an hour of faults with fixed seeds, and the named scenario
 
 .PHONY: test-e2e
 test-e2e: e2e-tools ## run the tests on real processes; test-NAME runs those of integration/NAME
-	$(PROVE) -p 4 -parallel 4 -timeout 60m $(E2E:%=./integration/%)
+	$(PROVE) -p 6 -parallel 6 -timeout 60m $(E2E:%=./integration/%)
 
 .PHONY: $(E2E:%=test-%)
 $(E2E:%=test-%): test-%: e2e-tools
@@ -133,11 +145,11 @@ $(E2E:%=test-%): test-%: e2e-tools
 
 .PHONY: test-recovery
 test-recovery: build s3-server ## simulate restores, recoveries and operators' mistakes
-	$(PROVE) -timeout 20m ./integration/recovery
+	$(PROVE) -tags invariants -timeout 20m ./integration/recovery
 
 .PHONY: test-e2e-race
 test-e2e-race: s3-server
-	URSULA_TEST_BUILD_FLAGS=-race go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments
+	URSULA_TEST_BUILD_FLAGS='-race -ldflags=-w' go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments
 
 .PHONY: e2e-tools
 e2e-tools: build s3-server helm-tools node-modules python-modules system-packages
@@ -200,13 +212,15 @@ docs: ## regenerate the tables of flags and metrics in docs/reference
 	go test -vet=off -count=1 ./cmd/ursula/config ./infra/otel -run '^TestDocumentLists' -rewrite
 
 .PHONY: lint
+lint: export GOGC := 400
 lint: ## check formatting, go vet and staticcheck
 	@unformatted=$$(git ls-files -co --exclude-standard '*.go' | xargs gofmt -l); \
 	    if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
-	go vet ./...
+	go vet -tags invariants ./...
+	go vet ./core/base/buggify ./core/base/invariants
 	go -C infra/release vet ./...
 	go -C infra/monitoring vet ./...
-	go run honnef.co/go/tools/cmd/staticcheck ./...
+	go run honnef.co/go/tools/cmd/staticcheck -tags invariants ./...
 
 FUZZ ?= 1000x
 

@@ -13,8 +13,8 @@ import (
 // startsAsFunction runs what AWS Lambda gets, up to where it looks for AWS Lambda.
 func startsAsFunction(t *testing.T, dist string) {
 	t.Helper()
-	program := unpack(t, filepath.Join(dist, "ursula-lambda_"+version+"_linux_arm64.zip"), "bootstrap")
-	cmd := exec.CommandContext(t.Context(), "qemu-aarch64", program)
+	program := unpack(t, filepath.Join(dist, "ursula-lambda_"+version+"_linux_"+awsArch()+".zip"), "bootstrap")
+	cmd := exec.CommandContext(t.Context(), launcher(), program)
 	cmd.Env = []string{"URSULA_COLD=dir:" + filepath.Dir(program), "URSULA_INSECURE=true"}
 	if said, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(said), "AWS_LAMBDA_RUNTIME_API") {
 		t.Errorf("%v: %s", err, said)

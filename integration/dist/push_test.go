@@ -15,6 +15,11 @@ import (
 // AWS's, which has no repository yet.
 func goesIntoARegistry(t *testing.T, dist string) {
 	tree := filepath.Dir(dist)
+	if !harness.Long() { // the script takes the image for arm64
+		if err := os.Link(file(dist, awsArch(), ".image.tar"), file(dist, "arm64", ".image.tar")); err != nil {
+			t.Fatal(err)
+		}
+	}
 	said := strings.TrimSpace(run(t, "go", "-C", filepath.Join(tree, "infra", "release"), "tool", "-n", "crane"))
 	crane := said[strings.LastIndexByte(said, '\n')+1:] // on a fresh machine, go reports its downloads first
 	address := harness.Address(t, "127.0.0.1")
@@ -44,7 +49,7 @@ func goesIntoARegistry(t *testing.T, dist string) {
 	}
 	t.Setenv("PATH", filepath.Dir(aws)+":"+os.Getenv("PATH"))
 	run(t, filepath.Join(tree, "terraform", "push-image.sh"), "ours")
-	if config := run(t, crane, "config", address+"/ours:"+version); !strings.Contains(config, `"architecture":"arm64"`) {
+	if config := run(t, crane, "config", address+"/ours:"+version); !strings.Contains(config, `"architecture":"`+awsArch()+`"`) {
 		t.Errorf("the registry has %s", config)
 	}
 }

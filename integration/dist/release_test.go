@@ -1,7 +1,7 @@
 // Package dist_test proves what `make dist` builds: that two builds are equal,
 // and that the program of each architecture, the image and the Debian package serve streams.
 //
-// It builds the working tree as it is, and does not touch its ./dist.
+// Only a long run builds for arm64. It builds the working tree as it is, and does not touch its ./dist.
 package dist_test
 
 import (
@@ -31,12 +31,18 @@ func TestRelease(t *testing.T) {
 			t.Errorf("%v, of %d files these have one:\n%s", err, len(files), said)
 		}
 	})
-	t.Run("serves on arm64", func(t *testing.T) { servesOnARM(t, file(dist, "arm64", "")) })
+	t.Run("serves on "+awsArch(), func(t *testing.T) { serves(t, file(dist, awsArch(), "")) })
 	t.Run("starts as a Lambda function", func(t *testing.T) { startsAsFunction(t, dist) })
 	t.Run("serves in a container", func(t *testing.T) { servesInContainer(t, file(dist, "amd64", ".image.tar")) })
 	t.Run("goes into a registry", func(t *testing.T) { goesIntoARegistry(t, dist) })
 	t.Run("serves under systemd", func(t *testing.T) { servesUnderSystemd(t, file(dist, "amd64", ".deb")) })
 }
+
+// awsArch is the architecture of the files that stand for those on AWS, where it is arm64.
+func awsArch() string { return harness.Scale("amd64", "arm64") }
+
+// launcher is the program that runs those of awsArch.
+func launcher() string { return harness.Scale("env", "qemu-aarch64") }
 
 // file is the path of a file that make dist makes for an architecture.
 func file(dist, arch, suffix string) string {
@@ -60,7 +66,11 @@ func TestMakeInstall(t *testing.T) {
 func build(t *testing.T) string {
 	t.Helper()
 	tree := copyTree(t)
-	run(t, "make", "--directory", tree, "dist", "VERSION="+version, "SOURCE_DATE_EPOCH=1800000000")
+	args := []string{"--directory", tree, "dist", "VERSION=" + version, "SOURCE_DATE_EPOCH=1800000000"}
+	if !harness.Long() {
+		args = append(args, "DIST_ARCHS=amd64")
+	}
+	run(t, "make", args...)
 	return filepath.Join(tree, "dist")
 }
 
@@ -78,11 +88,11 @@ func copyTree(t *testing.T) string {
 	return tree
 }
 
-func servesOnARM(t *testing.T, program string) {
-	if said := run(t, "qemu-aarch64", program, "version"); !strings.HasPrefix(said, "ursula "+version+" (") {
+func serves(t *testing.T, program string) {
+	if said := run(t, launcher(), program, "version"); !strings.HasPrefix(said, "ursula "+version+" (") {
 		t.Errorf("it calls itself %q", said)
 	}
-	server := harness.Start(t, harness.Config{Binary: script(t, `exec qemu-aarch64 `+program+` "$@"`), OwnListeners: true})
+	server := harness.Start(t, harness.Config{Binary: script(t, "exec "+launcher()+" "+program+` "$@"`), OwnListeners: true})
 	appends(t, server)
 }
 
