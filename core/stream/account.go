@@ -73,7 +73,7 @@ func (m *Machine) accountOf(name Name) *account {
 // mutableAccount returns a modifiable account for a stream's bucket, without advancing its time.
 func (m *Machine) mutableAccount(name Name) *account {
 	bucket := name.Bucket()
-	a, ok := m.accounts.Get(bucket)
+	a, ok := tree(&m.accounts).Get(bucket)
 	if !ok || a.generation != m.generation {
 		next := account{time: m.now}
 		if ok {
@@ -81,7 +81,7 @@ func (m *Machine) mutableAccount(name Name) *account {
 		}
 		next.generation = m.generation
 		a = &next
-		m.accounts.Set(strings.Clone(bucket), a)
+		tree(&m.accounts).Set(strings.Clone(bucket), a)
 	}
 	return a
 }
@@ -114,13 +114,13 @@ func (s *state) stored() int64 { return int64(s.tail - max(s.base(), s.readExtra
 // closeAccount resets the cumulative totals (appends, bytes written, byte-hours) of a deleted bucket. It keeps the
 // current counts of streams and stored bytes, because forks may still read soft-deleted streams of the bucket.
 func (m *Machine) closeAccount(bucket string) {
-	a, ok := m.accounts.Get(bucket)
+	a, ok := tree(&m.accounts).Get(bucket)
 	switch {
 	case !ok:
 	case a.bytes == 0 && a.streams == 0:
-		m.accounts.Delete(bucket)
+		tree(&m.accounts).Delete(bucket)
 	default:
-		m.accounts.Set(bucket, &account{generation: m.generation, streams: a.streams, bytes: a.bytes, time: m.now})
+		tree(&m.accounts).Set(bucket, &account{generation: m.generation, streams: a.streams, bytes: a.bytes, time: m.now})
 	}
 }
 
@@ -132,12 +132,12 @@ func hasTotals(bucket string, level uint64) bool { return bucket != DefaultBucke
 // startBuiltInTotals resets the totals of the built-in bucket when the group reaches feature version 2.
 func (m *Machine) startBuiltInTotals() {
 	u := m.BucketUsage(DefaultBucket, m.now)
-	m.accounts.Set(DefaultBucket, &account{generation: m.generation, streams: u.Streams, bytes: u.Bytes, time: m.now})
+	tree(&m.accounts).Set(DefaultBucket, &account{generation: m.generation, streams: u.Streams, bytes: u.Bytes, time: m.now})
 }
 
 // BucketUsage returns the usage of a bucket in this group at now.
 func (m *Machine) BucketUsage(bucket string, now int64) (u BucketUsage) {
-	if a, ok := m.accounts.Get(bucket); ok {
+	if a, ok := tree(&m.accounts).Get(bucket); ok {
 		u = a.usage(now)
 	}
 	if !hasTotals(bucket, m.level) {
@@ -161,7 +161,7 @@ func (m *Machine) decodeAccount(d *Decoder) {
 	}
 	a.appends, a.written = counters[0], counters[1]
 	a.stored = [2]uint64(counters[2:])
-	m.accounts.Set(bucket, a)
+	tree(&m.accounts).Set(bucket, a)
 }
 
 // MaxAdded returns the most bytes that a client's command can add to its bucket.

@@ -45,9 +45,9 @@ const BuiltInConfigured = Gates + DefaultBucket
 
 // fence returns the epoch of a bucket's creation fence, and whether the fence is open.
 func (m *Machine) fence(bucket string) (epoch uint64, open bool) {
-	e, ok := m.metadata.Get(Gates + bucket)
+	e, ok := tree(&m.metadata).Get(Gates + bucket)
 	if !ok {
-		e, _ = m.metadata.Get(Gates)
+		e, _ = tree(&m.metadata).Get(Gates)
 	}
 	if len(e.value) == 0 {
 		return 0, false
@@ -59,7 +59,7 @@ func (m *Machine) fence(bucket string) (epoch uint64, open bool) {
 func (m *Machine) setFence(bucket string, epoch uint64, gate Gate) {
 	m.lastVersion++
 	value := binary.AppendUvarint([]byte{byte(gate)}, epoch)
-	m.metadata.Set(Gates+bucket, metadataEntry{version: m.lastVersion, value: value})
+	tree(&m.metadata).Set(Gates+bucket, metadataEntry{version: m.lastVersion, value: value})
 }
 
 // changeBucket applies OpBucket: it opens, closes or removes the group's creation fence for a bucket. It is idempotent.
@@ -88,7 +88,7 @@ const maxExamined = 1024
 
 // bucketHasStreams reports whether a bucket has visible streams or pending forks at now.
 func (m *Machine) bucketHasStreams(bucket string, now int64) (found bool) {
-	if a, ok := m.accounts.Get(bucket); !ok || a.streams == 0 {
+	if a, ok := tree(&m.accounts).Get(bucket); !ok || a.streams == 0 {
 		return false
 	}
 	seen := 0
@@ -110,7 +110,7 @@ func (m *Machine) removeFence(bucket string, epoch, deleted uint64) {
 	if epoch > deleted {
 		return
 	}
-	m.metadata.Delete(Gates + bucket)
+	tree(&m.metadata).Delete(Gates + bucket)
 	if forgotten, _ := m.fence(""); forgotten < deleted {
 		m.setFence("", deleted, GateShut)
 	}

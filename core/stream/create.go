@@ -51,7 +51,7 @@ func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 	r := Result{Created: true, Next: s.at(s.tail), Closed: s.closed}
 	if c.Fork != nil {
 		s.pending = true
-		m.pending.Set(s.name, struct{}{})
+		tree(&m.pending).Set(s.name, struct{}{})
 		r.Pending = s.fork
 	} else {
 		events = append(events, createdEvent(s, stored))

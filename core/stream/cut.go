@@ -39,7 +39,7 @@ type Base struct {
 // machine cannot tell which streams those are, the cut is full, and Each visits all streams.
 func (m *Machine) Cut(base Base) *Cut {
 	return &Cut{
-		Full: base.Index == 0 || base.Index < m.streams.stampFloor || base.Index > m.clock, Pending: m.pending.Len() > 0,
+		Full: base.Index == 0 || base.Index < m.streams.stampFloor || base.Index > m.clock, Pending: tree(&m.pending).Len() > 0,
 		snapshot: m.Freeze(), base: base, unflushed: m.local.unflushed > 0,
 	}
 }
@@ -148,7 +148,7 @@ func (c *Cut) MovedSlots() []MovedSlots {
 
 // Refers reports whether the state references a cold object.
 func (c *Cut) Refers(id uint64) bool {
-	_, ok := c.snapshot.objects.Get(id)
+	_, ok := tree(&c.snapshot.objects).Get(id)
 	return ok
 }
 

@@ -62,7 +62,7 @@ func (x *experiment) checkRebuilt(t *rapid.T, c *Cut) {
 	for _, l := range m.shared {
 		for _, id := range l.objects {
 			if !m.Refers(id) {
-				m.objects.Set(id, object{size: int64(len(x.cold[x.machine.key(id)]))})
+				tree(&m.objects).Set(id, object{size: int64(len(x.cold[x.machine.key(id)]))})
 			}
 		}
 	}

@@ -52,7 +52,7 @@ func (m *Machine) fetch(f *Fetch, name Name) *Fetch {
 	if m.streams.disk == nil || name == "" {
 		return f
 	}
-	if s, cached := m.streams.cache.Get(name); cached {
+	if s, cached := tree(&m.streams.cache).Get(name); cached {
 		for _, companion := range s.companions() {
 			f = m.fetch(f, companion)
 		}
@@ -124,7 +124,7 @@ func (m *Machine) Admit(f *Fetch) bool {
 		return false
 	}
 	for _, s := range f.found {
-		if _, cached := m.streams.cache.Get(s.name); !cached {
+		if _, cached := tree(&m.streams.cache).Get(s.name); !cached {
 			m.streams.admit(&m.local, s)
 		}
 	}

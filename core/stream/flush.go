@@ -97,12 +97,12 @@ type Flushed struct {
 
 // ObjectSize returns the size of a cold object in bytes, or 0 if the state does not reference it.
 func (s *Snapshot) ObjectSize(id uint64) int64 {
-	o, _ := s.objects.Get(id)
+	o, _ := tree(&s.objects).Get(id)
 	return o.size
 }
 
 // Objects returns the numbers of the cold objects that the state references, in ascending order.
-func (s *Snapshot) Objects() []uint64 { return s.objects.Keys() }
+func (s *Snapshot) Objects() []uint64 { return tree(&s.objects).Keys() }
 
 // Needs reports whether the state still needs a stream's bytes from the given position on. That is so if both hold:
 //   - The stream exists with the given incarnation. A soft-deleted stream counts.
@@ -123,7 +123,7 @@ type Live struct {
 
 // EachObject calls visit for each cold object that holds live data of this group's streams.
 func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
-	s.objects.Scan(func(id uint64, o object) bool {
+	tree(&s.objects).Scan(func(id uint64, o object) bool {
 		if o.ranges > 0 {
 			visit(id, Live{o.ranges, o.bytes, o.names})
 		}
@@ -138,7 +138,7 @@ func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) bool) {
 	since := s.clock
 	for id := range objects {
-		o, _ := s.objects.Get(id)
+		o, _ := tree(&s.objects).Get(id)
 		since = min(since, o.since)
 	}
 	var f Flushed

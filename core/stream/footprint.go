@@ -95,7 +95,7 @@ func (p *producer) footprint() int {
 
 // set puts an entry into the cache, and returns the one that it replaces, or nil.
 func (t *streamSet) set(s *state) *state {
-	old, _ := t.cache.Set(s.name, s)
+	old, _ := tree(&t.cache).Set(s.name, s)
 	switch {
 	case old == nil:
 	case old.changing:
@@ -132,7 +132,7 @@ func (t *streamSet) endCommand() {
 
 // countExcess recomputes the Excess memory from all cached entries.
 func (t *streamSet) countExcess() (e Excess) {
-	t.cache.Scan(func(_ Name, s *state) bool {
+	tree(&t.cache).Scan(func(_ Name, s *state) bool {
 		e.add(s, 1)
 		return true
 	})

@@ -78,7 +78,7 @@ func (m *Machine) activate(c *Command, events []Event) (Result, []Event) {
 		s = m.mutable(s)
 		s.pending = false
 		s.touched = max(s.touched, c.Now)
-		m.pending.Delete(s.name)
+		tree(&m.pending).Delete(s.name)
 		events = append(events, createdEvent(s, nil))
 	}
 	return Result{Created: true, Next: s.at(s.tail), Closed: s.closed, Info: s.infoPointer()}, events

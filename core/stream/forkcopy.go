@@ -192,7 +192,7 @@ func (m *Machine) leaveSource(s *state) {
 
 func (m *Machine) queueRelease(f *Fork) {
 	m.lastOutbox++
-	m.outbox.Set(m.lastOutbox, f)
+	tree(&m.outbox).Set(m.lastOutbox, f)
 }
 
 // Chunk builds the next OpCopy for a fork that is copying its inherited bytes. The command's data ends at a record

@@ -138,7 +138,7 @@ func (m *Machine) countOverheads() (all overheads) {
 		all.countStream(s, 1)
 		return true
 	})
-	m.metadata.Scan(func(key string, e metadataEntry) bool {
+	tree(&m.metadata).Scan(func(key string, e metadataEntry) bool {
 		all.countEntry(key, e.value, 1)
 		return true
 	})
@@ -163,7 +163,7 @@ func checkTotals(t *rapid.T, m *Machine) {
 			o := live[r.object]
 			o.count(name, s.rangeBytes(i), 1)
 			live[r.object] = o
-			if known, _ := m.objects.Get(r.object); max(s.changed, s.flushStamp) < known.since {
+			if known, _ := tree(&m.objects).Get(r.object); max(s.changed, s.flushStamp) < known.since {
 				t.Fatalf("%s is older than its object %+v", name, known)
 			}
 		}
@@ -172,7 +172,7 @@ func checkTotals(t *rapid.T, m *Machine) {
 	if count != m.streams.count || sum != m.streams.sum {
 		t.Fatalf("%d streams with sum %x, counted %d and %x", count, sum, m.streams.count, m.streams.sum)
 	}
-	m.objects.Scan(func(id uint64, o object) bool {
+	tree(&m.objects).Scan(func(id uint64, o object) bool {
 		if o.bytes != live[id].bytes || o.names != live[id].names {
 			t.Fatalf("object %d has %+v, counted %+v", id, live[id], o)
 		}

@@ -33,7 +33,7 @@ func (s *Snapshot) IndexSpace() (kept, freed int64, err error) {
 		if key[0] == keyEntry {
 			_, absent = stampOf(value)
 		}
-		if newer, ok := t.cache.Get(nameOf(key)); ok && newer.generation != 0 {
+		if newer, ok := tree(&t.cache).Get(nameOf(key)); ok && newer.generation != 0 {
 			if absent = absent || newer.absent; key[0] == keyEntry {
 				value = newer.appendRow(nil)
 			}

@@ -44,8 +44,8 @@ func (m *Machine) observe(c *Command) (o observation) {
 	if s, ok := m.streams.cached(c.Name); ok {
 		o.stream = progress{s.id, s.tail, s.records, s.readExtra().first.Position, s.flushed(), s.closed, s.deleted}
 	}
-	o.entries, o.indexed = m.streams.cache.Len(), m.HasTables()
-	if o.counted = max(o.entries, m.objects.Len(), m.accounts.Len()) <= maxRecounted; o.counted {
+	o.entries, o.indexed = tree(&m.streams.cache).Len(), m.HasTables()
+	if o.counted = max(o.entries, tree(&m.objects).Len(), tree(&m.accounts).Len()) <= maxRecounted; o.counted {
 		o.rest.add(m)
 	}
 	return o
@@ -54,11 +54,11 @@ func (m *Machine) observe(c *Command) (o observation) {
 // add adds the remainder of m to r: it adds the machine's totals, and then subtracts each cached stream from them.
 func (r *remainder) add(m *Machine) {
 	r.streams, r.expired, r.internal = r.streams+m.streams.count, r.expired+m.local.expired, r.internal+m.local.internal
-	m.accounts.Scan(func(_ string, a *account) bool {
+	tree(&m.accounts).Scan(func(_ string, a *account) bool {
 		r.visible, r.bytes = r.visible+a.streams, r.bytes+a.bytes
 		return true
 	})
-	m.objects.Scan(func(_ uint64, o object) bool {
+	tree(&m.objects).Scan(func(_ uint64, o object) bool {
 		r.ranges, r.rangeBytes = r.ranges+o.ranges, r.rangeBytes+o.bytes
 		return true
 	})
@@ -97,7 +97,7 @@ func (m *Machine) checkCommand(c *Command, before observation) {
 		child := m.child.live.Load()
 		child.checkCache()
 		after.rest.add(child)
-		after.entries += child.streams.cache.Len()
+		after.entries += tree(&child.streams.cache).Len()
 	}
 	if !before.indexed || after.entries == before.entries { // otherwise the command has loaded streams from the index
 		invariants.Check(after.rest == before.rest, "the totals of a group, its buckets and its objects are the sums over the streams")
@@ -125,7 +125,7 @@ func (m *Machine) checkStream(s *state) {
 	invariants.Check(!s.counted || s.ascends(s.begin().Records), "the record counts of the flushed ranges never decrease")
 	invariants.Check((s.ticket != 0) == (s.unflushed() > 0), "a stream is queued for a flush exactly while it has unflushed bytes")
 	invariants.Check(len(s.cold) == 0 || m.Refers(s.cold[len(s.cold)-1].object), "an object with a stream's bytes is not garbage")
-	_, listed := m.pending.Get(s.name)
+	_, listed := tree(&m.pending).Get(s.name)
 	invariants.Check(listed == s.pending, "the list of pending forks has exactly the pending forks")
 }
 

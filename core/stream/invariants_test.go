@@ -14,7 +14,7 @@ func TestCorruptionAfterACommandIsFound(t *testing.T) {
 		"a stream is never flushed":  func(_ *Machine, s *state) { s.ticket = 0 },
 		"memory is miscounted":       func(m *Machine, _ *state) { m.local.memory++ },
 		"a bucket is miscounted":     func(m *Machine, s *state) { m.countStored(s, 1) },
-		"a needed object is dropped": func(m *Machine, _ *state) { m.objects.Delete(1) },
+		"a needed object is dropped": func(m *Machine, _ *state) { tree(&m.objects).Delete(1) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := NewMachine(0)

@@ -172,11 +172,11 @@ func (l *local) queue(m *Machine) {
 // recount recomputes the totals over all streams and metadata entries. The totals in m.local must be zero beforehand.
 func (m *Machine) recount() {
 	m.now = m.time
-	for _, bucket := range m.accounts.Keys() {
+	for _, bucket := range tree(&m.accounts).Keys() {
 		a := m.mutableAccount(Name(bucket))
 		a.streams, a.bytes = 0, 0
 	}
-	live := make(map[uint64]object, m.objects.Len())
+	live := make(map[uint64]object, tree(&m.objects).Len())
 	t, l := &m.streams, &m.local
 	t.count, t.sum = 0, 0
 	t.Scan(func(name Name, s *state) bool {
@@ -201,12 +201,12 @@ func (m *Machine) recount() {
 		}
 		return true
 	})
-	for _, id := range m.objects.Keys() {
-		o, _ := m.objects.Get(id)
+	for _, id := range tree(&m.objects).Keys() {
+		o, _ := tree(&m.objects).Get(id)
 		o.bytes, o.names = live[id].bytes, live[id].names
-		m.objects.Set(id, o)
+		tree(&m.objects).Set(id, o)
 	}
-	m.metadata.Scan(func(key string, e metadataEntry) bool {
+	tree(&m.metadata).Scan(func(key string, e metadataEntry) bool {
 		l.overheads.countEntry(key, e.value, 1)
 		return true
 	})

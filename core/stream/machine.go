@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tidwall/btree"
-
 	"ursula/core/base/invariants"
 	"ursula/core/stream/slot"
 )
@@ -21,23 +19,23 @@ type Machine struct {
 	child      *Child       // initial state of the latest split's child group, until that group has it on disk
 
 	streams    streamSet
-	pending    btree.Map[Name, struct{}] // forks that wait for their source
+	pending    sortedMap[Name, struct{}] // forks that wait for their source
 	lastStream uint64                    // the newest incarnation
 	removed    int64                     // the latest creation time of a removed stream with a derived identity; 0 below IdentityLevel
 
-	outbox     btree.Map[uint64, *Fork] // references of removed forks, to be released in their sources' groups
+	outbox     sortedMap[uint64, *Fork] // references of removed forks, to be released in their sources' groups
 	lastOutbox uint64
 
-	objects    btree.Map[uint64, object]
+	objects    sortedMap[uint64, object]
 	garbage    []uint64 // unreferenced objects, until OpSweep; not changed in place, because Raft snapshots share the slice
 	lastObject uint64
 	shared     []sharedObjects // objects that child groups still reference; shared with snapshots
 	parent     uint32          // the parent group, or this group if no split created it
 
-	metadata    btree.Map[string, metadataEntry]
+	metadata    sortedMap[string, metadataEntry]
 	lastVersion uint64
 
-	accounts btree.Map[string, *account] // by bucket
+	accounts sortedMap[string, *account] // by bucket
 
 	time  int64  // time of the last successful command, in Unix milliseconds
 	now   int64  // time of the current command; not in snapshots
@@ -201,7 +199,7 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 	case OpAbandon:
 		return m.abandon(c), events
 	case OpSettle:
-		m.outbox.Delete(c.Outbox)
+		tree(&m.outbox).Delete(c.Outbox)
 		return Result{}, events
 	case OpFlush:
 		return m.flush(c), events
@@ -292,7 +290,7 @@ func (m *Machine) remove(s *state) {
 	m.retireIdentity(s)
 	m.dropSnapshot(s)
 	m.streams.remove(s, m.generation, m.clock)
-	m.pending.Delete(s.name)
+	tree(&m.pending).Delete(s.name)
 	m.countStored(s, -s.stored())
 	m.local.overheads.countStream(s, -1)
 	if s.isVisible() {
@@ -310,7 +308,7 @@ func (m *Machine) remove(s *state) {
 func (m *Machine) unlink(s *state, first, last int) {
 	for i := first; i < last; i++ {
 		id := s.cold[i].object
-		if o, ok := m.objects.Get(id); ok {
+		if o, ok := tree(&m.objects).Get(id); ok {
 			o.count(s.name, s.rangeBytes(i), -1)
 			m.keepObject(id, o)
 		}
@@ -321,10 +319,10 @@ func (m *Machine) unlink(s *state, first, last int) {
 // references it.
 func (m *Machine) keepObject(id uint64, o object) {
 	if o.ranges > 0 || o.sharers > 0 {
-		m.objects.Set(id, o)
+		tree(&m.objects).Set(id, o)
 		return
 	}
-	m.objects.Delete(id)
+	tree(&m.objects).Delete(id)
 	m.garbage = append(m.garbage, id)
 }
 

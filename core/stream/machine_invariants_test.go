@@ -299,7 +299,7 @@ func (x *experiment) checkObjects(t *rapid.T, m *Machine) {
 		}
 	}
 	known := map[uint64]int{}
-	m.objects.Scan(func(id uint64, o object) bool {
+	tree(&m.objects).Scan(func(id uint64, o object) bool {
 		known[id] = o.ranges + o.sharers
 		if o.ranges != ranges[id] || o.sharers != lent[id] || known[id] == 0 {
 			t.Fatalf("object %d has %d ranges and is lent %d times, the state says %+v", id, ranges[id], lent[id], o)

@@ -35,22 +35,22 @@ func inEachGroup(key string) bool {
 // setMetadata changes metadata entries if every check holds.
 func (m *Machine) setMetadata(b *MetadataBatch) Result {
 	for _, check := range b.Checks {
-		if r, _ := m.metadata.Get(check.Key); r.version != check.Version {
+		if r, _ := tree(&m.metadata).Get(check.Key); r.version != check.Version {
 			return Result{Err: fmt.Errorf("%w: %q is at %d, not %d",
 				ErrMetadataConflict, check.Key, r.version, check.Version)}
 		}
 	}
 	m.lastVersion++
 	for _, set := range b.Sets {
-		if old, found := m.metadata.Get(set.Key); found {
+		if old, found := tree(&m.metadata).Get(set.Key); found {
 			m.local.overheads.countEntry(set.Key, old.value, -1)
 		}
 		if set.Value == nil {
-			m.metadata.Delete(set.Key)
+			tree(&m.metadata).Delete(set.Key)
 			continue
 		}
 		m.local.overheads.countEntry(set.Key, set.Value, 1)
-		m.metadata.Set(strings.Clone(set.Key), metadataEntry{version: m.lastVersion, value: bytes.Clone(set.Value)})
+		tree(&m.metadata).Set(strings.Clone(set.Key), metadataEntry{version: m.lastVersion, value: bytes.Clone(set.Value)})
 	}
 	return Result{}
 }
@@ -59,14 +59,14 @@ func (m *Machine) setMetadata(b *MetadataBatch) Result {
 // 0 if this group has no such entry. The entry may still exist in another group; CheckHome reports whether the key
 // belongs elsewhere.
 func (m *Machine) Metadata(key string) (value []byte, version uint64) {
-	r, _ := m.metadata.Get(key)
+	r, _ := tree(&m.metadata).Get(key)
 	return r.value, r.version
 }
 
 // EachMetadata calls fn with the metadata entries whose keys begin with prefix, in order,
 // until fn returns false.
 func (m *Machine) EachMetadata(prefix string, fn func(key string, value []byte, version uint64) bool) {
-	m.metadata.Ascend(prefix, func(key string, r metadataEntry) bool {
+	tree(&m.metadata).Ascend(prefix, func(key string, r metadataEntry) bool {
 		return strings.HasPrefix(key, prefix) && fn(key, r.value, r.version)
 	})
 }

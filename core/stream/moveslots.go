@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidwall/btree"
-
 	"ursula/core/stream/slot"
 )
 
@@ -80,9 +78,9 @@ func (p *slotMove) streams() {
 			return true
 		}
 		moved := p.move(s)
-		if _, cached := from.cache.Get(name); cached {
+		if _, cached := tree(&from.cache).Get(name); cached {
 			p.queued(s)
-			to.cache.Load(name, moved)
+			tree(&to.cache).Load(name, moved)
 		}
 		if from.count, to.count = from.count-1, to.count+1; s.generation == 0 {
 			from.sum, to.sum = from.sum-s.checksum(), to.sum+moved.checksum()
@@ -94,7 +92,7 @@ func (p *slotMove) streams() {
 			return true
 		}
 		if s.absent {
-			to.cache.Set(s.name, s)
+			tree(&to.cache).Set(s.name, s)
 		}
 		return false
 	})
@@ -187,27 +185,27 @@ func (p *slotMove) moveCold(s *state) *state {
 }
 
 func (p *slotMove) pending() {
-	for _, name := range p.from.pending.Keys() {
+	for _, name := range tree(&p.from.pending).Keys() {
 		if p.moves(name) {
-			p.from.pending.Delete(name)
-			p.to.pending.Set(name, struct{}{})
+			tree(&p.from.pending).Delete(name)
+			tree(&p.to.pending).Set(name, struct{}{})
 		}
 	}
 }
 
 func (p *slotMove) metadata() {
-	var kept btree.Map[string, metadataEntry]
-	p.from.metadata.Scan(func(key string, e metadataEntry) bool {
+	var kept sortedMap[string, metadataEntry]
+	tree(&p.from.metadata).Scan(func(key string, e metadataEntry) bool {
 		home := HomeOf(key)
 		moves := home != "" && p.to.share.HasKey(slot.Home(home))
 		if moves || inEachGroup(key) {
-			p.to.metadata.Load(key, e)
+			tree(&p.to.metadata).Load(key, e)
 		}
 		if moves {
 			p.from.local.overheads.countEntry(key, e.value, -1)
 			p.to.local.overheads.countEntry(key, e.value, 1)
 		} else {
-			kept.Load(key, e)
+			tree(&kept).Load(key, e)
 		}
 		return true
 	})

@@ -95,7 +95,7 @@ func TestTotalsOfTheBuiltInBucketStartAtLevel2(t *testing.T) {
 		t.Errorf("at level 1: %+v, want %+v", got, want)
 	}
 	loaded := reloaded(t, applied)
-	if a, _ := loaded.accounts.Get(DefaultBucket); a.appends != 0 {
+	if a, _ := tree(&loaded.accounts).Get(DefaultBucket); a.appends != 0 {
 		t.Error("a snapshot of level 1 has an account that release 0.2 does not write")
 	}
 	for _, m := range []*Machine{applied, loaded} {

@@ -99,8 +99,8 @@ func (t *producers) accept(known *producer, last Producer, next uint64, now int6
 func (t *producers) setRanges(p *producer, a *recordRanges) {
 	before := p.footprint()
 	p.ranges = a
-	if tree := t.tableOf(p.id).many; tree != nil {
-		tree.bytes += p.footprint() - before
+	if many := t.tableOf(p.id).many; many != nil {
+		many.bytes += p.footprint() - before
 	}
 }
 
@@ -173,7 +173,7 @@ func (t *producers) expire(now int64) {
 func (t *producers) order() {
 	for _, table := range [...]*producerTable{&t.ordinary, t.temporary} {
 		if table != nil && table.many != nil {
-			table.many.ordered()
+			ordered(table.many)
 		}
 	}
 }

@@ -19,7 +19,7 @@ const fewProducers = 16
 
 func (t *producerTable) len() int {
 	if t.many != nil {
-		return t.many.byID.Len()
+		return tree(&t.many.byID).Len()
 	}
 	return len(t.few)
 }
@@ -27,7 +27,7 @@ func (t *producerTable) len() int {
 // find returns the producer with the given id, or nil. The caller must not modify it.
 func (t *producerTable) find(id string) *producer {
 	if t.many != nil {
-		p, _ := t.many.byID.Get(id)
+		p, _ := tree(&t.many.byID).Get(id)
 		return p
 	}
 	for i := range t.few {
@@ -41,7 +41,7 @@ func (t *producerTable) find(id string) *producer {
 // each calls fn with all producers in the order of their ids.
 func (t *producerTable) each(fn func(*producer)) {
 	if t.many != nil {
-		t.many.byID.Scan(func(_ string, p *producer) bool { fn(p); return true })
+		tree(&t.many.byID).Scan(func(_ string, p *producer) bool { fn(p); return true })
 		return
 	}
 	for i := range t.few {
@@ -85,7 +85,7 @@ func (t *producerTable) put(p producer) {
 // oldest returns the producer that was idle longest, or nil.
 func (t *producerTable) oldest() (oldest *producer) {
 	if t.many != nil {
-		oldest, _ = t.many.ordered().Min()
+		oldest, _ = ordered(t.many).Min()
 		return oldest
 	}
 	for i := range t.few {
@@ -99,7 +99,7 @@ func (t *producerTable) oldest() (oldest *producer) {
 // lastUse returns the latest time at which a producer was used.
 func (t *producerTable) lastUse() (used int64) {
 	if t.many != nil {
-		if newest, ok := t.many.ordered().Max(); ok {
+		if newest, ok := ordered(t.many).Max(); ok {
 			used = newest.used
 		}
 	}
@@ -133,13 +133,18 @@ func (t *producerTable) clone() producerTable {
 //
 // Entries are immutable, so clones can share them. An update replaces the entry.
 type producerTree struct {
-	byID  *btree.Map[string, *producer]
-	byUse *btree.BTreeG[*producer] // the same entries, the longest idle first; nil until it is needed
-	bytes int                      // estimated memory of all the producers
+	byID  sortedMap[string, *producer]
+	byUse *producersByUse // the same entries, the longest idle first; nil until it is needed
+	bytes int             // estimated memory of all the producers
 }
 
+// producersByUse is a btree.BTreeG without its methods, for the same reason as sortedMap.
+type producersByUse btree.BTreeG[*producer]
+
+func byUse(c *producerTree) *btree.BTreeG[*producer] { return (*btree.BTreeG[*producer])(c.byUse) }
+
 func newProducerTree(few []producer) *producerTree {
-	c := &producerTree{byID: new(btree.Map[string, *producer])}
+	c := new(producerTree)
 	for _, p := range few {
 		c.put(&p)
 	}
@@ -147,37 +152,37 @@ func newProducerTree(few []producer) *producerTree {
 }
 
 func (c *producerTree) clone() *producerTree {
-	clone := &producerTree{byID: c.byID.Copy(), bytes: c.bytes}
+	clone := &producerTree{byID: copyTree(&c.byID), bytes: c.bytes}
 	if c.byUse != nil {
-		clone.byUse = c.byUse.Copy()
+		clone.byUse = (*producersByUse)(byUse(c).Copy())
 	}
 	return clone
 }
 
 func (c *producerTree) put(p *producer) {
-	old, _ := c.byID.Set(p.id, p)
+	old, _ := tree(&c.byID).Set(p.id, p)
 	c.bytes += p.footprint() - old.footprint()
 	if c.byUse == nil {
 		return
 	}
 	if old != nil {
-		c.byUse.Delete(old)
+		byUse(c).Delete(old)
 	}
-	c.byUse.Set(p)
+	byUse(c).Set(p)
 }
 
 // ordered returns the tree of the producers sorted by last use. The first call builds the tree, and so modifies c.
 // Read-only methods run concurrently with each other, so only Apply may call ordered.
-func (c *producerTree) ordered() *btree.BTreeG[*producer] {
+func ordered(c *producerTree) *btree.BTreeG[*producer] {
 	if c.byUse == nil {
-		c.byUse = btree.NewBTreeGOptions((*producer).idleLonger, btree.Options{NoLocks: true})
-		c.byID.Scan(func(_ string, p *producer) bool { c.byUse.Set(p); return true })
+		c.byUse = (*producersByUse)(btree.NewBTreeGOptions((*producer).idleLonger, btree.Options{NoLocks: true}))
+		tree(&c.byID).Scan(func(_ string, p *producer) bool { byUse(c).Set(p); return true })
 	}
-	return c.byUse
+	return byUse(c)
 }
 
 func (c *producerTree) forget(p *producer) {
-	c.ordered().Delete(p)
-	c.byID.Delete(p.id)
+	ordered(c).Delete(p)
+	tree(&c.byID).Delete(p.id)
 	c.bytes -= p.footprint()
 }

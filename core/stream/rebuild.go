@@ -42,15 +42,15 @@ func (r *Rebuild) Machine(sizeOf func(object uint64) int64) *Machine {
 // countObjects rebuilds the list of referenced cold objects from the streams' flushed ranges. It then recomputes the
 // machine's local state.
 func (m *Machine) countObjects(size func(object uint64) int64) {
-	m.objects.Clear()
+	tree(&m.objects).Clear()
 	m.streams.Scan(func(_ Name, s *state) bool {
 		for _, c := range s.cold {
-			o, ok := m.objects.Get(c.object)
+			o, ok := tree(&m.objects).Get(c.object)
 			if !ok {
 				o.size = size(c.object)
 			}
 			o.ranges++
-			m.objects.Set(c.object, o)
+			tree(&m.objects).Set(c.object, o)
 			if c.object&foreign == 0 {
 				m.lastObject = max(m.lastObject, c.object)
 			}
@@ -76,19 +76,19 @@ func EmptyGroup(group, parent uint32) *Machine {
 //   - the shared object references, which Reconcile rebuilds.
 func (m *Machine) Settle(share slot.Share, given []MovedSlots) {
 	m.share, m.movedSlots = share, given
-	for _, key := range m.metadata.Keys() {
+	for _, key := range tree(&m.metadata).Keys() {
 		if home := HomeOf(key); home != "" && !share.HasKey(slot.Home(home)) {
-			m.metadata.Delete(key)
+			tree(&m.metadata).Delete(key)
 		}
 	}
 	m.update(func(s *state) bool { return !share.HasKey(s.name.Affinity()) }, func(s *state) {
 		m.streams.remove(s, m.generation, m.clock)
-		m.pending.Delete(s.name)
+		tree(&m.pending).Delete(s.name)
 	})
 	m.child, m.shared, m.garbage = nil, nil, nil
-	known := m.objects.Copy()
+	known := copyTree(&m.objects)
 	m.countObjects(func(id uint64) int64 {
-		o, _ := known.Get(id)
+		o, _ := tree(&known).Get(id)
 		return o.size
 	})
 }

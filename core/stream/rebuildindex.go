@@ -45,7 +45,7 @@ func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) err
 	}
 	newer := streamSet{disk: t.disk.intact()}
 	newer.ascend("", 0, func(s *state) bool { return set(s) == nil })
-	t.cache.Scan(func(name Name, s *state) bool {
+	tree(&t.cache).Scan(func(name Name, s *state) bool {
 		return s.generation == 0 || set(&state{name: name, absent: true}) == nil
 	})
 	last := m.BeginSpill(SpillOptions{Published: s.clock, Rewrite: true})
@@ -86,10 +86,10 @@ func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	}
 	m.streams.setDisk(r.disk)
 	m.streams.stampFloor, m.local.scanned = m.clock, scanned{}
-	for _, id := range m.objects.Keys() { // the checkpoint's entries do not record when they last changed
-		o, _ := m.objects.Get(id)
+	for _, id := range tree(&m.objects).Keys() { // the checkpoint's entries do not record when they last changed
+		o, _ := tree(&m.objects).Get(id)
 		o.since = 0
-		m.objects.Set(id, o)
+		tree(&m.objects).Set(id, o)
 	}
 	return true
 }

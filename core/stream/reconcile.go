@@ -32,7 +32,7 @@ func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost)
 	rebuildShared(groups)
 	for _, m := range groups {
 		m.touchAll(now)
-		m.outbox.Clear() // nothing is left to release: the references were rebuilt from the existing forks
+		tree(&m.outbox).Clear() // nothing is left to release: the references were rebuilt from the existing forks
 		m.local.rebuild(m)
 	}
 	return lost
@@ -141,7 +141,7 @@ func (s *state) isFork() bool { return s.fork != nil }
 // released. drop empties the outbox instead, because Reconcile rebuilds all references from the remaining forks.
 func (m *Machine) drop(s *state) {
 	m.remove(s)
-	m.outbox.Clear()
+	tree(&m.outbox).Clear()
 }
 
 // updateRetained is like Machine.update, but only for "retained" streams: those that are forks, have forks, or are

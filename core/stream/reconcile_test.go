@@ -207,7 +207,7 @@ func TestReconcileKeepsFewEntriesInMemory(t *testing.T) {
 	cuts[1] = indexed(t, p.groups[1], batch)
 	most := 0
 	lost := Reconcile(cuts[:], func(name Name) int {
-		most = max(most, cuts[0].streams.cache.Len(), cuts[1].streams.cache.Len())
+		most = max(most, tree(&cuts[0].streams.cache).Len(), tree(&cuts[1].streams.cache).Len())
 		return placeOf(name)
 	}, 5)
 	if most > 3*batch || len(lost.Forks) != forks/6 || len(cuts[0].retained()) != forks/3 || len(cuts[1].forks()) != forks/3 {

@@ -118,7 +118,7 @@ func readDamaged(t *streamSet, correct bool) (*damagedIndex, error) {
 		}
 		d.remains[i], d.newest, in.Table = r, max(d.newest, in.newest), r.Table
 		if d.streams == nil {
-			d.streams = &streamSet{cache: *t.cache.Copy(), disk: &layers{t.disk.group, t.disk.share, stack}, stampFloor: t.stampFloor}
+			d.streams = &streamSet{cache: copyTree(&t.cache), disk: &layers{t.disk.group, t.disk.share, stack}, stampFloor: t.stampFloor}
 		}
 	}
 	if d.streams == nil {
@@ -150,7 +150,7 @@ func (d *damagedIndex) corrected() bool {
 func (d *damagedIndex) mayLack(name Name) bool {
 	key := entryKey(name)
 	first := slices.IndexFunc(d.remains, func(r *Remains) bool { return r.mayLack(key) })
-	if _, cached := d.streams.cache.Get(name); cached || first < 0 || d.streams.disk.hides(&d.streams.disk.stack[first], name) {
+	if _, cached := tree(&d.streams.cache).Get(name); cached || first < 0 || d.streams.disk.hides(&d.streams.disk.stack[first], name) {
 		return false
 	}
 	for _, newer := range d.streams.disk.stack[:first] {
@@ -199,7 +199,7 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	if fresh.EndSpill(last); err != nil {
 		return err
 	}
-	m.streams.cache = *d.streams.cache.Copy()
+	m.streams.cache = copyTree(&d.streams.cache)
 	m.streams.setDisk(fresh.streams.disk)
 	fresh.streams.eachCached(func(s *state) { // if f is another replica, it can supply streams with unflushed bytes, which stay in memory
 		s.generation = m.generation

@@ -353,10 +353,10 @@ func (m *Machine) dropUnpaired(lost func(Name)) {
 // SizeObjects fills in the sizes of the cold objects whose size is unknown, by calling the size function. A size is
 // unknown if only stream entries that a Salvage has recovered refer to the object. Call it after Settle.
 func (m *Machine) SizeObjects(size func(object uint64) int64) {
-	for _, id := range m.objects.Keys() {
-		if o, _ := m.objects.Get(id); o.size == 0 {
+	for _, id := range tree(&m.objects).Keys() {
+		if o, _ := tree(&m.objects).Get(id); o.size == 0 {
 			o.size = size(id)
-			m.objects.Set(id, o)
+			tree(&m.objects).Set(id, o)
 		}
 	}
 }

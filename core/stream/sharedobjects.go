@@ -23,12 +23,12 @@ func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 	}
 	l := sharedObjects{to.Group(), slices.Sorted(maps.Keys(ranges))}
 	for _, id := range l.objects {
-		o, _ := m.objects.Get(id)
+		o, _ := tree(&m.objects).Get(id)
 		moved := ranges[id]
 		moved.size, moved.since = o.size, o.since
-		to.objects.Set(translate(m.Group(), to.Group(), id), moved)
+		tree(&to.objects).Set(translate(m.Group(), to.Group(), id), moved)
 		o.ranges, o.bytes, o.names, o.sharers = o.ranges-moved.ranges, o.bytes-moved.bytes, o.names-moved.names, o.sharers+1
-		m.objects.Set(id, o)
+		tree(&m.objects).Set(id, o)
 	}
 	m.shared = append(slices.Clip(m.shared), l)
 }
@@ -51,7 +51,7 @@ func (m *Machine) releaseShared(c *Command) Result {
 				left = append(left, id)
 				continue
 			}
-			o, _ := m.objects.Get(id)
+			o, _ := tree(&m.objects).Get(id)
 			o.sharers--
 			m.keepObject(id, o)
 		}
@@ -66,9 +66,9 @@ func (m *Machine) releaseShared(c *Command) Result {
 func (m *Machine) countShared() {
 	for _, l := range m.shared {
 		for _, id := range l.objects {
-			o, _ := m.objects.Get(id)
+			o, _ := tree(&m.objects).Get(id)
 			o.sharers++
-			m.objects.Set(id, o)
+			tree(&m.objects).Set(id, o)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func (m *Machine) countShared() {
 // must be handled first. A child has a higher number than its parent, so the loop runs backward.
 func rebuildShared(groups []*Machine) {
 	for _, m := range slices.Backward(groups) {
-		borrowed, _ := m.Borrowed(m.objects.Keys())
+		borrowed, _ := m.Borrowed(tree(&m.objects).Keys())
 		if len(borrowed) == 0 {
 			continue
 		}
@@ -88,13 +88,13 @@ func rebuildShared(groups []*Machine) {
 		l := sharedObjects{group: m.Group()}
 		for _, id := range borrowed {
 			lent := translate(m.Group(), lender.Group(), id)
-			o, ok := lender.objects.Get(lent)
+			o, ok := tree(&lender.objects).Get(lent)
 			if !ok {
-				from, _ := m.objects.Get(id)
+				from, _ := tree(&m.objects).Get(id)
 				o.size = from.size
 			}
 			o.sharers++
-			lender.objects.Set(lent, o)
+			tree(&lender.objects).Set(lent, o)
 			l.objects = append(l.objects, lent)
 		}
 		slices.Sort(l.objects)

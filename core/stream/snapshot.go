@@ -9,8 +9,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"ursula/core/stream/slot"
 )
 
@@ -24,12 +22,12 @@ type Snapshot struct {
 	clock    uint64
 	streams  *streamSet
 	totals   totals
-	outbox   *btree.Map[uint64, *Fork]
-	objects  *btree.Map[uint64, object]
+	outbox   sortedMap[uint64, *Fork]
+	objects  sortedMap[uint64, object]
 	garbage  []uint64
 	shared   []sharedObjects
-	metadata *btree.Map[string, metadataEntry]
-	accounts *btree.Map[string, *account]
+	metadata sortedMap[string, metadataEntry]
+	accounts sortedMap[string, *account]
 	child    *Child
 }
 
@@ -53,12 +51,12 @@ func (m *Machine) Freeze() *Snapshot {
 		clock:    m.clock,
 		streams:  m.streams.frozen(),
 		totals:   totals{m.local.expired, m.local.internal, maps.Clone(m.local.overheads)},
-		outbox:   m.outbox.Copy(),
-		objects:  m.objects.Copy(),
+		outbox:   copyTree(&m.outbox),
+		objects:  copyTree(&m.objects),
 		garbage:  m.garbage,
 		shared:   m.shared,
-		metadata: m.metadata.Copy(),
-		accounts: m.accounts.Copy(),
+		metadata: copyTree(&m.metadata),
+		accounts: copyTree(&m.accounts),
 		child:    m.child,
 	}
 	if m.divided() {
@@ -123,7 +121,7 @@ func (s *Snapshot) write(w io.Writer, local bool) (int64, error) {
 	}
 	e.item(itemGarbage, func(b []byte) []byte { return appendUints(b, s.garbage) })
 	s.writeReleases(e)
-	s.objects.Scan(func(id uint64, o object) bool {
+	tree(&s.objects).Scan(func(id uint64, o object) bool {
 		return e.item(itemObject, func(b []byte) []byte { return o.append(binary.AppendUvarint(b, id)) })
 	})
 	s.writeMetadata(e)
@@ -176,7 +174,7 @@ func (s *Snapshot) writeCounters(e *itemWriter) {
 	if s.slots != nil {
 		e.item(itemSlots, s.slots.append)
 	}
-	s.accounts.Scan(func(bucket string, a *account) bool {
+	tree(&s.accounts).Scan(func(bucket string, a *account) bool {
 		return !hasTotals(bucket, s.level) || e.item(itemAccount, func(b []byte) []byte { return a.append(b, bucket) })
 	})
 }
@@ -191,13 +189,13 @@ func (s *Snapshot) writeChild(e *itemWriter, local bool) (int64, error) {
 }
 
 func (s *Snapshot) writeReleases(e *itemWriter) {
-	s.outbox.Scan(func(id uint64, f *Fork) bool {
+	tree(&s.outbox).Scan(func(id uint64, f *Fork) bool {
 		return e.item(itemRelease, func(b []byte) []byte { return appendFork(binary.AppendUvarint(b, id), f) })
 	})
 }
 
 func (s *Snapshot) writeMetadata(e *itemWriter) {
-	s.metadata.Scan(func(key string, r metadataEntry) bool {
+	tree(&s.metadata).Scan(func(key string, r metadataEntry) bool {
 		return e.item(itemMetadata, func(b []byte) []byte {
 			return appendBytes(binary.AppendUvarint(appendBytes(b, key), r.version), r.value)
 		})
@@ -344,7 +342,7 @@ func (in *restorer) register(s *state) {
 	}
 	in.last = s
 	if s.pending {
-		in.m.pending.Set(s.name, struct{}{})
+		tree(&in.m.pending).Set(s.name, struct{}{})
 	}
 }
 
@@ -381,12 +379,12 @@ func (m *Machine) restore(kind byte, d *Decoder) {
 	case itemGarbage:
 		m.garbage = d.uints()
 	case itemRelease:
-		m.outbox.Set(d.Uvarint(), d.fork().clone())
+		tree(&m.outbox).Set(d.Uvarint(), d.fork().clone())
 	case itemObject:
-		m.objects.Set(d.Uvarint(), d.object())
+		tree(&m.objects).Set(d.Uvarint(), d.object())
 	case itemMetadata:
 		key, version := string(d.Bytes()), d.Uvarint()
-		m.metadata.Set(key, metadataEntry{version: version, value: bytes.Clone(d.Bytes())})
+		tree(&m.metadata).Set(key, metadataEntry{version: version, value: bytes.Clone(d.Bytes())})
 	default:
 		d.Fail()
 	}

@@ -64,7 +64,7 @@ func (s *Snapshot) writeTotals(e *itemWriter) {
 		})
 		return t.disk.append(b)
 	})
-	s.accounts.Scan(func(bucket string, a *account) bool {
+	tree(&s.accounts).Scan(func(bucket string, a *account) bool {
 		return e.item(itemUsage, func(b []byte) []byte { return appendInts(appendBytes(b, bucket), a.streams, a.bytes) })
 	})
 	for _, bucket := range slices.Sorted(maps.Keys(s.totals.overheads)) {
@@ -73,7 +73,7 @@ func (s *Snapshot) writeTotals(e *itemWriter) {
 			return appendInts(appendBytes(b, bucket), o.DeletedStreams, o.Subscriptions, o.MetadataBytes)
 		})
 	}
-	s.objects.Scan(func(id uint64, o object) bool {
+	tree(&s.objects).Scan(func(id uint64, o object) bool {
 		return e.item(itemLive, func(b []byte) []byte {
 			return appendInts(binary.AppendUvarint(b, id), o.bytes, o.names, int64(o.since))
 		})
@@ -100,7 +100,7 @@ func (l *layers) append(dst []byte) []byte {
 
 // writeCached writes the cached stream entries that are new or have changed since they were spilled to the index.
 func (s *Snapshot) writeCached(e *itemWriter) {
-	s.streams.cache.Scan(func(name Name, st *state) bool {
+	tree(&s.streams.cache).Scan(func(name Name, st *state) bool {
 		if st.generation == 0 {
 			return true
 		}
@@ -125,18 +125,18 @@ func (in *restorer) localItem(kind byte, d *Decoder) {
 		m.local.overheads.count(d.string(), Overhead{d.Varint(), d.Varint(), d.Varint()}, 1)
 	case itemLive:
 		id := d.Uvarint()
-		o, ok := m.objects.Get(id)
+		o, ok := tree(&m.objects).Get(id)
 		if o.bytes, o.names, o.since = d.Varint(), d.Varint(), uint64(d.Varint()); !ok {
 			d.Fail()
 		}
-		m.objects.Set(id, o)
+		tree(&m.objects).Set(id, o)
 	case itemCached:
 		s := d.row(Name(d.Bytes()), &m.local.media)
 		if d.err != nil {
 			return
 		}
 		s.generation = m.generation
-		m.streams.cache.Set(s.name, s)
+		tree(&m.streams.cache).Set(s.name, s)
 		in.register(s)
 	default:
 		d.Fail()

@@ -54,8 +54,8 @@ func (m *Machine) Err() error { return m.streams.err() }
 // Cached returns the number of stream entries in memory. pinned is how many of them cannot be spilled, because they
 // have unflushed bytes or are pending forks. That count has nothing to do with Machine.Pin.
 func (m *Machine) Cached() (entries, pinned int) {
-	entries = m.streams.cache.Len()
-	return entries, min(len(m.local.dirty.entries)-m.local.dirty.dead+m.pending.Len(), entries)
+	entries = tree(&m.streams.cache).Len()
+	return entries, min(len(m.local.dirty.entries)-m.local.dirty.dead+tree(&m.pending).Len(), entries)
 }
 
 // HasTables reports whether some entries may be in the index only.
@@ -122,7 +122,7 @@ const mergeRatio = 2
 // changes collects the idle stream entries in p.idle, and returns the rows that bring the index up to date, sorted by
 // key.
 func (p *Spill) changes() (rows []row, err error) {
-	p.from.cache.Scan(func(_ Name, s *state) bool {
+	tree(&p.from.cache).Scan(func(_ Name, s *state) bool {
 		next := s
 		switch {
 		case s.generation == 0:
@@ -271,7 +271,7 @@ func (m *Machine) DropTombstones(published uint64) {
 // The caller must have exclusive use of the machine. If the spill fails, Machine.Err returns the error from then on.
 func (m *Machine) spillBatch() error {
 	t := &m.streams
-	if t.index == nil || t.cache.Len() <= m.local.unspilled+t.index.Batch && t.excess.Idle <= ExcessLimit(t.index.Batch) {
+	if t.index == nil || tree(&t.cache).Len() <= m.local.unspilled+t.index.Batch && t.excess.Idle <= ExcessLimit(t.index.Batch) {
 		return t.broken
 	}
 	p := m.BeginSpill(SpillOptions{Published: math.MaxUint64})
@@ -280,7 +280,7 @@ func (m *Machine) spillBatch() error {
 		t.broken = err
 		return err
 	}
-	m.local.unspilled = t.cache.Len()
+	m.local.unspilled = tree(&t.cache).Len()
 	return nil
 }
 

@@ -123,7 +123,7 @@ func (x *experiment) end(t *rapid.T) {
 		}
 	}
 	for _, x.replicas = range x.groups {
-		if x.machine.Streams() != 0 || x.machine.objects.Len() != 0 || len(x.machine.shared) != 0 || x.machine.Memory() != 0 {
+		if x.machine.Streams() != 0 || tree(&x.machine.objects).Len() != 0 || len(x.machine.shared) != 0 || x.machine.Memory() != 0 {
 			t.Fatalf("group %d: %+v, loans %v", x.machine.Group(), x.machine.Usage(), x.machine.shared)
 		}
 	}

@@ -2,8 +2,6 @@ package stream
 
 import (
 	"slices"
-
-	"github.com/tidwall/btree"
 )
 
 // streamSet holds the streams of a group: an in-memory cache on top of the index. The cache has
@@ -17,7 +15,7 @@ import (
 // error from then on. During Apply, the failing method panics with an indexFailure instead, because a command must not
 // continue with a wrong answer.
 type streamSet struct {
-	cache btree.Map[Name, *state]
+	cache sortedMap[Name, *state]
 	disk  *layers   // the index's current tables; change it with setDisk
 	refs  tableRefs // references to those tables
 	index *Index
@@ -46,7 +44,7 @@ type indexFailure struct{ err error }
 //   - Call refs.release on the copy when done with it, to release the index tables.
 func (t *streamSet) frozen() *streamSet {
 	c := *t
-	c.cache, c.refs, c.applying = *t.cache.Copy(), t.disk.retain(), nil
+	c.cache, c.refs, c.applying = copyTree(&t.cache), t.disk.retain(), nil
 	return &c
 }
 
@@ -72,7 +70,7 @@ func (t *streamSet) Len() int { return t.count }
 
 // Get returns a stream, and reads the index on a cache miss. It caches the result only during Apply.
 func (t *streamSet) Get(name Name) (*state, bool) {
-	s, ok := t.cache.Get(name)
+	s, ok := tree(&t.cache).Get(name)
 	if !ok && t.disk != nil {
 		var err error
 		s, err = t.disk.get(name)
@@ -88,7 +86,7 @@ func (t *streamSet) Get(name Name) (*state, bool) {
 
 // cached is like Get, but never reads the index.
 func (t *streamSet) cached(name Name) (*state, bool) {
-	s, ok := t.cache.Get(name)
+	s, ok := tree(&t.cache).Get(name)
 	return s, ok && !s.absent
 }
 
@@ -129,7 +127,7 @@ const maxTombstones = 1024
 func (t *streamSet) remove(s *state, generation uint32, stamp uint64) {
 	t.replace(s, &state{generation: generation, name: s.name, absent: true, changed: stamp})
 	t.count, t.changed = t.count-1, stamp
-	if t.index == nil && t.cache.Len() > 2*t.count+maxTombstones {
+	if t.index == nil && tree(&t.cache).Len() > 2*t.count+maxTombstones {
 		t.keepCached(func(s *state) bool { return !s.absent })
 		t.stampFloor = stamp
 	}
@@ -138,11 +136,11 @@ func (t *streamSet) remove(s *state, generation uint32, stamp uint64) {
 // keepCached drops the cached entries for which keep returns false. It rebuilds the tree, which is faster than many
 // deletions.
 func (t *streamSet) keepCached(keep func(*state) bool) {
-	var kept btree.Map[Name, *state]
+	var kept sortedMap[Name, *state]
 	t.excess = Excess{}
-	t.cache.Scan(func(name Name, s *state) bool {
+	tree(&t.cache).Scan(func(name Name, s *state) bool {
 		if keep(s) {
-			if kept.Load(name, s); !s.changing {
+			if tree(&kept).Load(name, s); !s.changing {
 				t.excess.add(s, 1)
 			}
 		}
@@ -153,7 +151,7 @@ func (t *streamSet) keepCached(keep func(*state) bool) {
 
 // eachCached visits the streams in the cache.
 func (t *streamSet) eachCached(visit func(*state)) {
-	t.cache.Scan(func(_ Name, s *state) bool {
+	tree(&t.cache).Scan(func(_ Name, s *state) bool {
 		if !s.absent {
 			visit(s)
 		}
@@ -173,10 +171,10 @@ func (t *streamSet) Ascend(startName Name, visit func(Name, *state) bool) {
 // index minIndex.
 func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) bool) {
 	if t.disk == nil {
-		t.cache.Ascend(startName, func(_ Name, s *state) bool { return visit(s) })
+		tree(&t.cache).Ascend(startName, func(_ Name, s *state) bool { return visit(s) })
 		return
 	}
-	cache, types := t.cache.Iter(), new(mediaTypes)
+	cache, types := tree(&t.cache).Iter(), new(mediaTypes)
 	cached, more := cache.Seek(startName), true
 	var invalid error
 	// Skip the tables whose changes are all older than minIndex. A skipped row may have been hiding an outdated row of
@@ -205,7 +203,7 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 // first visits the cached streams for which hasKey returns true, and then the others from the index.
 func (t *streamSet) eachKeyed(kind byte, hasKey func(*state) bool, visit func(*state) bool) {
 	more := true
-	t.cache.Scan(func(_ Name, s *state) bool {
+	tree(&t.cache).Scan(func(_ Name, s *state) bool {
 		more = s.absent || !hasKey(s) || visit(s)
 		return more
 	})
@@ -214,7 +212,7 @@ func (t *streamSet) eachKeyed(kind byte, hasKey func(*state) bool, visit func(*s
 	}
 	t.check(t.disk.merge(t.disk.stack, []byte{kind}, []byte{kind + 1}, func(key, value []byte, _ *layer) bool {
 		name := nameOf(key)
-		if _, cached := t.cache.Get(name); cached || len(value) == 0 {
+		if _, cached := tree(&t.cache).Get(name); cached || len(value) == 0 {
 			return true
 		}
 		s, err := t.disk.get(name)

@@ -64,9 +64,9 @@ func (m *Machine) discardTrimmed(s *state) {
 	m.unlink(s, 0, i)
 	if s.cold = slices.Clone(s.cold[i:]); len(s.cold) > 0 && from < to {
 		s.cold[0].offset += to - from
-		if o, ok := m.objects.Get(s.cold[0].object); ok {
+		if o, ok := tree(&m.objects).Get(s.cold[0].object); ok {
 			o.bytes -= int64(to - from)
-			m.objects.Set(s.cold[0].object, o)
+			tree(&m.objects).Set(s.cold[0].object, o)
 		}
 	}
 	s.extra.start = s.extra.first

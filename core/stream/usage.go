@@ -22,9 +22,9 @@ func (m *Machine) Usage() Usage {
 		Expired:   m.Expired(),
 		Memory:    m.local.memory,
 		Unflushed: m.local.unflushed,
-		Objects:   m.objects.Len(),
+		Objects:   tree(&m.objects).Len(),
 	}
-	m.objects.Scan(func(_ uint64, o object) bool {
+	tree(&m.objects).Scan(func(_ uint64, o object) bool {
 		u.ColdBytes += o.size
 		return true
 	})
@@ -52,11 +52,11 @@ func (m *Machine) Unflushed() int64 { return m.local.unflushed }
 func (m *Machine) LastObject() uint64 { return m.lastObject }
 
 // Objects returns the numbers of the cold objects that the state references, in ascending order.
-func (m *Machine) Objects() []uint64 { return m.objects.Keys() }
+func (m *Machine) Objects() []uint64 { return tree(&m.objects).Keys() }
 
 // Refers reports whether the state references a cold object.
 func (m *Machine) Refers(id uint64) bool {
-	_, ok := m.objects.Get(id)
+	_, ok := tree(&m.objects).Get(id)
 	return ok
 }
 

@@ -215,8 +215,8 @@ func (m *Machine) First(name Name) Mark {
 
 // PendingForks returns the pending forks, keyed by the fork's name.
 func (m *Machine) PendingForks() map[Name]*Fork {
-	forks := make(map[Name]*Fork, m.pending.Len())
-	m.pending.Scan(func(name Name, _ struct{}) bool {
+	forks := make(map[Name]*Fork, tree(&m.pending).Len())
+	tree(&m.pending).Scan(func(name Name, _ struct{}) bool {
 		if s, ok := m.streams.Get(name); ok {
 			forks[name] = s.fork
 		}
@@ -228,8 +228,8 @@ func (m *Machine) PendingForks() map[Name]*Fork {
 // Releases returns the outbox, keyed by the number of each outbox entry. Each entry is a reference that a fork no
 // longer needs, and that must still be released in the group of the fork's source.
 func (m *Machine) Releases() map[uint64]*Fork {
-	releases := make(map[uint64]*Fork, m.outbox.Len())
-	m.outbox.Scan(func(id uint64, f *Fork) bool {
+	releases := make(map[uint64]*Fork, tree(&m.outbox).Len())
+	tree(&m.outbox).Scan(func(id uint64, f *Fork) bool {
 		releases[id] = f
 		return true
 	})
@@ -238,7 +238,7 @@ func (m *Machine) Releases() map[uint64]*Fork {
 
 // Unsettled reports whether the group has a pending fork, or a removed fork whose reference to its source is not yet
 // released.
-func (m *Machine) Unsettled() bool { return m.pending.Len() > 0 || m.outbox.Len() > 0 }
+func (m *Machine) Unsettled() bool { return tree(&m.pending).Len() > 0 || tree(&m.outbox).Len() > 0 }
 
 // Owes reports whether a removed fork's reference to its source must still be released.
-func (m *Machine) Owes() bool { return m.outbox.Len() > 0 }
+func (m *Machine) Owes() bool { return tree(&m.outbox).Len() > 0 }
