@@ -62,7 +62,7 @@ export class Appender {
     let repeatable = true;
     let uncertain = false; // an earlier attempt may have been stored
     for (let failures = 0; ; ) {
-      const [scope, delivery] = [new Scope(signal), { possible: false }];
+      const [scope, delivery] = [new Scope(signal), { possible: false, unrepeatable: !repeatable }];
       const timer = uncertain ? setTimeout(() => { scope.abort(timeoutError("the retry")); }, began + rememberedForMs - Date.now()) : undefined;
       let error: unknown;
       try {

@@ -25,6 +25,10 @@ export interface Cancel {
 /** Tells the sender of a failed request whether the server may have acted on it. */
 export interface Delivery {
   possible: boolean;
+  /** A 401 came after a redirect, so the request may have been delivered, whatever its repetition gets. */
+  redirected?: boolean;
+  /** The request may be stored twice if it is repeated after a delivery. */
+  unrepeatable?: boolean;
 }
 
 /** The options of `fetch`, and what a successful response must show. The default is `isRead`, so every write needs its own proof. */
@@ -37,6 +41,10 @@ const pollIdleMs = 500;
 
 /** The slowest upload that does not time out, in bytes per millisecond. */
 const slowestUpload = 8;
+
+/** Node 20 cannot send bytes again after a 307 or 308, but can send a `Blob`. */
+const defaultFetch = (url: RequestInfo | URL, init: RequestInit): Promise<Response> =>
+  fetch(url, "process" in globalThis && init.body instanceof Uint8Array ? { ...init, body: new Blob([init.body as BlobPart]) } : init);
 
 export function header(response: Response, name: string): string {
   const value = response.headers.get(name);
@@ -66,12 +74,21 @@ async function redirectError(response: Response, method = "GET"): Promise<Redire
   return ofRead ? new RedirectError(refusal) : undefined;
 }
 
+const writeCodes = [
+  "invalid-json", "json-too-deep", "empty-array", "empty-body", "invalid-transaction", "producer-epoch-start", "producer-epoch-stale",
+  "bucket-full", "too-many-producers", "too-many-temporary-producers",
+];
+
+/** Reports whether the server gives this refusal only to writes. */
+const refusesWrite = ({ status, code }: UrsulaError): boolean => writeCodes.includes(code) || (code !== "" && [409, 412, 413].includes(status));
+
 /**
  * A proxy may send its own answer after it has forwarded a request, unless it refuses the credential, the size or the rate.
- * A 403 after a redirect may refuse only the read that followed a write.
+ * After a redirect, a refusal may be that of the GET which followed the write.
  */
-function mayFollowDelivery({ redirected }: Response, { status, code }: UrsulaError): boolean {
-  return status < 400 || status >= 500 || (code === "" && ![401, 413, 429].includes(status)) || (redirected && status === 403);
+function mayFollowDelivery({ redirected }: Response, error: UrsulaError): boolean {
+  const { status, code } = error;
+  return redirected ? !refusesWrite(error) : status < 400 || status >= 500 || (code === "" && ![401, 413, 429].includes(status));
 }
 
 /** Returns the pause after so many failures in a row, with jitter. It is no shorter than the error's `Retry-After`. */
@@ -99,14 +116,15 @@ export class Connection {
     return new Connection({ ...this.#options, backoff: { ...this.backoff, ...backoff } }, this.credential);
   }
 
-  /** `fetch` with the credential. A 401 has changed nothing, so any request whose body is not a stream can be sent again. */
+  /** `fetch` with the credential. After a 401 it renews that, and repeats the request if it can. */
   readonly fetch = async (url: RequestInfo | URL, { proof = isRead, ...init }: Call = {}, delivery: Delivery = { possible: false }): Promise<Response> => {
     const send = async (token: string): Promise<Response> => {
       const headers = new Headers(init.headers);
       if (token) headers.set("Authorization", `Bearer ${token}`);
       delivery.possible = true;
-      const response = await (this.#options.fetch ?? fetch)(url, { ...init, headers });
-      delivery.possible = response.status !== 401;
+      const response = await (this.#options.fetch ?? defaultFetch)(url, { ...init, headers });
+      delivery.redirected ||= response.status === 401 && response.redirected;
+      delivery.possible = response.status !== 401 || delivery.redirected;
       if (response.ok && (await proof(response))) return response;
       const error = response.ok ? new PageError(response) : await redirectError(response, init.method);
       if (!error) return response;
@@ -116,7 +134,7 @@ export class Connection {
     const used = await this.credential.token(init.signal);
     const response = await send(used);
     if (response.status !== 401 || !this.credential.renewable) return response;
-    const repeatable = !(init.body instanceof ReadableStream);
+    const repeatable = !(init.body instanceof ReadableStream) && !(delivery.unrepeatable && delivery.possible);
     if (repeatable) await response.body?.cancel();
     const renewed = await this.credential.token(init.signal, used);
     return repeatable ? send(renewed) : response;
@@ -224,7 +242,7 @@ export class Connection {
     if (response.ok) return response;
     const text = await this.#whole(response, scope).then((whole) => whole.text(), () => "");
     const error = UrsulaError.from({ status: response.status, headers: response.headers, text, url: String(url) });
-    if (delivery) delivery.possible = mayFollowDelivery(response, error);
+    if (delivery) delivery.possible = delivery.redirected === true || mayFollowDelivery(response, error);
     throw error;
   }
 

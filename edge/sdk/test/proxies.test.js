@@ -15,10 +15,13 @@ const direct = new Bucket(server, { token, backoff, bucket: `b${fresh()}` });
 await direct.create();
 
 // Returns a stream and its bucket behind a proxy, which gives the next writes these answers. With `forward`, the server gets the write first.
-async function behind(t, answers, retries = {}) {
+// With `then`, the proxy answers the GET that follows a redirect as well.
+async function behind(t, answers, retries = {}, more = {}) {
   const name = `${fresh()}/a`;
+  let next;
   const proxy = http.createServer((request, response) => {
-    const answer = ["GET", "HEAD"].includes(request.method) ? undefined : answers.shift();
+    const answer = ["GET", "HEAD"].includes(request.method) ? next : answers.shift();
+    next = answer?.then;
     const give = () => (answer.lost ? response.destroy() : response.writeHead(answer.status, { Location: request.url, "Content-Type": answer.type ?? "text/plain" }).end(answer.body));
     if (answer && !answer.forward) return request.resume().on("end", give);
     const upstream = http.request(server + request.url, { method: request.method, headers: request.headers, agent: false }, (real) => {
@@ -31,7 +34,7 @@ async function behind(t, answers, retries = {}) {
   await once(proxy, "listening");
   t.after(() => proxy.close().closeAllConnections());
   const url = `http://127.0.0.1:${proxy.address().port}`;
-  const work = new Bucket(url, { token, backoff: { ...backoff, ...retries }, bucket: direct.name });
+  const work = new Bucket(url, { token, backoff: { ...backoff, ...retries }, bucket: direct.name, ...more });
   const real = direct.stream(name);
   await real.create(options);
   return { url, work, name, real, stream: work.stream(name), transact: (more) => work.transact(name.split("/")[0], [{ stream: "a", data: "1", ...more }]) };
@@ -86,6 +89,34 @@ for (const [name, append] of Object.entries(appends)) {
     }
   });
 }
+
+const refusal = (status, code) => ({ status, type: "application/problem+json", body: JSON.stringify({ code }) });
+const storedThen = (then) => ({ status: 303, forward: true, then });
+
+for (const [name, append] of Object.entries(appends)) {
+  test(`${name}: the refusal of the GET after a redirect leaves the outcome unknown`, async (t) => {
+    const refusals = [{ status: 401 }, { status: 413 }, { status: 429 }, refusal(401, "unauthenticated"), refusal(404, "stream-not-found"), refusal(429, "too-many-requests")];
+    const cases = [...refusals.map((then) => [[storedThen(then)]]), [[storedThen({ status: 401 }), { status: 401 }], { renew: () => token }]];
+    for (const [answers, more] of cases) {
+      const target = await behind(t, answers, { maxRetries: 0 }, more);
+      await assert.rejects(append(target), UnknownOutcomeError);
+      assert.deepEqual(await stored(target.real), [1]);
+    }
+  });
+}
+
+test("an append without a producer is not repeated after a redirect and a 401", async (t) => {
+  const { stream, real } = await behind(t, [refusal(429, "too-many-producers"), storedThen({ status: 401 })], {}, { renew: () => token });
+  await assert.rejects(stream.append("1", options), UnknownOutcomeError);
+  assert.deepEqual(await stored(real), [1]);
+});
+
+test("after a 307, only the invalid append of a handle's batch fails", async (t) => {
+  const { stream, real } = await behind(t, [{ status: 307 }, undefined, { status: 307 }]);
+  const handle = stream.handle(options);
+  const results = await Promise.allSettled(["1", "{", "2"].map((data) => handle.append(data)));
+  assert.deepEqual([results.map((r) => r.reason?.name), await stored(real)], [[undefined, "FetchError", undefined], [1, 2]]);
+});
 
 test("a write that is always redirected ends with the refusal of its GET, as in release 0.3", async (t) => {
   const { stream, transact } = await behind(t, Array(4).fill({ status: 303 }), { maxRetries: 1 });
