@@ -2,8 +2,14 @@ import { documentLength } from "./provider/mirror.js";
 import type { Pending, Storage, Stored } from "./storage.js";
 
 // The keys in the store "state". The generation counts the calls of `clear`, and each call leaves a fence for the writes of other tabs.
-const [stateKey, generationKey] = [0, 1];
+// The time of the last call is for providers that connected before it, but had not read the generation yet.
+const [stateKey, generationKey, clearedAtKey] = [0, 1, 2];
 const fenceKey = (generation: number): IDBValidKey => [generationKey, generation];
+
+let lastTime = 0;
+
+/** Is `Date.now`, but later at each call, so that it also orders the calls of a page within one millisecond. */
+const now = (): number => (lastTime = Math.max(Date.now(), lastTime + 0.001));
 
 // The state is stored as a view of its document, which a page with release 0.3 can still load. IndexedDB keeps the whole buffer.
 const narrow = (state: Uint8Array): Uint8Array => new Uint8Array(state).subarray(0, documentLength(state));
@@ -23,7 +29,7 @@ function read(state: IDBObjectStore, pending: IDBObjectStore): () => Stored {
 export function indexedDbStorage(name: string): Required<Storage> {
   const listeners = new Set<() => void>();
   let opening: Promise<IDBDatabase> | undefined;
-  let seen: { generation?: number } = {};
+  let seen: { generation?: number; connectedAt?: number } = {};
 
   function cleared(generation?: number): void {
     seen = { generation };
@@ -52,7 +58,7 @@ export function indexedDbStorage(name: string): Required<Storage> {
 
   /** Runs a transaction, and then erases the storage if `erases` says so. Without `erases`, it fails if the storage was erased after this object last used it. */
   async function transact<T>(mode: IDBTransactionMode, work: (state: IDBObjectStore, pending: IDBObjectStore) => T, erases?: (requests: T) => boolean): Promise<T> {
-    const expected = seen;
+    const [expected, calledAt] = [seen, now()];
     let transaction: IDBTransaction;
     try {
       transaction = (await (opening ??= open())).transaction(["state", "pending"], mode);
@@ -66,6 +72,7 @@ export function indexedDbStorage(name: string): Required<Storage> {
     if (fence) state.add(0, fence);
     if (fence) state.delete(fence);
     const requests = work(state, pending);
+    const clearedAt = state.get(clearedAtKey) as IDBRequest<number | undefined>;
     const check = state.get(generationKey) as IDBRequest<number | undefined>;
     if (fence) transaction.commit();
     return new Promise((resolve, reject) => {
@@ -75,12 +82,15 @@ export function indexedDbStorage(name: string): Required<Storage> {
       };
       check.onsuccess = () => {
         const generation = check.result ?? 0;
+        const time = clearedAt.result ?? 0; // in the future if the clock was set back
+        const missed = expected.generation === undefined && (expected.connectedAt ?? Infinity) < time && time < now();
         if (erases?.(requests)) {
           state.delete(stateKey);
           pending.clear();
           state.put(0, fenceKey(generation));
           state.put((expected.generation = generation + 1), generationKey);
-        } else if ((expected.generation ??= generation) !== generation) {
+          state.put(calledAt, clearedAtKey);
+        } else if (missed || (expected.generation ??= generation) !== generation) {
           erased(generation);
           if (!fence) transaction.abort();
         }
@@ -120,6 +130,9 @@ export function indexedDbStorage(name: string): Required<Storage> {
     },
     onCleared(listener) {
       listeners.add(listener);
+      seen.connectedAt ??= now();
+      // Opens the database at once, so that a `deleteDatabase` from now on is noticed. The provider's own load reports a failure.
+      transact("readonly", () => undefined).catch(() => undefined);
       return () => listeners.delete(listener);
     },
   };

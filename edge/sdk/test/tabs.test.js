@@ -156,6 +156,25 @@ test("a document that is opened right after erase() has a new local copy", async
   await shows(await laptop.tab("yjs", document), "new");
 });
 
+test("a provider that has only just connected does not fill a storage that is erased", async (t) => {
+  const page = await (await device(t)).tab();
+  for (const how of ["clear", "erase", "deleteDatabase"]) {
+    const left = await page.evaluate(async ([db, how]) => {
+      const first = window.open("yjs", db, { initial: "secret" }).provider;
+      await first.flush();
+      if (how !== "erase") await first.destroy();
+      const late = window.open("yjs", db, { initial: "typed" }).provider;
+      if (how === "clear") await window.indexedDbStorage(db).clear();
+      else if (how === "erase") await first.erase({ everything: true });
+      else await new Promise((resolve) => (indexedDB.deleteDatabase(db).onsuccess = resolve));
+      await late.loaded;
+      await late.destroy();
+      return [await window.indexedDbStorage(db).load(), Boolean(late.status.storageError)];
+    }, [fresh(), how]);
+    assert.deepEqual(left, [{ state: undefined, pending: [] }, true], how);
+  }
+});
+
 test("erase() of a replaced document spares the successor that another tab has opened, unless it signs out", async (t) => {
   const [laptop, document] = [await device(t), fresh()];
   const tabs = [];
