@@ -25,6 +25,9 @@ function read(state: IDBObjectStore, pending: IDBObjectStore): () => Stored {
   return () => ({ state: view.result && widen(view.result), pending: updates.result });
 }
 
+/** Reports whether an error means that this page has no IndexedDB, or may not use it. */
+const isUnavailable = (error: unknown): boolean => !("indexedDB" in globalThis) || (error instanceof DOMException && error.name === "SecurityError");
+
 /** Returns a storage in the browser's IndexedDB database of this name. Use one name for each document and user. */
 export function indexedDbStorage(name: string): Required<Storage> {
   const listeners = new Set<() => void>();
@@ -105,7 +108,12 @@ export function indexedDbStorage(name: string): Required<Storage> {
 
   return {
     async load() {
-      return (await transact("readonly", read))();
+      try {
+        return (await transact("readonly", read))();
+      } catch (error) {
+        if (!isUnavailable(error)) throw error;
+        return { pending: [] }; // there is no copy for a provider to wait for, and its writes report the failure
+      }
     },
     async add(update) {
       await transact("readwrite", (_, pending) => pending.put(update));

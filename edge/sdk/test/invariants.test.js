@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
-import { Bucket, signUrl } from "@ursula/sdk";
+import { Bucket, indexedDbStorage, signUrl } from "@ursula/sdk";
 import { LoroDoc } from "loro-crdt";
 import * as Y from "yjs";
 import { kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
-import { backoff, bucket, fresh, secret, server, token, until } from "./setup.js";
+import { backoff, bucket, create, fresh, json, secret, server, token, until } from "./setup.js";
 
 const noise = (length) => randomBytes(length / 2).toString("hex");
 const limitTo = (bytes) => (_, init) => (init.method === "POST" && init.body.length > bytes ? new Response("<html>", { status: 413 }) : undefined);
@@ -243,13 +243,79 @@ for (const [name, kind] of Object.entries(kinds)) {
 }
 
 test("a storage that hangs stops no upload", async (t) => {
-  const [stream, never, real] = [bucket.stream(fresh()), () => new Promise(() => {}), setTimeout];
+  const [stream, never, real] = [await create(fresh(), json), () => new Promise(() => {}), setTimeout];
   let waited = false; // the first wait for the storage takes 5 s
   t.mock.method(globalThis, "setTimeout", (callback, ms, ...args) => real(callback, ms === 5000 && !waited ? ((waited = true), 50) : ms, ...args));
   const { doc, provider } = openDocument(t, kinds.yjs, stream, { storage: { load: never, add: never, save: never } });
   kinds.yjs.type(doc, "a");
-  await provider.flush();
+  await until(() => provider.status.storageError);
+  await assert.rejects(provider.flush(), /storage cannot be read/);
   assert.deepEqual([await readAnew(t, kinds.yjs, stream), provider.status.localLoaded, provider.status.storageError.name], ["a", false, "TimeoutError"]);
+});
+
+// Returns a stream with "one", and a storage that also has the unsent "two", and fails to load while it is `broken`.
+async function unreadableCopy(t, overrides = {}) {
+  const [stream, inner] = [bucket.stream(fresh()), { ...memoryStorage(), ...overrides }];
+  let online = true;
+  const { doc, provider } = openDocument(t, kinds.yjs, stream, { storage: inner, intercept: () => (online ? undefined : offline()) });
+  kinds.yjs.type(doc, "one");
+  await provider.flush();
+  online = false;
+  kinds.yjs.type(doc, "two");
+  await provider.destroy();
+  const storage = { ...inner, broken: true, load: () => (storage.broken ? Promise.reject(new Error("busy")) : inner.load()) };
+  return { stream, storage };
+}
+
+test("flush rejects while the storage may have edits that it cannot read", async (t) => {
+  const { stream, storage } = await unreadableCopy(t);
+  const { provider } = openDocument(t, kinds.yjs, stream, { storage });
+  await assert.rejects(provider.flush(), /storage cannot be read.*busy/);
+  storage.broken = false;
+  await provider.flush();
+  assert.equal(await readAnew(t, kinds.yjs, stream), "onetwo");
+});
+
+test("a stream is created only after the storage was read", async (t) => {
+  const { stream, storage } = await unreadableCopy(t);
+  await stream.handle().delete();
+  const deleted = openDocument(t, kinds.yjs, stream, { storage });
+  const empty = memoryStorage();
+  const unused = openDocument(t, kinds.yjs, bucket.stream(fresh()), { storage: { ...empty, load: () => (storage.broken ? storage : empty).load() } });
+  for (const { provider } of [deleted, unused]) await assert.rejects(provider.flush(), /storage cannot be read/);
+  await assert.rejects(stream.head(), { status: 404 });
+  storage.broken = false;
+  await unused.provider.loaded;
+  await until(() => deleted.provider.status.gone === "missing");
+  assert.equal(read(deleted.doc), "onetwo");
+  await assert.rejects(stream.head(), { status: 404 });
+});
+
+test("without IndexedDB, a provider creates its stream and flushes", async (t) => {
+  const stream = bucket.stream(fresh());
+  const { doc, provider } = openDocument(t, kinds.yjs, stream, { storage: indexedDbStorage("none") });
+  kinds.yjs.type(doc, "a");
+  await provider.flush();
+  assert.deepEqual([await readAnew(t, kinds.yjs, stream), Boolean(provider.status.storageError)], ["a", true]);
+});
+
+test("a provider that has opened a successor before it could read the storage reports that its document is gone", async (t) => {
+  for (const overrides of [{}, { save: () => Promise.reject(new Error("full")) }]) {
+    const { stream, storage } = await unreadableCopy(t, overrides);
+    await stream.handle().delete();
+    await stream.create({ contentType: json });
+    const { doc, provider } = openDocument(t, kinds.yjs, stream, { storage });
+    await provider.loaded;
+    storage.broken = false;
+    await assert.rejects(provider.flush());
+    await until(() => provider.status.gone === "replaced");
+    kinds.yjs.type(doc, "typed");
+    await assert.rejects(provider.flush(), { code: "stream-replaced" });
+    await provider.destroy();
+    const reloaded = openDocument(t, kinds.yjs, stream, { storage });
+    await until(() => reloaded.provider.status.gone === "replaced");
+    assert.deepEqual([read(reloaded.doc), await readAnew(t, kinds.yjs, stream)], ["onetwo", ""]);
+  }
 });
 
 test("edits do not count as saved in a storage that has another document", async (t) => {

@@ -83,6 +83,8 @@ async function flush(world, tab) {
     return world.count("flush resolved");
   }
   if (error === stop.signal.reason) return world.count("flush aborted");
+  if (tab.device.failed && /cannot be read.*cannot load/.test(error.message)) return world.count("flush rejected");
+  if (mayBeReplaced(world, tab) && /cannot be read.*another document/.test(error.message)) return world.count("flush rejected");
   const refusal = tab.link.fault === "size limit" ? 413 : fault.refusal;
   const replaced = mayBeReplaced(world, tab) && tab.status.gone === "replaced";
   assert.ok((refusal && error.status === refusal) || fault.ambiguous || world.state !== "open" || replaced, `a flush was rejected without a refusal: ${error}`);
@@ -94,13 +96,14 @@ async function settle(world, tab) {
   const { answer, writes, refusal } = faults[tab.link.fault];
   const until = (what, holds) => world.until(`tab ${world.tabs.indexOf(tab)} ${what}`, () => holds(tab.status));
   const replaced = (status) => status.gone === "replaced" && mayBeReplaced(world, tab);
+  const undecided = (status) => tab.device.failed && /not created until/.test(status.connectionError); // whether it may create the stream
   await drain();
   await until("saved its edits", (s) => !saves(world, tab) || (s.localLoaded && s.unsaved === 0));
   if (answer && !writes) {
-    if (refusal) await until(`reported the ${refusal}`, (s) => !s.synced && (s.readError?.status === refusal || replaced(s)));
+    if (refusal) await until(`reported the ${refusal}`, (s) => !s.synced && (s.readError?.status === refusal || replaced(s) || undecided(s)));
     else await until("went offline", (s) => !s.synced && (s.connection !== "online" || replaced(s)));
   } else if (world.state === "deleted") {
-    await until("reported the deletion", (s) => s.gone === "missing" || replaced(s));
+    await until("reported the deletion", (s) => s.gone === "missing" || replaced(s) || undecided(s));
   } else if (tab.outdated) {
     await until("reported the other stream", replaced);
   } else {

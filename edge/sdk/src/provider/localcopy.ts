@@ -1,3 +1,4 @@
+import { asError } from "../errors.js";
 import type { Pending, Storage } from "../storage.js";
 import { timeoutError, unref, within } from "../wait.js";
 import { Dependencies, wasReceived } from "./dependencies.js";
@@ -28,13 +29,16 @@ const nameOf = (at: Omit<Checkpoint, "snapshot" | "waiting">): string => [at.ide
  */
 export class LocalCopy {
   loaded = false;
-  /** The storage has had a state, which shows that the stream has existed. */
-  hadState = false;
+  /** Why the last sync could not read the storage, which may then have an identity and edits that the ledger lacks. */
+  unread: Error | undefined;
+  /** The ledger took a stream's identity before the storage could be read, and the storage has turned out to have another document. */
+  displaced = false;
   readonly dependencies: Dependencies;
   readonly #channel: BroadcastChannel | undefined;
   readonly #unwatch: (() => void) | undefined;
   readonly #obsolete = new Map<string, Pending>(); // in the storage, and no longer in the outbox
   readonly #unreadable = new Set<string>();
+  #hadState = false; // which shows that the stream has existed
   #merged = ""; // the name of the stored state that the document is known to have
   #saved = ""; // the name of the state that this provider saved last
   #stateBytes = 0;
@@ -45,6 +49,7 @@ export class LocalCopy {
   #stalled = false;
   #foreign = false; // the state is of another stream, so no reload would show this one's edits
   #closed = false;
+  #uninformed: boolean; // neither an earlier provider nor the storage has told the ledger which document it has
   #timer: { handle: ReturnType<typeof setTimeout>; due: number } | undefined;
   #announcement: ReturnType<typeof setTimeout> | undefined;
 
@@ -53,7 +58,9 @@ export class LocalCopy {
     private readonly ledger: Ledger,
     private readonly faults: Faults,
     url: string,
+    private readonly onDisplaced: () => void,
   ) {
+    this.#uninformed = ledger.identity === undefined;
     this.dependencies = new Dependencies(ledger, async (pending) => {
       this.remove([pending]);
       await storage.add(pending);
@@ -65,9 +72,15 @@ export class LocalCopy {
     }
     this.#unwatch = storage.onCleared?.(() => {
       this.close();
+      [this.unread, this.#uninformed] = [undefined, false];
       for (const entry of ledger.outbox.entries) entry.stored = "no";
       faults.set("storage", new Error("the local copy was erased, and this provider no longer keeps one"));
     });
+  }
+
+  /** Whether the storage is known to have no copy of a stream that has existed. */
+  get unused(): boolean {
+    return !this.#hadState && !this.#uninformed && !this.unread;
   }
 
   /** The updates that the next save deletes. */
@@ -117,7 +130,9 @@ export class LocalCopy {
       if (await within(patienceMs + this.#stateBytes / 1000, "the storage", done).then(() => true, () => false)) return;
     }
     this.#stalled = true;
-    this.#failed(timeoutError("the storage"));
+    const error = timeoutError("the storage");
+    if (!this.#closed) this.unread = error;
+    this.#failed(error);
   }
 
   close(): void {
@@ -131,22 +146,17 @@ export class LocalCopy {
   }
 
   async #sync(save: boolean): Promise<void> {
-    const { ledger, faults } = this;
+    const { ledger } = this;
     if (this.#isClosed()) return;
     if (save) await this.#addAll(); // also if the storage cannot be read
     const expected = ledger.outbox.entries.filter((entry) => entry.stored === "yes");
-    const { state, pending } = await this.storage.load();
-    this.#progress++;
-    if (this.#isClosed()) return;
-    this.hadState ||= Boolean(state?.length);
-    this.#stateBytes = state?.length ?? 0;
-    const { updates, checkpoint } = state?.length ? decodeState(state) : { updates: [], checkpoint: undefined };
-    this.#foreign = checkpoint?.identity !== undefined && !ledger.claim(checkpoint.identity);
-    if (this.#foreign) {
-      for (const entry of ledger.outbox.entries) entry.stored = "no";
-      faults.changed.notify();
-      throw new Error("the storage has the copy of another document");
-    }
+    const read = await this.#read().catch((error: unknown) => {
+      if (!this.#isClosed()) this.unread = asError(error);
+      throw error;
+    });
+    if (!read || this.#isClosed()) return;
+    const { updates, checkpoint, pending } = read;
+    [this.unread, this.#uninformed] = [undefined, false];
     const adopted = this.#adopt(pending);
     let merged: boolean;
     // A shallow snapshot loads only into an empty document, and in Loro 1.8 not even an update may wait there.
@@ -167,6 +177,26 @@ export class LocalCopy {
     await this.#addAll();
     if (merged) await this.#save(checkpoint);
     if (!this.#isClosed() && ledger.outbox.entries.every((entry) => entry.stored !== "no")) this.faults.set("storage", undefined);
+  }
+
+  /** Loads the storage, and throws unless it has the ledger's document. */
+  async #read(): Promise<(ReturnType<typeof decodeState> & { pending: Pending[] }) | undefined> {
+    const { ledger } = this;
+    const { state, pending } = await this.storage.load();
+    this.#progress++;
+    if (this.#closed) return undefined;
+    this.#hadState ||= Boolean(state?.length);
+    this.#stateBytes = state?.length ?? 0;
+    const decoded = state?.length ? decodeState(state) : { updates: [] };
+    const [stored, taken] = [decoded.checkpoint?.identity, this.#uninformed ? ledger.identity : undefined];
+    this.#foreign = stored === undefined ? taken !== undefined && pending.some((update) => (identityOf(update) ?? taken) !== taken) : !ledger.claim(stored);
+    const before = this.displaced;
+    this.displaced = this.#foreign && this.#uninformed;
+    if (!this.#foreign) return { ...decoded, pending };
+    for (const entry of ledger.outbox.entries) entry.stored = "no";
+    if (this.displaced && !before) this.onDisplaced();
+    this.faults.changed.notify();
+    throw new Error("the storage has the copy of another document");
   }
 
   /** Gives the document what the stored state has, and reports whether the state may be replaced. Throws if it is damaged. */

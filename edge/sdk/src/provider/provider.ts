@@ -39,7 +39,7 @@ export class Provider {
     const faults = (this.#faults = new Faults(report, stream.client.connection.credential.renewable));
     const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries));
     const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (updates) => this.#copy?.dependencies.received(updates)));
-    this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url);
+    this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url, () => { this.#session.reconnect(); });
     this.#session = new Session(stream, ledger, this.#copy, faults, options);
     this.#listen();
     this.#session.run().catch(faults.report);
@@ -82,6 +82,7 @@ export class Provider {
   /**
    * Resolves when a new client would see every edit that the document or its storage has now. It waits while the client is offline.
    * It rejects on a refusal that a retry cannot cure, when the signal aborts, and when the provider is destroyed.
+   * If the storage cannot be read, it uploads the document's edits unless the client is offline, and then rejects too.
    */
   async flush({ signal }: Cancel = {}): Promise<void> {
     signal?.throwIfAborted();
@@ -89,8 +90,11 @@ export class Provider {
     const [session, { outbox }, faults] = [this.#session, this.#ledger, this.#faults];
     const earlier = faults.permanent;
     let wanted: Ranges | undefined;
+    let unread: Error | undefined;
     const version = session.phase === "loading" ? undefined : this.#ledger.audit();
     void (this.#copy?.sync(false) ?? Promise.resolve()).then(() => {
+      const cause = this.#copy?.unread;
+      unread = cause && new Error(`the storage cannot be read, and may have edits that are not uploaded: ${cause.message}`, { cause });
       wanted = (version ?? this.#ledger.audit()).addAll(outbox.ranges);
       faults.changed.notify();
     }).catch(faults.report);
@@ -103,10 +107,15 @@ export class Provider {
       probing = false;
       faults.changed.notify();
     };
+    const failure = (): Error | undefined => {
+      if (faults.permanent !== earlier) return faults.permanent?.error;
+      return (wanted && this.#obstacle(wanted)) ?? (session.phase === "offline" && !session.gone ? unread : undefined);
+    };
     await this.#until(() => {
       if (session.phase === "online" && !probed && !probing) void probe();
       return probed && wanted !== undefined && uploaded() && !this.#obstacle(wanted) && !this.#ledger.unaudited;
-    }, () => (faults.permanent === earlier ? wanted && this.#obstacle(wanted) : faults.permanent?.error), signal);
+    }, failure, signal);
+    if (unread) throw unread;
     // The deleted updates have been uploaded again, but without a snapshot retention deletes those too.
     if (this.#options.snapshotEvery === Infinity && this.#truncation()) throw this.#truncated;
   }

@@ -129,7 +129,7 @@ export class Session {
   /** One attempt: it connects, and serves until something fails. */
   async #serve(signal: AbortSignal): Promise<never> {
     const { ledger, faults } = this;
-    const head = await find(this.#stream, async () => this.options.create !== false && (await this.#unbound()) && !ledger.mirror && !this.copy?.hadState, signal);
+    const head = await find(this.#stream, () => this.#mayCreate(), signal);
     await this.#unbound();
     signal.throwIfAborted();
     this.#admit(head);
@@ -153,6 +153,13 @@ export class Session {
     throw new Reconnect();
   }
 
+  /** Throws while the storage cannot be read, because only the storage knows whether the document was deleted. */
+  async #mayCreate(): Promise<boolean> {
+    if (this.options.create === false || !(await this.#unbound()) || this.ledger.mirror) return false;
+    if (this.copy?.unread) throw new Error("the stream does not exist, and is not created until the storage can be read", { cause: this.copy.unread });
+    return this.copy?.unused ?? true;
+  }
+
   /** Reports whether the document has no identity yet. Another tab may have stored one, and uploaded this one's edits, since the last read. */
   async #unbound(): Promise<boolean> {
     if (this.ledger.identity === undefined) await this.copy?.sync(false);
@@ -162,6 +169,7 @@ export class Session {
   /** Without identities, a stream that was missing is another one if its offsets are. Any other loss of data counts as a restore. */
   #admit(head: Head): void {
     const { identity, mirror } = this.ledger;
+    if (this.copy?.displaced) throw replaced();
     if (identity === undefined && this.gone && mirror && !sameIncarnation(head.offset, mirror.offset)) throw replaced();
     checkIdentity(this.ledger, head);
   }
