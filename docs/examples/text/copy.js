@@ -85,7 +85,7 @@ export class Copy {
 
   /** @param {{ everything?: boolean }} [options] */
   async erase(options) {
-    this.#erasing = true; // the provider first uploads what it can, but takes no new edits
+    this.#erasing = true; // the provider erases the copy at once, and takes no new edits
     await this.provider.erase(options);
     withIndex((index) => index.removeItem(this.#key));
   }

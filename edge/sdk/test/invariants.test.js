@@ -318,6 +318,14 @@ test("a provider that has opened a successor before it could read the storage re
   }
 });
 
+test("erase() rejects if the storage is silent", async (t) => {
+  const { provider } = openDocument(t, kinds.yjs, bucket.stream(fresh()), { storage: { ...memoryStorage(), clear: () => new Promise(() => {}) } });
+  await provider.flush();
+  const real = setTimeout;
+  t.mock.method(globalThis, "setTimeout", (callback, ms, ...args) => real(callback, ms === 10_000 ? 1 : ms, ...args));
+  await assert.rejects(provider.erase({ everything: true }), { name: "TimeoutError" });
+});
+
 test("edits do not count as saved in a storage that has another document", async (t) => {
   const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
   const old = openDocument(t, kinds.yjs, stream);

@@ -1,6 +1,6 @@
 import type { Cancel } from "../connection.js";
 import type { Stream } from "../stream.js";
-import { Scope } from "../wait.js";
+import { Scope, within } from "../wait.js";
 import type { Local } from "./crdt.js";
 import { eraseAll, eraseOwn } from "./erase.js";
 import { Faults } from "./faults.js";
@@ -13,6 +13,9 @@ import { Session } from "./session.js";
 
 /** How long `destroy` uploads. */
 const drainMs = 5000;
+
+/** How long `erase` waits for the storage. */
+const eraseMs = 10_000;
 
 const destroyed = (): Error => new DOMException("the provider was destroyed", "AbortError");
 
@@ -131,12 +134,15 @@ export class Provider {
   /**
    * Erases the local copy at once, and destroys the provider. Edits that it cannot upload meanwhile are lost. If the document is `gone`,
    * another tab may have put a new one in the storage. That one stays, unless `everything` is set, as it should be to sign out.
+   * It rejects if the storage fails or takes more than 10 s, and can then be called again.
    */
   async erase({ everything = false }: { everything?: boolean } = {}): Promise<void> {
     const { storage } = this.#options;
     this.#erasing = true;
     this.#copy?.close();
-    await Promise.all([this.destroy(), storage && (this.#session.gone && !everything ? eraseOwn(storage, this.#ledger, this.#copy?.obsolete ?? []) : eraseAll(storage))]);
+    const destroying = this.destroy();
+    const erasing = storage && (this.#session.gone && !everything ? eraseOwn(storage, this.#ledger, this.#copy?.obsolete ?? []) : eraseAll(storage));
+    await Promise.all([destroying, erasing && within(eraseMs, "erasing the local copy", erasing)]);
   }
 
   async #shutDown(): Promise<void> {
