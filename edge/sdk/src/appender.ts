@@ -115,6 +115,12 @@ export class Appender {
 
 const newProducer = (): Producer => ({ id: temporaryProducerId(), epoch: 0, seq: 0 });
 
+/** Throws if the options have one that belongs to the other kind of append, and so would have no effect. */
+export function refuseOptions(options: object, names: readonly string[], advice: string): void {
+  const found = Object.entries(options).find(([name, value]) => names.includes(name) && value !== undefined);
+  if (found) throw new TypeError(`this call has no option ${found[0]}: ${advice}`);
+}
+
 export function setProducer(headers: Headers, { id, epoch, seq }: Producer, lastSeq?: number): void {
   headers.set("Producer-Id", id);
   headers.set("Producer-Epoch", String(epoch));

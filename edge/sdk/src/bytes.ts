@@ -4,7 +4,15 @@ export const encodeText = (text: string): Bytes => new TextEncoder().encode(text
 
 export const decodeText = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
-export const toBytes = (data: string | Uint8Array): Bytes => (typeof data === "string" ? encodeText(data) : new Uint8Array(data));
+/** Returns a copy of the data. Untyped callers may also pass an `ArrayBuffer` or an array of bytes; anything else is a `TypeError`. */
+export function toBytes(data: string | Uint8Array): Bytes {
+  if (typeof data === "string") return encodeText(data);
+  const given: unknown = data;
+  if (given instanceof ArrayBuffer) return new Uint8Array(given.slice(0));
+  const isBytes = Array.isArray(given) ? given.every((n) => typeof n === "number" && n === (n & 0xff)) : ArrayBuffer.isView(given) && data.length === given.byteLength;
+  if (!isBytes) throw new TypeError("the data is a string or a Uint8Array: use JSON.stringify for other values");
+  return new Uint8Array(data);
+}
 
 export function toBase64(bytes: Uint8Array): string {
   const step = 0x4000; // arguments of one call

@@ -1,4 +1,5 @@
 import { type AppendOptions, type CloseOptions, type CloseResult, DurableStream, type DurableStreamOptions, FetchError, IdempotentProducer } from "@durable-streams/client";
+import { type Producer, refuseOptions, setProducer } from "./appender.js";
 import { concat, decodeText, toBytes } from "./bytes.js";
 import type { Client } from "./client.js";
 import { asError, UnknownOutcomeError, UrsulaError } from "./errors.js";
@@ -8,9 +9,18 @@ import { abortable } from "./wait.js";
 
 export type HandleOptions = Omit<DurableStreamOptions, "url" | "fetch">;
 
+type WriteOptions = AppendOptions & { producer?: Producer };
+
+/** Returns the caller's producer, in the official client's form or in the SDK's. The official client declares its form, but ignores it. */
+function producerOf({ producer, producerId: id, producerEpoch: epoch, producerSeq: seq }: WriteOptions): Producer | undefined {
+  if ((id ?? epoch ?? seq) === undefined) return producer;
+  if (producer || id === undefined || epoch === undefined || seq === undefined) throw new TypeError("pass either producer, or all of producerId, producerEpoch and producerSeq");
+  return { id, epoch, seq };
+}
+
 interface Queued {
   data: Uint8Array | string;
-  options: AppendOptions;
+  options: WriteOptions;
   resolve: () => void;
   reject: (error: unknown) => void;
 }
@@ -21,6 +31,16 @@ const batchBytes = 1 << 20;
 /** By method, for the writes that are no appends. */
 const proofs: Partial<Record<string, Proof>> = { PUT: isCreated, DELETE: statusIs(204) };
 
+/** The `close` of an errored `WritableStream` rejects with a `TypeError`. This one's writers reject with the cause. */
+class Writable extends WritableStream<Uint8Array | string> {
+  override getWriter(): WritableStreamDefaultWriter<Uint8Array | string> {
+    const writer = super.getWriter();
+    const close = writer.close.bind(writer);
+    writer.close = async () => (writer.desiredSize === null ? writer.closed : close());
+    return writer;
+  }
+}
+
 /**
  * The official client's handle, whose writes go through the `Client`. It batches appends itself, because the official one
  * fails all waiting appends together, and retries them without a producer.
@@ -28,7 +48,6 @@ const proofs: Partial<Record<string, Proof>> = { PUT: isCreated, DELETE: statusI
 export class Handle extends DurableStream {
   readonly #client: Client;
   readonly #options: HandleOptions;
-  readonly #writer: DurableStream; // builds the requests of writes, and leaves the retries to the client
   readonly #post: typeof fetch;
   readonly #queue: Queued[] = [];
   #draining: Promise<void> | undefined;
@@ -51,46 +70,57 @@ export class Handle extends DurableStream {
         return response;
       }
     };
-    const backoffOptions = { initialDelay: 0, maxDelay: 0, multiplier: 1, maxRetries: 0 };
-    this.#writer = new DurableStream({ ...options, url, fetch: this.#post, backoffOptions, batching: false, warnOnHttp: false });
   }
 
   override async append(body: Uint8Array | string | Promise<Uint8Array | string>, options: AppendOptions = {}): Promise<void> {
     const given = typeof body === "string" || body instanceof Uint8Array ? body : await body;
     const data = typeof given === "string" ? given : toBytes(given); // the caller may reuse its buffer
-    if (this.#options.batching === false) return this.#writer.append(data, this.#typed(options));
-    const appended = new Promise<void>((resolve, reject) => this.#queue.push({ data, options: this.#typed(options), resolve, reject }));
+    const checked = this.#checked(options);
+    if (this.#options.batching === false) return this.#writer(checked).append(data, checked);
+    const appended = new Promise<void>((resolve, reject) => this.#queue.push({ data, options: checked, resolve, reject }));
     this.#draining ??= this.#drain();
     return abortable(appended, options.signal);
   }
 
   /** The source is read into memory first, so that the append can be repeated. */
   override async appendStream(source: Parameters<DurableStream["appendStream"]>[0], options: AppendOptions = {}): Promise<void> {
+    const checked = this.#checked(options);
     await this.#draining;
-    return abortable(this.#writer.appendStream(source, this.#typed(options)), options.signal);
+    return abortable(this.#writer(checked).appendStream(source, checked), options.signal);
   }
 
   override async close(options: CloseOptions = {}): Promise<CloseResult> {
+    const checked = { ...this.#checked(options), body: options.body === undefined ? undefined : toBytes(options.body) };
     await abortable(this.#draining ?? Promise.resolve(), options.signal);
-    return this.#writer.close(this.#typed(options));
+    return this.#writer(checked).close(checked);
   }
 
-  /** Is the official `writable`, whose producer would use the global `fetch`, and take any 200 for an acknowledgement. */
+  /**
+   * Is the official `writable`, whose producer would use the global `fetch`, and take any 200 for an acknowledgement.
+   * The first failure errors the stream, because the server accepts no later sequence number.
+   */
   override writable({ producerId, onError, ...options }: Parameters<DurableStream["writable"]>[0] = {}): WritableStream<Uint8Array | string> {
     let failure: Error | undefined;
+    let controller: WritableStreamDefaultController | undefined;
+    const send: typeof fetch = async (to, init) => {
+      if (failure) throw failure;
+      const response = await this.#post(to, init);
+      // The producer takes every 403 for a stale epoch, and would claim new ones without end.
+      if (response.status === 403 && !response.headers.has("Producer-Epoch")) throw await FetchError.fromResponse(response, this.url);
+      return response;
+    };
     const producer = new IdempotentProducer(this, producerId ?? `writable-${crypto.randomUUID().slice(0, 8)}`, {
-      ...options, autoClaim: true, signal: options.signal ?? this.#options.signal, fetch: this.#post,
+      ...options, autoClaim: true, signal: options.signal ?? this.#options.signal, fetch: send,
       onError: (error) => {
         failure ??= error;
+        controller?.error(failure);
         onError?.(error);
       },
     });
-    return new WritableStream({
-      write: (chunk) => { producer.append(chunk); },
-      close: async () => {
-        await producer.close();
-        if (failure) throw failure;
-      },
+    return new Writable({
+      start: (started) => { controller = started; },
+      write: (chunk) => { producer.append(toBytes(chunk)); },
+      close: async () => { await producer.close(); }, // after a failure, `send` throws it, and the stream stays open
       abort: () => { producer.detach().catch((error: unknown) => onError?.(asError(error))); },
     });
   }
@@ -102,26 +132,40 @@ export class Handle extends DurableStream {
     return token && !own ? { ...headers, Authorization: `Bearer ${token}` } : headers;
   }
 
-  #typed<T extends { contentType?: string }>(options: T): T {
-    return { ...options, contentType: options.contentType ?? this.#options.contentType ?? this.contentType };
+  /** Returns the options with their content type and producer. It throws if one would be ignored. */
+  #checked(options: WriteOptions): WriteOptions {
+    refuseOptions(options, ["ifMatch", "recordMatch", "identityMatch", "lastSeq", "close"], "use the stream's append instead of the handle's");
+    const producer = producerOf(options);
+    return { ...options, contentType: options.contentType ?? this.#options.contentType ?? this.contentType, producer: producer && { ...producer } };
+  }
+
+  /** Returns an official handle that builds the request of a write, and leaves the retries to the client. */
+  #writer({ producer }: WriteOptions): DurableStream {
+    const send: typeof fetch = (to, init) => {
+      const headers = new Headers(init?.headers);
+      if (producer) setProducer(headers, producer);
+      return this.#post(to, { ...init, headers });
+    };
+    const backoffOptions = { initialDelay: 0, maxDelay: 0, multiplier: 1, maxRetries: 0 };
+    return new DurableStream({ ...this.#options, url: this.url, fetch: send, backoffOptions, batching: false, warnOnHttp: false });
   }
 
   async #drain(): Promise<void> {
     for (let first; (first = this.#queue[0]); ) {
-      const { contentType, signal, seq } = first.options;
+      const { contentType, signal, seq, producer } = first.options;
       let size = first.data.length;
       const end = this.#queue.findIndex(({ data, options }, i) =>
-        i > 0 && (options.contentType !== contentType || options.signal !== signal || (options.seq ?? seq) !== undefined || (size += data.length) > batchBytes));
+        i > 0 && (options.contentType !== contentType || options.signal !== signal || (options.seq ?? seq ?? options.producer ?? producer) !== undefined || (size += data.length) > batchBytes));
       await this.#send(this.#queue.splice(0, end < 0 ? Infinity : end), first.options);
     }
     this.#draining = undefined;
   }
 
-  async #send(batch: Queued[], options: AppendOptions): Promise<void> {
+  async #send(batch: Queued[], options: WriteOptions): Promise<void> {
     const parts = batch.map(({ data }) => data);
     try {
       const body = isJson(options.contentType ?? "") ? parts.map((part) => (typeof part === "string" ? part : decodeText(part))).join(",") : concat(parts.map(toBytes));
-      await this.#writer.append(body, options);
+      await this.#writer(options).append(body, options);
       for (const { resolve } of batch) resolve();
     } catch (error) {
       // Nothing is stored, and the cause may be one of the appends, or their total size.

@@ -1,5 +1,5 @@
 import type { BackoffOptions, DurableStream } from "@durable-streams/client";
-import { type Producer, setProducer } from "./appender.js";
+import { type Producer, refuseOptions, setProducer } from "./appender.js";
 import { concat, decodeText, toBytes } from "./bytes.js";
 import { Client } from "./client.js";
 import { type Cancel, type Connection, type ConnectionOptions, header } from "./connection.js";
@@ -184,16 +184,19 @@ export class Stream<T = unknown> {
   async append(data: string | Uint8Array, options: AppendOptions & Cancel & { lastSeq?: number }): Promise<Appended> {
     const { producer, lastSeq, signal } = options;
     if (lastSeq !== undefined && !producer) throw new TypeError("lastSeq needs a producer");
+    refuseOptions(options, ["producerId", "producerEpoch", "producerSeq"], "pass producer: { id, epoch, seq }");
+    refuseOptions(options, ["seq"], "use handle().append");
+    const body = toBytes(data);
     const headers = headersOf({
       "Content-Type": options.contentType, "If-Match": options.ifMatch, "Stream-Record-Match": options.recordMatch,
       "Stream-Identity-Match": options.identityMatch, "Stream-Closed": options.close ? "true" : undefined,
     });
     if (producer) setProducer(headers, producer, lastSeq);
-    const response = await this.client.post(this.url, { method: "POST", headers, body: toBytes(data), signal }, data.length > 0, this.#connection);
+    const response = await this.client.post(this.url, { method: "POST", headers, body, signal }, body.length > 0, this.#connection);
     return {
       offset: header(response, "Stream-Next-Offset"),
       etag: response.headers.get("ETag") ?? undefined,
-      duplicate: producer !== undefined && response.status === 204 && data.length > 0,
+      duplicate: producer !== undefined && response.status === 204 && body.length > 0,
     };
   }
 

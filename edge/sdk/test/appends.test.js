@@ -79,6 +79,46 @@ test("a 412 or 413 uses no number, and a caller's producer is left alone", async
   assert.deepEqual([new Set(client.posts.map((h) => h.get("Producer-Id"))).size, client.posts[5].get("Producer-Id"), await stored(stream)], [2, "own", [1, 2, 3]]);
 });
 
+test("a handle sends the caller's producer, in either form", async () => {
+  for (const batching of [true, false]) {
+    const stream = await create(fresh(), json);
+    const handle = stream.handle({ ...options, batching });
+    const [official, own] = [{ producerId: "p", producerEpoch: 0, producerSeq: 0 }, (seq) => ({ producer: { id: "q", epoch: 0, seq } })];
+    await Promise.all([["0"], ["1", official], ["2"], ["1", official], ["3", own(0)], ["3", own(0)]].map((args) => handle.append(...args)));
+    for (let n = 0; n < 2; n++) await handle.appendStream(new Blob(["4"]).stream(), own(1));
+    for (let n = 0; n < 2; n++) await handle.close({ body: "5", ...own(2) });
+    assert.deepEqual((await stored(stream)).sort(), [0, 1, 2, 3, 4, 5]);
+  }
+});
+
+test("options without an effect and data that is no bytes are a TypeError", async () => {
+  const stream = await create(fresh(), json, undefined, faulty([lose]));
+  const handle = stream.handle(options);
+  for (const more of [{ producerId: "p" }, { ifMatch: '"x"' }, { close: true }]) await assert.rejects(handle.append("1", more), { name: "TypeError", message: new RegExp(Object.keys(more)[0]) });
+  for (const more of [{ producerId: "p" }, { seq: "a" }]) await assert.rejects(stream.append("1", { ...options, ...more }), { name: "TypeError", message: /no option/ });
+  for (const data of [{ a: 1 }, [{ a: 1 }], 3, undefined]) {
+    for (const call of [() => stream.append(data, options), () => handle.append(data)]) await assert.rejects(call, { name: "TypeError", message: /JSON.stringify/ });
+  }
+  await stream.append(new TextEncoder().encode("1").buffer, options);
+  assert.deepEqual(await stored(stream), [1]);
+});
+
+test("the first failure of writable() fails later writes and close(), and leaves the stream open", async () => {
+  const page = (status) => () => new Response("<html>", { status });
+  for (const [fault, status] of [[page(403), 403], [page(404), 404], [answer(403, "not-allowed"), 403]]) {
+    for (const closes of [false, true]) {
+      const stream = await create(fresh(), json, undefined, faulty([pass, fault]));
+      const writer = stream.handle(options).writable().getWriter();
+      await writer.write("1");
+      await until(async () => (await stored(stream)).length > 0);
+      await writer.write("2");
+      await assert.rejects(closes ? writer.close() : writer.closed, { status });
+      if (!closes) for (const call of [() => writer.write("3"), () => writer.close()]) await assert.rejects(call, { status });
+      assert.deepEqual([await stored(stream), (await stream.head()).closed], [[1], false]);
+    }
+  }
+});
+
 test("a conditional append whose response is lost reports its success", async () => {
   const stream = await create(fresh(), json, undefined, faulty([lose]));
   const { etag } = await stream.append("1", { ...options, ifMatch: (await stream.head()).etag });
