@@ -116,17 +116,54 @@ func (r refusable) Open(ctx context.Context, peer string, service rpc.Service) (
 	return r.Streams.Open(ctx, peer, service)
 }
 
-func TestALeaderThatCannotRepairHandsOver(t *testing.T) {
-	var refuse atomic.Bool
-	refuse.Store(true)
-	onTrio(t, func(c *trio) {
+func withRefusablePipes(refuse *atomic.Bool) func(*trio) {
+	return func(c *trio) {
 		withPipes(c)
 		pipes := c.tune
 		c.tune = func(o *Options) {
 			pipes(o)
-			o.Cluster.Streams = refusable{o.Cluster.Streams, &refuse}
+			o.Cluster.Streams = refusable{o.Cluster.Streams, refuse}
 		}
-	}, func(t *testing.T, c *trio) {
+	}
+}
+
+// A replica that waits for a repair has an old state. If it is elected, it must not end the previous span of the
+// lineage at that state's index: every node would then take the object store for a later history, and stop.
+func TestAnUnrepairedLeaderRecordsNoSpan(t *testing.T) {
+	var refuse atomic.Bool
+	refuse.Store(true)
+	onTrio(t, withRefusablePipes(&refuse), func(t *testing.T, c *trio) {
+		damaged, leader, name := c.peers[0], c.peers[1], numbered(0)
+		writeIdle(t, leader.Node)
+		c.move(name, leader)
+		damaged.group(name).View(func(m *stream.Machine) {
+			m.EachTable(func(table stream.Table, _ int) { _ = table.Fail(errors.New("damage")) })
+		})
+		for range 3 {
+			mustAppend(t, leader.Node, addition(name, octets, []byte("!")))
+		}
+		g := leader.group(name)
+		term, applied := g.Engine.Term(), g.Raft.Applied()
+		if err := g.Raft.Transfer(t.Context(), damaged.id); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Minute)
+		mustAppend(t, leader.Node, addition(name, octets, []byte("!")))
+		time.Sleep(time.Second)
+		l, err := lineage(g)
+		if err == nil {
+			err = l.CheckConfirmed(g.ID, term, applied)
+		}
+		if err != nil || l.Head().Term <= term {
+			t.Errorf("lineage %+v after term %d: %v", l, term, err)
+		}
+	})
+}
+
+func TestALeaderThatCannotRepairHandsOver(t *testing.T) {
+	var refuse atomic.Bool
+	refuse.Store(true)
+	onTrio(t, withRefusablePipes(&refuse), func(t *testing.T, c *trio) {
 		damaged, name := c.peers[0], numbered(0)
 		writeIdle(t, damaged.Node)
 		c.move(name, damaged)

@@ -71,13 +71,16 @@ func (l *leadership) follow(notify <-chan bool, e *Engine) {
 func (e *Engine) servingTerm(elected bool) uint64 {
 	r := e.raft
 	term := r.CurrentTerm()
-	if !elected || barrier(r) != nil || r.CurrentTerm() != term || e.commitFirst(term) != nil || r.CurrentTerm() != term {
-		return 0
-	}
-	if e.leadership.failed.Err() != nil || e.dropping.Load() { // Raft completes the barrier even if the state machine rejected entries
+	if !elected || barrier(r) != nil || !e.isCurrentIn(term) || e.commitFirst(term) != nil || !e.isCurrentIn(term) {
 		return 0
 	}
 	return term
+}
+
+// isCurrentIn reports whether the state still has every committed entry, given that a barrier of term has been applied.
+// Raft completes a barrier even if the state machine has rejected entries, and a later term may have more entries.
+func (e *Engine) isCurrentIn(term uint64) bool {
+	return e.raft.CurrentTerm() == term && e.leadership.failed.Err() == nil && !e.dropping.Load()
 }
 
 // barrier commits a barrier entry, and returns once all earlier entries have been applied.
@@ -181,6 +184,9 @@ func (e *Engine) tryFirst(term uint64) error {
 	start := Start{Term: term, Applied: e.Applied(), Index: e.raft.LastIndex() + 1}
 	var c *stream.Command
 	e.replica.View(func(m *stream.Machine) { c = e.options.FirstCommand(m, start) })
+	if !e.isCurrentIn(term) { // the command would record, on every replica, that the log ends too early
+		return group.ErrNoLeader
+	}
 	return e.raft.Apply(stream.AppendToBatch(stream.BeginBatch(nil), c), 0).Error()
 }
 
