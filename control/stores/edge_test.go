@@ -37,6 +37,29 @@ func TestAnEdgeSparesTheMembers(t *testing.T) {
 	}
 }
 
+// hinted records the hints that reach a cache.
+type hinted struct {
+	noObjects
+	hints *[]string
+}
+
+func (h hinted) note(hint string)                                { *h.hints = append(*h.hints, hint) }
+func (h hinted) Forget(string)                                   { h.note("forget") }
+func (h hinted) Ahead(context.Context, string, int64, int64)     { h.note("ahead") }
+func (h hinted) Peek(context.Context, string, int, func([]byte)) { h.note("peek") }
+
+// An edge reads its archive through a fallback. Without Forget, a damaged copy would fail every read until it is evicted.
+func TestHintsReachTheCacheBehindAFallback(t *testing.T) {
+	var hints []string
+	store := &fallback{Store: hinted{hints: &hints}}
+	objstore.Forget(store, "a")
+	objstore.Ahead(t.Context(), store, "a", 0, 1)
+	objstore.Peek(t.Context(), store, "a", 1, nil)
+	if got := fmt.Sprint(hints); got != "[forget ahead peek]" {
+		t.Errorf("the cache got %s", got)
+	}
+}
+
 // TestCopiesLeaveNothingBehind keeps copies in a file that no directory has.
 func TestCopiesLeaveNothingBehind(t *testing.T) {
 	dir := t.TempDir()

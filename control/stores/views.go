@@ -225,6 +225,19 @@ func (f *fallback) Stat(ctx context.Context, key string) (o objstore.Object, err
 	return o, err
 }
 
+// Forget implements objstore.Copies.
+func (f *fallback) Forget(key string) { objstore.Forget(f.Store, key) }
+
+// Ahead implements objstore.Copies.
+func (f *fallback) Ahead(ctx context.Context, key string, offset, length int64) {
+	objstore.Ahead(ctx, f.Store, key, offset, length)
+}
+
+// Peek implements objstore.Copies.
+func (f *fallback) Peek(ctx context.Context, key string, length int, use func(head []byte)) {
+	objstore.Peek(ctx, f.Store, key, length, use)
+}
+
 // ask tries the store and then the peers; a store that was slow a moment ago is skipped. If the
 // peers fail, too, a store that was only slow gets all the time that it needs.
 func (f *fallback) ask(ctx context.Context, read func(context.Context, objstore.Store) error) (err error) {
