@@ -48,7 +48,7 @@ func rules() []rule {
 			"nodes, edges and Lambda implement the interface to streams, and HTTP is one of its callers"},
 		{"ursula/core/storage/vfs/...", []string{"ursula/..."}, []string{"ursula/core/storage/vfs/...", "ursula/core/base/backoff", "ursula/core/base/bitflip"},
 			"files know no records"},
-		{"ursula/core/storage/journal/...", []string{"ursula/...", "net/..."}, []string{"ursula/core/storage/journal/...", "ursula/core/storage/vfs/...", "ursula/core/base/bitflip", "ursula/core/base/stats"},
+		{"ursula/core/storage/journal/...", []string{"ursula/...", "net/..."}, []string{"ursula/core/storage/journal/...", "ursula/core/storage/vfs/...", "ursula/core/base/bitflip", "ursula/core/base/iolock", "ursula/core/base/stats"},
 			"the journal stores bytes of groups; Raft and streams are above it"},
 		{"ursula/core/storage/raftlog/...", []string{"ursula/..."}, []string{"ursula/core/storage/raftlog/...", "ursula/core/storage/journal/...", "ursula/core/storage/vfs/...", "ursula/core/base/iolock"},
 			"a Raft log does not know what its entries mean"},

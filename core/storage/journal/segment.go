@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"ursula/core/base/iolock"
 	"ursula/core/storage/vfs"
 )
 
@@ -85,7 +86,7 @@ type registry struct {
 	mu       sync.Mutex
 	segments map[uint64]*segment
 
-	reclaiming sync.Mutex // held while files are removed, which must happen in order
+	reclaiming iolock.Mutex // held while files are removed, which must happen in order
 }
 
 func newRegistry() *registry { return &registry{segments: make(map[uint64]*segment)} }
