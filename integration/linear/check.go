@@ -59,8 +59,16 @@ func Judge(h *History, limit time.Duration) Verdict {
 	return v
 }
 
+// search first tries the orders in which few open operations take effect in a row. They are far fewer, and nearly
+// every history has one of them. Only the search of all orders can prove a violation.
 func (s *story) search(limit time.Duration) (porcupine.CheckResult, porcupine.LinearizationInfo) {
-	return porcupine.CheckOperationsVerbose(model(), s.operations(), limit)
+	operations := s.operations()
+	for _, guesses := range []int{1, 2, 4} {
+		if porcupine.CheckOperationsTimeout(model(guesses), operations, limit/4) == porcupine.Ok {
+			return porcupine.Ok, porcupine.LinearizationInfo{}
+		}
+	}
+	return porcupine.CheckOperationsVerbose(model(0), operations, limit)
 }
 
 // stuck tells how far the longest explanation gets and what no order explains.

@@ -26,6 +26,8 @@ type move struct {
 	content uint64 // digest of Content, or of what a creation inherits
 	end     int64  // of an append without an answer: where it ends, if it is known to be there
 	crash   bool   // no operation, but the moment Op.Deadline
+	last    bool   // no operation, but the moment after all answers
+	open    bool   // it has no answer, and may take effect at any later time
 }
 
 func newMove(o *Op) *move {
@@ -39,31 +41,49 @@ func newMove(o *Op) *move {
 type progress struct {
 	state
 	crashed time.Duration // the last deadline that has passed
+	ended   bool          // all answers are explained
+	guesses int           // open operations that took effect since the last other one
 }
 
-// model explains one stream's operations one after the other.
-func model() porcupine.Model {
+// model explains one stream's operations one after the other, with at most so many open operations in a row. 0 is no limit.
+func model(guesses int) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return progress{} },
 		Step: func(p, input, _ any) (bool, any) {
 			ok, next := p.(progress).step(input.(*move))
-			return ok, next
+			if guesses == 0 {
+				next.guesses = 0
+			}
+			return ok && next.guesses <= guesses, next
 		},
 		Hash:              func(p any) uint64 { return p.(progress).hash() },
 		DescribeOperation: func(input, _ any) string { return input.(*move).String() },
 	}
 }
 
-// step gives no effect to an operation that the search places after its deadline.
+// step gives no effect to an operation that the search places after its deadline. An open operation without an effect
+// has one place only, after all answers: each other place would double the search.
 func (p progress) step(o *move) (bool, progress) {
 	switch {
 	case o.crash:
-		return true, progress{p.state, o.Deadline}
+		p.crashed = o.Deadline
+		return true, p
+	case o.last || p.ended:
+		return true, progress{ended: true}
 	case o.Outcome == Unknown && o.Deadline != 0 && o.Deadline <= p.crashed:
 		return true, p
 	}
 	ok, next := p.state.step(o)
-	return ok, progress{next, p.crashed}
+	switch {
+	case !o.open:
+		p.guesses = 0
+	case next == p.state:
+		return false, p
+	case o.end == 0:
+		p.guesses++
+	}
+	p.state = next
+	return ok, p
 }
 
 func (s state) hash() uint64 { return s.digest*31 + uint64(s.tail) }

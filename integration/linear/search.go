@@ -81,9 +81,10 @@ func (s *story) operations() []porcupine.Operation {
 			add(&move{Op: &Op{Stream: s.stream, Kind: "crash", Invoked: o.Deadline, Deadline: o.Deadline}, crash: true}, o.Deadline)
 		}
 		m := newMove(o)
-		m.end = places[o.Token]
+		m.end, m.open = places[o.Token], end == never && o.Deadline == 0
 		add(m, min(end, cmp.Or(o.Deadline, never)))
 	}
+	add(&move{Op: &Op{Stream: s.stream, Kind: "end", Invoked: never - 1}, last: true}, never-1)
 	return list
 }
 
@@ -135,17 +136,38 @@ func (s *story) matters(o *Op, end time.Duration) bool {
 	return o.Kind != Append || !s.single || len(s.finals) == 0 || end != never
 }
 
-// places maps each append to where it ends in the final content of a stream with one
-// life. The final reads are part of the story, so no order that puts it elsewhere
-// explains them: without this the search would try them all.
+// places maps appends to where they end. The reads are part of the story, so no order
+// that puts one elsewhere explains them: without this the search would try them all.
 func (s *story) places() map[Token]int64 {
 	places := map[Token]int64{}
 	if !s.single || len(s.finals) == 0 {
-		return places
+		return s.placesInReads()
 	}
 	content, _ := locate([]byte(s.finals[0].Content)) // damage is another check's
 	for _, p := range content {
 		places[p.token] = p.end
+	}
+	return places
+}
+
+// placesInReads is places without a final content. It leaves out the appends of producers, which each life of a
+// stream may store again.
+func (s *story) placesInReads() map[Token]int64 {
+	appends, places := map[Token]*Op{}, map[Token]int64{}
+	for _, o := range s.ops {
+		if o.Kind == Append {
+			appends[o.Token] = o
+		}
+	}
+	for _, o := range s.ops {
+		end := o.Tail
+		for i := len(o.Content) - 1; i >= 0 && o.Outcome == OK && appends[o.Content[i]] != nil; i-- {
+			a := appends[o.Content[i]]
+			if a.Producer == 0 {
+				places[a.Token] = end
+			}
+			end -= int64(a.Size)
+		}
 	}
 	return places
 }
