@@ -93,16 +93,17 @@ func (a *arena) note(s *contested, o *linear.Op) {
 	}
 }
 
-// contender works in an arena. It repeats no request.
+// contender works in an arena. It repeats only the appends of its producer.
 type contender struct {
 	person
 	arena    *arena
-	producer int            // its number in the history
-	next     map[string]int // its next sequence number in each stream
+	producer int                  // its number in the history
+	next     map[string]int       // its next sequence number in each stream
+	owed     map[string]linear.Op // the append that has this number, if it was not answered
 }
 
 func newContender(p person, a *arena, number int) *contender {
-	return &contender{person: p, arena: a, producer: number, next: map[string]int{}}
+	return &contender{person: p, arena: a, producer: number, next: map[string]int{}, owed: map[string]linear.Op{}}
 }
 
 func (c *contender) step(ctx context.Context) {
@@ -150,8 +151,16 @@ func (c *contender) appendLong(ctx context.Context, o *linear.Op) {
 }
 
 func (c *contender) produce(ctx context.Context, o *linear.Op) {
-	o.Producer, o.Seq = c.producer, c.next[o.Stream]
-	switch c.append(ctx, o); o.Outcome {
+	attempt, owed := c.owed[o.Stream]
+	if !owed {
+		attempt = linear.Op{Stream: o.Stream, Kind: linear.Append, Token: c.token(), Size: c.size(), Producer: c.producer, Seq: c.next[o.Stream]}
+	}
+	*o = attempt
+	if c.ask(ctx, o, write(o)); !answered(o) {
+		c.owed[o.Stream] = attempt
+		return
+	}
+	switch delete(c.owed, o.Stream); o.Outcome {
 	case linear.OK, linear.Repeated:
 		c.next[o.Stream]++
 	case linear.Gap, linear.Absent:

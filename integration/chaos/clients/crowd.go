@@ -97,7 +97,7 @@ func NewWith(o Options) *Crowd {
 	add("writers", &plain{hire()}, &plain{hire()}, &phoenix{person: hire()}, &closer{person: hire()})
 	add("readers", &reader{hire()}, &reader{hire()})
 	add("forks", &forker{person: hire()}, &testator{person: hire()})
-	add("bulk", &hauler{person: hire(), bulk: bulk}, &hauler{person: hire(), bulk: bulk})
+	add("bulk", newHauler(hire(), bulk), newHauler(hire(), bulk))
 	add("TTLs", &mayfly{person: hire(), ttl: time.Second}, &mayfly{person: hire(), ttl: ttl}, &mayfly{person: hire(), ttl: ttl, shared: true})
 	add("buckets", &tenant{person: hire()}, &tenant{person: hire()})
 	add("documents", &publisher{hire()}, &publisher{hire()})

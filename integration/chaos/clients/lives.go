@@ -75,7 +75,7 @@ type phoenix struct {
 func (p *phoenix) owes() bool { return !p.deleted }
 
 func (p *phoenix) step(ctx context.Context) {
-	stream := p.world.reborn[p.random.IntN(len(p.world.reborn))]
+	stream := p.world.pickReborn(p.random)
 	if p.chance(3) {
 		o := &linear.Op{Stream: stream, Kind: linear.Delete}
 		p.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {

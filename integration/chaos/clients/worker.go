@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,8 @@ type person struct {
 	random *rand.Rand
 	seq    int // number of the next append
 	idle   int // the client is this many times less active than others
+
+	heavy bool // it may write faster than a healthy cluster accepts
 }
 
 // request is one HTTP request to one node.
@@ -97,10 +100,16 @@ func (p *person) call(ctx context.Context, node int, what string, send request) 
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	reply, err := send(limited, p.world.nodes[node-1])
-	if failed := reply.Unsure() || errors.Is(err, context.DeadlineExceeded); failed && ctx.Err() == nil && p.world.notes.settled() {
+	failed := reply.Unsure() && !(p.heavy && pushedBack(reply)) || errors.Is(err, context.DeadlineExceeded)
+	if failed && ctx.Err() == nil && p.world.notes.settled() {
 		p.world.notes.surprise("unavailable: %s at node %d, without a fault for %v: %v, %v", what, node, recovery, reply, err)
 	}
 	return reply, err
+}
+
+// pushedBack reports whether a write was refused because of the limits on queued commands and unflushed bytes.
+func pushedBack(reply wire.Reply) bool {
+	return bytes.Contains(reply.Body, []byte("too many commands wait")) || bytes.Contains(reply.Body, []byte("hot byte budget"))
 }
 
 // split returns a copy of the client for another goroutine.

@@ -15,8 +15,9 @@ const (
 	lastingStreams = 3
 	rebornStreams  = 2
 	pairs          = 2
-	documents      = 2 // of snapshots, and as many of attributes
-	maxForks       = 8 // of one worker
+	documents      = 2  // of snapshots, and as many of attributes
+	maxForks       = 32 // of one worker
+	rebornUses     = 200
 	bucketUses     = 40
 )
 
@@ -28,7 +29,6 @@ type world struct {
 	pace    pace
 	edges   bool // see Options
 	lasting []string
-	reborn  []string
 	pairs   []string
 
 	documents []string
@@ -39,6 +39,7 @@ type world struct {
 	named int         // streams that were named so far
 	open  []string    // closing streams and forks that were made for certain
 	all   []string    // every stream that anyone ever asked for
+	drawn int         // names of reborn streams
 	uses  int         // of buckets
 	built []string    // every bucket
 	forks map[int]int // that each worker has begun
@@ -49,16 +50,13 @@ func newWorld(nodes []*wire.Client, notes *notebook) *world {
 	for i := range lastingStreams {
 		w.lasting = append(w.lasting, fmt.Sprintf("lasting/%d", i))
 	}
-	for i := range rebornStreams {
-		w.reborn = append(w.reborn, fmt.Sprintf("reborn/%d", i))
-	}
 	for i := range pairs {
 		w.pairs = append(w.pairs, fmt.Sprintf("pair/%d", i))
 	}
 	for i := range documents {
 		w.documents = append(w.documents, fmt.Sprintf("document/%d", i), fmt.Sprintf("document/attrs-%d", i))
 	}
-	w.all = slices.Concat(w.lasting, w.reborn, w.pairs, w.documents)
+	w.all = slices.Concat(w.lasting, w.pairs, w.documents)
 	return w
 }
 
@@ -126,11 +124,29 @@ func (w *world) pick(random *rand.Rand) string {
 	case sort < 2 && len(w.open) > 0:
 		return w.open[random.IntN(len(w.open))]
 	case sort < 4:
-		return w.reborn[random.IntN(len(w.reborn))]
+		return w.reborn(random)
 	case sort < 5:
 		return w.pairs[random.IntN(len(w.pairs))]
 	}
 	return w.lasting[random.IntN(len(w.lasting))]
+}
+
+// pickReborn draws one of the streams that are deleted and created again.
+func (w *world) pickReborn(random *rand.Rand) string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.reborn(random)
+}
+
+// reborn is pickReborn with the lock held. The names change now and then, because each write without an answer
+// stays open in the search of such a stream.
+func (w *world) reborn(random *rand.Rand) string {
+	name := func(i int) string { return fmt.Sprint("reborn/", w.drawn/rebornUses*rebornStreams+i) }
+	for i := 0; w.drawn%rebornUses == 0 && i < rebornStreams; i++ {
+		w.all = append(w.all, name(i))
+	}
+	defer func() { w.drawn++ }()
+	return name(random.IntN(rebornStreams))
 }
 
 // streams is every stream that anyone ever asked for.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 
 	"ursula/integration/linear"
 	"ursula/integration/wire"
@@ -21,7 +22,7 @@ func (p *plain) step(ctx context.Context) {
 	switch {
 	case isPair(o.Stream) && p.chance(3):
 		p.spoil(ctx, o)
-	case slices.Contains(p.world.reborn, o.Stream) && p.chance(12):
+	case strings.HasPrefix(o.Stream, "reborn/") && p.chance(12):
 		o.Size += longBody
 		p.send(ctx, o)
 	case slices.Contains(p.world.lasting, o.Stream) && p.chance(4):
@@ -165,6 +166,11 @@ const (
 	defaultBulk = 60_000
 	hauls       = 10 // appends to one stream, on average
 )
+
+func newHauler(p person, bulk int) *hauler {
+	p.heavy = true
+	return &hauler{person: p, bulk: bulk}
+}
 
 func (h *hauler) step(ctx context.Context) {
 	switch {
