@@ -36,6 +36,8 @@ type Environment struct {
 	Shards int
 	// GroupsPerNode is how many groups a growing cluster splits into, for each node. 0 is the default.
 	GroupsPerNode int
+	// FeatureVersion is the highest that a member of a cluster says it supports. 0 is that of this build.
+	FeatureVersion uint64
 	// FreeMemory returns unused memory to the system. It may be nil.
 	FreeMemory func()
 }

@@ -127,7 +127,8 @@ func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	}
 	traits := func() membership.Traits {
 		return membership.Traits{
-			Zone: c.Cluster.Zone, Store: s.stores.SharedURL(), Replicas: c.Cluster.Replicas, Splits: true, Extensions: true, Settings: true, Level: stream.Level,
+			Zone: c.Cluster.Zone, Store: s.stores.SharedURL(), Replicas: c.Cluster.Replicas, Splits: true, Extensions: true, Settings: true,
+			Level: cmp.Or(s.env.FeatureVersion, stream.Level),
 		}
 	}
 	m := &member{id: c.Cluster.NodeID, log: s.log}

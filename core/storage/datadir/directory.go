@@ -194,12 +194,7 @@ func (d *Directory) Begin() error {
 func (d *Directory) AllowSplits() error { return d.raise(SplitVersion) }
 
 // FeatureVersion returns the recorded feature version, or 0. Releases up to 0.3 record none.
-func (d *Directory) FeatureVersion() uint64 {
-	if version := d.Identity().Version; version > migratedVersion {
-		return uint64(version - featureOffset)
-	}
-	return 0
-}
+func (d *Directory) FeatureVersion() uint64 { return d.Identity().FeatureVersion() }
 
 // RecordFeatureVersion raises the directory's version, so that programs without support for the feature version refuse it.
 func (d *Directory) RecordFeatureVersion(version uint64) error {

@@ -59,6 +59,14 @@ func DefaultGroups() int { return groupsFor(runtime.NumCPU()) }
 func groupsFor(cores int) int { return (cores + 2) / 3 * 3 }
 
 // sum returns the checksum. Without it, a flipped bit in the number of groups would silently hide streams.
+// FeatureVersion returns the feature version that Version records, or 0.
+func (id Identity) FeatureVersion() uint64 {
+	if id.Version > migratedVersion {
+		return uint64(id.Version - featureOffset)
+	}
+	return 0
+}
+
 func (id Identity) sum() uint32 {
 	id.Checksum = 0
 	fields, err := json.Marshal(id)
