@@ -50,6 +50,7 @@ DIST_PROGRAMS := $(foreach program,ursula ursula-lambda,$(foreach arch,$(DIST_AR
 # `make lint` runs go vet. Tests and compilers allocate much and keep little, so they collect garbage less often.
 RACE := GOGC=400 GORACE=atexit_sleep_ms=0 go test -vet=off -race -short -timeout 30m
 UNIT := GOGC=400 go test -vet=off -tags invariants
+SIM := go test ./integration/sim -vet=off -count=1 -tags invariants
 PROVE := URSULA_TEST_BINARY=$(BINARY) go test -vet=off -count=1
 
 .PHONY: help
@@ -132,8 +133,8 @@ test-server-race: s3-server ## run the tests of cmd/ursula/server under the race
 	$(RACE) -parallel 1 $(SERVER)
 
 .PHONY: test-sim
-test-sim: ## simulate an hour of faults with fixed seeds, and the named scenarios
-	go test -vet=off -count=1 -timeout 20m ./integration/sim
+test-sim: ## simulate the fixed seeds and the named scenarios
+	$(SIM) -timeout 20m
 
 .PHONY: test-e2e
 test-e2e: e2e-tools ## run the tests on real processes; test-NAME runs those of integration/NAME
@@ -196,12 +197,16 @@ CHAOS_SEEDS ?= 40
 CHAOS_FOR ?= 0s
 CHAOS_NODES ?= 3
 
-SIM_TIME ?= 10h
+SIM_FOR ?= 10m
 SIM_SEED ?= $(shell date +%s)000
 
 .PHONY: sim
-sim: ## explore new seeds in the simulation: SIM_TIME of simulated faults, from SIM_SEED on
-	go test -vet=off -count=1 -v -timeout 0 ./integration/sim -run TestSeeds -sim.time $(SIM_TIME) -sim.seed $(SIM_SEED)
+sim: ## explore new seeds in the simulation for SIM_FOR, from SIM_SEED on, and reduce those that fail
+	$(SIM) -v -timeout 0 -run TestSeeds -sim.for $(SIM_FOR) -sim.seed $(SIM_SEED)
+
+.PHONY: sim-mutants
+sim-mutants: ## put fixed bugs back, one at a time, and report how long the simulation takes to catch each
+	$(SIM) -timeout 0 -v -run 'TestMutants$$/$(MUTANT)' -sim.mutants $(SIM_FOR)
 
 .PHONY: chaos
 chaos: build s3-server ## check faults on real processes: CHAOS_SEEDS histories of CHAOS_TIME each, or for CHAOS_FOR, on CHAOS_NODES

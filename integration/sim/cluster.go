@@ -30,21 +30,24 @@ type Cluster struct {
 	Plan Plan
 	Dir  string // for files that explain a failure; removed after a success
 
+	points    points
 	watch     journalWatch // may be nil; set while no server runs
 	network   *network
 	clients   *host
 	stores    stores
-	log       io.Writer      // of all servers
-	schedule  io.Writer      // of Logf
-	episode   chan struct{}  // has an element during an episode of faults, and while Quiet holds
-	injecting atomic.Bool    // InjectFaults runs
-	running   sync.WaitGroup // the processes
+	log       io.Writer                         // of all servers
+	schedule  io.Writer                         // of Logf
+	episode   chan struct{}                     // has an element during an episode of faults, and while Quiet holds
+	injecting atomic.Bool                       // InjectFaults runs
+	running   sync.WaitGroup                    // the processes
+	logged    atomic.Pointer[func(line []byte)] // is called for each line that a server logs; may be nil
 
 	mu        sync.Mutex
 	random    *rand.Rand // for latencies
 	servers   []*Server
 	added     int
 	counts    map[string]int
+	features  map[string]bool // whether the plan's mix has them
 	failures  []error
 	fullDisks [][2]time.Time // from when to when
 	checks    []func() error
@@ -54,11 +57,11 @@ func newCluster(p Plan, dir string, log, schedule io.Writer) *Cluster {
 	c := &Cluster{
 		Plan: p, Dir: dir, network: newNetwork(p.Rand("network"), p.NetworkLatency), log: log, schedule: schedule,
 		stores:  stores{byURL: make(map[string]*dirstore.Store), faults: make(map[*func(StoreRequest) StoreFault]struct{})},
-		episode: make(chan struct{}, 1), random: p.Rand("latency"), counts: make(map[string]int),
+		episode: make(chan struct{}, 1), random: p.Rand("latency"), counts: make(map[string]int), features: make(map[string]bool),
 	}
 	c.clients = c.network.boot(netip.MustParseAddr("127.0.0.1"))
 	for range p.Nodes {
-		c.AddNode()
+		c.AddNode().FeatureVersion = p.FeatureVersion
 	}
 	for _, s := range c.servers {
 		if s.Config.Cluster.Peers = c.peers(); p.Nodes == 1 {
@@ -171,6 +174,11 @@ func (c *Cluster) Logf(format string, args ...any) {
 	io.WriteString(c.log, line)
 }
 
+// tracef adds a line to the servers' log only.
+func (c *Cluster) tracef(format string, args ...any) {
+	fmt.Fprintf(c.log, "%s %s\n", time.Now().UTC().Format(timeLayout), fmt.Sprintf(format, args...))
+}
+
 const timeLayout = "15:04:05.000000"
 
 // Fail records a failure. The simulation goes on, but injects no more faults.
@@ -208,6 +216,13 @@ func (c *Cluster) draw(usual time.Duration) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return usual + time.Duration(c.random.Int64N(int64(usual)+1))
+}
+
+// intN returns a number below n.
+func (c *Cluster) intN(n int) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.random.IntN(n)
 }
 
 // close stops everything. The clock of a bubble stops when its first goroutine returns, so

@@ -2,14 +2,11 @@ package sim
 
 import (
 	"bytes"
-	"context"
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"path"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -25,12 +22,18 @@ type fault struct {
 	inject func(*incident) bool
 }
 
+func (f fault) applies(c *Cluster) bool { return f.needs == nil || f.needs(c) }
+
+func hasPeers(c *Cluster) bool { return c.Plan.Nodes > 1 }
+
+func hasStore(c *Cluster) bool {
+	return slices.ContainsFunc(c.Nodes(), func(s *Server) bool { return s.Config.Cold.Store.Shared() })
+}
+
+// faults returns the faults of machines, disks, links and the whole object store.
 func faults() []fault {
-	peers := func(c *Cluster) bool { return c.Plan.Nodes > 1 }
+	peers, store := hasPeers, hasStore
 	spareNode := func(c *Cluster) bool { return len(c.Nodes()) > 3 && c.Plan.Config.Cluster.ReplaceAfter < time.Minute }
-	store := func(c *Cluster) bool {
-		return slices.ContainsFunc(c.Nodes(), func(s *Server) bool { return s.Config.Cold.Store.Shared() })
-	}
 	return []fault{
 		{"kill", nil, restart((*Server).Kill)},
 		{"stop", nil, restart((*Server).Stop)},
@@ -64,126 +67,6 @@ func faults() []fault {
 		{"store outage", store, onStore(StoreFault{Refuse: true})},
 		{"lost store responses", store, onStore(StoreFault{LoseResponse: true})},
 	}
-}
-
-// InjectFaults runs episodes of one to three overlapping faults, with pauses between them,
-// until ctx ends or the simulation fails. After each episode every server that it stopped
-// must become ready.
-//
-// It calls notify(false) just before each fault, so that the fault meets requests in flight,
-// and notify(true) when the cluster is healthy again.
-func (c *Cluster) InjectFaults(ctx context.Context, notify func(healthy bool)) {
-	c.injecting.Store(true)
-	defer c.injecting.Store(false)
-	r := c.Plan.Rand("faults")
-	var deck []fault // every kind that applies comes once before any comes again
-	for sleep(ctx, between(r, 500*time.Millisecond, 15*time.Second)) && !c.Failed() {
-		resume := c.Quiet()
-		var episode sync.WaitGroup
-		var incidents []*incident
-		for range pick(r, 1, 2, 2, 3) {
-			applies := func(f fault) bool { return f.needs == nil || f.needs(c) }
-			if !slices.ContainsFunc(deck, applies) {
-				deck = faults()
-				r.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
-			}
-			next := slices.IndexFunc(deck, applies)
-			in := &incident{
-				fault: deck[next], cluster: c, random: rand.New(rand.NewPCG(r.Uint64(), 0)), notify: notify,
-				length: between(r, 300*time.Millisecond, 25*time.Second),
-			}
-			deck, incidents = slices.Delete(deck, next, next+1), append(incidents, in)
-			episode.Go(in.run)
-		}
-		episode.Wait()
-		for _, in := range incidents {
-			in.finish()
-		}
-		notify(true)
-		resume()
-	}
-}
-
-// firstStartFault names the fault of startRoughly.
-const firstStartFault = "power loss during the first start"
-
-// startRoughly is Start for a new cluster, with a power loss of one node meanwhile.
-func (c *Cluster) startRoughly(ctx context.Context) error {
-	r := c.Plan.Rand("first start")
-	in := &incident{fault: fault{name: firstStartFault}, cluster: c, random: r, length: between(r, time.Millisecond, 10*time.Second), notify: func(bool) {}}
-	for _, s := range c.Servers() {
-		s.Start()
-	}
-	if in.withTraps(in.reserve(1, c.Nodes()), pick(r, nil, inFile("node.json")), pick(r, 4, 60), func() {}) {
-		c.Count(faultPrefix+firstStartFault, 1)
-	}
-	in.finish()
-	return c.Start(ctx)
-}
-
-// Quiet waits for the end of the present episode of faults, and holds off the next one until
-// resume is called. Do not call it while you have a server reserved and stopped that the
-// others need in order to become ready.
-func (c *Cluster) Quiet() (resume func()) {
-	c.episode <- struct{}{}
-	return func() { <-c.episode }
-}
-
-// incident is one occurrence of a fault.
-type incident struct {
-	fault
-	cluster *Cluster
-	random  *rand.Rand
-	length  time.Duration
-	notify  func(healthy bool)
-
-	victims  []*Server // reserved until the end of the episode
-	releases []func()
-	restarts sync.WaitGroup // of the victims of traps
-}
-
-func (in *incident) run() {
-	c := in.cluster
-	time.Sleep(between(in.random, time.Millisecond, 5*time.Second))
-	in.notify(false)
-	time.Sleep(between(in.random, c.Plan.NetworkLatency, 10*(c.Plan.NetworkLatency+c.Plan.SyncLatency)))
-	c.Logf("fault begins: %s, for %v", in.name, in.length.Round(time.Millisecond))
-	if in.inject(in) {
-		c.Count(faultPrefix+in.name, 1)
-		c.Logf("fault ends: %s", in.name)
-	} else {
-		c.Logf("fault ends without effect: %s", in.name)
-	}
-	for _, s := range in.victims {
-		s.Start()
-	}
-}
-
-// faultPrefix begins the names of the statistics that count the faults with an effect.
-const faultPrefix = "fault: "
-
-// finish checks that the victims recover.
-func (in *incident) finish() {
-	for i, s := range in.victims {
-		if err := s.AwaitReady(context.Background()); err != nil {
-			in.cluster.Fail(fmt.Errorf("after %s: %w", in.name, err))
-		}
-		in.releases[i]()
-	}
-}
-
-// reserve takes up to n of the given servers that run and that nobody else has.
-func (in *incident) reserve(n int, servers []*Server) []*Server {
-	before := len(in.victims)
-	for _, i := range in.random.Perm(len(servers)) {
-		if len(in.victims) == before+n {
-			break
-		}
-		if release := servers[i].tryReserve(); release != nil {
-			in.victims, in.releases = append(in.victims, servers[i]), append(in.releases, release)
-		}
-	}
-	return in.victims[before:]
 }
 
 // onVictim returns a fault that happens to one node.
@@ -257,7 +140,7 @@ func (in *incident) withTraps(servers []*Server, aim func(string, []byte) bool, 
 	}
 	provoke()
 	for end := time.Now().Add(trapWait); !fired.Load() && time.Now().Before(end); {
-		in.notify(false)
+		in.burst()
 		time.Sleep(2 * time.Second)
 	}
 	for _, d := range disks {
@@ -295,16 +178,23 @@ func (in *incident) crashAtSnapshot(s *Server) bool {
 	return in.withTraps([]*Server{s}, inFile("/groups/"), 8, func() {})
 }
 
-// damageIndex kills a node, and damages the footer of each table of its index.
+// damageIndex kills a node, and damages the footer of each table of its index. It has no effect while a node has
+// damaged files, because the operator may wipe a second disk at any time, and a repair needs one intact replica.
 func (in *incident) damageIndex(s *Server) (damaged bool) {
+	if slices.ContainsFunc(in.cluster.Nodes(), (*Server).hasDamage) {
+		return false
+	}
 	s.Kill()
 	files, dir := s.FS(), datadir.IndexPath(s.Config.Data)
 	names, _ := files.List(dir)
+	var tables []string
 	for _, name := range names {
-		if size, _ := files.Stat(path.Join(dir, name)); size > 0 {
-			damaged = files.FlipBit(path.Join(dir, name), size-1, 0) == nil || damaged
+		name = path.Join(dir, name)
+		if size, _ := files.Stat(name); size > 0 && files.FlipBit(name, size-1, 0) == nil {
+			tables, damaged = append(tables, name), true
 		}
 	}
+	s.damagedTables.Store(&tables)
 	time.Sleep(in.length / 5)
 	s.Start()
 	time.Sleep(in.length)
@@ -454,10 +344,19 @@ func onStore(f StoreFault) func(*incident) bool {
 				return StoreFault{}
 			}
 			hit = true
-			return StoreFault{time.Duration(in.random.Float64() * float64(f.Delay)), f.Refuse, f.LoseResponse}
+			return StoreFault{Delay: time.Duration(in.random.Float64() * float64(f.Delay)), Refuse: f.Refuse, LoseResponse: f.LoseResponse}
 		})
 		time.Sleep(2 * in.length)
 		remove()
 		return hit
 	}
+}
+
+// hasDamage reports whether the server's disk may have flipped bits.
+func (s *Server) hasDamage() bool {
+	tables := s.damagedTables.Load()
+	return s.rotten.Load() || tables != nil && slices.ContainsFunc(*tables, func(name string) bool {
+		_, err := s.FS().Stat(name)
+		return err == nil
+	})
 }

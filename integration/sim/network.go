@@ -25,6 +25,8 @@ type network struct {
 	rules     []*rule
 	off       map[netip.Addr]bool // machines without power
 	port      uint16              // the last ephemeral one
+
+	interceptors []*func(message) fate
 }
 
 func newNetwork(random *rand.Rand, latency time.Duration) *network {
@@ -248,6 +250,7 @@ type conn struct {
 	local, remote netip.AddrPort
 	peer          *conn
 	lot           float64 // random, below 1; see rule.some
+	framing       framing
 
 	inbox                       []segment
 	err                         error // set once this end is closed or reset
@@ -335,19 +338,34 @@ func (c *conn) Write(p []byte) (int, error) {
 	if s := c.arrived(now); s != nil && s.end != nil {
 		return 0, c.wrap("write", syscall.EPIPE)
 	}
-	if in := c.peer.inbox; len(in) > 0 && in[len(in)-1].sent.Equal(now) {
-		in[len(in)-1].data = append(in[len(in)-1].data, p...)
-	} else if len(p) > 0 {
-		c.send(segment{sent: now, data: slices.Clone(p)})
+	if len(p) > 0 {
+		c.transmit(p)
 	}
 	return len(p), nil
 }
 
-func (c *conn) send(s segment) {
+// deliver sends bytes, which take longer by delay. Those that follow wait for them.
+func (c *conn) deliver(p []byte, delay time.Duration) {
+	if last := c.pending(); last != nil {
+		last.data, last.due = append(last.data, p...), last.due.Add(delay)
+	} else {
+		c.send(segment{sent: time.Now(), data: slices.Clone(p)}, delay)
+	}
+}
+
+// pending returns the segment of this instant, if there is one.
+func (c *conn) pending() *segment {
+	if in := c.peer.inbox; len(in) > 0 && in[len(in)-1].sent.Equal(time.Now()) && in[len(in)-1].end == nil {
+		return &in[len(in)-1]
+	}
+	return nil
+}
+
+func (c *conn) send(s segment, delay time.Duration) {
 	if c.peer.err != nil {
 		return
 	}
-	s.due = s.sent.Add(c.host.travel(c.local.Addr(), c.remote.Addr()))
+	s.due = s.sent.Add(c.host.travel(c.local.Addr(), c.remote.Addr()) + delay)
 	if c.peer.inbox = append(c.peer.inbox, s); len(c.peer.inbox) == 1 {
 		c.peer.arm(s.sent)
 	}
@@ -378,7 +396,7 @@ func (c *conn) Close() error {
 // close closes this end. The peer reads what was sent, and then gets the error end.
 func (c *conn) close(end error) {
 	if c.err == nil {
-		c.send(segment{sent: time.Now(), end: end})
+		c.send(segment{sent: time.Now(), end: end}, 0)
 	}
 	c.abort()
 	c.err = net.ErrClosed

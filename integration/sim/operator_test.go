@@ -18,8 +18,8 @@ import (
 	"ursula/integration/wire"
 )
 
-// operatorPrefix begins the names of the statistics that count completed actions.
-const operatorPrefix = "operator: "
+// operatorPrefix begins the names of actions, as features and as the statistics that count the completed ones.
+const operatorPrefix = "operator/"
 
 // operator changes a cluster through the admin API while faults happen. Each change must complete, and
 // the clients' history shows whether it lost anything.
@@ -60,36 +60,52 @@ func (o *operator) actions() []action {
 		{"rolling restart", nodes > 1, func() error { return o.restartAll(func(*Server) {}) }},
 		{"store migration", true, o.migrate},
 		{"backup", o.store != "", o.createBackup},
+		{"bit rot", nodes > 1, o.outliveRot},
+		{"upgrade", slices.ContainsFunc(o.Nodes(), isOld), o.upgrade},
 	}
 }
 
 // operatorKinds returns everything that the operator counts.
 func operatorKinds() []string {
-	kinds := []string{"split", "restore", "recover", "restore of a backup"}
+	kinds := []string{"split", "rollback", "restore", "recover", "restore of a backup"}
 	for _, a := range (&operator{Cluster: new(Cluster)}).actions() {
 		kinds = append(kinds, a.name)
 	}
 	return kinds
 }
 
-// run takes actions until ctx ends. Each kind comes once before any comes again.
+// run takes the actions of the plan's mix until ctx ends.
 func (o *operator) run(ctx context.Context) {
-	var deck []int
-	for sleep(ctx, between(o.random, 5*time.Second, time.Minute)) && !o.Failed() {
-		var a action
-		for !a.possible {
-			if len(deck) == 0 {
-				deck = o.random.Perm(len(o.actions()))
-			}
-			a, deck = o.actions()[deck[0]], deck[1:]
+	var kinds []string
+	for _, a := range o.actions() {
+		if a.name != "upgrade" && (a.possible || a.name == "leave" && o.Plan.Nodes > 1) {
+			kinds = append(kinds, a.name)
 		}
-		// The manual says to wait until the cluster is healthy before each change.
-		resume := o.Quiet()
-		err := o.AwaitHealthy()
-		resume()
+	}
+	kinds = o.choose("operator", pick(o.random, 0, 1, 2, 2, 3), kinds)
+	if o.Plan.FeatureVersion != 0 && o.uses(operatorPrefix+"upgrade", 1) {
+		kinds = append(kinds, "upgrade")
+	}
+	if slices.Contains(kinds, "leave") != slices.Contains(kinds, "join") && o.uses(operatorPrefix+"join and leave", 2) {
+		kinds = append(kinds, "join", "leave") // each makes the other possible again
+	}
+	patient := !o.uses(operatorPrefix+"impatience", 2)
+	for sleep(ctx, between(o.random, time.Second, 30*time.Second)) && !o.Failed() {
+		possible := slices.DeleteFunc(o.actions(), func(a action) bool { return !a.possible || !slices.Contains(kinds, a.name) })
+		if len(possible) == 0 {
+			continue
+		}
+		a := pick(o.random, possible...)
+		var err error
+		if patient || o.random.IntN(3) == 0 { // as the manual asks before each change
+			resume := o.Quiet()
+			err = o.AwaitHealthy()
+			resume()
+		}
 		if err == nil {
 			o.Logf("operator begins: %s", a.name)
 			o.load.disturb("operator", true)
+			o.load.burst()
 			err = a.run()
 			o.load.disturb("operator", false)
 		}
@@ -189,7 +205,7 @@ func (o *operator) rollOut(configure func(*Server)) error {
 		Save: func(rollout.Plan) error { return nil }, Timeout: operatorPatience, Pause: time.Second,
 		Progress: func(progress string) {
 			o.Logf("rollout: %s", progress)
-			o.load.Burst(o.load.steps / 6)
+			o.load.burst()
 		},
 	}
 	return executor.Run(context.Background(), rollout.New(nodes, "start"))

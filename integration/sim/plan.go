@@ -1,13 +1,14 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
-	"hash/fnv"
 	"math"
 	"math/rand/v2"
 	"time"
 
 	"ursula/cmd/ursula/config"
+	"ursula/core/stream"
 	"ursula/core/stream/slot"
 )
 
@@ -15,11 +16,15 @@ import (
 type Plan struct {
 	Seed   uint64
 	Length time.Duration // of the faults
+	Mix    Mix
 
 	Nodes, Edges int           // one node is a standalone server
 	Config       config.Config // what all servers have in common; Config.Cold.Store names their object store
 	Shards       int           // of each journal
 	PerNode      int           // see server.Environment.GroupsPerNode
+
+	// FeatureVersion is the highest that the initial members support. 0 stands for that of this build.
+	FeatureVersion uint64
 
 	Skew time.Duration // the most by which two clocks differ
 
@@ -33,7 +38,7 @@ const StoreURL = "s3://simulation/first"
 // NewPlan draws a plan. Sizes and intervals are small, so that a few minutes of light
 // traffic rotate segments, take snapshots, flush, evict and collect garbage.
 func NewPlan(seed uint64, length time.Duration) Plan {
-	p := Plan{Seed: seed, Length: length, Config: config.Default()}
+	p := Plan{Seed: seed, Length: length, Mix: Mix{Seed: seed}, Config: config.Default()}
 	r, c := p.Rand("plan"), &p.Config
 	p.Nodes = pick(r, 1, 1, 3, 3, 3, 3, 3, 3, 4, 5)
 	if p.Nodes > 3 || r.IntN(2) == 0 {
@@ -68,6 +73,21 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	return p
 }
 
+// NewSwarmPlan is NewPlan for the exploration of seeds. Every third seed has five nodes, a shared store and
+// edges, and some clusters begin with the previous feature version.
+func NewSwarmPlan(seed uint64, length time.Duration) Plan {
+	p := NewPlan(seed, length)
+	r := p.Rand("swarm")
+	if seed%3 == 0 {
+		p.Nodes, p.Edges, p.Config.Cold.Store.URL = 5, pick(r, 1, 1, 2), StoreURL
+	}
+	p.Config.Hot.Bytes *= 4 // a burst of large appends must fit, or the server rightly refuses some
+	if p.Nodes > 1 && r.IntN(4) == 0 {
+		p.FeatureVersion = stream.Level - 1
+	}
+	return p
+}
+
 // StartsIn reports whether a stream of the default bucket is in a group until that group splits.
 func (p Plan) StartsIn(group uint32, name string) bool {
 	return slot.First(uint32(p.Config.Groups), group).HasKey("v1/" + name)
@@ -75,19 +95,15 @@ func (p Plan) StartsIn(group uint32, name string) bool {
 
 // Rand returns the random numbers of the seed for one purpose. Drawing more for one purpose
 // does not change those of another.
-func (p Plan) Rand(purpose string) *rand.Rand {
-	h := fnv.New64a()
-	h.Write([]byte(purpose))
-	return rand.New(rand.NewPCG(p.Seed, h.Sum64()))
-}
+func (p Plan) Rand(purpose string) *rand.Rand { return seeded(p.Seed, purpose) }
 
 // String describes the plan in one line.
 func (p Plan) String() string {
 	c := p.Config
 	return fmt.Sprintf("seed %d: %v, %d nodes, %d edges, %d groups, %d for each node, %d shards, objects in %v, segments of %d KiB, %d KiB hot, "+
-		"checkpoints every %v, skew %v, latency of network %v, disk %v, store %v",
+		"checkpoints every %v, skew %v, latency of network %v, disk %v, store %v, feature version %d",
 		p.Seed, p.Length, p.Nodes, p.Edges, c.Groups, p.PerNode, p.Shards, c.Cold.Store, c.SegmentBytes>>10, c.Hot.Bytes>>10,
-		c.Cold.Interval, p.Skew, p.NetworkLatency, p.SyncLatency, p.StoreLatency)
+		c.Cold.Interval, p.Skew, p.NetworkLatency, p.SyncLatency, p.StoreLatency, cmp.Or(p.FeatureVersion, stream.Level))
 }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }

@@ -136,7 +136,7 @@ func (w *raftWatch) replaced(s *Server) {
 func (w *raftWatch) ended(s *Server, files *faultfs.FS) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.voters[s]) == 0 {
+	if len(w.voters[s]) == 0 || s.rotten.Load() {
 		return
 	}
 	logs, err := raftlog.OpenReadOnly(files, datadir.JournalPath(s.Config.Data))

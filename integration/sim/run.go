@@ -20,6 +20,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"ursula/core/base/buggify"
+	"ursula/core/base/invariants"
 )
 
 // dirVariable names the directory of a simulation. It is set in the process that runs it.
@@ -32,6 +35,9 @@ type Result struct {
 	Counts    map[string]int
 }
 
+// markPrefix begins the names of the statistics that count the marks of package invariants.
+const markPrefix = "mark/"
+
 // Run calls simulate in a bubble, with a cluster whose servers are not started yet. If it
 // returns an error, panics or hangs, or if the cluster fails, Run fails the test and keeps a
 // directory with the schedule and the logs.
@@ -39,15 +45,11 @@ type Result struct {
 // It runs the calling test again in a process of its own, so call it once in a test, and do
 // nothing with a side effect outside simulate. yamux and nats.go keep timers in global pools,
 // which two bubbles cannot share, and a panic or a hang must end only one simulation.
-func Run(t *testing.T, p Plan, simulate func(*Cluster) error) (r Result) {
+func Run(t *testing.T, p Plan, simulate func(*Cluster) error) Result {
 	t.Helper()
 	if dir := os.Getenv(dirVariable); dir != "" {
 		runHere(t, p, dir, simulate)
 		t.SkipNow() // the rest of the test is for the parent
-	}
-	dir, err := os.MkdirTemp("", fmt.Sprintf("ursula-sim-%d-", p.Seed))
-	if err != nil {
-		t.Fatal(err)
 	}
 	var pattern []string
 	for name := range strings.SplitSeq(t.Name(), "/") {
@@ -59,15 +61,28 @@ func Run(t *testing.T, p Plan, simulate func(*Cluster) error) (r Result) {
 			args = append(args, fmt.Sprintf("-%s=%s", f.Name, f.Value))
 		}
 	})
-	child := exec.CommandContext(t.Context(), os.Args[0], args...)
-	child.Env = append(os.Environ(), dirVariable+"="+dir, "GOMAXPROCS=1", "GOGC=600", "GODEBUG=gcshrinkstackoff=1", "GOTRACEBACK=all")
-	summary := fmt.Sprintf("%v\nfiles: %s\nrerun: go test ./integration/sim -count=10 '%s'\n", p, dir, strings.Join(args, "' '"))
+	r, dir, err := spawn(t.Context(), p, args)
+	if err != nil {
+		t.Error(err)
+	} else {
+		os.RemoveAll(dir)
+	}
+	return r
+}
+
+// spawn runs this test binary again, as the process of one simulation. The caller removes dir, which has its files.
+func spawn(ctx context.Context, p Plan, args []string) (r Result, dir string, err error) {
+	if dir, err = os.MkdirTemp("", fmt.Sprintf("ursula-sim-%d-", p.Seed)); err != nil {
+		return r, dir, err
+	}
 	output, err := os.Create(filepath.Join(dir, "output.txt"))
 	if err != nil {
-		t.Fatal(err)
+		return r, dir, err
 	}
 	defer output.Close()
-	fmt.Fprint(output, summary)
+	fmt.Fprintf(output, "%v\nfiles: %s\nrerun: go test -tags invariants -count=10 '%s'\n", p, dir, strings.Join(args, "' '"))
+	child := exec.CommandContext(ctx, os.Args[0], args...)
+	child.Env = append(os.Environ(), dirVariable+"="+dir, "GOMAXPROCS=1", "GOGC=600", "GODEBUG=gcshrinkstackoff=1", "GOTRACEBACK=all")
 	child.Stdout, child.Stderr = output, output
 	err = child.Run()
 	report, missing := os.ReadFile(filepath.Join(dir, "result.json"))
@@ -75,14 +90,12 @@ func Run(t *testing.T, p Plan, simulate func(*Cluster) error) (r Result) {
 	if state := child.ProcessState; state != nil {
 		r.CPU = state.UserTime() + state.SystemTime()
 	}
-	if err == nil {
-		os.RemoveAll(dir)
-		return r
+	if err != nil {
+		beginning := make([]byte, 3000)
+		n, _ := output.ReadAt(beginning, 0) // the file may be shorter
+		err = fmt.Errorf("%w\n%s", err, beginning[:n])
 	}
-	beginning := make([]byte, 3000)
-	n, _ := output.ReadAt(beginning, 0) // the file may be shorter
-	t.Errorf("%v\n%s", err, beginning[:n])
-	return r
+	return r, dir, err
 }
 
 // runHere runs the simulation in this process.
@@ -115,6 +128,7 @@ func runHere(t *testing.T, p Plan, dir string, simulate func(*Cluster) error) {
 		c = newCluster(p, dir, files[0], files[1])
 		// Clients that the product creates use the simulated network, too.
 		http.DefaultTransport = &http.Transport{DialContext: c.Client().Transport.(*http.Transport).DialContext, DisableKeepAlives: true}
+		buggify.Install(&c.points)
 		c.Logf("%v", p)
 		if err := simulate(c); err != nil {
 			c.Fail(err)
@@ -127,6 +141,9 @@ func runHere(t *testing.T, p Plan, dir string, simulate func(*Cluster) error) {
 		c.failures = append(c.failures, check())
 	}
 	result.Counts = c.counts
+	for name, n := range invariants.Marks() {
+		result.Counts[markPrefix+name] = n
+	}
 	if err := errors.Join(append(c.failures, json.NewEncoder(files[2]).Encode(result))...); err != nil {
 		t.Fatal(err)
 	}

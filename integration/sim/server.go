@@ -33,11 +33,16 @@ const (
 type Server struct {
 	ID     string
 	Config config.Config // read by Start
+	// FeatureVersion is the highest that the node says it supports; 0 stands for that of this build. Read by Start.
+	FeatureVersion uint64
 
 	cluster  *Cluster
 	edge     bool
 	ip       netip.Addr
 	reserved chan struct{} // has an element while a fault or an operator has the server
+	rotten   atomic.Bool   // its disk may have flipped bits
+
+	damagedTables atomic.Pointer[[]string] // the files of its index that a fault damaged last
 
 	mu      sync.Mutex
 	files   *faultfs.FS
@@ -94,11 +99,11 @@ func (s *Server) Start() {
 	}
 	s.process = p
 	s.starts++
-	settings := s.Config
-	c.running.Go(func() { p.run(ctx, settings) })
+	settings, featureVersion := s.Config, s.FeatureVersion
+	c.running.Go(func() { p.run(ctx, settings, featureVersion) })
 }
 
-func (p *process) run(ctx context.Context, settings config.Config) {
+func (p *process) run(ctx context.Context, settings config.Config, featureVersion uint64) {
 	s, c := p.server, p.server.cluster
 	open := func(ctx context.Context, d coldstore.Description) (coldstore.Store, error) {
 		if !d.Shared() {
@@ -110,6 +115,7 @@ func (p *process) run(ctx context.Context, settings config.Config) {
 	env := server.Environment{
 		FS: p.disk, Listen: p.host.Listen, Dial: p.host.Dial, Relay: natsdtest.StartRelay,
 		OpenStore: open, OpenStoreForReading: open, Now: time.Now, OpenFiles: 1 << 16, Shards: c.Plan.Shards, GroupsPerNode: c.Plan.PerNode,
+		FeatureVersion: featureVersion,
 	}
 	if err := p.disk.MkdirAll(os.TempDir()); err != nil { // for the cache of an edge
 		c.Fail(err)
@@ -145,6 +151,9 @@ func (p *process) record(line []byte) {
 		p.log.Write(line)
 		fmt.Fprintf(p.server.cluster.log, "%s %s %s", time.Now().UTC().Format(timeLayout), p.server, line)
 	})
+	if logged := p.server.cluster.logged.Load(); logged != nil && !p.dead.Load() {
+		(*logged)(line)
+	}
 }
 
 // ifAlive calls do with the server's mutex, unless the process has ended.
@@ -297,6 +306,7 @@ func (s *Server) SetFS(files *faultfs.FS) {
 	s.cluster.Logf("%s gets another disk", s)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.FeatureVersion = 0 // a new machine gets the new release
 	if s.files = files; s.cluster.watch != nil {
 		s.cluster.watch.replaced(s)
 	}

@@ -5,79 +5,150 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"os"
+	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	"ursula/integration/chaos/clients"
 )
 
 var (
 	firstSeed = flag.Uint64("sim.seed", 1, "first seed")
-	total     = flag.Duration("sim.time", time.Hour, "simulated time of faults, over all seeds")
-	length    = flag.Duration("sim.length", 5*time.Minute, "simulated time of faults for each seed")
+	seedCount = flag.Int("sim.seeds", 0, "number of seeds; without it and -sim.for, the fixed ones, which must cover everything")
+	wallTime  = flag.Duration("sim.for", 0, "begin new seeds for so long, in real time")
+	length    = flag.Duration("sim.length", 100*time.Second, "simulated time of faults for each seed")
+	turnedOn  = flag.String("sim.on", "", "features or categories to turn on, separated by |")
+	turnedOff = flag.String("sim.off", "", "features or categories to turn off, separated by |")
+	reduction = flag.Duration("sim.reduce", 2*time.Minute, "real time for the reduction of each failure")
+	workers   = flag.Int("sim.workers", runtime.GOMAXPROCS(0), "simulations side by side")
+	failFast  = flag.Bool("sim.failfast", false, "stop at the first failure")
 )
+
+// fixedSeeds is how many seeds `make test` runs at least.
+const fixedSeeds = 24
 
 // TestSeeds simulates consecutive seeds side by side, and goes on after failures.
 func TestSeeds(t *testing.T) {
-	var mu sync.Mutex
-	var seeds, failed int
-	sum := Result{Counts: make(map[string]int)}
-	planned := max(int(*total / *length), 1)
-	for i := range planned {
-		seed := *firstSeed + uint64(i)
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
-			r := Run(t, NewPlan(seed, *length), func(c *Cluster) error {
-				watchRaft(c)
-				if err := c.startRoughly(context.Background()); err != nil {
-					return err
-				}
-				return simulate(c)
-			})
-			t.Logf("simulated %v in %v of CPU time", r.Simulated.Round(time.Second), r.CPU.Round(100*time.Millisecond))
-			mu.Lock()
-			defer mu.Unlock()
-			seeds, sum.Simulated, sum.CPU = seeds+1, sum.Simulated+r.Simulated, sum.CPU+r.CPU
-			if t.Failed() {
-				failed++
-			}
-			for name, n := range r.Counts {
-				sum.Counts[name] += n
+	if dir := os.Getenv(dirVariable); dir != "" {
+		runHere(t, planOf(*firstSeed), dir, simulateSeed)
+		return
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	e := &exploration{t: t, stop: stop, began: time.Now(), next: *firstSeed, sum: Result{Counts: make(map[string]int)}}
+	switch {
+	case *wallTime > 0:
+		e.run(ctx, func(*Plan) bool { return time.Since(e.began) < *wallTime })
+	case *seedCount > 0:
+		e.run(ctx, func(p *Plan) bool { return p.Seed < *firstSeed+uint64(*seedCount) })
+	default:
+		e.run(ctx, func(p *Plan) bool { return p.Seed < *firstSeed+fixedSeeds })
+		e.completeCoverage(ctx)
+	}
+	e.report()
+}
+
+func planOf(seed uint64) Plan {
+	p := NewSwarmPlan(seed, *length)
+	split := func(list string) []string { return strings.FieldsFunc(list, func(r rune) bool { return r == '|' }) }
+	p.Mix.On, p.Mix.Off = split(*turnedOn), split(*turnedOff)
+	return p
+}
+
+func simulateSeed(c *Cluster) error {
+	watchRaft(c)
+	if err := c.startRoughly(context.Background()); err != nil {
+		return err
+	}
+	return simulate(c)
+}
+
+// spawnSeed runs a plan of planOf, whose mix may have other overrides.
+func spawnSeed(ctx context.Context, p Plan) (r Result, dir string, err error) {
+	args := []string{"-test.run=^TestSeeds$", fmt.Sprint("-sim.seed=", p.Seed), "-sim.seeds=1", fmt.Sprint("-sim.length=", p.Length)}
+	if len(p.Mix.On) > 0 {
+		args = append(args, "-sim.on="+strings.Join(p.Mix.On, "|"))
+	}
+	if len(p.Mix.Off) > 0 {
+		args = append(args, "-sim.off="+strings.Join(p.Mix.Off, "|"))
+	}
+	return spawn(ctx, p, args)
+}
+
+// exploration runs seeds and sums up their results.
+type exploration struct {
+	t     *testing.T
+	stop  context.CancelFunc
+	began time.Time
+
+	mu            sync.Mutex
+	next          uint64
+	seeds, failed int
+	sum           Result
+}
+
+// run runs the next seeds until admit refuses one. admit is called with the lock, and may change the mix.
+func (e *exploration) run(ctx context.Context, admit func(*Plan) bool) {
+	take := func() (p Plan, ok bool) {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if p = planOf(e.next); ctx.Err() != nil || !admit(&p) {
+			return p, false
+		}
+		e.next++
+		return p, true
+	}
+	var all sync.WaitGroup
+	for range *workers {
+		all.Go(func() {
+			for p, ok := take(); ok; p, ok = take() {
+				e.runSeed(ctx, p)
 			}
 		})
 	}
-	t.Cleanup(func() {
-		if seeds == 0 {
-			return
-		}
-		for _, name := range slices.Sorted(maps.Keys(sum.Counts)) {
-			t.Logf("%8d  %s", sum.Counts[name], name)
-		}
-		fmt.Printf("simulated %v with %d seeds, of which %d failed, in %v of CPU time (%.0f s for each hour)\n",
-			sum.Simulated.Round(time.Second), seeds, failed, sum.CPU.Round(time.Second), sum.CPU.Seconds()/sum.Simulated.Hours())
-		if time.Duration(seeds-failed)**length >= time.Hour {
-			checkCoverage(t, sum.Counts)
-		}
-	})
+	all.Wait()
 }
 
-// checkCoverage fails unless every fault has had an effect, and every operation has succeeded.
-func checkCoverage(t *testing.T, counts map[string]int) {
-	names := []string{faultPrefix + firstStartFault, watchedEntries, watchedVotes}
-	for _, f := range faults() {
-		names = append(names, faultPrefix+f.name)
+func (e *exploration) runSeed(ctx context.Context, p Plan) {
+	r, dir, err := spawnSeed(ctx, p)
+	if err == nil || ctx.Err() != nil {
+		os.RemoveAll(dir)
 	}
-	for _, kind := range clients.Kinds() {
-		names = append(names, donePrefix+kind)
+	if ctx.Err() != nil {
+		return
 	}
-	for _, kind := range operatorKinds() {
-		names = append(names, operatorPrefix+kind)
+	e.t.Logf("seed %d: simulated %v in %v of CPU time", p.Seed, r.Simulated.Round(time.Second), r.CPU.Round(100*time.Millisecond))
+	e.add(r, err != nil)
+	if err == nil {
+		return
 	}
-	for _, name := range names {
-		if counts[name] == 0 {
-			t.Errorf("never happened: %s", name)
-		}
+	if e.t.Error(err); *failFast {
+		e.stop()
+	} else if *reduction > 0 {
+		ctx, cancel := context.WithTimeout(ctx, *reduction)
+		defer cancel()
+		e.t.Log(reduceSeed(ctx, p, dir))
 	}
+}
+
+func (e *exploration) add(r Result, failed bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.seeds, e.sum.Simulated, e.sum.CPU = e.seeds+1, e.sum.Simulated+r.Simulated, e.sum.CPU+r.CPU
+	if failed {
+		e.failed++
+	}
+	for name, n := range r.Counts {
+		e.sum.Counts[name] += n
+	}
+}
+
+func (e *exploration) report() {
+	for _, name := range slices.Sorted(maps.Keys(e.sum.Counts)) {
+		e.t.Logf("%8d  %s", e.sum.Counts[name], name)
+	}
+	fmt.Printf("simulated %v with %d seeds, of which %d failed, in %v of CPU time and %v of real time\n",
+		e.sum.Simulated.Round(time.Second), e.seeds, e.failed, e.sum.CPU.Round(time.Second), time.Since(e.began).Round(time.Second))
 }

@@ -3,7 +3,9 @@ package sim
 import (
 	"context"
 	"fmt"
+	"io"
 	"iter"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -28,11 +30,22 @@ func (r StoreRequest) Concerns(group uint32) bool {
 	return strings.Contains(r.Key, coldobject.Prefix(group))
 }
 
+// kind returns the key without the parts that differ between objects of one kind.
+func (r StoreRequest) kind() string {
+	dir, _, _ := strings.Cut(r.Key, "/")
+	return strings.TrimRight(dir, "0123456789") + "/" + path.Ext(r.Key)
+}
+
 // StoreFault is what happens to a request. The zero value lets it pass.
 type StoreFault struct {
 	Delay        time.Duration // before the store acts; it also acts if the caller has given up by then
 	Refuse       bool
 	LoseResponse bool // the store acts, and the caller gets an error
+
+	DelayResponse time.Duration // after the store has acted
+	Repeat        time.Duration // if not 0, the store executes a write again so much later
+	CutShort      bool          // the response to a read breaks off
+	FlipBit       bool          // in the response to a read
 }
 
 // stores are the object stores of a simulation, by URL.
@@ -84,7 +97,10 @@ func (s *stores) fault(r StoreRequest) (all StoreFault) {
 	defer s.mu.Unlock()
 	for decide := range s.faults {
 		f := (*decide)(r)
-		all = StoreFault{all.Delay + f.Delay, all.Refuse || f.Refuse, all.LoseResponse || f.LoseResponse}
+		all = StoreFault{
+			all.Delay + f.Delay, all.Refuse || f.Refuse, all.LoseResponse || f.LoseResponse,
+			all.DelayResponse + f.DelayResponse, max(all.Repeat, f.Repeat), all.CutShort || f.CutShort, all.FlipBit || f.FlipBit,
+		}
 	}
 	return all
 }
@@ -98,45 +114,62 @@ type remoteStore struct {
 
 var errStore = fmt.Errorf("%w: simulated fault", objstore.ErrUnavailable)
 
-// request runs do as the store would: later, once at most, and never for a dead process.
-func (s remoteStore) request(ctx context.Context, key string, write bool, do func(context.Context) error) error {
+// request runs do as the store would: later, and never for a dead process. do returns the bytes of its response.
+func (s remoteStore) request(ctx context.Context, key string, write bool, do func(context.Context) ([]byte, error)) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	c := s.process.server.cluster
 	fault := c.stores.fault(StoreRequest{s.process.server, s.url, key, write})
 	arrives := time.Now().Add(c.draw(c.Plan.StoreLatency) + fault.Delay)
-	act := func() error {
+	act := func() ([]byte, error) {
 		if fault.Refuse || s.process.dead.Load() {
-			return errStore
+			return nil, errStore
 		}
 		return do(context.Background())
 	}
 	if !sleep(ctx, time.Until(arrives)) {
 		if write {
-			time.AfterFunc(time.Until(arrives), func() { _ = act() })
+			time.AfterFunc(time.Until(arrives), func() { _, _ = act() })
 		}
 		return ctx.Err()
 	}
-	err := act()
+	body, err := act()
+	if write && fault.Repeat > 0 {
+		time.AfterFunc(fault.Repeat, func() { _, _ = act() })
+	}
 	switch {
-	case !sleep(ctx, c.draw(c.Plan.StoreLatency)):
+	case !sleep(ctx, c.draw(c.Plan.StoreLatency)+fault.DelayResponse):
 		return ctx.Err()
 	case fault.LoseResponse:
 		return errStore
+	case fault.CutShort && len(body) > 0:
+		cut := c.intN(len(body))
+		clear(body[cut:])
+		return cutError(cut)
+	case fault.FlipBit && len(body) > 0:
+		body[c.intN(len(body))] ^= 1 << c.intN(8)
 	}
 	return err
 }
 
+// cutError is the error of a response that broke off after so many bytes.
+type cutError int
+
+func (e cutError) Error() string { return fmt.Sprintf("%v after %d bytes", errStore, int(e)) }
+
+// Unwrap returns what the S3 adapter wraps then.
+func (cutError) Unwrap() []error { return []error{errStore, io.ErrUnexpectedEOF} }
+
 // Put implements objstore.Store.
 func (s remoteStore) Put(ctx context.Context, key string, parts ...[]byte) error {
 	content := slices.Concat(parts...)
-	return s.request(ctx, key, true, func(ctx context.Context) error { return s.Store.Put(ctx, key, content) })
+	return s.request(ctx, key, true, func(ctx context.Context) ([]byte, error) { return nil, s.Store.Put(ctx, key, content) })
 }
 
 // Delete implements objstore.Store.
 func (s remoteStore) Delete(ctx context.Context, key string) error {
-	return s.request(ctx, key, true, func(ctx context.Context) error { return s.Store.Delete(ctx, key) })
+	return s.request(ctx, key, true, func(ctx context.Context) ([]byte, error) { return nil, s.Store.Delete(ctx, key) })
 }
 
 // Create implements objstore.Conditional.
@@ -154,8 +187,17 @@ func (s remoteStore) Replace(ctx context.Context, key string, old objstore.Versi
 }
 
 // Get implements objstore.Store.
-func (s remoteStore) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
-	return result(ctx, s, key, false, func(ctx context.Context) (int, error) { return s.Store.Get(ctx, key, dst, offset) })
+func (s remoteStore) Get(ctx context.Context, key string, dst []byte, offset int64) (n int, err error) {
+	err = s.request(ctx, key, false, func(ctx context.Context) (_ []byte, err error) {
+		n, err = s.Store.Get(ctx, key, dst, offset)
+		return dst[:n], err
+	})
+	if cut, ok := err.(cutError); ok {
+		return int(cut), err
+	} else if err != nil && (err == errStore || err == ctx.Err()) {
+		return 0, err
+	}
+	return n, err
 }
 
 // Stat implements objstore.Store.
@@ -171,9 +213,9 @@ func (s remoteStore) Read(ctx context.Context, key string, limit int64) ([]byte,
 
 // ReadAged implements objstore.Conditional.
 func (s remoteStore) ReadAged(ctx context.Context, key string, limit int64) (content []byte, v objstore.Version, age time.Duration, err error) {
-	err = s.request(ctx, key, false, func(ctx context.Context) (err error) {
+	err = s.request(ctx, key, false, func(ctx context.Context) (_ []byte, err error) {
 		content, v, age, err = s.Store.ReadAged(ctx, key, limit)
-		return err
+		return content, err
 	})
 	if err != nil {
 		return nil, "", 0, err
@@ -208,9 +250,11 @@ func (s remoteStore) List(ctx context.Context, prefix string) iter.Seq2[objstore
 // store's own response.
 func result[T any](ctx context.Context, s remoteStore, key string, write bool, do func(context.Context) (T, error)) (T, error) {
 	var value, none T
-	err := s.request(ctx, key, write, func(ctx context.Context) (err error) {
-		value, err = do(ctx)
-		return err
+	var first sync.Once // a repetition has no response
+	err := s.request(ctx, key, write, func(ctx context.Context) ([]byte, error) {
+		v, err := do(ctx)
+		first.Do(func() { value = v })
+		return nil, err
 	})
 	if err != nil && (err == errStore || err == ctx.Err()) {
 		return none, err

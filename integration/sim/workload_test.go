@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ const (
 	// calm is longer than the clients allow for a recovery. After that, every request must be answered.
 	calm = 35 * time.Second
 	// donePrefix begins the names of the statistics that count the clients' successes.
-	donePrefix = "client: "
+	donePrefix = "success/"
 	// webhookPort is on the clients' machine.
 	webhookPort = 8080
 )
@@ -57,19 +58,30 @@ type load struct {
 	*clients.Crowd
 	cluster *Cluster
 	steps   int // of a burst
+	rate    int // the most steps in bursts, for each simulated second
 	serving atomic.Pointer[[]*Server]
 
 	mu         sync.Mutex
 	disturbers map[string]bool
+
+	bursting sync.Mutex // taken under the network's lock, which disturb takes under mu
+	next     time.Time  // the earliest burst
 }
 
 func newLoad(c *Cluster) (*load, error) {
 	r := c.Plan.Rand("workload")
-	l := &load{cluster: c, steps: pick(r, 15, 30, 60), disturbers: map[string]bool{}}
+	l := &load{cluster: c, steps: pick(r, 20, 50, 120), rate: pick(r, 40, 80, 160), disturbers: map[string]bool{}}
 	l.serve(c.Servers())
+	roles := c.choose("client", pick(r, 1, 2, 3, 4, 6), clients.Roles())
+	for role, n := range map[string]int{"contenders": 2, "expiry contenders": 5, "bulk": 2} { // bulk makes journals and flushers work
+		if !slices.Contains(roles, role) && c.uses("client/"+role, n) {
+			roles = append(roles, role)
+		}
+	}
 	o := clients.Options{
-		Seed: c.Plan.Seed, Skew: c.Plan.Skew, Quiet: pick(r, 15*time.Second, 30*time.Second),
-		Bulk: int(c.Plan.Config.SegmentBytes / 16), Webhook: fmt.Sprint("http://127.0.0.1:", webhookPort),
+		Seed: c.Plan.Seed, Skew: c.Plan.Skew, Quiet: pick(r, 5*time.Second, 15*time.Second), Edges: c.Plan.Edges > 0,
+		Bulk: int(c.Plan.Config.SegmentBytes) / pick(r, 16, 8), Webhook: fmt.Sprint("http://127.0.0.1:", webhookPort),
+		Uses: func(role string) bool { return slices.Contains(roles, role) },
 	}
 	for slot := range len(c.Servers()) + min(c.Plan.Nodes-1, 1) { // one node may join
 		o.Nodes = append(o.Nodes, wire.Over("http://slot", router{l, slot, c.Client().Transport.(*http.Transport)}))
@@ -102,7 +114,7 @@ func (r router) RoundTrip(request *http.Request) (*http.Response, error) {
 	return r.Transport.RoundTrip(request)
 }
 
-// disturb notes whether the faults or the operator disturb the cluster, and starts a burst of requests.
+// disturb notes whether the faults or the operator disturb the cluster.
 func (l *load) disturb(who string, disturbing bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,7 +122,17 @@ func (l *load) disturb(who string, disturbing bool) {
 		delete(l.disturbers, who)
 	}
 	l.Healthy(len(l.disturbers) == 0)
-	l.Burst(l.steps)
+}
+
+// burst starts a burst of requests, unless the clients have had their share for now.
+func (l *load) burst() {
+	l.bursting.Lock()
+	defer l.bursting.Unlock()
+	const saved = 3 * time.Second // of a share that was not used
+	if now := time.Now(); !now.Before(l.next) {
+		l.next = now.Add(max(l.next.Sub(now), -saved) + time.Duration(l.steps)*time.Second/time.Duration(l.rate))
+		l.Burst(l.steps)
+	}
 }
 
 // run returns when the faults and the operator have ended, and the clients have used the healthy cluster.
@@ -121,13 +143,20 @@ func (l *load) run(op *operator) {
 	work.Go(func() { l.Run(working) })
 	faulty, cancel := context.WithTimeout(context.Background(), c.Plan.Length)
 	defer cancel()
-	trouble.Go(func() { c.InjectFaults(faulty, func(healthy bool) { l.disturb("faults", !healthy) }) })
+	// What a server reports as information is a change of its state, such as a new leader or a split.
+	logged := func(line []byte) {
+		if faulty.Err() == nil && bytes.HasPrefix(line, []byte("level=INFO")) {
+			l.burst()
+		}
+	}
+	c.logged.Store(&logged)
+	trouble.Go(func() { c.InjectFaults(faulty, l) })
 	trouble.Go(func() { op.run(faulty) })
 	trouble.Wait()
 	if !c.Failed() {
 		l.disturb("faults", false)
 		time.Sleep(calm)
-		l.Burst(2 * l.steps)
+		l.Burst(100)
 		time.Sleep(calm)
 	}
 	stop()
@@ -146,9 +175,14 @@ func (l *load) record() {
 	h, surprises := l.History()
 	c.Count("operations in histories", len(h.Ops))
 	c.After(func() error {
-		verdict := linear.Judge(h, 20*time.Second)
-		c.Count("streams whose search timed out", len(verdict.Undecided))
+		var verdict linear.Verdict
+		if !c.Failed() { // otherwise the history has no end, which makes the search long
+			verdict = linear.Judge(h, time.Minute)
+		}
 		var problems []string
+		for _, name := range verdict.Undecided {
+			problems = append(problems, name+": the search timed out")
+		}
 		for _, fault := range verdict.Faults {
 			problems = append(problems, fault.String())
 		}

@@ -1,0 +1,172 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// faultPrefix begins the names of faults, as features and as the statistics that count those with an effect.
+	faultPrefix = "fault/"
+	// firstStartFault names the fault of startRoughly.
+	firstStartFault = "power loss during the first start"
+)
+
+// witness is told about the faults, so that they meet requests in flight.
+type witness interface {
+	// disturb is called when an episode begins and ends.
+	disturb(who string, disturbing bool)
+	// burst is called just before a fault, and when it strikes a single call.
+	burst()
+}
+
+// InjectFaults runs episodes, with pauses between them, until ctx ends or the simulation fails. An episode has up
+// to six faults of machines and links, which overlap, and faults of single calls throughout. Afterwards every
+// server must become ready.
+func (c *Cluster) InjectFaults(ctx context.Context, w witness) {
+	c.injecting.Store(true)
+	defer c.injecting.Store(false)
+	r := c.Plan.Rand("faults")
+	coarse, fine := c.chooseFaults(faults(), pick(r, 1, 2, 3, 4, 6)), c.chooseFaults(callFaults(), pick(r, 1, 2, 2, 3, 4))
+	for sleep(ctx, between(r, 300*time.Millisecond, 15*time.Second)) && !c.Failed() {
+		resume := c.Quiet()
+		w.disturb("faults", true)
+		newIncident := func(f fault, length time.Duration) *incident {
+			return &incident{fault: f, cluster: c, random: rand.New(rand.NewPCG(r.Uint64(), 0)), witness: w, length: length}
+		}
+		var episode, throughout sync.WaitGroup
+		over := make(chan struct{})
+		for _, f := range fine {
+			in := newIncident(f, 0)
+			if in.over = over; r.IntN(4) != 0 && f.applies(c) {
+				throughout.Go(in.run)
+			}
+		}
+		span := between(r, time.Second, 15*time.Second) // in which the faults begin
+		for range min(len(coarse), 1) * pick(r, 0, 1, 2, 3, 4, 6) {
+			in, begins := newIncident(pick(r, coarse...), between(r, 100*time.Millisecond, 20*time.Second)), time.Duration(r.Int64N(int64(span)))
+			episode.Go(func() {
+				if time.Sleep(begins); in.applies(c) {
+					in.run()
+				}
+			})
+		}
+		for end := time.Now().Add(span); time.Now().Before(end); time.Sleep(time.Second) {
+			w.burst()
+		}
+		episode.Wait()
+		c.awaitRecovery(10 * time.Second) // servers also start during the faults of single calls
+		close(over)
+		throughout.Wait()
+		for _, s := range c.awaitRecovery(patience) {
+			c.Fail(fmt.Errorf("after the faults: %s is not ready: %v", s, s.Err()))
+		}
+		w.disturb("faults", false)
+		resume()
+	}
+}
+
+// chooseFaults returns n of the faults that apply to the cluster.
+func (c *Cluster) chooseFaults(all []fault, n int) []fault {
+	var names []string
+	for _, f := range all {
+		if f.applies(c) {
+			names = append(names, f.name)
+		}
+	}
+	names = c.choose("fault", n, names)
+	return slices.DeleteFunc(all, func(f fault) bool { return !slices.Contains(names, f.name) })
+}
+
+// awaitRecovery waits for the servers that run and that the operator does not have, and returns those that are not ready.
+func (c *Cluster) awaitRecovery(limit time.Duration) (late []*Server) {
+	for end := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
+		late = slices.DeleteFunc(c.Servers(), func(s *Server) bool { return len(s.reserved) > 0 || !s.Running() || s.last().serves() })
+		if len(late) == 0 || time.Now().After(end) {
+			return late
+		}
+	}
+}
+
+// startRoughly is Start for a new cluster, with a power loss of one node meanwhile.
+func (c *Cluster) startRoughly(ctx context.Context) error {
+	r := c.Plan.Rand("first start")
+	in := &incident{fault: fault{name: firstStartFault}, cluster: c, random: r, length: between(r, time.Millisecond, 10*time.Second), witness: nobody{}}
+	for _, s := range c.Servers() {
+		s.Start()
+	}
+	if c.uses(faultPrefix+firstStartFault, 3) && in.withTraps(in.reserve(1, c.Nodes()), pick(r, nil, inFile("node.json")), pick(r, 4, 60), func() {}) {
+		c.Count(faultPrefix+firstStartFault, 1)
+	}
+	in.release()
+	return c.Start(ctx)
+}
+
+// nobody is the witness before there are clients.
+type nobody struct{}
+
+func (nobody) disturb(string, bool) {}
+func (nobody) burst()               {}
+
+// Quiet waits for the end of the present episode of faults, and holds off the next one until
+// resume is called. Do not call it while you have a server reserved and stopped that the
+// others need in order to become ready.
+func (c *Cluster) Quiet() (resume func()) {
+	c.episode <- struct{}{}
+	return func() { <-c.episode }
+}
+
+// incident is one occurrence of a fault.
+type incident struct {
+	fault
+	witness
+	cluster *Cluster
+	random  *rand.Rand
+	length  time.Duration
+	over    <-chan struct{} // ends a fault of single calls, which has no length
+
+	victims  []*Server // reserved until it ends
+	releases []func()
+	restarts sync.WaitGroup // of the victims of traps
+}
+
+func (in *incident) run() {
+	c := in.cluster
+	in.burst()
+	time.Sleep(between(in.random, c.Plan.NetworkLatency, 10*(c.Plan.NetworkLatency+c.Plan.SyncLatency)))
+	c.Logf("fault begins: %s, for %v", in.name, in.length.Round(time.Millisecond))
+	if in.inject(in) {
+		c.Count(faultPrefix+in.name, 1)
+		c.Logf("fault ends: %s", in.name)
+	} else {
+		c.Logf("fault ends without effect: %s", in.name)
+	}
+	in.release()
+	in.burst()
+}
+
+// release starts the victims. Other faults may have them before they are ready.
+func (in *incident) release() {
+	for i, s := range in.victims {
+		s.Start()
+		in.releases[i]()
+	}
+}
+
+// reserve takes up to n of the given servers that run and that nobody else has.
+func (in *incident) reserve(n int, servers []*Server) []*Server {
+	before := len(in.victims)
+	for _, i := range in.random.Perm(len(servers)) {
+		if len(in.victims) == before+n {
+			break
+		}
+		if release := servers[i].tryReserve(); release != nil {
+			in.victims, in.releases = append(in.victims, servers[i]), append(in.releases, release)
+		}
+	}
+	return in.victims[before:]
+}

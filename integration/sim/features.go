@@ -1,0 +1,59 @@
+package sim
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+)
+
+// uses reports whether the plan's mix has a feature that one seed in n has, and records it for the reduction of a failure.
+func (c *Cluster) uses(feature string, n int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	on, known := c.features[feature]
+	if !known {
+		on = c.Plan.Mix.Has(feature, n)
+		c.recordFeature(feature, on)
+	}
+	return on
+}
+
+// choose is uses for n of the kinds of a category.
+func (c *Cluster) choose(category string, n int, kinds []string) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	kinds = c.Plan.Mix.Choose(category, n, kinds)
+	for _, kind := range kinds {
+		c.recordFeature(category+"/"+kind, true)
+	}
+	return kinds
+}
+
+func (c *Cluster) recordFeature(feature string, on bool) {
+	if c.features[feature] = on; on {
+		fmt.Fprintln(c.schedule, usesPrefix+feature)
+	}
+}
+
+// usesPrefix begins the lines of the schedule that name a feature.
+const usesPrefix = "uses "
+
+// points is the buggify.Injector of a simulation. A function, if there is one, returns how long a point is
+// delayed, or anything but 0 if it fails.
+type points struct {
+	delays, failures atomic.Pointer[func(point string) time.Duration]
+}
+
+// Delay implements buggify.Injector.
+func (p *points) Delay(point string) time.Duration {
+	if decide := p.delays.Load(); decide != nil {
+		return (*decide)(point)
+	}
+	return 0
+}
+
+// Fail implements buggify.Injector.
+func (p *points) Fail(point string) bool {
+	decide := p.failures.Load()
+	return decide != nil && (*decide)(point) != 0
+}
