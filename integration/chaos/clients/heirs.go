@@ -27,9 +27,10 @@ const (
 	writing
 	forking
 	deleting
+	ending
 )
 
-func (t *testator) owes() bool { return t.stage == forking || t.stage == deleting || !t.left }
+func (t *testator) owes() bool { return t.stage >= forking || !t.left }
 
 func (t *testator) step(ctx context.Context) {
 	defer t.pause(ctx, think)
@@ -42,6 +43,8 @@ func (t *testator) step(ctx context.Context) {
 		t.bequeath(ctx)
 	case deleting:
 		t.leave(ctx)
+	case ending:
+		t.end(ctx)
 	}
 }
 
@@ -88,9 +91,25 @@ func (t *testator) leave(ctx context.Context) {
 	t.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
 		return node.Delete(ctx, o.Stream)
 	})
-	if answered(o) {
+	switch {
+	case !answered(o):
+	case t.left && t.chance(3):
+		t.stage = ending
+	default:
 		t.left = true
 		t.world.born(t.fork.Stream)
+		t.source, t.stage = "", making
+	}
+}
+
+// end reads the fork and deletes it, too, which releases the source.
+func (t *testator) end(ctx context.Context) {
+	t.ask(ctx, &linear.Op{Stream: t.fork.Stream, Kind: linear.Read}, fromStart(t.fork.Stream))
+	o := &linear.Op{Stream: t.fork.Stream, Kind: linear.Delete}
+	t.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+		return node.Delete(ctx, o.Stream)
+	})
+	if answered(o) {
 		t.source, t.stage = "", making
 	}
 }
