@@ -26,6 +26,8 @@ type contested struct {
 	name      string
 	ready     bool // all contenders may use it
 	ops, open int  // open counts the writes of unknown outcome
+
+	renewal time.Time // if it has a TTL: until then it gets only HEAD requests, which do not renew it
 }
 
 const (
@@ -56,7 +58,7 @@ func newArena(random *rand.Rand, ttl time.Duration) *arena {
 		add([]int{0, 1, 2}, (*contender).close, (*contender).appendLong)
 	} else {
 		add([]int{1}, (*contender).append)
-		a.think = max(a.think, ttl/4) // so that its streams are near their expiry much of the time
+		a.think = ttl / 8
 	}
 	return a
 }
@@ -80,6 +82,17 @@ func (a *arena) take(p *person) (s *contested, fresh bool) {
 	return s, fresh
 }
 
+// mayRenew reports whether an operation may renew the TTL of a stream. Renewals are aimed at the time around its expiry.
+func (a *arena) mayRenew(s *contested, random *rand.Rand) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if time.Now().Before(s.renewal) {
+		return false
+	}
+	s.renewal = time.Now().Add(time.Duration((0.4 + 0.7*random.Float64()) * float64(a.ttl)))
+	return true
+}
+
 // note counts the outcome of an operation. A stream with a TTL is created once, and replaced soon after its expiry.
 func (a *arena) note(s *contested, o *linear.Op) {
 	a.mu.Lock()
@@ -87,7 +100,7 @@ func (a *arena) note(s *contested, o *linear.Op) {
 	s.ready = true
 	switch {
 	case a.ttl > 0 && (o.Outcome == linear.Absent || o.Kind == linear.Create && o.Outcome != linear.OK):
-		s.ops = max(s.ops, maxContestedOps-2)
+		s.ops = max(s.ops, maxContestedOps-3*contenders)
 	case o.Outcome == linear.Unknown && o.Kind != linear.Head && o.Kind != linear.Read:
 		s.open++
 	}
@@ -113,8 +126,10 @@ func (c *contender) step(ctx context.Context) {
 		return
 	}
 	o, perform := &linear.Op{Stream: s.name}, c.arena.moves[c.random.IntN(len(c.arena.moves))]
-	if fresh {
+	if renews := c.arena.mayRenew(s, c.random); fresh {
 		perform = (*contender).create
+	} else if !renews {
+		perform = (*contender).head
 	}
 	perform(c, ctx, o)
 	c.arena.note(s, o)

@@ -121,7 +121,7 @@ func NewWith(o Options) *Crowd {
 	for _, kind := range []struct {
 		role string
 		ttl  time.Duration
-	}{{"contenders", 0}, {"expiry contenders", time.Second}} {
+	}{{"contenders", 0}, {"expiry contenders", time.Second << (o.Seed % 3)}} {
 		a := newArena(hire().random, kind.ttl)
 		add(kind.role, times(contenders, func(i int) worker { return newContender(hire(), a, rangeProducer+1+i) })...)
 	}
