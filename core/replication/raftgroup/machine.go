@@ -149,6 +149,9 @@ func (m *machine) Restore(content io.ReadCloser) error {
 // replace installs a new state. applied is the index of the last command that the state contains.
 func (m *machine) replace(applied uint64, state *stream.Machine) {
 	e := m.engine
+	if invariants.Enabled {
+		invariants.Check(applied >= e.progress.get(), "the applied index never decreases")
+	}
 	e.progress.restored.Store(applied)
 	e.stateLock.change(applied, func() bool {
 		e.replica.Restore(state)
