@@ -278,11 +278,19 @@ func onLinks(r rule, choose func(*incident) links) func(*incident) bool {
 	}
 }
 
+// anyServer draws a server. Edges are few, so they get a third of the draws.
+func (in *incident) anyServer() *Server {
+	if edges := in.cluster.Edges(); len(edges) > 0 && in.random.IntN(3) == 0 {
+		return pick(in.random, edges...)
+	}
+	return pick(in.random, in.cluster.Nodes()...)
+}
+
 // around selects the links from one server to the others, those towards it, or both.
 // Clients still reach it.
 func around(outbound, inbound bool) func(*incident) links {
 	return func(in *incident) links {
-		s, clients := pick(in.random, in.cluster.Servers()...), in.cluster.clients.ip
+		s, clients := in.anyServer(), in.cluster.clients.ip
 		in.cluster.Logf("%s: links of %s", in.name, s)
 		return func(from, to netip.Addr) bool {
 			return outbound && from == s.ip && to != clients || inbound && to == s.ip && from != clients
@@ -292,7 +300,7 @@ func around(outbound, inbound bool) func(*incident) links {
 
 // machine selects all links of one server, also those to clients.
 func (in *incident) machine() links {
-	s := pick(in.random, in.cluster.Servers()...)
+	s := in.anyServer()
 	in.cluster.Logf("%s: all traffic of %s", in.name, s)
 	return func(from, to netip.Addr) bool { return from == s.ip || to == s.ip }
 }

@@ -85,6 +85,9 @@ func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 	if p.Nodes > 1 && r.IntN(4) == 0 {
 		p.FeatureVersion = stream.Level - 1
 	}
+	if p.Edges > 0 && r.IntN(2) == 0 { // edges serve from checkpoints, so short-lived streams must get into one
+		p.Config.Cold.Interval = time.Second
+	}
 	return p
 }
 

@@ -86,6 +86,11 @@ func newLoad(c *Cluster) (*load, error) {
 	for slot := range len(c.Servers()) + min(c.Plan.Nodes-1, 1) { // one node may join
 		o.Nodes = append(o.Nodes, wire.Over("http://slot", router{l, slot, c.Client().Transport.(*http.Transport)}))
 	}
+	if c.Plan.Edges > 0 && c.uses("client/half of the requests to edges", 2) {
+		for i := range c.Plan.Nodes {
+			o.Nodes = append(o.Nodes, c.Edges()[i%c.Plan.Edges].Wire())
+		}
+	}
 	l.Crowd = clients.NewWith(o)
 	endpoint, err := c.Listen(webhookPort)
 	if err == nil {

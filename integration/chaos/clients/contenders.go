@@ -43,7 +43,7 @@ const (
 type move func(c *contender, ctx context.Context, o *linear.Op)
 
 func newArena(random *rand.Rand, ttl time.Duration) *arena {
-	a := &arena{ttl: ttl, think: []time.Duration{think / 2, 4 * think, 25 * think}[random.IntN(3)], streams: make([]*contested, 1+random.IntN(2))}
+	a := &arena{ttl: ttl, think: []time.Duration{think / 2, 4 * think, 25 * think, 50 * think}[random.IntN(4)], streams: make([]*contested, 1+random.IntN(2))}
 	add := func(weights []int, moves ...move) {
 		for _, m := range moves {
 			for range weights[random.IntN(len(weights))] {
@@ -55,7 +55,7 @@ func newArena(random *rand.Rand, ttl time.Duration) *arena {
 	add([]int{0, 1, 4}, (*contender).append, (*contender).produce)
 	if ttl == 0 {
 		add([]int{1, 2}, (*contender).create, (*contender).create, (*contender).delete)
-		add([]int{0, 1, 2}, (*contender).close, (*contender).appendLong)
+		add([]int{0, 1, 3}, (*contender).close, (*contender).appendLong)
 	} else {
 		add([]int{1}, (*contender).append)
 		a.think = ttl / 8
@@ -193,10 +193,14 @@ func (c *contender) read(ctx context.Context, o *linear.Op) {
 	c.look(ctx, o, fromStart(o.Stream))
 }
 
-// look reads. A closed stream may be shown as it was up to edgeLag earlier.
+// look reads. An edge may show a closed stream as it was edgeLag earlier. While it reaches no node, it may do so for a minute,
+// which proves nothing about a contested stream.
 func (c *contender) look(ctx context.Context, o *linear.Op, send request) {
 	c.try(ctx, c.anyNode(), o, send)
 	if o.Closed && c.world.edges {
+		if !c.world.notes.settled() {
+			return
+		}
 		o.Invoked -= edgeLag
 	}
 	c.world.notes.add(*o)
