@@ -158,7 +158,7 @@ func (p *movePlanner) placed(g Group) bool {
 
 // changeGroup plans one change of the group's Raft configuration. It tries the kinds of change in an order that never
 // reduces the number of failures that the group tolerates. Of the voters that must go, an unreachable one is removed
-// first, because it only enlarges the quorum. A reachable one is removed last, after its replacement has become a
+// first, unless it may still help (see mayReturn). A reachable one is removed last, after its replacement has become a
 // voter.
 func (p *movePlanner) changeGroup(g Group) {
 	for _, step := range []func(Group) bool{p.removeNonVoting, p.promote, p.add, p.removeVoter} {
@@ -169,17 +169,24 @@ func (p *movePlanner) changeGroup(g Group) {
 }
 
 // removeNonVoting plans to remove a learner or an unreachable voter that is outside the group's target replica set.
-// Neither of them helps to reach a quorum, so the removal need not wait for a replacement.
+// Neither of them helps to reach a quorum at the moment.
 func (p *movePlanner) removeNonVoting(g Group) bool {
 	for _, id := range slices.Concat(g.Voters, g.Learners) {
 		m := p.member(id)
-		if p.wants(g, m) || id == g.Leader || m.Reachable && g.votes(id) || !p.hasQuorum(without(g.Voters, id)) {
+		if p.wants(g, m) || id == g.Leader || m.Reachable && g.votes(id) || p.mayReturn(g, m) || !p.hasQuorum(without(g.Voters, id)) {
 			continue
 		}
 		p.plan(g, Remove, id, removalReason(m))
 		return true
 	}
 	return false
+}
+
+// mayReturn reports whether an unreachable voter is worth keeping until its replacement is a voter. It may only be
+// restarting, and removing one of an odd number of voters does not shrink the quorum. Without it, two voters would be
+// left of three, and the loss of either disk would stop the group for good.
+func (p *movePlanner) mayReturn(g Group, m Member) bool {
+	return g.votes(m.ID) && m.stays() && len(g.Voters)%2 == 1 && p.lacksVoter(g)
 }
 
 func removalReason(m Member) string {
