@@ -76,15 +76,36 @@ func awaits(s Status, leaving placement.MemberStatus) string {
 	return ""
 }
 
-// Replaced is reached when the new member is active and the old one has left.
+// Replaced is reached when the new member is active, the old one has left, and all groups have their voters again.
 func Replaced(old, by string, list uint64) Goal {
 	joined, left := Joined(by, list), Left(old, list)
 	return func(s Status) (bool, string) {
-		if ok, progress := joined(s); !ok || old == by {
-			return ok, progress
+		reached, progress := joined(s)
+		if reached && old != by {
+			reached, progress = left(s)
 		}
-		return left(s)
+		if complete, lacking := AllVoters(s); reached && !complete {
+			return false, lacking
+		}
+		return reached, progress
 	}
+}
+
+// AllVoters is reached when no group has fewer voters than replicas, reachable or not. Until then, the loss of one more
+// disk can stop a group.
+func AllVoters(s Status) (bool, string) {
+	staying, short := 0, 0
+	for _, m := range s.Members {
+		if m.State != membership.Leaving {
+			staying++
+		}
+	}
+	for _, g := range s.Groups {
+		if len(g.Voters) < min(s.PerGroup, staying) {
+			short++
+		}
+	}
+	return short == 0, fmt.Sprintf("%d of %d groups lack a voter", short, len(s.Groups))
 }
 
 // Drained is reached when the member leads nothing.
