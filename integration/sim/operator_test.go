@@ -130,7 +130,10 @@ func (o *operator) join() error {
 
 // leave removes a node that runs, or one that is lost.
 func (o *operator) leave() error {
-	s := pick(o.random, o.Nodes()...)
+	s, err := o.victim()
+	if err != nil {
+		return err
+	}
 	defer s.Reserve()()
 	if o.random.IntN(2) == 0 {
 		s.Wipe()
@@ -148,8 +151,16 @@ func (o *operator) leave() error {
 	return nil
 }
 
+// victim returns a node whose disk may be lost. Even an impatient operator waits until no group depends on one disk.
+func (o *operator) victim() (*Server, error) {
+	return pick(o.random, o.Nodes()...), o.Await(admin.AllVoters)
+}
+
 func (o *operator) replaceDisk() error {
-	s := pick(o.random, o.Nodes()...)
+	s, err := o.victim()
+	if err != nil {
+		return err
+	}
 	release := sync.OnceFunc(s.Reserve())
 	defer release()
 	return o.ReplaceDisk(s, release)

@@ -11,7 +11,10 @@ import (
 // outliveRot flips bits in the files of one node, restarts it, and later replaces its disk. The node may exit or
 // refuse to start, but no client and no other replica may get a wrong byte from it.
 func (o *operator) outliveRot() error {
-	s := pick(o.random, o.Nodes()...)
+	s, err := o.victim()
+	if err != nil {
+		return err
+	}
 	release := sync.OnceFunc(s.Reserve())
 	defer release()
 	s.rotten.Store(true)
