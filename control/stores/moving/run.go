@@ -279,7 +279,8 @@ func (b *Store) load(ctx context.Context, c Catalog, object objstore.Object) ([]
 		return nil, fmt.Errorf("%w: %w: %d bytes", errStays, objstore.ErrTooLarge, object.Size)
 	}
 	content := make([]byte, object.Size)
-	n, err := b.options.Former.Get(ctx, object.Key, content, 0)
+	// Bypass the cache: a damaged copy there would fail every later attempt, too.
+	n, err := b.options.Former.Get(objstore.ReadOnce(ctx), object.Key, content, 0)
 	switch {
 	case errors.Is(err, syscall.EIO): // a bad sector must not hold up the other objects
 	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrUnavailable), ctx.Err() != nil:

@@ -210,6 +210,30 @@ func TestDamagedObjectStays(t *testing.T) {
 	})
 }
 
+// badCache is a store behind a cache whose copies are damaged.
+type badCache struct{ objstore.Store }
+
+func (c badCache) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	n, err := c.Store.Get(ctx, key, dst, offset)
+	if n > 0 && !objstore.IsReadOnce(ctx) {
+		dst[0] ^= 1
+	}
+	return n, err
+}
+
+func TestADamagedCopyDoesNotHoldUpAMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := options(t, faultfs.New())
+		put(t, o.Former, objects...)
+		o.Former = badCache{o.Former}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if over, err := moving.New(o).Run(ctx, state{}), missing(o.Present, objects...); !over || err != nil {
+			t.Errorf("over: %v, %v", over, err)
+		}
+	})
+}
+
 // TestDeletionFromBefore turns a move round. A deletion of the process before arrives late.
 func TestDeletionFromBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
