@@ -74,6 +74,7 @@ func (p *person) try(ctx context.Context, node int, o *linear.Op, send request) 
 	o.Client, o.Node, o.Invoked = p.id, node, p.world.notes.now()
 	reply, err := p.call(ctx, node, string(o.Kind)+" "+o.Stream, send)
 	p.world.notes.complete(o, reply, err)
+	p.world.noteOutcome(o)
 	return reply
 }
 

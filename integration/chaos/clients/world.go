@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
+	"ursula/integration/linear"
 	"ursula/integration/wire"
 )
 
@@ -18,6 +20,7 @@ const (
 	documents      = 2  // of snapshots, and as many of attributes
 	maxForks       = 32 // of one worker
 	rebornUses     = 200
+	rebornOpen     = 8 // writes of unknown outcome
 	bucketUses     = 40
 )
 
@@ -36,10 +39,10 @@ type world struct {
 	ending atomic.Bool // the clients only finish what they began
 
 	mu    sync.Mutex
-	named int         // streams that were named so far
-	open  []string    // closing streams and forks that were made for certain
-	all   []string    // every stream that anyone ever asked for
-	drawn int         // names of reborn streams
+	named int      // streams that were named so far
+	open  []string // closing streams and forks that were made for certain
+	all   []string // every stream that anyone ever asked for
+	lives lives
 	uses  int         // of buckets
 	built []string    // every bucket
 	forks map[int]int // that each worker has begun
@@ -138,15 +141,31 @@ func (w *world) pickReborn(random *rand.Rand) string {
 	return w.reborn(random)
 }
 
+// lives counts the use of the present names of reborn streams.
+type lives struct{ first, uses, open int }
+
 // reborn is pickReborn with the lock held. The names change now and then, because each write without an answer
 // stays open in the search of such a stream.
 func (w *world) reborn(random *rand.Rand) string {
-	name := func(i int) string { return fmt.Sprint("reborn/", w.drawn/rebornUses*rebornStreams+i) }
-	for i := 0; w.drawn%rebornUses == 0 && i < rebornStreams; i++ {
+	l := &w.lives
+	if l.uses >= rebornUses || l.open >= rebornOpen {
+		*l = lives{first: l.first + rebornStreams}
+	}
+	name := func(i int) string { return fmt.Sprint("reborn/", l.first+i) }
+	for i := 0; l.uses == 0 && i < rebornStreams; i++ {
 		w.all = append(w.all, name(i))
 	}
-	defer func() { w.drawn++ }()
+	l.uses++
 	return name(random.IntN(rebornStreams))
+}
+
+// noteOutcome counts the writes of unknown outcome to reborn streams.
+func (w *world) noteOutcome(o *linear.Op) {
+	if o.Outcome == linear.Unknown && o.Kind != linear.Head && o.Kind != linear.Read && strings.HasPrefix(o.Stream, "reborn/") {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.lives.open++
+	}
 }
 
 // streams is every stream that anyone ever asked for.
