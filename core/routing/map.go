@@ -90,6 +90,16 @@ func (m *Map) own() ([]uint16, error) {
 // Groups is the number of groups, those that are about to be made included.
 func (m *Map) Groups() int { return len(m.groups) }
 
+// Made returns the numbers of all groups, except for those that Reserve has only planned.
+func (m *Map) Made() (ids []uint32) {
+	for id, g := range m.groups {
+		if id < int(m.first) || m.groups[g.From].Into != uint32(id) {
+			ids = append(ids, uint32(id))
+		}
+	}
+	return ids
+}
+
 // Initial is the number of groups that the cluster began with.
 func (m *Map) Initial() int { return int(m.first) }
 

@@ -248,7 +248,7 @@ func (p *Policy) CountUsage(ctx context.Context) {
 				counts = append(counts, count)
 			}
 		}
-		p.totals.Store(new(namespace.Total(last, counts, p.o.Groups.Map().Groups())))
+		p.totals.Store(new(namespace.Total(last, counts, p.o.Groups.Map().Made())))
 	})
 }
 

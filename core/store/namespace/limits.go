@@ -2,6 +2,7 @@ package namespace
 
 import (
 	"fmt"
+	"slices"
 
 	"ursula/core/stream"
 )
@@ -42,9 +43,9 @@ type Count struct {
 	Used   map[string]Used `json:"used"`
 }
 
-// Total returns what buckets have in all groups, whose number is known, by what nodes have counted and the last total. While a
-// group changes its leader, two nodes may count it, or none.
-func Total(last map[string]Used, counts []Count, groups int) map[string]Used {
+// Total returns what buckets have in all groups, by what nodes have counted and the last total. While a group changes its
+// leader, two nodes may count it, or none. A total falls only if each of the given groups was counted.
+func Total(last map[string]Used, counts []Count, groups []uint32) map[string]Used {
 	total, counted := make(map[string]Used), make(map[uint32]bool)
 	for _, c := range counts {
 		for _, id := range c.Groups {
@@ -57,7 +58,7 @@ func Total(last map[string]Used, counts []Count, groups int) map[string]Used {
 			total[bucket] = total[bucket].Plus(used)
 		}
 	}
-	if len(counted) >= groups {
+	if !slices.ContainsFunc(groups, func(id uint32) bool { return !counted[id] }) {
 		return total
 	}
 	for bucket, used := range last { // nobody knows that there is less

@@ -53,7 +53,7 @@ func TestTotalsOfBuckets(t *testing.T) {
 					c.Groups, c.Used["docs"] = append(c.Groups, id), c.Used["docs"].Plus(used)
 				}
 			}
-			total := namespace.Total(last, counts, groups)
+			total := namespace.Total(last, counts, []uint32{0, 1, 2, 3, 4})
 			if once && !maps.Equal(total, exact) {
 				t.Fatalf("%v, want %v", total, exact)
 			}
