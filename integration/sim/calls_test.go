@@ -97,10 +97,13 @@ func onMessages(choose func(*striker) fate) func(*incident) bool {
 
 func onStoreCalls(choose func(*striker) StoreFault) func(*incident) bool {
 	return func(in *incident) bool {
-		s := in.newStriker()
+		s, flipped := in.newStriker(), map[StoreRequest]bool{}
 		return s.finish(in.over, in.cluster.AddStoreFault(func(r StoreRequest) StoreFault {
 			f := strike(s, fmt.Sprintf("%s, write: %v", r.kind(), r.Write), choose)
-			f.FlipBit = f.FlipBit && !strings.HasPrefix(r.Key, "check/") // a node rightly refuses a store that fails its check
+			// A node rightly refuses a store that fails its check, and reports an object that is damaged twice in a row.
+			read := StoreRequest{Server: r.Server, Key: r.Key}
+			f.FlipBit = f.FlipBit && !strings.HasPrefix(r.Key, "check/") && !flipped[read]
+			flipped[read] = flipped[read] || f.FlipBit && strings.HasSuffix(r.Key, ".cold")
 			return f
 		}))
 	}

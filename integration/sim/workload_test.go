@@ -72,7 +72,7 @@ func newLoad(c *Cluster) (*load, error) {
 	r := c.Plan.Rand("workload")
 	l := &load{cluster: c, steps: pick(r, 20, 50, 120), rate: pick(r, 60, 150, 300), disturbers: map[string]bool{}}
 	l.serve(c.Servers())
-	roles := c.choose("client", pick(r, 1, 2, 3, 4, 6), clients.Roles())
+	roles := c.choose("client", pick(r, 1, 2, 4, 6, 9), clients.Roles())
 	for role, n := range map[string]int{"contenders": 2, "expiry contenders": 4, "bulk": 2} { // bulk makes journals and flushers work
 		if !slices.Contains(roles, role) && c.uses("client/"+role, n) {
 			roles = append(roles, role)

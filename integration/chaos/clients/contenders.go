@@ -15,18 +15,22 @@ import (
 type arena struct {
 	ttl   time.Duration // of its streams; 0 if they are deleted and created again instead
 	think time.Duration // the mean pause of a contender
+	visit int           // operations on a stream before it rests
 	moves []move        // an operation is listed as often as it is likely
 
 	mu      sync.Mutex
 	streams []*contested
+	resting []*contested // oldest first
 }
 
-// contested is a stream of an arena. Another takes its place before its history gets too long to search.
+// contested is a stream of an arena. It rests between visits, so that contention also meets a stream that was flushed,
+// checkpointed and evicted. It is given up before its history gets too long to search.
 type contested struct {
 	name      string
 	ready     bool // all contenders may use it
 	ops, open int  // open counts the writes of unknown outcome
 
+	rests   time.Time // since when
 	renewal time.Time // if it has a TTL: until then it gets only HEAD requests, which do not renew it
 }
 
@@ -35,6 +39,8 @@ const (
 	// The operations on one contested stream, and the writes of unknown outcome among them. Each of the latter
 	// can double the search.
 	maxContestedOps, maxContestedOpen = 120, 4
+	// minRest is the least time between two visits of a stream.
+	minRest = 4 * time.Second
 	// edgeLag is how long an edge may serve a closed stream from the object store after its deletion.
 	edgeLag = time.Second
 )
@@ -44,6 +50,7 @@ type move func(c *contender, ctx context.Context, o *linear.Op)
 
 func newArena(random *rand.Rand, ttl time.Duration) *arena {
 	a := &arena{ttl: ttl, think: []time.Duration{think / 2, 4 * think, 25 * think, 50 * think}[random.IntN(4)], streams: make([]*contested, 1+random.IntN(2))}
+	a.visit = maxContestedOps
 	add := func(weights []int, moves ...move) {
 		for _, m := range moves {
 			for range weights[random.IntN(len(weights))] {
@@ -54,6 +61,7 @@ func newArena(random *rand.Rand, ttl time.Duration) *arena {
 	add([]int{1, 2, 6}, (*contender).head, (*contender).read)
 	add([]int{0, 1, 4}, (*contender).append, (*contender).produce)
 	if ttl == 0 {
+		a.visit = []int{12, 30, maxContestedOps}[random.IntN(3)]
 		add([]int{1, 2}, (*contender).create, (*contender).create, (*contender).delete)
 		add([]int{0, 1, 3}, (*contender).close, (*contender).appendLong)
 	} else {
@@ -68,6 +76,12 @@ func (a *arena) take(p *person) (s *contested, fresh bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	i := p.random.IntN(len(a.streams))
+	if s = a.streams[i]; s != nil && s.ops%a.visit == 0 && s.ops < maxContestedOps {
+		s.rests, a.resting, a.streams[i] = time.Now(), append(a.resting, s), nil
+		if oldest := a.resting[0]; time.Since(oldest.rests) >= minRest {
+			a.streams[i], a.resting = oldest, a.resting[1:]
+		}
+	}
 	if s = a.streams[i]; s == nil || s.ops >= maxContestedOps || s.open >= maxContestedOpen {
 		sort := "contested"
 		if a.ttl > 0 {
