@@ -28,6 +28,23 @@ func TestPushesFromTheDisksOfOthers(t *testing.T) {
 	}
 }
 
+func TestADamagedPushIsRefused(t *testing.T) {
+	_, store := openClaimed(t)
+	id := coldobject.ID{Group: 1, Object: 1}
+	object, err := coldobject.Build(id, []coldobject.Range{{Name: "v1/a", ID: 1, To: 4, Parts: [][]byte{[]byte("text")}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	damaged := slices.Concat(object.Parts...)
+	damaged[len(damaged)/2] ^= 1
+	if err := (pushed{store}).Put(t.Context(), id.Key(), damaged); err == nil {
+		t.Error("the damaged object was stored")
+	}
+	if err := (pushed{store}).Put(t.Context(), id.Key(), object.Parts...); err != nil {
+		t.Error(err)
+	}
+}
+
 // A leader without the shared store forgets objects that its roots and backups need.
 func TestMirrorCannotDeleteFromASharedStore(t *testing.T) {
 	_, store := openClaimed(t)

@@ -1,6 +1,7 @@
 package moving
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -347,6 +348,21 @@ func (b *Store) removeDeletedBackups(ctx context.Context) error {
 	return nil
 }
 
+// loadRecord reads a record of the former store twice. The catalog cannot verify records, and a damaged response would
+// become the only copy.
+func (b *Store) loadRecord(ctx context.Context, object objstore.Object) ([]byte, error) {
+	content, again := make([]byte, object.Size), make([]byte, object.Size)
+	for _, dst := range [][]byte{content, again} {
+		if _, err := b.options.Former.Get(objstore.ReadOnce(ctx), object.Key, dst, 0); err != nil {
+			return nil, err
+		}
+	}
+	if !bytes.Equal(content, again) {
+		return nil, fmt.Errorf("get %s: %w: two reads differ", object.Key, objstore.ErrUnavailable)
+	}
+	return content, nil
+}
+
 // bring copies a record, unless the present store has a newer one or its backup is deleted. It takes
 // the copy back if the record was deleted meanwhile.
 func (b *Store) bring(ctx context.Context, object objstore.Object) error {
@@ -356,8 +372,7 @@ func (b *Store) bring(ctx context.Context, object objstore.Object) error {
 	if deleted, err := b.options.Deleted(ctx, object.Key); deleted || err != nil {
 		return err
 	}
-	content := make([]byte, object.Size)
-	_, err := b.options.Former.Get(ctx, object.Key, content, 0)
+	content, err := b.loadRecord(ctx, object)
 	if err == nil {
 		err = b.options.Present.Put(ctx, object.Key, content)
 	}

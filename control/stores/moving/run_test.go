@@ -234,6 +234,34 @@ func TestADamagedCopyDoesNotHoldUpAMove(t *testing.T) {
 	})
 }
 
+// flipsOnce is a store whose first response is damaged.
+type flipsOnce struct {
+	objstore.Store
+	flipped *atomic.Bool
+}
+
+func (s flipsOnce) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	n, err := s.Store.Get(ctx, key, dst, offset)
+	if n > 0 && !s.flipped.Swap(true) {
+		dst[0] ^= 1
+	}
+	return n, err
+}
+
+func TestADamagedResponseDoesNotBecomeTheBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const part = "backups/monday/g1.json"
+		o := options(t, faultfs.New())
+		put(t, o.Former, part)
+		o.Former, o.Along = flipsOnce{o.Former, new(atomic.Bool)}, []string{"backups/"}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if over, err := moving.New(o).Run(ctx, state{}), missing(o.Present, part); !over || err != nil {
+			t.Errorf("over: %v, the backup: %v", over, err)
+		}
+	})
+}
+
 // TestDeletionFromBefore turns a move round. A deletion of the process before arrives late.
 func TestDeletionFromBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
