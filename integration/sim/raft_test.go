@@ -136,6 +136,9 @@ func (w *raftWatch) replaced(s *Server) {
 func (w *raftWatch) ended(s *Server, files *faultfs.FS) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	for _, v := range w.voters[s] {
+		v.file = "" // a vote that was not synced may be lost, so a later sync says nothing about it
+	}
 	if len(w.voters[s]) == 0 || s.rotten.Load() {
 		return
 	}
@@ -156,7 +159,7 @@ func (w *raftWatch) ended(s *Server, files *faultfs.FS) {
 		if found.term < v.synced.term || found.candidate != "" && !v.cast[found] {
 			w.cluster.Fail(fmt.Errorf("%s is left with the vote %v in group %d, which it never cast or which is older than %v", s, found, group, v.synced))
 		}
-		v.term, v.file = found.term, ""
+		v.term = found.term
 		w.cluster.Count(watchedVotes, 1)
 	}
 }
