@@ -278,8 +278,8 @@ func (p *planner) nodeLoads() []load {
 	return loads
 }
 
-// shares returns, for each node, the fraction of all groups that the node should hold. The zones argument has each
-// node's zone number. The fractions add up to the number of replicas per group.
+// shares returns, for each node, the fraction of all groups of which the node should hold a replica. The fractions add
+// up to the number of replicas per group, not to 1. The zones argument has each node's zone number.
 //
 // A group's replicas are spread evenly over the zones first, and only then over the nodes. So the fractions are equal
 // unless the zones differ too much in size.

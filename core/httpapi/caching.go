@@ -128,8 +128,8 @@ func (c cursors) next(client, position uint64) uint64 {
 	return client
 }
 
-// isStop reports whether cursors.next may choose this cursor for clients at a position. It is true for a pseudo-random
-// quarter of all cursors.
+// isStop reports whether cursors.next may stop its search at this Stream-Cursor value. Only a pseudo-random quarter of
+// the values qualify at each stream position, so that clients with different cursors soon get the same one.
 func isStop(cursor, position uint64) bool {
 	return rand.NewPCG(position, cursor).Uint64()%4 == 0
 }

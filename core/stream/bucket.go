@@ -38,9 +38,9 @@ const (
 // epoch, so a delayed command cannot reopen a deleted bucket.
 const Gates = "gate/"
 
-// BuiltInConfigured is the key of a metadata entry that is written to each group before the built-in bucket is given
-// settings. Despite its key, the entry is not a creation fence; the built-in bucket has none. The key starts with Gates
-// only so that a split copies the entry to the child group (see inEachGroup).
+// BuiltInConfigured is the key of a metadata entry which says that the built-in bucket may have settings. It is written
+// to each group before the first setting, so a group without it can create streams without asking group 0. The entry is
+// not a creation fence. Its key starts with Gates only so that a split copies it to the child group (see inEachGroup).
 const BuiltInConfigured = Gates + DefaultBucket
 
 // fence returns the epoch of a bucket's creation fence, and whether the fence is open.

@@ -111,7 +111,7 @@ func (d *Decoder) digest() *Digest {
 	return s
 }
 
-// fill reads as many bytes as fit into dst.
+// fill reads exactly len(dst) bytes. If fewer are left, it reads nothing and fails the decoder.
 func (d *Decoder) fill(dst []byte) {
 	if len(dst) > len(d.buf) {
 		d.Fail()

@@ -98,8 +98,9 @@ func (s *state) at(position uint64) Offset {
 
 func (s *state) present() uint64 { return s.history.present(s.id) }
 
-// renew makes the offsets of all bytes after the given position carry a new incarnation. That includes bytes that are
-// appended later. The position must be at least that of any earlier call for this stream.
+// renew changes the incarnation in the offsets after the given position, as a restore does so that no offset is reused.
+// This also applies to bytes that are appended later. The position must be at least that of any earlier call for this
+// stream.
 func (s *state) renew(position, incarnation uint64) {
 	before := s.history
 	if before != nil && before.To == MaxOffset { // an earlier restore or migration has set the incarnation of future bytes

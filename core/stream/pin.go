@@ -40,9 +40,9 @@ func (m *Machine) Pin(id uint64) {
 	h.readers++
 }
 
-// pinCopy extends a fork's pin to dst, the fork's private copy of its inherited bytes. Responses that are reading the
-// fork may need those bytes too. The copy stays pinned for as long as the fork is. pinCopy does nothing if the fork is
-// not pinned. Call it before trimming or removing the copy.
+// pinCopy keeps dst readable for as long as the fork is pinned by a read (see Pin). dst is the fork's private copy of
+// its inherited bytes, which such a read may need too. pinCopy does nothing if the fork is not pinned. Call it before
+// trimming or removing the copy.
 func (m *Machine) pinCopy(fork, dst *state) {
 	if h := m.local.pins[fork.id]; h != nil && h.copyID == 0 {
 		h.copyID = dst.id

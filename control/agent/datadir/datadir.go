@@ -30,8 +30,8 @@ const (
 const maxJournal = 64 << 10
 
 // reserved reports whether a directory entry stays in place when the contents are replaced, because it belongs to the
-// volume or to this package rather than to the node's state. The cache stays too, because a node empties it at every
-// start.
+// volume or to this package rather than to the node's state. The cache may stay too: its old contents are harmless,
+// because a node empties it at every start.
 func reserved(name string) bool {
 	return slices.Contains([]string{previousDir, scratchDir, journalFile, journalFile + ".tmp", lockFile, "cache", "lost+found"}, name)
 }

@@ -22,8 +22,8 @@ func Of(key string, groups uint32) uint32 {
 	return uint32(xxhash.Sum64String(key) % uint64(Count(groups)))
 }
 
-// Home returns the key to pass to Of for metadata entries, given their home: the string that decides which entries stay
-// in one group (see stream.HomeOf). The result never equals the key of a stream.
+// Home converts a home to a key for Of. A home is a string that metadata entries share in order to stay in one group
+// (see stream.HomeOf). The result never equals the key of a stream.
 func Home(home string) string { return "\x00record/" + home }
 
 // Share is the set of slots that a group owns: all slots of one initial group, or one of several equal parts of them.
