@@ -44,7 +44,8 @@ func (a *Agent) act(ctx context.Context, v View, s Step) error {
 	return nil
 }
 
-// identify creates identity.json. If several agents race, one wins, and the others return nil.
+// identify creates identity.json, which chooses this node's data directory to bootstrap the cluster. If several agents
+// race to create it, one wins, and the others return nil.
 func (a *Agent) identify(ctx context.Context, v View) error {
 	if err := a.objects.write(ctx, identityKey, "", newIdentity(a.Node, v.Directory)); !isConflict(err) {
 		return err
@@ -52,8 +53,8 @@ func (a *Agent) identify(ctx context.Context, v View) error {
 	return nil
 }
 
-// newIdentity returns the identity of the cluster that a data directory belongs to or, if it belongs to none, of the
-// cluster that it would bootstrap.
+// newIdentity returns the Identity (the content of identity.json) for a node's data directory. If the directory belongs
+// to no cluster yet, the cluster id is the one that a cluster bootstrapped by this node alone would get.
 func newIdentity(node string, d Directory) Identity {
 	id := Identity{Node: node, Disk: d.Disk, Cluster: d.Cluster}
 	if id.Cluster == "" {
@@ -62,9 +63,11 @@ func newIdentity(node string, d Directory) Identity {
 	return id
 }
 
-// install installs the desired release and restarts the process at once, without first moving its leaderships away. A
-// member that serves requests is normally restarted by the roll method instead. If a rollout plan is left over from an
-// earlier data directory, install deletes it.
+// install installs the desired binary and settings, and restarts the process at once. Unlike the roll method, which is
+// the normal way to restart a serving member, it does not move the node's leaderships away first.
+//
+// It also deletes an unfinished rollout plan if the data directory is in no cluster. Such a plan is left over from an
+// earlier data directory.
 func (a *Agent) install(ctx context.Context, v View) error {
 	want := v.release()
 	if v.Rolling && v.Directory.Cluster == "" {
@@ -141,7 +144,8 @@ func (a *Agent) roll(ctx context.Context, v View) error {
 	return a.updateState(func(s *state) { s.Running = s.Installed })
 }
 
-// beginRollout installs the files for the next process, and saves a plan that stops the current one.
+// beginRollout prepares the restart of this node. It installs the desired binary and settings, which the next process
+// will use. It then saves a rollout plan for restarting the running process.
 func (a *Agent) beginRollout(v View, file *rollout.File) (rollout.Plan, error) {
 	self := a.self()
 	self.Boot = v.Status.Boot

@@ -152,8 +152,8 @@ func (a *Agent) step(ctx context.Context) (Step, error) {
 	return s, nil
 }
 
-// startIfDown starts a member's process if it is down. The agent calls it when the observe method fails, for example
-// because the object store cannot be read.
+// startIfDown starts the node's process if it is down and the node already belongs to a cluster. It is the fallback for
+// when the agent cannot observe the cluster, for example because the object store cannot be read.
 func (a *Agent) startIfDown(ctx context.Context) error {
 	if j, err := a.journal(); err != nil || j.Stage != "" || a.halted != "" {
 		return err
@@ -168,8 +168,8 @@ func (a *Agent) startIfDown(ctx context.Context) error {
 	return a.Service.Start(ctx)
 }
 
-// logDecision logs each new decision once. It raises the alarm if the step asks for one, or has been pending for
-// longer than AlarmAfter.
+// logDecision logs the step that the agent has decided on, unless it is the same as last time. It also raises the alarm
+// for the operator if s.Alarm is set, or if the same step has been pending for longer than AlarmAfter.
 func (a *Agent) logDecision(s Step) {
 	now := time.Now()
 	said := string(s.Do) + s.Peer + s.Why

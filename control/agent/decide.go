@@ -64,9 +64,11 @@ func misplaced(v View) *Step {
 	return nil
 }
 
-// join returns the next step for a data directory that is not in the cluster yet. The directory either bootstraps the
-// cluster, or waits until the member list has an entry for this node. That entry must have this directory's id, or no
-// directory id yet. The result is nil once there is nothing more to do or wait for.
+// join returns the next step for a node whose data directory is not in the cluster yet, or nil if there is nothing more
+// to do or wait for.
+//
+// If identity.json chooses this directory, the node bootstraps the cluster. Otherwise it waits until another agent has
+// added it to the member list. The node's entry there must not have the id of a different data directory.
 func join(v View) *Step {
 	switch d := v.Directory; {
 	case d.Disk == "":
@@ -94,8 +96,8 @@ func join(v View) *Step {
 	return nil
 }
 
-// release returns the next step towards running the desired binary and settings. A member must hold the restart
-// lease to change them.
+// release returns the next step towards running the desired binary and settings, or nil if there is none to take now. A
+// node that is already a member may change its binary or settings only while its agent holds the restart lease.
 func release(v View) *Step {
 	want := v.release()
 	current := v.Installed == want && v.Running == want

@@ -64,8 +64,8 @@ const (
 	Serving
 )
 
-// managesMembers reports whether this node's agent is responsible for membership changes. That is the agent of the
-// first reachable member that is active or draining.
+// managesMembers reports whether this agent is the one that adds, replaces and removes members. The job falls to the
+// agent of the first member in the member list that is both reachable and in the state Active or Draining.
 func (v View) managesMembers() bool {
 	for _, m := range v.Status.Members {
 		if m.Reachable && (m.State == membership.Active || m.State == membership.Draining) {
@@ -86,12 +86,13 @@ func (v View) peerWithData() string {
 // foreign reports whether a machine's directory belongs to a cluster other than the current one.
 func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v.Identity.Cluster }
 
-// entry returns this node's entry in the member list. It uses the newest list in the reports of the current cluster's
-// machines. Reports from former clusters are ignored, although their lists may have higher versions.
+// entry returns this node's entry in the member list. Each agent publishes the member list that its node knows in its
+// report (Machine), and entry uses the newest of these lists. It ignores reports from former clusters, even if their
+// lists have higher versions.
 //
-// Agents of earlier releases put no cluster id in their reports. To tell whether such a report is from the current
-// cluster, entry first finds the newest list among the reports with the current cluster's id (named). A report without
-// an id is used if that list contains the report's data directory, or if there is no such list.
+// Agents of earlier releases put no cluster id in their reports. To find out which cluster such a report is from, entry
+// takes the newest list from the reports that do have the current cluster's id (the variable named). The report counts
+// as the current cluster's if that list contains its data directory, or if there is no such list.
 func (v View) entry() (entry MemberEntry, known bool) {
 	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
 	newest := v.newestList(func(id string, m Machine) bool {
@@ -110,9 +111,9 @@ func (v View) newestList(counts func(id string, m Machine) bool) (newest Machine
 	return newest
 }
 
-// release returns the binary and settings that the node should run. A member switches to a new binary only when all
-// nodes have downloaded it, so that a rollout does not stall halfway. A node that has nothing installed, or is in no
-// cluster yet, does not wait for the others.
+// release returns the binary and settings that the node should run now. A member keeps its installed binary until all
+// nodes have downloaded the new one, so that a rollout does not stall halfway. A new node (one that has nothing
+// installed, or is in no cluster yet) takes the new binary without waiting for the others.
 func (v View) release() Release {
 	r := Release{Program: v.Installed.Program, Settings: v.Settings.sum()}
 	alone := v.Installed == Release{} || v.Directory.Cluster == ""
@@ -182,9 +183,10 @@ func (a *Agent) observe(ctx context.Context) (v View, err error) {
 // storeTimeout bounds the check of the object store for cold objects.
 const storeTimeout = 15 * time.Second
 
-// storeUse returns what a former cluster has left in the object store. An unreadable store counts as unused, so that a
-// cluster can start during a store outage. This is safe because each node also checks who owns the store, and refuses
-// another cluster's store.
+// storeUse reports whether a former cluster has claimed the object store or left data in it.
+//
+// If the store cannot be read, storeUse returns StoreUnused, so that a cluster can start during a store outage. A wrong
+// guess is safe: each node also checks who owns the store, and refuses another cluster's store.
 func (a *Agent) storeUse(ctx context.Context, s Settings) StoreUse {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -300,7 +302,8 @@ func (a *Agent) exchangeReports(ctx context.Context, v *View) error {
 	return nil
 }
 
-// publish writes this machine's report if it differs from the previous one.
+// publish writes this machine's report (m) to the object store, where the other agents read it. It skips the write if
+// the report is unchanged.
 func (a *Agent) publish(ctx context.Context, version objstore.Version, previous, m Machine) (Machine, error) {
 	if m.Disk == "" || reflect.DeepEqual(m, previous) {
 		return m, nil

@@ -12,8 +12,8 @@ import (
 // changeMembers returns the next step that adds, replaces or removes a member, or nil if none can be made now. Any
 // change requires a leader in every group. Replacements and removals happen one at a time.
 //
-// Only one agent makes these changes (see managesMembers). If two agents both believe that they are responsible, the
-// member list rejects the conflicting change.
+// Only one agent makes these changes (see managesMembers). Two agents may briefly both believe that they are that
+// agent. This is safe, because the cluster rejects a conflicting change of the member list.
 func changeMembers(v View) *Step {
 	if s := nextMemberStep(v); s != nil && s.Do != Wait {
 		return s
@@ -80,9 +80,12 @@ func (v View) memberStep(id string) *Step {
 	return s
 }
 
-// leaving returns a Remove step if the member should leave the cluster, and nil otherwise. A member should leave if
-// cluster.json marks it as leaving, or if it is both absent from cluster.json and unreachable. An absent member that is
-// reachable stays, and its own agent raises an alarm.
+// leaving returns a Remove step if the member should leave the cluster, and nil otherwise. A member should leave in two
+// cases:
+//   - cluster.json marks it as leaving;
+//   - cluster.json does not list it, and it is unreachable.
+//
+// A reachable member that cluster.json does not list is not removed. Its own agent raises an alarm instead.
 func (v View) leaving(id string) *Step {
 	node, named := v.Wanted.Nodes[id]
 	m, there := v.Status.Member(id)
@@ -97,8 +100,9 @@ func (v View) leaving(id string) *Step {
 	return nil
 }
 
-// missing returns the step for a machine whose data directory is not in the member list: add the node, or replace
-// the disk of the member with the same name.
+// missing handles a node whose data directory is not in the member list. If the node is not a member, the step adds it.
+// If a member has the same node id but another data directory, the step replaces that member, but only once that member
+// is unreachable. The result is nil if there is nothing to do.
 func (v View) missing(id string) *Step {
 	machine := v.Machines[id]
 	m, member := v.Status.Member(id)

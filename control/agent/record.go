@@ -11,9 +11,9 @@ import (
 	"ursula/core/objstore"
 )
 
-// recordKey is the object key of the Record. A recovery stores the new cluster's identity in this object rather than in
-// identity.json. The reason is that the machines' IAM role may write under nodes/, but may neither replace nor delete
-// identity.json.
+// recordKey is the object key of the Record, which describes recoveries. A recovery stores the new cluster's identity
+// in this object, because it cannot update identity.json: the machines' IAM role may write under nodes/, but may
+// neither replace nor delete that file.
 const recordKey = "nodes/recovery/state.json"
 
 // maxReplaced is how many former clusters the record remembers.
@@ -21,13 +21,14 @@ const maxReplaced = 100
 
 // Record is the content of nodes/recovery/state.json: the last recovery, and the one under way.
 type Record struct {
-	// Identity is the identity of the recovered cluster. Overrides is the cluster id that identity.json held at the
-	// time of the recovery. As long as that file still holds this id, agents use Identity in place of the file.
+	// Identity is the identity of the cluster that the last recovery created. A recovery cannot rewrite identity.json,
+	// so it saves the old cluster id from that file in Overrides. As long as identity.json contains that id, agents
+	// ignore the file and use Identity.
 	Identity  Identity `json:"identity,omitzero"`
 	Overrides string   `json:"overrides,omitempty"`
 	Source    string   `json:"source,omitempty"` // what the cluster was recovered from
-	// Replaced lists former clusters, oldest first. An agent sets its data directory aside if it belongs to one of
-	// them.
+	// Replaced lists the ids of the clusters that recoveries have replaced, oldest first. If a node's data directory
+	// belongs to one of these clusters, its agent moves the directory's contents into a subdirectory and starts afresh.
 	Replaced []string `json:"replaced,omitempty"`
 	Pending  Attempt  `json:"pending,omitzero"`
 }
@@ -36,15 +37,18 @@ type Record struct {
 type Attempt struct {
 	ID   string `json:"id"` // random
 	Node string `json:"node"`
-	// Store is the result of Builder.StoreIdentity from before the recovery changed the object store. A different
-	// result later shows that the store has changed. Retired is the location to which the old cluster's objects are
-	// moved. An attempt that repeats or takes over an earlier one keeps both values.
+	// Store and Retired show whether the recovery has changed the object store. Once it has, the recovery cannot be
+	// undone. Store is what Builder.StoreIdentity returned before any change, for comparison with its later results.
+	// Retired is the location to which the old cluster's objects were moved, or "" if they were not moved.
+	//
+	// An attempt that repeats or takes over an earlier attempt keeps both values.
 	Store   string `json:"store,omitempty"`
 	Retired string `json:"retired,omitempty"`
 }
 
-// identity returns the current cluster's identity, given the content of identity.json (file). That is r.Identity if a
-// recovery has overridden this content, and the file's content otherwise.
+// identity returns the current cluster's identity. The file argument is the content of identity.json, which is normally
+// the answer. But a recovery cannot rewrite that file. So if the file still has the cluster id that it had at the last
+// recovery (r.Overrides), the answer is r.Identity.
 func (r Record) identity(file Identity) Identity {
 	if file != (Identity{}) && file.Cluster == r.Overrides {
 		return r.Identity
@@ -55,8 +59,8 @@ func (r Record) identity(file Identity) Identity {
 // replaces reports whether a recovery has replaced the cluster with this id by a new cluster.
 func (r Record) replaces(cluster string) bool { return slices.Contains(r.Replaced, cluster) }
 
-// replace adds the given cluster ids to r.Replaced, the list of clusters that a recovery has replaced. It skips the
-// recovered cluster itself, and keeps only the newest maxReplaced ids.
+// replace records that a recovery has replaced the given clusters, by adding their ids to r.Replaced. It never adds the
+// id of the new cluster (r.Identity.Cluster). Only the newest maxReplaced ids are kept.
 func (r *Record) replace(clusters ...string) {
 	for _, cluster := range clusters {
 		if cluster != "" && cluster != r.Identity.Cluster && !r.replaces(cluster) {
@@ -111,7 +115,8 @@ func machineKey(node string) string { return "nodes/" + node + ".json" }
 // maxObject is the size in bytes of the largest object that is read.
 const maxObject = 1 << 20
 
-// Identity is the content of identity.json: the data directory that bootstraps the cluster.
+// Identity is the content of identity.json, an object that all agents share. It records the cluster's id, and the node
+// and data directory that were chosen to bootstrap the cluster.
 type Identity struct {
 	Node    string `json:"node"`
 	Disk    string `json:"disk"`

@@ -44,13 +44,15 @@ type Recovery struct {
 const (
 	// commandLock is the lock file, in the agent's directory, that a running Recovery holds.
 	commandLock = "recover.lock"
-	// agentTimeout limits how long a recovery waits for an agent to act. An idle agent notices a change only at its
-	// next poll, so waits that depend on a poll get Options.Interval in addition.
+	// agentTimeout limits how long a recovery waits for an agent to act. If the agent must first notice a change, the
+	// recovery waits Options.Interval longer, because an idle agent polls only that often.
 	agentTimeout = 3 * time.Minute
-	// gracePolls limits how long a recovery waits for nodes that the operator has given up (Request.Without) to stop.
-	// Such a node may still be running. The limit is gracePolls times Options.Busy.
+	// gracePolls sets how long a recovery waits for a node to stop although the operator has declared that node lost
+	// (Request.Without). The node may in fact still be running. The recovery waits for up to gracePolls polling
+	// intervals (Options.Busy), and then continues.
 	gracePolls = 6
-	// undoTimeout bounds the cleanup after a failure, which also runs after an interrupt.
+	// undoTimeout limits the time for undoing a failed recovery. The undo has its own timeout because it must also run
+	// when the recovery's context was canceled, for example by Ctrl-C.
 	undoTimeout = 30 * time.Second
 )
 
@@ -134,7 +136,8 @@ func (r *Recovery) exclusively(ctx context.Context, do func() error) error {
 	return do()
 }
 
-// replace resumes a recovery whose new directory is complete, and otherwise starts from the beginning.
+// replace performs the recovery up to the point at which the new data directory is in place. If an interrupted recovery
+// has already built the new directory, replace only does the remaining steps. Otherwise it starts from the beginning.
 func (r *Recovery) replace(ctx context.Context, request Request) error {
 	j, err := r.Data.Journal()
 	if err != nil {
@@ -268,8 +271,8 @@ func (r *Recovery) build(ctx context.Context, v View, request Request, j datadir
 	return r.Builder.Build(ctx, v.Settings, request, own, r.Data.Scratch(), retiring)
 }
 
-// awaitHalt stops this node. It then waits until the agents of the other nodes with data report that they have stopped
-// their nodes.
+// awaitHalt stops this node, and then waits until the other nodes that hold data have stopped too. Each of those nodes
+// is stopped by its own agent, which confirms this in its report (Machine.Halted).
 func (r *Recovery) awaitHalt(ctx context.Context, v View, request Request, attempt string) error {
 	if err := r.Stop(ctx); err != nil {
 		return err
@@ -289,7 +292,8 @@ func (r *Recovery) awaitHalt(ctx context.Context, v View, request Request, attem
 	return ctx.Err()
 }
 
-// undo puts the old directory back, and lets the nodes start again.
+// undo cancels a recovery. It moves the old contents of the data directory back, and clears the pending attempt in the
+// shared record, so that the agents start their nodes again.
 func (r *Recovery) undo(ctx context.Context, j datadir.Journal) error {
 	if j.Stage != "" {
 		if err := r.Data.Undo(j); err != nil {
@@ -333,7 +337,8 @@ func (r *Recovery) finish(ctx context.Context, j datadir.Journal) error {
 // it takes precedence over identity.json. The same write ends the pending recovery attempt.
 func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 	next, o := newIdentity(r.Node, Directory{Disk: j.Disk}), r.objects()
-	// Report the new directory as holding data, so that a later recovery on another machine does not overlook it.
+	// Update this machine's report to say that its new data directory holds data. A later recovery on another machine
+	// reads these reports to find the data that it must not overlook.
 	version, err := o.read(ctx, machineKey(r.Node), new(Machine))
 	if err == nil {
 		err = o.write(ctx, machineKey(r.Node), version, Machine{Disk: j.Disk, HasData: true})

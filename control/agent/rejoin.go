@@ -55,9 +55,10 @@ func recovering(v View) *Step {
 	return nil
 }
 
-// mayBootstrap reports whether this node might be about to create a new, empty cluster. Its data directory must have an
-// id, but no streams and no cluster. In addition, either v.Identity chooses this directory for the bootstrap, or
-// nothing has been chosen yet and no other node has data.
+// mayBootstrap reports whether this node might be about to create a new, empty cluster. Both of these must hold:
+//   - its data directory has an id, but has held no streams and belongs to no cluster;
+//   - identity.json chooses this directory for the bootstrap. If that file does not exist yet, it suffices that no
+//     other node has data.
 func (v View) mayBootstrap() bool {
 	d := v.Directory
 	if d.Disk == "" || d.HasData || d.Cluster != "" {
@@ -66,9 +67,11 @@ func (v View) mayBootstrap() bool {
 	return v.Identity.Disk == d.Disk || v.Identity == Identity{} && v.peerWithData() == ""
 }
 
-// occupied handles an object store that a former cluster has claimed, when this node is about to bootstrap an empty
-// cluster on it. The new nodes would refuse such a store. If the store has data, occupied raises an alarm. Otherwise
-// the node that bootstraps gets a Vacate step, which moves the former cluster's objects aside.
+// occupied keeps this node from bootstrapping a new cluster on an object store that a former cluster has claimed. The
+// new cluster's nodes would refuse such a store.
+//
+// If the former cluster has left data there, occupied raises an alarm. If it has left none, the node that was chosen to
+// bootstrap gets a Vacate step, which moves the former cluster's objects aside.
 func occupied(v View) *Step {
 	switch {
 	case !v.mayBootstrap():
@@ -90,7 +93,8 @@ func (a *Agent) halt(ctx context.Context, v View) error {
 	return nil
 }
 
-// retire sets the data directory aside. The node then joins like a new machine.
+// retire stops the node and moves the contents of its data directory into a subdirectory. It is used after a recovery
+// has replaced the node's cluster. With an empty directory, the node then joins the new cluster like a new machine.
 func (a *Agent) retire(ctx context.Context, v View) (err error) {
 	if err := a.Stop(ctx); err != nil {
 		return err
@@ -128,7 +132,8 @@ func (o *Options) journal() (datadir.Journal, error) {
 	return o.Data.Journal()
 }
 
-// dropPlan deletes the rollout plan, which applied to the former data directory.
+// dropPlan deletes this node's rollout plan. Call it when the contents of the data directory are replaced, because the
+// plan was made for the node's former cluster.
 func (o *Options) dropPlan() error {
 	if err := o.FS.Remove(path.Join(o.State, planFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -142,10 +147,12 @@ func (o *Options) dropPlan() error {
 
 var errTakenOver = errors.New("another machine has taken the recovery over, or canceled it: run the command with --cancel here")
 
-// recordStore saves the result of Builder.StoreIdentity in the pending recovery attempt, so that the reversible method
-// can tell later whether the object store has changed. A value saved by an earlier attempt is kept.
+// recordStore notes the state of the object store before the recovery changes it. It saves the result of
+// Builder.StoreIdentity in the pending Attempt, unless an earlier attempt has already saved one. The reversible method
+// later compares against that value to decide whether the recovery can be undone.
 //
-// It returns the onRetire callback for Builder.Build. That callback saves where the old cluster's objects are moved.
+// The returned function is the onRetire callback for Builder.Build. It saves the location to which Build moves the old
+// cluster's objects.
 func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journal) (retiring func(to string) error, err error) {
 	store, err := r.Builder.StoreIdentity(ctx, s)
 	if err != nil {
@@ -176,8 +183,9 @@ func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journa
 	return retiring, update(func(a *Attempt) { a.Store = cmp.Or(a.Store, store) })
 }
 
-// owns reports whether this machine is responsible for the pending recovery attempt. It is if the local journal (j) has
-// the attempt's id, or if this node started the attempt. The undo method cancels only such an attempt.
+// owns reports whether the pending recovery attempt belongs to this machine. It does if this node started the attempt,
+// or if the progress file in the local data directory (j) has the attempt's id. The undo method cancels an attempt only
+// if it belongs to this machine.
 func (r *Recovery) owns(j datadir.Journal, pending Attempt) bool {
 	return pending.ID == j.Attempt || pending.Node == r.Node
 }
@@ -207,7 +215,8 @@ func (r *Recovery) reversible(ctx context.Context, j datadir.Journal) error {
 	return err
 }
 
-// retiredError returns an error that tells the operator how to proceed after the old cluster's objects were moved.
+// retiredError returns the error for a recovery that cannot be undone, because it has moved the old cluster's objects
+// to a.Retired. The message tells the operator how to proceed.
 func (a Attempt) retiredError() error {
 	return fmt.Errorf("the objects of the old cluster were moved to %s: repeat the recovery with its --empty or --from, "+
 		"or bring the old data back with: ursula agent recover --from %[1]s --force", a.Retired)

@@ -29,9 +29,12 @@ type Copy struct {
 	Written    time.Time // when its Raft journal was last modified; zero if that is unknown
 }
 
-// copies returns the part of the confirmation prompt that lists the copied data directories (Request.Also). It warns
-// that the operator must make sure that each copy is current. The program cannot check that: an outdated copy has the
-// same data directory id, and the agents' reports contain no log positions to compare with.
+// copies returns the part of a recovery's confirmation prompt that lists the data directories copied from other nodes
+// (Request.Also).
+//
+// The text warns the operator to make sure that each copy is current, because the program cannot check that. An
+// outdated copy has the same data directory id as a current one, and the agents do not publish log positions that could
+// be compared.
 func (r Request) copies() string {
 	if len(r.Also) == 0 {
 		return ""
@@ -69,7 +72,7 @@ func (r Request) Source() string {
 // errRecovered means that the request has already been executed.
 var errRecovered = errors.New("already recovered")
 
-// check returns an error if the request must not be executed. It is pure.
+// check returns an error if the recovery request must not be executed. It decides from the view alone, without I/O.
 func (r Request) check(v View) error {
 	if _, named := v.Wanted.Nodes[v.Node]; !named || v.Wanted.Nodes[v.Node].Leaving {
 		return fmt.Errorf("cluster.json does not name node %s, or has it leave: run the command on another machine", v.Node)
@@ -106,8 +109,9 @@ func (r Request) check(v View) error {
 	return nil
 }
 
-// mayTakeOver returns an error if another node has a recovery under way, unless the request declares that node lost
-// (Request.Without). Two machines must not recover at once, because each would fence the other.
+// mayTakeOver returns an error if the given node must not start a recovery, because another node has one under way. Two
+// machines must not recover at once, because each would fence the other. To take over anyway, the operator declares the
+// other node lost (Request.Without).
 func (r Request) mayTakeOver(node string, pending Attempt) error {
 	if pending.ID == "" || pending.Node == node || slices.Contains(r.Without, pending.Node) {
 		return nil
@@ -115,8 +119,9 @@ func (r Request) mayTakeOver(node string, pending Attempt) error {
 	return fmt.Errorf("node %s is recovering the cluster: continue there, or add --without %[1]s if that machine is lost", pending.Node)
 }
 
-// checkSurvivors returns an error if the request would ignore another node's disk, which may have newer appends,
-// without explicitly abandoning it.
+// checkSurvivors keeps a recovery from silently losing data. It returns an error if another node's disk holds data that
+// the recovery would not read, since that disk may have newer appends. The operator must either supply a copy of that
+// disk (Request.Also) or declare it lost (Request.Without).
 func (r Request) checkSurvivors(v View) error {
 	others := r.awaited(v)
 	switch {
@@ -136,8 +141,9 @@ func (r Request) hasOwnData(v View) bool {
 	return v.Directory.HasData && !v.Record.replaces(v.Directory.Cluster) && !slices.Contains(r.Without, v.Node)
 }
 
-// awaited lists the other nodes with data, except those that the request abandons (Request.Without) or has a copy of
-// (Request.Also). A recovery waits for these nodes to stop.
+// awaited returns the nodes that must stop before a recovery can proceed. These are the other nodes that hold data,
+// with two exceptions: nodes that the operator has declared lost (Request.Without), and nodes whose data directory the
+// operator has copied to this machine (Request.Also).
 func (r Request) awaited(v View) []string {
 	return slices.DeleteFunc(v.survivors(), func(id string) bool {
 		return slices.Contains(r.Without, id) || slices.ContainsFunc(r.Also, func(c Copy) bool { return c.Disk == v.Machines[id].Disk })

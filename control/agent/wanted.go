@@ -139,7 +139,9 @@ func (s Settings) validate() error {
 	return nil
 }
 
-// Settings returns the settings of one node. The given machine-specific settings override the cluster's.
+// Settings returns the `ursula serve` settings of one node. It starts with defaults, applies the settings in
+// cluster.json, and then applies the settings of the node's own machine (own). Later values override earlier ones.
+// "node-id" and "peers" cannot be overridden.
 func (w Wanted) Settings(node string, own Settings) Settings {
 	s := Settings{
 		"listen": "0.0.0.0:4437", "admin-listen": "127.0.0.1:4438", "health-listen": "0.0.0.0:4440",

@@ -19,9 +19,9 @@ type balancer struct {
 	stuck   map[imbalance]bool // imbalances that no move or swap reduces
 }
 
-// thresholds decide when moving a replica is worthwhile. The balancer uses high thresholds for its first move, and
-// lower ones for the moves after it (hysteresis). So balancing ends well below the point at which it starts, and the
-// next small change in load moves nothing.
+// thresholds decide when moving a replica is worthwhile. The balancer starts with high thresholds, and lowers them
+// after its first move (hysteresis). So it takes a large imbalance to start balancing, but balancing then continues
+// until the imbalance is clearly smaller. This keeps the next small change in load from starting it again.
 type thresholds struct {
 	deviation float64 // a node is imbalanced if it is off its target by more than this fraction
 	minGain   float64 // required reduction of the squared deviations, relative to the size of the moved load
@@ -52,8 +52,8 @@ func (p *planner) balance() {
 // sets.
 const maxMoving = 256
 
-// movable reports whether all nodes in the group's replica set are reachable and are already voters. Only such groups
-// are moved for balance.
+// movable reports whether the balancer may move a replica of the group. All nodes in the group's replica set must be
+// reachable, and must already be voters.
 func (p *planner) movable(g int) bool {
 	return p.canExchange(g, noIndex) && !slices.ContainsFunc(p.groups[g].nodes, func(n int) bool { return !p.nodes[n].Ready })
 }
@@ -134,11 +134,12 @@ func (b *balancer) shiftLoad(from, to int, why string) bool {
 	return helps
 }
 
-// best chooses the group to move from one node to another. It picks the group with the highest gain: the reduction of
-// the nodes' squared deviations from their targets, divided by the size of the moved load.
+// best chooses the group whose replica is the best one to move from one node to another. If the move is half of a swap,
+// reverseLoad is the load that moves in the opposite direction.
 //
-// The result helps is true if the gain exceeds minGain and the move creates no other imbalance. Groups for which that
-// holds are preferred. If the move is half of a swap, reverseLoad is the load that moves in the opposite direction.
+// Groups are ranked by gain: how much the move reduces the two nodes' squared deviations from their targets, per unit
+// of moved load. A move helps if its gain exceeds minGain and it creates no other imbalance. best returns the helping
+// move with the highest gain. If no move helps, it returns the one with the highest gain, and false.
 func (b *balancer) best(from, to int, reverseLoad amounts) (best int, helps bool) {
 	move := newMoveCost(&b.loads[from], &b.loads[to])
 	returned := move.size(&reverseLoad)
@@ -171,9 +172,11 @@ type amounts [4]float64
 // kinds names the elements of amounts: replicas, bytes, streams, and appends per second.
 var kinds = [...]string{"groups", "bytes", "streams", "appends"}
 
-// minShares returns a lower bound for each kind of load. A node's deviation is normally a fraction of its target. If
-// the target is below this bound, the deviation is a fraction of the bound instead. Small loads, such as fewer than
-// 2,500 streams, vary by more than the tolerance by chance alone, and that should not cause moves.
+// minShares returns, for each kind of load, the smallest divisor for computing a node's deviation from its target. The
+// deviation is (actual - target) / max(target, minShares).
+//
+// This keeps small loads from causing moves. With fewer than 2,500 streams per node, for example, chance alone makes
+// the nodes differ by more than the tolerance.
 func minShares() amounts { return amounts{1, 1 << 30, 2500, 100} }
 
 // load is a node's actual load and its target, which is its fair share of the total.
@@ -191,8 +194,8 @@ func (l *load) add(delta amounts, sign float64) {
 	}
 }
 
-// cost returns the change in the sum of squared deviations if delta is added to the load (sign 1) or removed from it
-// (sign -1).
+// cost returns how much a node's imbalance changes if delta is added to its load (sign 1) or removed from it (sign -1).
+// The imbalance is the sum, over all kinds of load, of the squared deviation from the target.
 func (l *load) cost(delta amounts, sign float64) (cost float64) {
 	for kind := range delta {
 		by := sign * delta[kind] / l.unit(kind)
@@ -201,8 +204,8 @@ func (l *load) cost(delta amounts, sign float64) (cost float64) {
 	return cost
 }
 
-// moveCost holds precomputed coefficients for one pair of nodes. With them, the cost method quickly calculates how
-// moving any group from one of the nodes to the other would affect the balance.
+// moveCost speeds up the search for the best group to move from one node to another. The effect of a move on the nodes'
+// balance is a quadratic function of the moved load. moveCost holds that function's coefficients for one pair of nodes.
 type moveCost struct {
 	linear, square amounts // coefficients of the moved amount and of its square
 	parts          amounts // converts an amount to a fraction of the receiver's target
@@ -237,11 +240,12 @@ func (w *moveCost) size(of *amounts) (size float64) {
 	return math.Sqrt(size)
 }
 
-// fits reports whether the node's load stays acceptable if delta is added (sign 1) or removed (sign -1). For each kind
-// of load, one of these must hold afterwards:
-//   - the deviation from the target is within the tolerance;
-//   - the deviation has not grown;
-//   - the kind is the replica count (kind 0), and the count is less than one replica away from its target.
+// fits reports whether a node's load stays acceptable if delta is added to it (sign 1) or removed from it (sign -1).
+// Each kind of load (replicas, bytes, streams, appends) is checked separately, and must meet one of these conditions
+// afterwards:
+//   - it is within the tolerance of the node's target;
+//   - it is no further from the target than before;
+//   - it is less than one replica from the target. This applies only to the replica count (kind 0).
 func (l *load) fits(delta amounts, sign float64) bool {
 	for kind := range delta {
 		off := math.Abs(l.deviation(kind) + sign*delta[kind]/l.unit(kind))
@@ -278,11 +282,12 @@ func (p *planner) nodeLoads() []load {
 	return loads
 }
 
-// shares returns, for each node, the fraction of all groups of which the node should hold a replica. The fractions add
-// up to the number of replicas per group, not to 1. The zones argument has each node's zone number.
+// shares returns each node's fair share of the replicas, as a fraction of the number of groups. For example, with 3
+// replicas per group on 6 nodes, each node should hold a replica of half of the groups, so its share is 0.5. The zones
+// argument has each node's zone number.
 //
-// A group's replicas are spread evenly over the zones first, and only then over the nodes. So the fractions are equal
-// unless the zones differ too much in size.
+// A group's replicas are spread evenly over the zones first, and only then over the nodes. So if the zones differ much
+// in size, the nodes in small zones get larger shares.
 func shares(zones []int, replicas int) []float64 {
 	var sizes []int
 	for _, zone := range zones {
@@ -302,8 +307,9 @@ func shares(zones []int, replicas int) []float64 {
 // replicasPerZone returns how many replicas of a group each zone holds, on average over all groups. The sizes argument
 // is the number of nodes in each zone.
 //
-// Each group's replicas are spread evenly: every zone gets the same number (base) or one more. A zone with too few
-// nodes for that gets one replica per node. Larger zones get the additional replica for more of the groups.
+// Each group's replicas are spread evenly over the zones: every zone gets base or base+1 of them, but never more than
+// it has nodes. Which zones get base+1 varies from group to group, and larger zones are chosen more often. For example,
+// 3 replicas over two equal zones of three nodes give 1.5 for each zone.
 func replicasPerZone(sizes []int, replicas int) []float64 {
 	base := 0
 	for sum(sizes, func(size int) float64 { return float64(min(size, base+1)) }) <= float64(replicas) && base < replicas {

@@ -9,9 +9,10 @@ type Health struct {
 	StoreError   string     `json:"store_error,omitempty"`  // the latest error, while the store is failing
 	FailingSince time.Time  `json:"failing_since,omitzero"` // start of the current failure
 
-	// Lag is the age in seconds of the oldest change that is not yet in the object store. It covers the groups that
-	// this member leads, and the groups without a leader. Checkpoints count as overdue when Lag exceeds LagLimit.
-	// LagLimit is 0 if checkpoints are off.
+	// Lag is the age in seconds of the oldest change that is not yet in the object store. It takes into account the
+	// groups that this member leads, and the groups without a leader.
+	//
+	// LagLimit is the Lag above which checkpoints count as overdue. It is 0 if checkpoints are off.
 	Lag      int64 `json:"store_lag_seconds"`
 	LagLimit int64 `json:"store_lag_limit_seconds,omitempty"`
 
@@ -54,9 +55,11 @@ type Stored struct {
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
 }
 
-// Avoided reports whether a member should not become a leader because its shared object store is failing or has only
-// just recovered. A member that keeps cold objects on its own disk is never avoided, because as a leader it also writes
-// them to the other members' disks.
+// Avoided reports whether a member should not be made a leader because its access to the shared object store is failing
+// or has only just recovered.
+//
+// The result is false for a member that keeps cold objects on its own disk instead of in a shared store. A failure of
+// that local store matters less, because such a leader also writes the objects to the other members' disks.
 func Avoided(c Cold, h Health) bool {
 	return c.Store != "" && (h.Store == StoreFailing || h.Store == StoreRecovering)
 }
@@ -80,11 +83,11 @@ func (p *movePlanner) handOff() {
 	}
 }
 
-// storeMayWork reports whether it is worth transferring leaderships to members whose access to the object store is
-// unknown. Members that run an earlier release do not report it. A transfer is pointless if the store is down for
-// everyone, so the result is true only in two cases:
+// storeMayWork reports whether the object store might work for members that do not report its state. (Members that run
+// an earlier release do not.) Moving leaderships to such a member is pointless if the store is down for everyone. So
+// the result is true only in two cases:
 //   - some member has verified that the store works;
-//   - at most one member reports on the store, so that a failure may be that member's alone.
+//   - at most one member reports the store's state, so that a failure may affect only that member.
 func (p *movePlanner) storeMayWork() bool {
 	reporting := 0
 	for _, m := range p.Members {
@@ -109,8 +112,9 @@ func (s Status) NeedsStoreCheck() bool {
 	return false
 }
 
-// LockedOut reports whether the member uses a shared object store and has been unable to use it ever since its process
-// started. Cold.Unseen shows this, because it stays above 0 until the store has been writable.
+// LockedOut reports whether the member's access to its shared object store has been failing ever since its process
+// started. Cold.Unseen tells this apart from a later failure: it stays above 0 until the process has been able to write
+// to the store.
 func (m MemberStatus) LockedOut() bool {
 	return m.Cold.Store != "" && m.Cold.Unseen > 0 && m.Health.Store == StoreFailing
 }

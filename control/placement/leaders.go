@@ -60,9 +60,11 @@ func (p *movePlanner) transfer(g Group, to, why string) {
 	p.transfers[g.Leader]++
 }
 
-// balance plans transfers that even out the number of groups per leader. Not every member has every group, so this
-// may take a chain: A transfers one group to B, and B another to C. A chain helps if its last member leads at least
-// two groups fewer than its first. When no such chain exists, the assignment is optimal.
+// balance plans leadership transfers so that all members lead about the same number of groups.
+//
+// A member can lead only groups of which it has a replica, so a direct transfer to the least busy member may be
+// impossible. balance therefore uses chains: A transfers one group to B, and B another to C. A chain helps if its last
+// member leads at least two groups fewer than its first. When no such chain is left, the result is optimal.
 func (p *movePlanner) balance() {
 	b := newBalancer(p)
 	for b.step() {
@@ -124,9 +126,12 @@ func (b *leaderBalancer) step() bool {
 
 func (b *leaderBalancer) leading(i int) int { return b.leads[b.eligible[i]] }
 
-// chain returns the shortest path of leadership transfers from the given member to a member that leads at least two
-// groups fewer, or nil if there is none. Among equally short paths it picks the one to the member with the fewest
-// leaderships.
+// chain searches for leadership transfers that take one leadership off the given member. The result is a list of
+// members, each of which transfers one group to the next. The last member currently leads at least two groups fewer
+// than the first. The result is nil if there is no such list.
+//
+// The search is breadth-first, so the list is as short as possible. Among equally short lists it picks the one whose
+// last member leads the fewest groups.
 func (b *leaderBalancer) chain(first int) []int {
 	before := map[int]int{first: first}
 	for layer := []int{first}; len(layer) > 0; {

@@ -73,7 +73,8 @@ func (p *movePlanner) plan(g Group, k Kind, id, why string) {
 	p.moves = append(p.moves, Move{Group: g.ID, Kind: k, Member: id, Leader: g.Leader, Why: why})
 }
 
-// led returns the groups that can get a move: they have a reachable leader and no planned move yet.
+// led returns the groups for which a move can still be planned: those that have a reachable leader and no planned move
+// yet.
 func (p *movePlanner) led() (groups []Group) {
 	for _, g := range p.Groups {
 		if g.Leader != "" && p.member(g.Leader).Reachable && !p.busy[g.ID] {
@@ -156,10 +157,14 @@ func (p *movePlanner) placed(g Group) bool {
 	return p.Placement.Groups == nil || int(g.ID) < len(p.Placement.Groups)
 }
 
-// changeGroup plans one change of the group's Raft configuration. It tries the kinds of change in an order that never
-// reduces the number of failures that the group tolerates. Of the voters that must go, an unreachable one is removed
-// first, unless it may still help (see mayReturn). A reachable one is removed last, after its replacement has become a
-// voter.
+// changeGroup plans one change of the group's Raft configuration. It takes the first of these that applies:
+//  1. remove an unwanted learner or an unwanted unreachable voter (but see mayReturn);
+//  2. promote a learner that has caught up;
+//  3. add a missing member as a learner;
+//  4. remove an unwanted reachable voter, whose replacement is a voter by now.
+//
+// "Unwanted" means outside the target replica set. This order never reduces the number of failures that the group
+// tolerates.
 func (p *movePlanner) changeGroup(g Group) {
 	for _, step := range []func(Group) bool{p.removeNonVoting, p.promote, p.add, p.removeVoter} {
 		if step(g) {
@@ -168,8 +173,9 @@ func (p *movePlanner) changeGroup(g Group) {
 	}
 }
 
-// removeNonVoting plans to remove a learner or an unreachable voter that is outside the group's target replica set.
-// Neither of them helps to reach a quorum at the moment.
+// removeNonVoting plans to remove a member that is outside the group's target replica set, and is either a learner or
+// an unreachable voter. Such a member does not help to reach a quorum at the moment, so it can go before other changes
+// are made.
 func (p *movePlanner) removeNonVoting(g Group) bool {
 	for _, id := range slices.Concat(g.Voters, g.Learners) {
 		m := p.member(id)
@@ -182,9 +188,11 @@ func (p *movePlanner) removeNonVoting(g Group) bool {
 	return false
 }
 
-// mayReturn reports whether an unreachable voter is worth keeping until its replacement is a voter. It may only be
-// restarting, and removing one of an odd number of voters does not shrink the quorum. Without it, two voters would be
-// left of three, and the loss of either disk would stop the group for good.
+// mayReturn reports whether an unreachable voter should stay in the group until its replacement has become a voter. The
+// member may only be restarting.
+//
+// With an odd number of voters, removing it early gains nothing, because the quorum stays the same: two of three, or
+// two of two. It also adds a risk: with two voters left, the loss of either disk would stop the group for good.
 func (p *movePlanner) mayReturn(g Group, m Member) bool {
 	return g.votes(m.ID) && m.stays() && len(g.Voters)%2 == 1 && p.lacksVoter(g)
 }
@@ -209,9 +217,11 @@ func (p *movePlanner) promote(g Group) bool {
 	return false
 }
 
-// waitsForJoiner reports whether the learner's promotion must wait because one of the group's voters is still joining
-// the cluster. A leader that writes a cold object does not wait for joining members to store their copies. So two
-// joining voters could form a majority that lacks the newest objects.
+// waitsForJoiner reports whether a learner's promotion must wait, because one of the group's voters is still in the
+// member state Joining.
+//
+// A group should not have two joining voters. When a leader copies a new cold object to the other members, it does not
+// wait for the joining ones. So two joining voters could form a majority that lacks the newest objects.
 //
 // A learner waits only for reachable voters with a lower id, so that two members never wait for each other.
 func (p *movePlanner) waitsForJoiner(g Group, learner Member) bool {
@@ -220,8 +230,8 @@ func (p *movePlanner) waitsForJoiner(g Group, learner Member) bool {
 	})
 }
 
-// add plans to add a member of the target replica set as a learner, once that member has opened a replica to receive
-// the log.
+// add plans to add a learner to the group. It picks a member that is in the group's target replica set but not yet in
+// its Raft configuration. That member must already have opened a replica to receive the log.
 func (p *movePlanner) add(g Group) bool {
 	for _, id := range p.wanted(g) {
 		m := p.member(id)

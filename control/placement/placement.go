@@ -41,9 +41,11 @@ func Initial(founders []membership.Founder, groups int) Placement {
 	return First(ids, groups, replicas)
 }
 
-// First returns the first placement of a cluster, which spreads the groups evenly. The result does not depend on
-// the order of the ids, so all initial members compute the same one. If there are no more initial members than
-// replicas per group, it is the zero placement, which need not be stored.
+// First returns the first placement of a cluster, which spreads the groups evenly over the initial members. The result
+// does not depend on the order of the ids, so all initial members compute the same one.
+//
+// If there are so few initial members that each must hold every group, the result is the zero Placement. That value
+// means "every group on every member", and need not be stored.
 func First(founders []string, groups, replicas int) Placement {
 	if len(founders) <= replicas {
 		return Placement{}

@@ -10,8 +10,8 @@ import (
 // Plan returns the next placement, and its changes with their reasons. If nothing needs to change, it returns the
 // current placement.
 //
-// A replica set changes by one node at a time, and only after the group's voters have come to match it. So most nodes
-// in a set are always voters, and know the group's leader.
+// Plan changes a replica set by one node at a time. It makes the next change only after the group's voters match the
+// set again. As a result, most nodes in a replica set are always voters already, and so know who leads the group.
 func Plan(v Input, current Placement) (next Placement, why []Change) {
 	next = current
 	if current.Groups != nil {
@@ -35,9 +35,11 @@ func Plan(v Input, current Placement) (next Placement, why []Change) {
 	return next, p.changes
 }
 
-// Extend adds a replica set for each group that the placement lacks, using the group's current voters. It leaves a
-// placement without replica sets unchanged. Unlike Plan it moves no replica, so it is safe while the members are
-// migrating between object stores.
+// Extend adds a replica set for each group that has none yet, such as the child of a split. The set consists of the
+// group's current voters. If the placement has no replica sets at all (every member has every group), Extend leaves it
+// unchanged.
+//
+// Unlike Plan, Extend moves no replica, so it is safe while the members are migrating between object stores.
 func Extend(v Input, current Placement) Placement {
 	if lists := v.appendSets(current.Groups); current.Groups != nil && len(lists) > len(current.Groups) {
 		return Placement{Version: current.Version + 1, Groups: lists}
@@ -239,8 +241,8 @@ func (p *planner) exchange(g, out, in int) exchange {
 	return x
 }
 
-// crowding returns how the number of the group's replica pairs that share a zone would change if one node (out) were
-// replaced by another (in).
+// crowding measures how replacing one node (out) by another (in) affects a group's spread over zones. It returns the
+// change in the number of pairs of the group's replicas that are in the same zone. A negative result is an improvement.
 func (p *planner) crowding(g, out, in int) (more int) {
 	for _, n := range p.groups[g].nodes {
 		if n == out || !p.nodes[n].holdsGroups() {
@@ -274,9 +276,11 @@ func (p *planner) do(x exchange, why string) {
 	p.changes = append(p.changes, c)
 }
 
-// canExchange reports whether the group's replica set may change now. Normally the previous change must be complete, so
-// that the voters are exactly the nodes of the set. The exception is a node to remove (out) that has not become a voter
-// yet. Then it suffices that all other nodes of the set are voters.
+// canExchange reports whether the group's replica set may be changed now. out is the node to remove, or noIndex.
+//
+// Normally the previous change must be complete, which means that the group's voters are exactly the nodes of the set.
+// But a node that was added to the set and has not become a voter may be removed again, provided that all other nodes
+// of the set are voters.
 func (p *planner) canExchange(g, out int) bool {
 	group := &p.groups[g]
 	for _, n := range group.nodes {
@@ -288,9 +292,11 @@ func (p *planner) canExchange(g, out int) bool {
 		(len(group.voters) == len(group.nodes) || out != noIndex && !slices.Contains(group.voters, out))
 }
 
-// Forecast simulates planning until the placement is stable, assuming that nothing else changes. It returns the
-// final cluster state and placement, and all splits and changes that lead there. Changes in progress count as
-// complete.
+// Forecast predicts where planning will lead if nothing else in the cluster changes. It runs Plan and NextSplit
+// repeatedly until neither has anything left to do. It assumes that every change completes, including those now in
+// progress.
+//
+// It returns the final cluster state, the final placement, and all splits and changes that lead there.
 func Forecast(v Input, current Placement) (later Input, end Placement, why []fmt.Stringer) {
 	v.Groups, v.Splitting = slices.Clone(v.Groups), false
 	for {

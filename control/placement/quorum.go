@@ -8,9 +8,9 @@ import (
 	"ursula/control/membership"
 )
 
-// Startup tracks whether a member that has just started is a caught-up voter of its groups, and so counts towards their
-// quorums. Until then, the member is running but cannot stand in for another one. So the cluster tolerates one failure
-// less than it appears to.
+// Startup tracks a member that has just started, until that member is a caught-up voter of its groups. Before that, the
+// member is running but does not help its groups to reach a quorum. It must not be reported as ready yet, because the
+// cluster still tolerates one failure less than it appears to.
 type Startup struct {
 	Member  string
 	NewDisk bool // it started with an empty directory, perhaps in place of a lost replica of any group
@@ -18,9 +18,11 @@ type Startup struct {
 	caughtUp map[uint32]bool // groups in which it has caught up in any view; under load, no single view may show all
 }
 
-// Pending describes what the member is still waiting for, or returns "" if the member is ready. Call it again with each
-// new view: it remembers the groups in which the member has caught up. The replicas argument is the minimum number of
-// voters per group.
+// Pending describes what a member that has just started is still waiting for, or returns "" if the member is ready. The
+// replicas argument is the minimum number of voters per group.
+//
+// Call Pending with each new view until it returns "". The member need not be caught up in all groups in the same view,
+// because s remembers the groups in which it has caught up before.
 func (s *Startup) Pending(v View, replicas int, l Limits) string {
 	if len(v.Groups) == 0 {
 		return "waiting for the reports of the other members"
@@ -58,12 +60,14 @@ func (s *Startup) Pending(v View, replicas int, l Limits) string {
 	return ""
 }
 
-// RolloutBlocked returns why Kubernetes must not go on to restart the members that follow the given one in a rolling
-// update, or "" if it may. A StatefulSet restarts its pods from the highest ordinal to the lowest. So the update is
-// blocked if a reachable member with a lower ordinal cannot restart without costing a group its quorum.
+// RolloutBlocked returns the reason why a Kubernetes rolling update must pause at the given member, or "" if it may
+// continue. A member pauses the update by failing its readiness probe.
 //
-// A blocked member fails its readiness probe. The running member with the lowest ordinal is never blocked, so at least
-// that one keeps getting requests.
+// A StatefulSet restarts its pods from the highest ordinal to the lowest, so the members with lower ordinals are still
+// to be restarted. The update must pause if one of them is reachable, and some group would lose its quorum without it.
+//
+// The running member with the lowest ordinal never pauses the update, so at least that one stays ready and keeps
+// getting requests.
 func (v View) RolloutBlocked(from string, l Limits) string {
 	for _, m := range v.Members {
 		if !m.Reachable || cmp.Or(cmp.Compare(len(m.ID), len(from)), cmp.Compare(m.ID, from)) >= 0 {
@@ -76,7 +80,7 @@ func (v View) RolloutBlocked(from string, l Limits) string {
 	return ""
 }
 
-// needs reports whether the group could not commit without the given voter.
+// needs reports whether the group depends on the given voter: without it, the caught-up voters would not be a majority.
 func (g Group) needs(id string, l Limits) bool {
 	others := 0
 	for _, voter := range g.Voters {

@@ -65,9 +65,11 @@ func (p *planner) leaving(nodes []int) []int {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return p.nodes[n].State != membership.Leaving })
 }
 
-// choose plans the best change of the group's replica set that removes one node of the first list (out) and adds one of
-// the second list (in). A list that holds only noIndex means that no node is removed, or none added. A change is ruled
-// out if it raises the number of replica pairs that share a zone by crowdingLimit or more.
+// choose plans the best change of a group's replica set. It tries every way to remove one node of the first list (out)
+// and add one node of the second list (in). To remove no node or add none, pass a list that holds only noIndex.
+//
+// crowdingLimit keeps the replicas spread over zones. A change is allowed only if it adds fewer than crowdingLimit
+// pairs of replicas that are in the same zone.
 func (p *planner) choose(g int, out, in []int, crowdingLimit int, why func(exchange) string) {
 	best := exchange{crowding: crowdingLimit}
 	for _, o := range out {

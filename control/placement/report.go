@@ -156,8 +156,9 @@ func count(n int64, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// coldObjectsSafe reports whether every possible majority of these voters includes a reachable member that has all cold
-// objects. That holds if the voters that are unreachable or lack objects are too few to form a majority.
+// coldObjectsSafe reports whether a group with these voters keeps its cold objects even if only a majority survives.
+// Every possible majority must include a reachable member that has all cold objects. That holds if the voters that are
+// unreachable or lack objects are too few to form a majority on their own.
 func (p *movePlanner) coldObjectsSafe(voters []string) bool {
 	lacking := 0
 	for _, id := range voters {

@@ -25,12 +25,12 @@ const (
 	perNode    = 4 // minimum groups per node; with fewer, the load cannot be spread evenly
 )
 
-// NextSplit returns the most urgent split, if one is due. It returns no split:
-//   - while another split is in progress;
-//   - of a group with an unreachable voter, because a split finishes only when all voters have the child's state on
-//     disk;
-//   - while members migrate between object stores, because the child would get no replica set, and nodes would not
-//     know where to find its objects.
+// NextSplit chooses the group to split next. due is false if no group needs a split, or if splits must wait:
+//   - No group is split while another split is in progress.
+//   - A group with an unreachable voter is not split, because a split finishes only when all voters have the child's
+//     state on disk.
+//   - No group is split while the placement has replica sets but the members use different object stores, as during a
+//     migration. The child would get no replica set, and nodes would not know where to find its objects.
 func NextSplit(v Input, current Placement) (next Split, due bool) {
 	if v.Splitting || len(v.Groups) >= membership.MaxGroups || current.Groups != nil && !v.Shared {
 		return next, false
@@ -61,9 +61,9 @@ func (v Input) divisible(g GroupLoad, current Placement) bool {
 		!slices.ContainsFunc(g.Voters, func(id string) bool { return !answers(id) })
 }
 
-// separate returns a reason to split the group, or "" for none. It gives a reason only for group 0, and only if the
-// placement has replica sets. That split moves all slots of group 0 to the child, so that group 0 keeps only cluster
-// metadata such as the member list.
+// separate returns a reason to split the group, or "" for none. Its purpose is to free group 0 of streams, so that
+// group 0 holds only cluster metadata such as the member list. The split moves all slots of group 0 to the child. It is
+// requested only if the placement has replica sets.
 func (p Placement) separate(g GroupLoad) string {
 	if g.ID != 0 || p.Groups == nil {
 		return ""
@@ -84,9 +84,9 @@ func tooLarge(g GroupLoad) string {
 // tooFew returns a function that decides whether to split a group because the cluster has too few groups for its nodes.
 // That function returns the reason for the split, or "" for none.
 //
-// Ideally each node has PerNode groups of equal size. A group is split if it has more slots than such an ideal group.
-// Groups have similar numbers of slots, so in a growing cluster they all exceed that size together, and the number of
-// groups doubles.
+// Ideally the slots are divided evenly among PerNode * nodes groups. A group is split if it has more slots than such an
+// ideal group. Adding nodes makes the ideal group smaller. All groups have similar numbers of slots, so they become too
+// large at the same time, and the number of groups doubles.
 func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {

@@ -72,8 +72,9 @@ type View struct {
 	Splitting bool      // a split is in progress
 }
 
-// wants reports whether the member should be a voter of the group. A leaving member should stay a voter as long as it
-// is in the group's replica set, because there may be no replacement for it yet.
+// wants reports whether the member should be a voter of the group. If the placement has replica sets, they alone
+// decide, even for a member that is leaving the cluster. Such a member stays in a set until the planner removes it,
+// because there may be no replacement for it yet.
 func (v View) wants(g Group, m Member) bool {
 	if v.Placement.Groups == nil {
 		return m.stays()
@@ -118,9 +119,10 @@ func (v View) Unserved(own []Replica) (groups []uint32) {
 	return groups
 }
 
-// FullyJoined reports whether the member is a voter of every group that is assigned to it. All groups' Raft
-// configurations must be committed. A new member that is in no replica set yet has no groups to wait for, so it counts
-// as fully joined.
+// FullyJoined reports whether the member has become a voter of every group that the placement assigns to it. The result
+// is false while any group's Raft configuration is not known to be committed.
+//
+// A new member that is in no replica set yet has no groups to wait for, so it counts as fully joined.
 func (v View) FullyJoined(id string) bool {
 	m := v.member(id)
 	return v.all(func(g Group) bool { return g.votes(id) || m.stays() && !v.wants(g, m) })
@@ -143,8 +145,9 @@ func (v View) all(cond func(Group) bool) bool {
 // Assemble builds a view from the member list, the slots and the members' reports. The reports must include this
 // node's. A member without a report counts as unreachable.
 //
-// The caller must read the state of the local replicas (own) before it requests the reports. Otherwise the log of a
-// local leader would be newer than the reports, and followers that keep up would appear to lag.
+// The caller must read the state of the local replicas (own) before it requests the reports. A follower's lag is the
+// leader's log index minus the follower's. If this node leads a group and its index were read last, followers that keep
+// up would appear to lag.
 func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]Report) View {
 	v := View{Splitting: slots.splitting()}
 	for _, m := range r.Members {
@@ -236,9 +239,11 @@ func (s Slots) splitting() bool {
 	return slices.ContainsFunc(s.Into, func(group uint32) bool { return group != 0 })
 }
 
-// groups returns the number of groups in the cluster. Splits raise that number above initialCount, so it also considers
-// the groups in s, in the local replicas and in the reports. The child of a split in progress appears in s before it
-// exists, so it counts only once a local replica or a report shows it.
+// groups returns the current number of groups in the cluster. That is initialCount plus the children of splits, which
+// it finds in s, in the local replicas and in the reports.
+//
+// During a split, s lists the child before the child exists. So that child counts only once a local replica or a report
+// shows it.
 func (s Slots) groups(initialCount int, own []Replica, reports map[string]Report) int {
 	n := max(initialCount, len(s.Of))
 	if s.splitting() {

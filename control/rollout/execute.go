@@ -44,8 +44,8 @@ type Executor struct {
 	Pause    time.Duration // between polls
 }
 
-// StuckError reports a step that did not complete within Executor.Timeout. A failed action is retried until then.
-// Nothing is undone, and the plan can be resumed.
+// StuckError reports a step that did not complete within Executor.Timeout, although its action was retried after each
+// failure. The steps done so far are not undone, and the plan can be resumed.
 type StuckError struct {
 	Step  Step
 	Index int

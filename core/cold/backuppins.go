@@ -29,7 +29,7 @@ type backupPins struct {
 	read  map[manifest.BackupID]*backupPin
 }
 
-// pinned returns the backupPins for the group's current backups.
+// pinned returns a value that tells which objects must be kept for the group's current backups.
 func (r *replica) pinned() backupPins { return backupPins{r.Backups(), r.published.backups} }
 
 // keeps reports whether any backup may need the object with the given key.
@@ -64,7 +64,8 @@ type backupLoader struct {
 	parts    backupParts
 }
 
-// nextDue returns when the next backup should be read, or the zero time if there is none or a task is running.
+// nextDue returns when the next backup should be read. It returns the zero time if no backup needs reading, or while a
+// background task is running.
 func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	for _, r := range l.replicas.all {
 		if !r.canPublish(now) {
@@ -77,11 +78,13 @@ func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	return next
 }
 
-// nextUnread returns the group's next backup to read, or a nil pin if there is none. Reading a backup shows exactly
-// which objects it needs. So a backup is read only while it may need an object that could otherwise be deleted.
+// nextUnread returns the group's next backup to read. The second result is nil if there is none.
 //
-// The first read waits for the grace period, because the backup can still change during that time. A former leader that
-// runs release 0.2 may overwrite the group's part with an earlier root, which needs different objects.
+// Until the leader has read a backup, it keeps every object that the backup might need. Reading shows which objects the
+// backup really needs. So a backup is worth reading only while it blocks the deletion of some object.
+//
+// The first read is delayed by the grace period, because the backup can still change during that time. A former leader
+// that runs release 0.2 may overwrite the group's part with an earlier root, which needs different objects.
 func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
 	pins := r.pinned()
 	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
@@ -135,11 +138,12 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 	return false
 }
 
-// hasOnlyLiveDigests checks a group's part of a backup for deleted bytes in digests. The digest in a stream entry holds
-// up to 63 of the stream's last bytes in clear text. The result is true if the given state still has all such bytes. It
-// is false if some have been deleted or trimmed since the backup, or after an error.
+// hasOnlyLiveDigests reports whether the digests in a group's part of a backup are free of deleted bytes. The digest in
+// a stream entry holds up to 63 of the stream's last bytes in clear text. The result is false if the given state shows
+// that any of those bytes have since been deleted or trimmed. It is also false after an error.
 //
-// Each table is read separately, because merging the tables would hide old entries, which are still stored.
+// Each of the part's tables is read separately. A merged read would return only each stream's newest entry, although
+// the older entries are still stored.
 func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, group uint32, state *stream.Snapshot) bool {
 	if l.parts.load(ctx, l.claim.Load(), n, group) != nil {
 		return false
@@ -179,10 +183,11 @@ const partsCacheTime = time.Minute
 
 // neededOf returns the keys of the objects that a group must keep for a backup. There are two kinds:
 //   - all objects that the group's own part of the backup needs, including objects inherited from its parent;
-//   - objects of this group that are needed by the parts of groups that were split from it, directly or not.
+//   - objects of this group that its descendants' parts need. Descendants are the groups that were split from it,
+//     directly or not.
 //
-// Normally shared object references already protect the second kind. But a restore drops every such reference that no
-// live stream uses, even if a backup still needs the object.
+// Normally a descendant holds a shared object reference that keeps such an object from being deleted. That is not
+// enough here: a restore drops every reference that no live stream uses, even if a backup still needs the object.
 func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, n BackupNote, group uint32) (map[string]bool, error) {
 	if err := c.load(ctx, of, n, group); err != nil {
 		return nil, err
@@ -208,9 +213,9 @@ func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.
 	return keys, nil
 }
 
-// load reads the parts of a backup into the cache. It fails unless the parts together cover all slots. That can happen
-// during a migration to another store, where parts arrive one by one. If load accepted an incomplete backup, the
-// objects that a missing part needs could be deleted.
+// load reads the parts of a backup into the cache. It fails if parts are missing, that is, if the parts do not cover
+// all slots. Parts can be missing during a migration to another store, where they arrive one by one. If load accepted
+// such a backup, the objects that a missing part needs could be deleted.
 func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group uint32) error {
 	if own := c.part(group); c.id == n.BackupID && time.Now().Before(c.until) && own != nil && own.To == n.To {
 		return nil

@@ -85,12 +85,12 @@ func (b *Budget) Admit(n int64) error {
 // Wake returns a channel that is signaled when the flusher should check the budget.
 func (b *Budget) Wake() <-chan struct{} { return b.wake }
 
-// alarmAt arranges to wake the flusher when b.grown, the sum of all increases of the hot bytes, reaches the given
-// value.
+// alarmAt arranges to wake the flusher when b.grown reaches the given value. b.grown is the total of all bytes that
+// were ever added to the hot bytes.
 //
-// An alarm on the current number of hot bytes could come too late: evictions and deletions can lower that number while
-// the unflushed bytes still rise. An alarm on b.grown is safe, because neither hot nor unflushed bytes can rise faster
-// than b.grown.
+// The alarm does not use the current number of hot bytes, because evictions and deletions can lower that number while
+// the unflushed bytes still rise. The flusher would then wake too late. b.grown never falls, and it rises at least as
+// fast as both the hot and the unflushed bytes.
 func (b *Budget) alarmAt(at int64) {
 	b.alarm.Store(at)
 	if b.grown.Load() >= at {

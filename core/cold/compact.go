@@ -86,8 +86,8 @@ func (c *compactor) nextToCompact(now time.Time) (next *replica) {
 	return next
 }
 
-// frozenGroup is an immutable view of a group's state, with a pin that prevents the deletion of its objects while they
-// are read.
+// frozenGroup is an immutable view of a group's state. Its pin field keeps the objects that this state references from
+// being deleted while they are read.
 type frozenGroup struct {
 	at      time.Time
 	applied uint64 // the state includes at least the commands up to this log index
@@ -95,9 +95,9 @@ type frozenGroup struct {
 	state   *stream.Snapshot
 }
 
-// beginCompaction starts a background task for the group whose compaction is most overdue, if there is one. While the
-// group has objects that await their examination for deleted bytes, the task examines those. Otherwise the task
-// compacts the group's objects.
+// beginCompaction starts a background task for the group whose compaction is most overdue, if there is one. A group's
+// objects are searched for deleted bytes before they are compacted. So if objects are still waiting for that search,
+// the task searches them. Otherwise the task compacts.
 func (c *compactor) beginCompaction(ctx context.Context) {
 	now := time.Now()
 	r := c.nextToCompact(now)
@@ -148,8 +148,8 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
-		// Plan always chooses stale objects first. So if this plan reads from no stale object, all readable stale
-		// objects have already been compacted.
+		// Record whether all readable stale objects have been compacted. compaction.Plan always chooses stale objects
+		// first, so none is left if this plan reads from none.
 		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		if err == nil && len(ranges) == 0 {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
@@ -164,12 +164,12 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 
 var errNoDiskSpace = errors.New("the disk lacks space for the entries of the streams that would move")
 
-// limitToDiskSpace checks that the local disk has space for a plan. Each moved range needs space, because its stream's
-// entry is rewritten in the stream index.
+// limitToDiskSpace returns as much of a compaction plan as should run with the space on the local disk. Each moved
+// range needs space, because its stream's entry is rewritten in the stream index.
 //
-// If only a part of the plan fits, and the plan copies from stale objects, limitToDiskSpace returns that part. In all
-// other cases where space is short, it returns errNoDiskSpace. A shortened plan creates a small object, which the next
-// plan would copy again; that is worthwhile only to remove deleted bytes.
+// If only a part of the plan fits, that part would create a small object, which the next plan would copy again. That is
+// worthwhile only to remove deleted bytes. So limitToDiskSpace returns a partial plan only if the plan copies from
+// stale objects. Otherwise, or if nothing fits, it returns errNoDiskSpace.
 func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale map[uint64]bool) ([]compaction.Copy, error) {
 	if c.movable == nil || len(plan) == 0 {
 		return plan, nil

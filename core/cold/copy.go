@@ -29,7 +29,7 @@ type piece struct {
 
 func (p *piece) end() uint64 { return p.offset + p.to - p.from }
 
-// source reads the objects of one group, bypassing the Reader.
+// source reads the cold objects of one group directly from the store, without the caches of the node's Reader.
 type source struct {
 	store objstore.Store
 	group uint32
@@ -76,7 +76,7 @@ type copier struct {
 	blocks *coldobject.Reader
 }
 
-// read returns the ranges that a plan names.
+// read reads the stream bytes that a compaction plan copies, and returns them as the ranges of the new object.
 func (c *copier) read(ctx context.Context, plan []compaction.Copy) ([]coldobject.Range, error) {
 	c.blocks = coldobject.NewReader()
 	ranges, pieces := layOut(plan)
@@ -93,7 +93,8 @@ func (c *copier) read(ctx context.Context, plan []compaction.Copy) ([]coldobject
 	return ranges, nil
 }
 
-// layOut allocates the output ranges of a plan, and lists the source ranges (pieces) from which they will be filled.
+// layOut prepares the reads of a compaction plan. It returns the ranges of the new object, with buffers that are not
+// filled yet. It also returns the pieces to read: each is a range in an old object, with its place in those buffers.
 func layOut(plan []compaction.Copy) (ranges []coldobject.Range, pieces []piece) {
 	for i, c := range plan {
 		data, at := make([]byte, c.To()-c.From), c.From

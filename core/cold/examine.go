@@ -30,10 +30,12 @@ type examined struct {
 
 func dayOf(now time.Time) int64 { return now.Unix() / (24 * 60 * 60) }
 
-// due reports whether an examination should start: a new day has begun since the last one, or examineAll was called.
+// due reports whether a search of the group's objects for deleted bytes should start. That is the case if a new day has
+// begun since the last search, or if examineAll was called.
 func (e *examined) due(now time.Time) bool { return e.all || e.day != 0 && e.day != dayOf(now) }
 
-// examineAll schedules an examination of all the group's objects, as soon as this node leads it.
+// examineAll schedules a search for deleted bytes in all of the group's objects. The search starts as soon as this node
+// leads the group.
 func (r *replica) examineAll() { r.compaction.examined.all, r.compaction.due = true, time.Time{} }
 
 // tables returns the objects that hold the tables of the group's root, or nil without a claimed root.
@@ -44,8 +46,9 @@ func (r *replica) tables() []uint64 {
 	return tablesOf(&r.published.root)
 }
 
-// begin selects the objects to examine today. Each object is due once in examineDays days, on a day derived from its
-// number. A new leader therefore follows the same schedule, without any information from the previous leader.
+// begin selects the objects that are to be searched for deleted bytes today. Each object is due once in examineDays
+// days, on a day derived from its number. A new leader therefore follows the same schedule, without any information
+// from the previous leader.
 func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64) {
 	day := dayOf(now)
 	if day == e.day && !e.all {
@@ -106,8 +109,8 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	})
 }
 
-// isStale reports whether an object holds deleted or trimmed bytes, or an obsolete manifest table. If hasTable is true,
-// a table in the object counts as in use. If it is false, such a table counts as obsolete.
+// isStale reports whether an object holds deleted or trimmed bytes, or a manifest table that is no longer in use. The
+// caller says with hasTable whether a table in this object is still in use.
 func isStale(index *coldobject.Index, state *stream.Snapshot, hasTable bool) bool {
 	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
 		if e.Name == tableName {

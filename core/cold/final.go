@@ -120,14 +120,13 @@ func (r *replica) isFinal() bool {
 	return stopped
 }
 
-// markFinal sets Stopped in the next root if that root is for the node's final checkpoint before it stops. It leaves
-// other roots unchanged.
+// markFinal sets next.Stopped if next is the root of the node's final checkpoint before it stops. It leaves other roots
+// unchanged.
 //
-// It also protects the final root from a next leader that runs release 0.2. The root may reference stream data in
-// objects that were never committed through Raft, so those objects look like orphans. If the next leader's log index
-// equals the root's, that release writes no new checkpoint. It still deletes all orphans that hold no table of the
-// root, and would thus delete data that the root needs. So markFinal lowers the root's log index by one, which makes
-// that leader replace the root before it deletes anything.
+// It also works around a danger from release 0.2. A final root may reference stream data in objects that were never
+// committed through Raft. To the next leader, those objects look like orphans. That leader must therefore replace the
+// root before it deletes orphans. But a leader that runs release 0.2 writes no checkpoint if its log index equals the
+// root's, and deletes the orphans anyway. So if the root has such objects, markFinal lowers its log index by one.
 func (r *replica) markFinal(next *manifest.Root) {
 	g, stopped := r.Group.(*stoppedGroup)
 	if !stopped {

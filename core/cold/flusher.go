@@ -51,11 +51,13 @@ type Options struct {
 	// Compress reports whether all readers of a group's objects support compression. Nil disables compression. It must
 	// not block, and may be called concurrently.
 	Compress func(group uint32) bool
-	// Movable returns how many of a group's ranges a compaction may move now. Each move rewrites a stream entry, which
-	// takes space on the node's disk. Nil means no limit. It may be called concurrently.
+	// Movable returns how many of a group's flushed ranges a compaction may move to a new object now. The limit
+	// protects the node's disk: each move rewrites the stream's entry in the stream index, which takes space. Nil means
+	// no limit. It may be called concurrently.
 	Movable func(group uint32) int
-	// ScrubDigests removes trimmed bytes from the digests of a group's streams. It passes to the callback each stream
-	// whose digest still holds trimmed bytes afterwards. It runs on a background goroutine, and may be nil.
+	// ScrubDigests removes trimmed bytes from the digests of a group's streams. (A digest's SHA-256 state buffers up to
+	// 63 of the stream's last bytes in clear text.) It calls left for each stream whose digest still holds trimmed
+	// bytes afterwards. It runs on a background goroutine, and may be nil.
 	ScrubDigests func(ctx context.Context, group uint32, left func(stream.Name)) error
 	// Trace starts the trace of a group's flush, and returns a function that ends it. Nil disables tracing.
 	Trace func(ctx context.Context, group uint32) (context.Context, func())
@@ -189,7 +191,9 @@ func (f *Flusher) Run(ctx context.Context) {
 	}
 }
 
-// advanceTask completes the background task if its requests have returned, or starts the next one. Reading a backup has priority over compaction.
+// advanceTask drives the flusher's background tasks, which run one at a time. If a task has been started, it checks
+// whether the task has ended, and then handles the result. Otherwise it starts the next task that is due. Reading a
+// backup has priority over compaction.
 func (f *Flusher) advanceTask(ctx context.Context) {
 	if f.tasks.busy() {
 		f.tasks.poll()

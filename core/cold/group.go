@@ -35,8 +35,9 @@ type Publishable interface {
 	Applied() uint64
 	// Lineage returns the sequence of leaderships that led to the current state.
 	Lineage() manifest.Lineage
-	// Claimed is called after this replica has claimed the group's root for a term. replacedID is the ID of the newest
-	// leadership in the previous root's lineage. The group needs both values for manifest.Lineage.Pin.
+	// Claimed is called after this replica has claimed the group's root for a term. replacedID identifies the
+	// leadership that wrote the previous root. The group passes both values to manifest.Lineage.Pin, so that its
+	// lineage keeps the record of the leadership that wrote the current root.
 	Claimed(ctx context.Context, term uint64, replacedID string)
 	// Confirm returns nil if this replica is still the leader.
 	Confirm(ctx context.Context) error
@@ -61,8 +62,9 @@ type Publishable interface {
 
 // Flushable is the part of Group that flushes use.
 type Flushable interface {
-	// Unflushed returns the number of stream bytes that are not in a cold object yet. It may report a higher number to
-	// cause an earlier flush. That is useful because a stream's entry must stay in memory until its bytes are flushed.
+	// Unflushed returns the number of stream bytes that are not in a cold object yet. An implementation may report a
+	// higher number to cause an earlier flush. It does so when stream entries use much memory, because an entry can
+	// leave memory only after its stream's bytes are flushed.
 	Unflushed() int64
 
 	// Candidates returns the ranges to flush next. Together they have up to about max bytes, and never more than
@@ -89,19 +91,21 @@ type Sweepable interface {
 	// New read plans never refer to them. Some may belong to the group that this one was split from.
 	Garbage() []uint64
 
-	// Sweep proposes a command that removes the given objects from the state's garbage list. Call it after deleting
-	// them from the store. An object that belongs to another group (after a split) is listed without being deleted.
-	// Sweep notifies the owning group that this group no longer needs that object. After an error the outcome is
-	// unknown.
+	// Sweep proposes a command that removes the given objects from the state's garbage list. After an error the outcome
+	// is unknown. The caller must first delete the group's own objects from the store.
+	//
+	// After a split, some of the objects may belong to the parent group. The caller must not delete those. Sweep tells
+	// the parent that this group no longer needs them.
 	Sweep(ctx context.Context, objects []uint64) error
 
-	// Abandoned reports whether an object is certainly an orphan. That requires both:
-	//   - the state neither references the object nor lists it as garbage;
-	//   - no proposal that names the object can still commit.
+	// Abandoned reports whether an object is certainly an orphan. When in doubt it returns false. It returns true only
+	// if both hold:
+	//   - The state neither references the object nor lists it as garbage.
+	//   - No proposal that names the object can still commit. This is certain for an object from an earlier term, once
+	//     the leader has applied a log entry of its own term.
 	//
-	// When in doubt it returns false. The second condition holds for objects of earlier terms, once the leader has
-	// applied a log entry of its own term. An implementation must first read the term, then check that it leads, and
-	// then read the state. Any other order can combine an old state with a new term.
+	// An implementation must first read the term, then check that it leads, and then read the state. In any other
+	// order, a replica that has just become leader could combine its new term with its outdated state as a follower.
 	Abandoned(object uint64) bool
 }
 

@@ -40,8 +40,9 @@ func NeededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) 
 	return keys, nil
 }
 
-// Inventory finds objects that are missing from a store. It lists each group's objects only once and caches the result,
-// so use it only for roots that were written before its first use.
+// Inventory finds objects that are missing from a store. It lists each group's objects only once, and caches that
+// listing. Use it only for roots that were written before its first use, because a later root may need objects that the
+// listing lacks.
 type Inventory struct {
 	objects objstore.Store
 	listed  map[string]bool // key prefixes that have been listed
@@ -53,10 +54,11 @@ func NewInventory(objects objstore.Store) *Inventory {
 	return &Inventory{objects: objects, listed: make(map[string]bool), present: make(map[string]bool)}
 }
 
-// Missing returns the sorted keys of the objects that a root needs and the store lacks.
-//
-// It finds the objects with stream data by reading the root's tables. If an object from root.Keys is missing, it stops
-// before that, and returns only the missing keys from root.Keys. If a table is damaged, it returns all of root.Keys.
+// Missing returns the sorted keys of the objects that a root needs and the store lacks. It works in two steps:
+//  1. It checks the objects with the root's tables and metadata entries (root.Keys). If some are missing, it returns
+//     only those.
+//  2. It reads the tables to find the objects with stream data, and checks those. If a table is damaged, it returns all
+//     of root.Keys instead.
 func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string, error) {
 	own := slices.Compact(slices.Sorted(slices.Values(root.Keys())))
 	if missing, err := v.absent(ctx, own); err != nil || len(missing) > 0 {

@@ -18,9 +18,9 @@ type publisher struct {
 
 // publish writes the checkpoints that are due, in one round over all groups.
 //
-// If an upload fails, its backoff makes the round skip all remaining groups. The next round then starts with the group
-// that failed. If that group was already the first, the next round starts with the group after it. Otherwise, with a
-// store that fails often, the last groups might never get a checkpoint.
+// After a failed upload, all uploads pause for a backoff, so the round skips the remaining groups. If every round began
+// with the same group, the last groups might never get a checkpoint from a store that fails often. So the next round
+// begins with the group that failed, or with the following group if the failed one began this round.
 func (p *publisher) publish(ctx context.Context) {
 	first := p.first
 	for i := range p.replicas.all {

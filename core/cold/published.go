@@ -23,9 +23,9 @@ const (
 type Manifest struct {
 	Interval time.Duration // time between checkpoints of a group that changes; 0 means DefaultInterval
 	Grace    time.Duration // how long unreferenced objects are kept for readers of older roots; 0 means DefaultGrace
-	// Rewrite is the age at which a root's full table is rewritten; 0 means DefaultRewrite. The table is rewritten only
-	// if streams have changed since it was written. Rewriting drops the entries of deleted streams. That matters
-	// because an entry's digest holds up to 63 bytes of stream data in clear text.
+	// Rewrite is the age at which a root's tables are replaced by one new full table; 0 means DefaultRewrite. This
+	// happens only if streams have changed since the last full table was written. The purpose is to remove the old
+	// entries of deleted streams from the store. Each entry's digest holds up to 63 bytes of stream data in clear text.
 	Rewrite time.Duration
 
 	// Outdated is called when this node leads a group but the object store has a later or diverged state: the node's
@@ -61,9 +61,10 @@ type published struct {
 	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
 }
 
-// advance records that a new root was written from the given cut. It also schedules objects for deletion at deleteAt:
-// the cut's garbage, and objects with earlier tables or metadata entries. It skips objects that the new root or the cut
-// still references.
+// advance records that a new root was written from the given cut. It also schedules these objects for deletion at
+// deleteAt, unless the new root or the cut still references them:
+//   - the objects that the cut lists as garbage;
+//   - the objects that hold earlier tables or earlier metadata entries.
 func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.Time) {
 	old := p.root.Keys()
 	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
@@ -85,9 +86,10 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.T
 	}
 }
 
-// releaseGarbage schedules the deletion of the objects that the cut lists as garbage. Call it instead of advance when
-// no new root is written because no stream has changed since the current root. If streams had changed, the current root
-// might still need those objects.
+// releaseGarbage schedules the deletion of the objects that the cut lists as garbage.
+//
+// Call it for a checkpoint that writes no new root because no stream has changed. The current root then describes the
+// same streams as the cut, so it does not need those objects either. After writing a new root, call advance instead.
 func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	named := p.root.Keys()
 	for _, object := range cut.Garbage() {

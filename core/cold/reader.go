@@ -105,8 +105,10 @@ func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	}
 }
 
-// RecordEnds returns the offsets within (from, to] at which a stream's records end. It reads them from the index of a
-// cold object. The argument at says in which object, and where in it, the stream's byte at position from is stored.
+// RecordEnds returns the stream positions within (from, to] at which the named stream's records end. It reads them from
+// the index of a cold object. The at argument is the location of the stream's byte at position from: an object, and an
+// offset in it.
+//
 // RecordEnds returns ErrNoRange if that object does not hold all of [from, to). Other errors are as for ReadSpan.
 func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, from, to uint64) (iter.Seq[uint64], error) {
 	id := p.id(at.Object)
@@ -179,7 +181,8 @@ type pins struct {
 	groups map[uint32][]*era // oldest first; the last one is open
 }
 
-// era counts the unfinished reads that began between two calls of pins.retire.
+// era counts the unfinished reads that began in one interval of time. Each call of pins.retire begins a new interval,
+// so that its caller can wait for the earlier reads only.
 type era struct {
 	readers int
 	drained chan struct{} // closed when all reads of this and earlier eras have ended
@@ -188,7 +191,8 @@ type era struct {
 
 func newPins() *pins { return &pins{groups: make(map[uint32][]*era)} }
 
-// enter counts a read that begins now.
+// enter registers a read that begins now. It returns the counter (era) that includes the read. Pass that to leave when
+// the read ends.
 func (p *pins) enter(group uint32) *era {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -197,7 +201,7 @@ func (p *pins) enter(group uint32) *era {
 	return open
 }
 
-// leave counts the end of a read.
+// leave unregisters a read that has ended. The argument e is what enter returned for that read.
 func (p *pins) leave(group uint32, e *era) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -227,7 +231,9 @@ func (p *pins) open(group uint32) *era {
 	return eras[len(eras)-1]
 }
 
-// settle removes the oldest closed eras that have no readers left, and signals their waiters.
+// settle wakes those who wait for a group's earlier reads to end. Reads are counted per era, the interval between two
+// calls of retire. settle removes eras from the oldest on, and signals each one's waiter. It stops at the first era
+// that still has readers, and always keeps the current era.
 func (p *pins) settle(group uint32) {
 	eras := p.groups[group]
 	for len(eras) > 1 && eras[0].readers == 0 {
@@ -310,8 +316,9 @@ func (r *Reader) Damaged() int64 {
 	return r.damage.reads
 }
 
-// CountMissing counts a read that found its object missing although its read plan was up to date. The caller has to
-// report this, because the Reader cannot distinguish it from a read with an outdated plan.
+// CountMissing adds a read to the count that Damaged returns. Call it when a read found its object missing although the
+// read plan was up to date. The Reader cannot count such reads itself: an outdated plan also leads to a missing object,
+// which is harmless, and only the caller can tell the two apart.
 func (r *Reader) CountMissing() {
 	r.damage.mu.Lock()
 	defer r.damage.mu.Unlock()

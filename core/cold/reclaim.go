@@ -25,8 +25,8 @@ type reclaimer struct {
 	stalled  backoff.Gate // backs off while memory is over a watermark and nothing can be flushed
 }
 
-// reclaim evicts and flushes until memory is below the watermarks or no progress is possible. It then sets the budget's
-// alarm for the next wake-up.
+// reclaim evicts and flushes until memory is below the watermarks or no progress is possible. Once memory is below
+// them, it tells the Budget after how many more appended bytes to wake the flusher again.
 func (c *reclaimer) reclaim(ctx context.Context) {
 	for ctx.Err() == nil {
 		grown := c.budget.grown.Load() // read first, so that no growth is missed
@@ -49,11 +49,12 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 	}
 }
 
-// shrink frees unused buffer capacity, and reports whether memory is now at or below the evict watermark. It does
-// nothing during the backoff that follows a failed attempt (see backOff).
+// shrink frees memory by moving hot bytes to smaller buffers. It returns true if that has brought memory down to the
+// evict watermark. After a failed attempt to free memory, it does nothing until the timer of backOff has expired.
 //
-// This is the last resort when the node can neither evict nor flush. Unused capacity differs between replicas, so a
-// follower can be short of memory while the leaders of its groups are not. Those leaders then have no reason to flush.
+// This is the last resort when the node can neither evict nor flush. That can happen on a follower, because only
+// leaders flush. The follower's buffers may have more unused capacity than the leader's. The follower is then short of
+// memory while the leader sees no reason to flush.
 func (c *reclaimer) shrink() bool {
 	return !c.stalled.Closed(time.Now()) && c.evictor.free(Group.Shrink) && c.budget.Hot() <= c.budget.watermarks.Evict
 }
@@ -61,8 +62,8 @@ func (c *reclaimer) shrink() bool {
 // backOff sets a timer after which the flusher tries again to free memory. Call it when no memory can be freed, because
 // the object store fails or other nodes lead the groups.
 //
-// Usually a Kick wakes the flusher sooner. The timer is a safeguard against a missed Kick. Above the reject watermark
-// no appends are accepted, and without appends the budget would never wake the flusher again.
+// Usually a call of Flusher.Kick wakes the flusher sooner. The timer is a safeguard against a missed call. Appends also
+// wake the flusher, but above the reject watermark the node accepts none, so the flusher could sleep forever.
 func (c *reclaimer) backOff() {
 	if now := time.Now(); !c.stalled.Closed(now) {
 		c.stalled.Fail(now)
@@ -96,9 +97,9 @@ func (c *reclaimer) headroom(unflushed int64) int64 {
 // pickGroup returns the node's total of unflushed bytes, and the group to flush next, or nil. Among the groups that
 // this node can flush, it picks the one with the most unflushed bytes.
 //
-// It skips groups that have far fewer bytes than the flush watermark divided by the number of groups. Flushing those
-// would create tiny objects. It would also free little memory, since most of the bytes then belong to other groups,
-// such as those that other nodes lead.
+// It skips a group that has far less than an even part of the flush watermark (the watermark divided by the number of
+// groups). Flushing such a group would create a tiny object and free little memory. Most unflushed bytes are then in
+// groups that this node cannot flush, for example because other nodes lead them.
 func (c *reclaimer) pickGroup() (int64, *replica) {
 	now, total := time.Now(), int64(0)
 	most, fullest := c.budget.watermarks.Flush/int64(4*max(len(c.replicas.all), 1)), (*replica)(nil)
@@ -131,8 +132,9 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 	_ = c.uploads.storeObject(ctx, r, r.NextObject(), chunks)                                                // storeObject handles errors; reclaim retries
 }
 
-// mayFlush reports whether this node may upload objects for a group. It first claims the group's root. That claim fails
-// after a disk rollback, when the node would otherwise reuse object numbers and overwrite existing objects.
+// mayFlush reports whether this node may upload objects for a group. With a manifest, the node must first claim the
+// group's root, so mayFlush tries that. The claim protects existing objects after a disk rollback. The rolled-back node
+// could reuse their numbers and overwrite them, but its claim fails.
 //
 // If the claim fails because the root is damaged, mayFlush still returns true. Flushes thus continue until an operator
 // repairs the root.

@@ -60,7 +60,10 @@ func (r *replica) commitFailed(err error) {
 	}
 }
 
-// canPublish reports whether this node has claimed the group's root, and neither a backoff nor a compaction's upload blocks the group.
+// canPublish reports whether this node can write a checkpoint of the group now. All of these must hold:
+//   - the node has claimed the group's root;
+//   - the group is not in a backoff after a failure;
+//   - no compaction of the group is waiting to commit its object.
 func (r *replica) canPublish(now time.Time) bool {
 	return r.published != nil && !r.backoff.Closed(now) && !r.compactionPending
 }

@@ -91,13 +91,15 @@ func (sc *scrubber) nextDue(now time.Time) time.Time {
 	return time.Time{}
 }
 
-// wait records the reason for waiting in the report, and returns the result that repeats the step.
+// wait records in the scrub's report what the scrub is waiting for. A step returns the results of wait in order to be
+// run again later.
 func (s *scrub) wait(what string) (scrubStep, bool) {
 	s.report.Waiting = what
 	return nil, false
 }
 
-// fail records an error as the reason for waiting, and repeats the step after scrubPause.
+// fail records an error in the scrub's report, as the reason why the scrub waits. A step returns the results of fail in
+// order to be run again after scrubPause.
 func (s *scrub) fail(err error) (scrubStep, bool) {
 	s.retryAt = time.Now().Add(scrubPause)
 	return s.wait(err.Error())
@@ -141,7 +143,8 @@ func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool)
 	return sc.releaseCopied, true
 }
 
-// releaseCopied writes a checkpoint that no longer references the stale objects, and schedules a scan for orphans.
+// releaseCopied is the scrub step that follows the compaction of the stale objects. It writes a checkpoint that no
+// longer references those objects, so that they can be deleted. It also schedules a scan for orphans.
 func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
@@ -183,7 +186,8 @@ func (sc *scrubber) shortenGrace(_ context.Context, r *replica) (scrubStep, bool
 	return sc.awaitDeletions, true
 }
 
-// awaitDeletions waits until each object in scrub.unneeded is deleted or known to be needed by a backup.
+// awaitDeletions is the scrub step that waits for the sweeper to delete the unreferenced objects in r.scrub.unneeded.
+// It does not wait for objects that a backup turns out to need.
 func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bool) {
 	const deleting = "deleting objects"
 	s, garbage := r.scrub, make(map[string]bool)
@@ -213,9 +217,9 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 	return sc.findBackupsByObjects, true
 }
 
-// findBackupsByObjects adds backups to the scrub's report. It adds each backup that prevents the deletion of an object
-// with deleted stream bytes. A backup is not added for objects that hold only old tables, or only bytes that streams
-// still have.
+// findBackupsByObjects is the scrub step that reports which backups keep deleted stream bytes in the store. It reads
+// the indexes of the objects that could not be deleted because backups need them. If such an object holds deleted
+// stream bytes, those backups are added to the scrub's report. Old manifest tables do not count as such bytes.
 func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrubStep, bool) {
 	s := r.scrub
 	if len(s.unneeded) == 0 {

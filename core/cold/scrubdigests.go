@@ -11,8 +11,9 @@ import (
 // A stream's digest is the state of a running SHA-256, which holds up to 63 of the stream's last bytes in clear text.
 // The scrub steps in this file handle deleted bytes in digests.
 
-// scrubDigests removes trimmed bytes from the group's digests, and lists in the scrub's report the streams whose
-// digests still hold trimmed bytes.
+// scrubDigests is the scrub step that removes trimmed bytes from the digests of the group's streams. A digest can hold
+// such bytes, because SHA-256 buffers up to 63 bytes of input in clear text. Streams whose digests still hold trimmed
+// bytes afterwards are listed in the scrub's report.
 func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	if s.digestsScrubbed || sc.digests == nil {
@@ -31,9 +32,9 @@ func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bo
 	return s.wait("removing trimmed bytes from digests")
 }
 
-// findBackupsByTables adds further backups to the scrub's report: those whose tables have a stream entry with deleted
-// bytes in its digest. The previous step, findBackupsByObjects, can miss such a backup, because it looks only at stream
-// data and not at stream entries.
+// findBackupsByTables is the scrub step that reports which backups keep deleted bytes in their manifest tables. Each
+// stream entry in a table has a digest, which holds up to 63 of the stream's last bytes in clear text. The previous
+// step, findBackupsByObjects, can miss such a backup, because it looks only at stream data.
 func (sc *scrubber) findBackupsByTables(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	notes := slices.DeleteFunc(r.Backups(), func(n BackupNote) bool {

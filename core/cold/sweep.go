@@ -92,7 +92,8 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 // sweepOne deletes garbage and orphans of one group, and reports whether it called the object store.
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
-	// The collect method runs flushes between deletions, and a failed flush may have set r.published to nil.
+	// Check r.published for nil again. The collect method above also runs flushes, and a flush that fails can give up
+	// the claim on the group's root.
 	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
 		return collected
 	}
@@ -270,13 +271,14 @@ func (s *sweeper) remove(ctx context.Context, key string) bool {
 	return true
 }
 
-// fence lets the sweeper recognize this leader's uncommitted uploads as orphans, and schedules a scan for them. An
-// upload counts as an orphan only when it can no longer be committed. To ensure that, fence commits an empty flush with
-// a new object number. The state accepts objects only in increasing order of their numbers, so it rejects all lower
-// numbers from then on.
+// fence makes it impossible to commit any object that this leader has uploaded but not committed so far. The sweeper
+// can then delete those objects as orphans, so fence also schedules a scan for orphans.
 //
-// Without this, an orphan of the current term would stay until the next term. An orphan on a follower's disk would stay
-// until the group flushes again.
+// To do so, fence commits an empty flush with a new object number. The state accepts objects only in increasing order
+// of their numbers, so it rejects all lower numbers from then on.
+//
+// Without fence, an orphan of the current term would stay until the next term. An orphan on a follower's disk would
+// stay until the group flushes again.
 func (r *replica) fence(ctx context.Context) error {
 	object := r.NextObject()
 	if err := r.Commit(ctx, stream.Flush{Object: object}); err != nil {
@@ -287,9 +289,11 @@ func (r *replica) fence(ctx context.Context) error {
 	return r.Sweep(ctx, []uint64{object})
 }
 
-// isOrphan reports whether the state does not know an object, and never will.
+// isOrphan reports whether an object is an orphan: the group's state neither references it nor lists it as garbage, and
+// no proposal can still add it.
 func (r *replica) isOrphan(object uint64) bool {
-	// An object can change from referenced to garbage between the two checks, but never the other way. Calling Refers
-	// before Garbage therefore finds every known object.
+	// The state knows an object if it references the object or lists it as garbage. Refers must be called before
+	// Garbage, because an object can turn from referenced into garbage between the calls, but never back. In the other
+	// order, both calls could miss such an object.
 	return r.Abandoned(object) || object < r.sweep.fenced && !r.Refers(object) && !slices.Contains(r.Garbage(), object)
 }

@@ -15,16 +15,16 @@ import (
 // the previous table. A lookup reads each of them, and the full table.
 const maxDeltas = 8
 
-// tableName takes the place of a stream name for the range of a cold object that holds a manifest table. It cannot
-// collide with a stream name, because those always contain a slash.
+// tableName marks a range of a cold object that holds a manifest table instead of stream data. It is used as the
+// range's stream name. No real stream has this name, because stream names always contain a slash.
 const tableName = "table"
 
 // keptTables returns how many of a root's tables, counted from the oldest, the next root keeps. The remaining tables
-// are merged into the new table.
+// are merged into the next checkpoint's new table. A root has one full table, followed by delta tables with changes.
 //
-// All tables are kept until the root has maxDeltas delta tables. Then the newest table is merged. So is each table
-// before it, as long as that table is no larger than all newer ones together, or than one block. A large full table is
-// thus merged only after the changes have grown to its size.
+// While the root has fewer than maxDeltas delta tables, all tables are kept. Otherwise the newest table is merged, and
+// keptTables goes on to older ones. It stops at the first table that is larger than one block, and also larger than all
+// newer tables together. A large full table is thus merged only after the changes have grown to its size.
 func keptTables(tables []manifest.Table) int {
 	if len(tables) <= maxDeltas {
 		return len(tables)
@@ -50,9 +50,9 @@ func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool
 	return true
 }
 
-// storeCut uploads the cut's unflushed bytes, and a new table with the cut's stream entries. It returns that table. The
-// new table replaces the older tables in merged, so storeCut copies their entries into it too. If both have an entry
-// for a stream, the cut's entry wins.
+// storeCut uploads the cut's unflushed bytes and a new table, and returns that table. The table has the cut's stream
+// entries. It also has the entries of the older tables in the merged argument, which it replaces. If the cut and an
+// older table both have an entry for a stream, the cut's entry wins.
 func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cut, merged []manifest.Table) (manifest.Table, error) {
 	t := tableBuilder{layout: layout{uploads: cp.uploads, replica: r}}
 	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), merged))

@@ -11,7 +11,8 @@ type task struct {
 	then  func(error)
 }
 
-// taskRunner runs one task at a time, so that slow requests do not block Flusher.Run. Compactions, scrubs and reads of backups share it.
+// taskRunner runs slow requests to the object store in the background, so that they do not block Flusher.Run. It runs
+// one task at a time. Compactions, scrubs and reads of backups share it.
 type taskRunner struct {
 	kick func()
 	task *task // nil if none is running
@@ -32,7 +33,8 @@ func (t *taskRunner) start(requests func() error, onDone func(error)) {
 	}()
 }
 
-// poll completes the task if its requests have returned. The runner must be busy.
+// poll checks, without blocking, whether the task's background goroutine has ended. If so, it calls the task's callback
+// with the result, and frees the runner for the next task. Call poll only while t.busy() is true.
 func (t *taskRunner) poll() {
 	select {
 	case err := <-t.task.ended:
@@ -44,8 +46,8 @@ func (t *taskRunner) poll() {
 	}
 }
 
-// abandon waits for the requests of the task, if any, and discards the result. Any object that the task uploaded
-// becomes an orphan.
+// abandon waits for the task's background goroutine to end, if a task is running. It does not call the task's callback,
+// so an object that the task uploaded is never committed and becomes an orphan.
 func (t *taskRunner) abandon() {
 	if t.task != nil {
 		<-t.task.ended

@@ -32,7 +32,8 @@ type appender struct {
 	lookupWait time.Duration // bounds the optional reads before and after an append
 }
 
-// append serves POST: append, append and close, or close. The request is already authorized.
+// append serves a POST to a stream, which appends data, closes the stream, or does both. The caller has already
+// authorized the request.
 func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 	c := stream.Command{Op: stream.OpAppend, Name: t.name}
 	b := a.bodies.newBody(t.client)
@@ -82,10 +83,12 @@ func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Com
 	w.WriteHeader(appendStatus(c, result))
 }
 
-// precheck detects an append that will fail whatever its body is, so that a large body need not be read. For a closed
-// stream it also returns the tail. It never rejects a producer's append as closed: that append may be a retry of one
-// that is already stored, and a closed stream answers such a retry with success. If the stream's state cannot be read
-// in time, it returns nil.
+// precheck looks up the stream, and returns an error if the append is certain to fail. That saves reading a large body
+// in vain. The append is certain to fail if the stream is missing, deleted or closed. For a closed stream, precheck
+// also returns the tail.
+//
+// An append with a producer id is never rejected as closed. It may be a retry of an append that is already stored, and
+// such a retry succeeds even on a closed stream. precheck also returns no error if the lookup fails or takes too long.
 func (a *appender) precheck(ctx context.Context, c *stream.Command) (tail stream.Offset, err error) {
 	ctx, cancel := context.WithTimeout(ctx, a.lookupWait)
 	defer cancel()
@@ -213,17 +216,19 @@ func isMediaType(text string) bool {
 	return slashes == 1
 }
 
-// isLateDuplicate reports whether an append repeated one that is older than its producer's newest append. The result
-// then has the offset of the newest append instead of the original's, because a stream remembers only the newest offset
-// of each producer.
+// isLateDuplicate reports whether both of these hold:
+//   - the append is a producer's retry of an append that is already stored;
+//   - the producer has stored a newer append since then.
+//
+// The result of such a retry has the offset of the producer's newest append, because a stream remembers only that one.
 func isLateDuplicate(c *stream.Command, result *stream.Result) bool {
 	return result.Duplicate && c.Producer.Seq < result.Producer.Seq
 }
 
-// alignDuplicate makes the offset in the result of a late duplicate (see isLateDuplicate) agree with its record
-// numbers. Such a result has the record numbers of the original append, but the offset of the producer's newest append.
-// alignDuplicate replaces that offset with the one after the original append's last record. If looking it up fails or
-// takes too long, alignDuplicate removes the record numbers instead.
+// alignDuplicate corrects the result of a producer's retry of an old append, one that is not that producer's newest.
+// Such a result is inconsistent: it has the record numbers of the original append, but the offset of the newest append.
+// alignDuplicate looks up the offset at which the original append ended, and puts that into the result. If the lookup
+// fails or takes too long, it removes the record numbers instead.
 func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result *stream.Result) {
 	if !isLateDuplicate(c, result) || !result.Records.Known() {
 		return

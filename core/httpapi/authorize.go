@@ -32,8 +32,8 @@ func Ask(policy access.Policy, r *http.Request, op access.Operation, name string
 	return grant, nil
 }
 
-// ask asks the policy like Ask does. Unlike Ask, it does not record on the connection which client uses it, and it
-// leaves Grant.Client empty if the policy does.
+// ask is the part of Ask that consults the access policy. It omits the two other things that Ask does: recording which
+// client uses the connection, and filling in Grant.Client if the policy left it empty.
 func ask(policy access.Policy, r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	grant, err := policy.Allow(r, op, name)
 	hidden := errors.Is(err, access.ErrHidden)
@@ -49,11 +49,11 @@ func ask(policy access.Policy, r *http.Request, op access.Operation, name string
 
 type refusalKey struct{}
 
-// refuseAfterAsk marks a request as invalid. It returns a copy of r for which Ask returns err instead of a grant. Every
-// route calls Ask before it acts, so the request changes nothing.
+// refuseAfterAsk returns a copy of r that is marked as invalid. When a handler later authorizes the copy with Ask, it
+// gets err instead of a grant. Every handler calls Ask before it acts, so the invalid request changes nothing.
 //
-// The request is refused in Ask, and not earlier, for two reasons: the policy's own errors take precedence over err,
-// and the request counts against the client's rate limits.
+// The error is delayed until Ask for two reasons. An error of the access policy must take precedence over err, and even
+// an invalid request must count against the client's rate limits.
 func refuseAfterAsk(r *http.Request, err error) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), refusalKey{}, err))
 }
@@ -66,7 +66,8 @@ func (a authorizer) ask(r *http.Request, op access.Operation, name string) (acce
 	return Ask(a.policy, r, op, name)
 }
 
-// granted authorizes op on t, sets t.client, and runs the serve callback. It ends the grant when the callback returns.
+// granted asks the access policy whether the client may perform op on the stream t.name. If so, granted stores the
+// client's name in t.client, runs the serve callback, and ends the grant afterwards.
 func (a authorizer) granted(r *http.Request, op access.Operation, t *target, serve func() error) error {
 	grant, err := a.ask(r, op, string(t.name))
 	if err != nil {
@@ -89,9 +90,9 @@ func (a authorizer) allowed(r *http.Request, op access.Operation, name stream.Na
 
 var errRevoked = errors.New("the permission to read was revoked")
 
-// revocable is a response that ends when its grant is revoked. After a revocation, the access policy calls the revoke
-// method repeatedly. The first call gives the handler a chance to finish the response cleanly. The second call makes
-// all writes fail, including a write that is blocked on the client.
+// revocable is a ResponseWriter whose response is cut short if the client's permission is revoked. After a revocation,
+// the access policy calls revocable.revoke repeatedly. The first call gives the handler a chance to finish the response
+// cleanly. The second call makes all writes fail, including a write that is blocked on the client.
 type revocable struct {
 	http.ResponseWriter
 	endWait func() // ends the wait of a live read; nil for other responses
@@ -131,8 +132,9 @@ func (r *revocable) Write(p []byte) (int, error) {
 // Unwrap is for http.ResponseController.
 func (r *revocable) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-// grantedRead is the variant of authorizer.granted for a read whose response may take long. The response ends if the
-// grant is revoked.
+// grantedRead authorizes a read of the stream t.name, sets t.client, and runs the serve callback. It is for responses
+// that may take long to send. The callback gets a ResponseWriter whose writes fail once the client's permission is
+// revoked.
 func (a authorizer) grantedRead(w http.ResponseWriter, r *http.Request, t *target, serve func(http.ResponseWriter) error) error {
 	grant, err := a.ask(r, access.Read, string(t.name))
 	if err != nil {

@@ -170,7 +170,7 @@ func splitFrames(body []byte) (frames [][]byte, err error) {
 
 var errFrames = errors.New("body is not a sequence of frames, each behind its length in four bytes")
 
-// batchEnds returns the end position of each valid frame within the batch's data.
+// batchEnds returns, for each valid append (frame) of a batch, the index in the batch's data at which that append ends.
 func batchEnds(results []*frameResult) (ends []uint64) {
 	for _, a := range results {
 		if a.end > 0 {
@@ -180,7 +180,9 @@ func batchEnds(results []*frameResult) (ends []uint64) {
 	return ends
 }
 
-// fillFrameResults completes the results of the valid frames. They were either all appended, or all rejected with err.
+// fillFrameResults fills in the result that the client gets for each append (frame) of a batch. It skips invalid
+// frames, which already have their result. The valid frames share one outcome: all were appended if err is nil, and
+// otherwise all were rejected with err.
 func fillFrameResults(results []*frameResult, data []byte, result *stream.Result, err error) {
 	from, record, first := 0, result.Records.From, result.Next.Position-uint64(len(data))
 	for _, a := range results {

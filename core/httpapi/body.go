@@ -28,9 +28,9 @@ type body struct {
 	data []byte
 	mem  reservation
 
-	// The following fields are set only for the body of an append. They avoid reading a large body in vain: before more
-	// than smallBody bytes are read, appender.precheck tests whether the append is certain to fail. If the reason is
-	// that the stream is closed, b.tail receives the stream's tail offset.
+	// The following fields are set only for the body of an append. They avoid reading a large body in vain. Before the
+	// body grows beyond smallBody, appender.precheck tests whether the command in the appends field is certain to fail.
+	// If it would fail because the stream is closed, tail is set to the stream's tail offset for the error response.
 	appends  *stream.Command
 	appender *appender
 	tail     stream.Offset
@@ -96,8 +96,9 @@ func (b *body) readFrom(ctx context.Context, source io.Reader, length, limit int
 	}
 }
 
-// sizeFor returns the size that the buffer should have now. It grows with the bytes that
-// have arrived and not with the announced length, so a silent client holds little memory.
+// sizeFor returns the capacity that the body's buffer should have before the next read. length is the Content-Length,
+// or negative if unknown. The capacity grows with the bytes that have arrived, and not with the announced length. So a
+// client that announces a large body and sends nothing holds little memory.
 func (b *body) sizeFor(length int64) int {
 	size, known := cap(b.data), length >= 0
 	switch {
@@ -157,7 +158,8 @@ func (b *body) markLarge(ctx context.Context) (err error) {
 	return err
 }
 
-// frameJSON replaces JSON text by its stored form.
+// frameJSON validates the body as JSON, and replaces it with the form in which a stream stores it: each message
+// followed by a comma and a newline.
 func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 	if size := int64(len(b.data)); size > freeBody {
 		if err := b.mem.growTo(ctx, b.mem.all+size); err != nil {

@@ -11,9 +11,10 @@ import (
 	"ursula/core/stream"
 )
 
-// bootstrapTries limits the attempts to prepare a bootstrap response. An attempt can fail if a new snapshot, a trim or
-// a recreation of the stream moves the point where the response starts. Only attempts with the same starting point
-// count: when the point has moved, the count begins again.
+// bootstrapTries limits the attempts to prepare a bootstrap response. An attempt fails if the snapshot or offset at
+// which the response starts disappears meanwhile. A new snapshot, a trim or a recreation of the stream can cause that.
+// The count of attempts restarts whenever the starting point has changed, so the limit applies only to repeated
+// failures at the same point.
 const bootstrapTries = 3
 
 // bootstrap holds the content of a bootstrap response, which gives a new reader of a stream its snapshot, and the
@@ -97,7 +98,8 @@ func sameStart(a, b *stream.Info) bool {
 	return a.Snapshot == b.Snapshot && a.ID == b.ID && a.First == b.First
 }
 
-// tryBootstrap fills b, which the caller releases, also after an error.
+// tryBootstrap makes one attempt to look up the stream's snapshot and the messages after it, and stores them in b. The
+// caller must release b, even after an error.
 func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bootstrap) (err error) {
 	if b.info, err = h.present.Head(r.Context(), name); err != nil {
 		return err
@@ -124,8 +126,8 @@ func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bo
 	return h.loadBootstrap(r.Context(), b)
 }
 
-// loadBootstrap reserves memory and reads the first piece of each page. It runs before anything is sent to the client,
-// so the caller can start over after an error.
+// loadBootstrap reserves memory for the response, and reads the first piece of the snapshot and of the messages. It
+// runs before anything is sent to the client, so the caller can start over after an error.
 func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) error {
 	updates := int64(b.updates.Next - b.updates.From)
 	snapshot := int64(b.size()) - updates

@@ -284,9 +284,11 @@ func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 	}
 }
 
-// deleteStreams lists and deletes a bucket's streams repeatedly, until a listing from the start finds none. After a
-// full batch, the next listing continues after that batch instead of starting over. The reason is that deleted streams
-// that still have forks remain in the stream index, and each listing from the start would have to skip them again.
+// deleteStreams deletes all streams of a bucket, one listing of up to maxListed streams at a time. It is done when a
+// listing from the start of the bucket finds no stream.
+//
+// After a full listing, the next one continues at the following name instead of starting over. That is faster, because
+// soft-deleted streams remain in the stream index, and every listing from the start would have to skip them again.
 func (h *bucketHandler) deleteStreams(ctx context.Context, bucket string) error {
 	for after := stream.Name(""); ; {
 		found, _, err := h.buckets.Streams(ctx, bucket+"/", after, maxListed)

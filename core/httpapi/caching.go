@@ -67,13 +67,15 @@ func (c *cachings) of(head http.Header, q *query) *caching {
 
 // control returns the Cache-Control value for a page that answers q.
 //
-// A cache must not mix the bytes of a deleted stream with those of a new stream of the same name. So a page gets a long
-// max-age only if the offset in the URL contains the stream's own incarnation, which no later stream can have. Legacy
-// offsets contain no incarnation. Offsets in the inherited part of a fork contain that of the fork's source, and would
-// also be valid for a later fork of the same name.
+// A long max-age is safe only if the URL can never refer to other bytes. But a stream can be deleted and created again
+// under the same name. So a page gets a long max-age only if the offset in the URL contains this stream's own
+// incarnation. Two kinds of offsets do not:
+//   - legacy offsets, which contain no incarnation;
+//   - offsets in the inherited part of a fork. They contain the source's incarnation, and so would also be valid for a
+//     later fork of the same name.
 //
-// A page of a stream with a sliding TTL must be revalidated on each use, because each read renews the TTL and so has to
-// reach the server.
+// A page of a stream with a TTL must be revalidated on each use. Each read renews the TTL, and so must reach the
+// server.
 func (c *caching) control(q *query, page *store.Page) []string {
 	switch from := page.Info.Resolve(q.from); {
 	case q.now:
@@ -102,7 +104,8 @@ const (
 // cursorEpoch is 2024-10-09T00:00:00Z, in Unix seconds.
 const cursorEpoch = 1728432000
 
-// cursors computes the cursors of live responses.
+// cursors computes the Stream-Cursor header of live responses. A client copies that value into its next URL, so that a
+// cache does not answer with an old response.
 type cursors struct{ now func() time.Time }
 
 // interval returns the number of whole periods of length cursorInterval that have passed since cursorEpoch.
@@ -128,8 +131,9 @@ func (c cursors) next(client, position uint64) uint64 {
 	return client
 }
 
-// isStop reports whether cursors.next may stop its search at this Stream-Cursor value. Only a pseudo-random quarter of
-// the values qualify at each stream position, so that clients with different cursors soon get the same one.
+// isStop reports whether cursors.next may choose the given Stream-Cursor value when it has to move a client's cursor
+// forward. A pseudo-random quarter of all values qualify, and the choice is the same for all clients at one stream
+// position. So clients with different cursors soon land on the same value, and their URLs can share a cache entry.
 func isStop(cursor, position uint64) bool {
 	return rand.NewPCG(position, cursor).Uint64()%4 == 0
 }

@@ -21,8 +21,9 @@ func (p *pageWriter) isCompressible(page *store.Page) bool {
 	return !p.uncompressed && page.Next-page.From > minCompressed && stream.IsText(page.Info.ContentType)
 }
 
-// compresses reports whether a page is sent compressed. HTTP/1.0 has no chunks, so its
-// clients could not tell the end of a compressed response from a broken connection.
+// compresses reports whether the page is sent compressed in the response to r. Responses over HTTP/1.0 are never
+// compressed. The length of a compressed body may not be known in advance, and HTTP/1.0 has no chunked encoding. So the
+// client could not tell the end of the body from a broken connection.
 func (p *pageWriter) compresses(r *http.Request, page *store.Page) bool {
 	return p.isCompressible(page) && r.ProtoAtLeast(1, 1) && acceptsGzip(r.Header["Accept-Encoding"])
 }
@@ -63,8 +64,8 @@ func weight(parameters string) float64 {
 	return q
 }
 
-// compressor compresses a body piece by piece. It keeps no compression window between pieces, so a slow client holds
-// the memory of one piece only.
+// compressor gzips a response body, one piece of a page at a time. It keeps none of the earlier data between pieces, as
+// gzip normally would. So a slow client ties up only the memory of one piece.
 type compressor struct {
 	zip *gzip.Writer
 	out bytes.Buffer

@@ -9,7 +9,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Limits of If-Match and If-None-Match, whose entity tags are stored in the Raft log with the command.
+// Limits on the number and length of the entity tags in If-Match and If-None-Match. They are needed because the tags of
+// a conditional write are stored in the Raft log.
 const (
 	maxTags     = 64
 	maxTagBytes = 128
@@ -59,8 +60,10 @@ func ifMatch(head http.Header) (*stream.Condition, error) {
 }
 
 // streamCondition converts the tags of an If-Match header into a condition: the stream's entity tag must be one of
-// them. Weak tags stay in the condition, but never match. It returns nil for no tags, and also for "*". That value only
-// requires that the stream exists, and a request for a missing stream fails anyway.
+// them. Weak tags stay in the condition, but never match.
+//
+// It returns nil if there are no tags. It also returns nil for "If-Match: *", which only requires that the stream
+// exists. That needs no condition, because a request for a missing stream fails anyway.
 func streamCondition(tags []string) *stream.Condition {
 	if tags == nil || tags[0] == stream.AnyTag {
 		return nil
@@ -73,9 +76,9 @@ func streamCondition(tags []string) *stream.Condition {
 	return &stream.Condition{Match: tags}
 }
 
-// versionOf converts the entity tag of a page (see pageTag) into the version that the stream had when the page was
-// read. This lets a client use a page's tag in If-Match. It returns false unless the tag is strong and the page ended
-// at the tail.
+// versionOf converts the entity tag of a page (see pageTag) into the version that the whole stream had when the page
+// was read. This lets a client use a page's tag in If-Match. It returns false for a weak or malformed tag. It also
+// returns false if more data followed the page (flag "m"), because the tag then does not show where the tail was.
 func versionOf(tag string) (v stream.Version, ok bool) {
 	fields := strings.Split(strings.Trim(tag, `"`), ":")
 	if len(fields) < 3 || slices.Contains(fields[3:], "m") {
@@ -90,7 +93,8 @@ func versionOf(tag string) (v stream.Version, ok bool) {
 	return stream.Version{Incarnation: numbers[0], Tail: numbers[2], Closed: slices.Contains(fields[3:], "c")}, true
 }
 
-// ifNoneMatch returns the tags of a write's If-None-Match header. The comparison is weak.
+// ifNoneMatch returns the entity tags in the If-None-Match header of a write. It strips the W/ prefix, because
+// If-None-Match treats a weak tag and a strong tag as equal.
 func ifNoneMatch(head http.Header) ([]string, error) {
 	tags, err := headerTags(head, hIfNoneMatch)
 	for i, tag := range tags {
@@ -146,9 +150,9 @@ func resultTag(result *stream.Result) string {
 
 // appendedTag returns the entity tag that a stream had right after an append, or "" if that tag is unknown.
 //
-// If the append is a producer's retry of one that is already stored, the result must be the tag after the original
-// append. With the stream's current tag, the client's next conditional append would succeed even though others have
-// written in between.
+// For a producer's retry of an append that is already stored, the tag must be the one after the original append, and
+// not the stream's current tag. The client may use the tag in If-Match on its next append. That append must fail if
+// others have written since the original append, but with the current tag it would succeed.
 func appendedTag(c *stream.Command, result stream.Result) string {
 	if isLateDuplicate(c, &result) {
 		return ""

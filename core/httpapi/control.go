@@ -17,15 +17,15 @@ type controlHandler struct {
 	next   http.Handler
 }
 
-// maxControl bounds the bytes of a control request's body.
+// maxControl bounds the body size of a request to the subscription API, in bytes.
 const maxControl = 1 << 20
 
-// maxReport is the body limit for a subscription's ack and callback requests. It is large enough to acknowledge all
-// 10,000 streams that one wake can list, even if each has the longest possible path and JSON escaping turns each byte
-// into six.
+// maxReport is the size limit for the body of a request in which a subscription's worker acknowledges streams (ack or
+// callback). One wake can list 10,000 streams, and the worker must be able to acknowledge them all. The limit suffices
+// even if every path has the maximum length, and JSON escaping turns each of its bytes into six.
 const maxReport = 64 << 20
 
-// controlLimit returns the limit of the body of a request for a path below Root.
+// controlLimit returns the maximum body size of a request to the subscription API. path is relative to Root.
 func controlLimit(method, path string) int64 {
 	rest, ok := strings.CutPrefix(path, reserved+"/subscriptions/")
 	if _, action, _ := strings.Cut(rest, "/"); ok && method == http.MethodPost && (action == "ack" || action == "callback") {
@@ -56,9 +56,9 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, path stri
 	return nil
 }
 
-// withoutQuery returns a copy of a control request whose query has only the list parameters. It moves the access token
-// from the query into the Authorization header. A router may redirect to a URL with the same query, which would expose
-// the token in the Location header.
+// withoutQuery returns a copy of r without any query parameters except prefix, after and limit. The copy has the
+// request's access token in the Authorization header, even if the token came in the query. This keeps the token secret:
+// the router of the subscription API may answer with a redirect, whose Location header repeats the query.
 func withoutQuery(r *http.Request) *http.Request {
 	token := access.Credential(r)
 	r = r.Clone(r.Context())

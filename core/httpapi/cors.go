@@ -78,8 +78,8 @@ func isFieldList(text string) bool {
 	}) < 0
 }
 
-// writeOrigins decides which web pages may write to the server. CORS alone does not stop writes from other origins: a
-// browser sends a simple request without a preflight, and then only hides the response from the web page. A client that
+// writeOrigins decides which web pages may write to the server. CORS alone does not stop such writes: a browser sends
+// some cross-origin requests without a preflight, and then only hides the response from the web page. A client that
 // sends no Origin header is not a browser, so it may write.
 type writeOrigins struct {
 	protection *http.CrossOriginProtection

@@ -58,14 +58,14 @@ func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 	})
 }
 
-// shared returns the SSE encoding of the given stream changes that all readers share. It returns nil if this client
-// needs its own encoding, which is so in each of these cases:
+// shared returns the given stream changes as SSE bytes that are encoded once for all readers of the stream. It returns
+// nil if this client needs its own encoding, which is so in each of these cases:
 //   - there is more than one change;
-//   - bytes of an incomplete character are held back, before or after the change;
+//   - the change begins or ends inside a UTF-8 character;
 //   - the client reads by record number or as NDJSON;
 //   - the client needs its own Stream-Cursor value;
-//   - the change has no data. Such a change may close a fork that has no bytes of its own. The offset to send then has
-//     the incarnation of the fork's source, which the shared encoding lacks.
+//   - the change has no data. Such a change may close a fork that has no bytes of its own. The client must then get an
+//     offset with the incarnation of the fork's source, but the shared bytes have the fork's incarnation.
 func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil
@@ -105,8 +105,9 @@ func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []b
 	return out
 }
 
-// join returns the held-back bytes followed by the data of e. If the text ends inside a character, join holds those
-// bytes back instead of returning them.
+// join prepends enc.held to the data of e, and returns the resulting text. enc.held has the bytes of an incomplete
+// UTF-8 character that ended the previous data. If the new text also ends with an incomplete character, join moves
+// those bytes to enc.held instead of returning them, unless e closes the stream.
 func (enc *eventEncoder) join(e *stream.Event) [][]byte {
 	text := append(enc.held[:enc.nHeld:enc.nHeld], e.Data...)
 	enc.nHeld = 0
@@ -118,8 +119,9 @@ func (enc *eventEncoder) join(e *stream.Event) [][]byte {
 	return [][]byte{text[:whole]}
 }
 
-// hold returns the given byte slices without a trailing incomplete character, and saves the bytes of that character in
-// enc.held.
+// hold removes an incomplete UTF-8 character from the end of the given text, and returns the rest. It saves the removed
+// bytes in enc.held. It removes nothing if the stream is not text, or if end is true, which means that the stream is
+// closed after these bytes.
 func (enc *eventEncoder) hold(parts [][]byte, end bool) [][]byte {
 	enc.nHeld = 0
 	if enc.encoding != sse.Text || end {
@@ -186,9 +188,9 @@ func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 	return out
 }
 
-// sharesCursor reports whether the client can use the Stream-Cursor value in the events that all readers share. That
-// value is the number of the current time interval. A client that needs a higher value has it in enc.cursor. Once the
-// current interval has passed enc.cursor, sharesCursor clears the field, and the client can share again.
+// sharesCursor reports whether this client can be sent the same Stream-Cursor value as all other readers, which is the
+// number of the current time interval. It cannot if it needs a higher value, which is then stored in enc.cursor. Once
+// the interval number exceeds enc.cursor, sharesCursor clears that field and returns true again.
 func (enc *eventEncoder) sharesCursor() bool {
 	if enc.cursor > 0 && enc.cursor < enc.frames.cursors.interval() {
 		enc.cursor = 0

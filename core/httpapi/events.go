@@ -30,9 +30,11 @@ type sseHandler struct {
 	cursors   cursors
 }
 
-// serve serves a GET in SSE mode. An error before the first byte is sent as an HTTP status. A later one closes the
-// connection, and the client gets the error on its next request. If serve returns an error, the caller must end
-// q.grant. Otherwise the grant is ended when the response ends.
+// serve serves a GET in SSE mode. It returns an error only if it has sent nothing yet, so that the caller can respond
+// with an HTTP status. An error that occurs later just closes the connection, and the client gets that error when it
+// reconnects.
+//
+// If serve returns an error, the caller must end q.grant. Otherwise the grant is ended when the response ends.
 func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
 	f, page, err := h.openReader(w, r, name, q)
 	if err != nil {
@@ -109,8 +111,9 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 	return f, page, nil
 }
 
-// atLeastOneRune raises a limit to the size of the longest UTF-8 character, because text events never split a
-// character. 0 means no limit.
+// atLeastOneRune raises a client's limit on the bytes of one SSE event to at least 4, the size of the longest UTF-8
+// character. Text events never split a character, so a smaller limit might leave no room for any data. A limit of 0
+// means no limit, and is returned unchanged.
 func atLeastOneRune(limit uint64) uint64 {
 	if limit == 0 {
 		return 0
@@ -185,8 +188,9 @@ func noMoreEvents(w http.ResponseWriter, page *store.Page) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// isReconnect reports whether r is the reconnect of an EventSource, which gives up permanently on any status other
-// than 200.
+// isReconnect reports whether r is the automatic reconnect of a browser's EventSource: an SSE request with a
+// Last-Event-ID header. Such a request needs special handling, because an EventSource gives up permanently on any
+// status other than 200.
 func isReconnect(r *http.Request) bool {
 	if r.Method != http.MethodGet || r.Header[hLastEventID] == nil {
 		return false

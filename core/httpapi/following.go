@@ -113,9 +113,12 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 	return err
 }
 
-// admitList reads the list of streams to follow from the request body, and charges the client for those streams. A
-// stream that the client may not read does not count against the limit on followed streams. But it needs memory until
-// its error event is sent, and that memory is charged to the budget for responses.
+// admitList reads the list of streams to follow from the request body, and counts those streams against the client's
+// limits.
+//
+// A stream that the client may not read does not count against the limit on followed streams. The server must still
+// remember such a stream until it has sent an error event for it. admitList charges that memory to the budget for
+// responses.
 func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	b := f.h.bodies.newBody(f.grant.Client)
 	defer b.release(true)
@@ -146,14 +149,16 @@ func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) e
 	}
 	starts, err := parseFollowList(b.data, bucket)
 	if err != nil {
-		// Not %w: an invalid name or offset must be reported as an invalid list.
+		// err is formatted with %v and not wrapped. Otherwise a bad name or offset in the list would get its own error
+		// code, instead of the code for an invalid list.
 		return fmt.Errorf(`%w: %v; the body is {"streams":[{"stream_id":"a","offset":"-1"}]}`, errFollowList, err)
 	}
 	f.list, err = f.h.server.List(&f.client, starts)
 	return err
 }
 
-// admit charges the client for the streams that it follows.
+// admit counts the streams that the request follows against two limits: the client's own, from the access policy, and
+// the server's. It returns an error if either is exceeded.
 func (f *followRequest) admit(ctx context.Context, size follow.Size) error {
 	if f.grant.Follow != nil {
 		if err := f.grant.Follow(size.Streams); err != nil {

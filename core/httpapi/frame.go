@@ -56,7 +56,8 @@ func encodeFrame(e *stream.Event, encoding sse.Encoding, cursor uint64) *frame {
 	return f
 }
 
-// frameSize estimates a frame's size; few frames are larger.
+// frameSize estimates how many bytes a stream change takes when it is encoded as SSE events. The estimate is rarely too
+// low.
 func frameSize(e *stream.Event, encoding sse.Encoding) int {
 	n := len(e.Data) + len(e.Data)/16
 	if encoding == sse.Base64 {

@@ -120,7 +120,8 @@ func (h *Handler) Drain(ctx context.Context) error { return h.tracker.drain(ctx)
 // Root is the path below which streams of the built-in bucket live.
 const Root = "/v1/stream/"
 
-// reserved is the first path segment of control APIs.
+// reserved is the path segment after Root that never names a stream. The subscription API and the subresources of the
+// built-in bucket's streams are below it.
 const reserved = "__ds"
 
 // ServeHTTP serves one request.
@@ -140,9 +141,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// setCommon sets the headers of every response. A GET always gets the CORS headers, because
-// caches may share its response with browsers; other requests get them if they have an
-// Origin.
+// setCommon sets the security headers that every response has, and the CORS headers where needed. A request with an
+// Origin header needs the CORS headers. So does every GET, even without Origin, because a cache may later serve the
+// same response to a browser.
 func (h *Handler) setCommon(head http.Header, r *http.Request) {
 	head["X-Content-Type-Options"] = noSniff
 	head["Cross-Origin-Resource-Policy"] = crossOrigin

@@ -123,8 +123,9 @@ func setContentType(h http.Header, contentType string) {
 	}
 }
 
-// isHeaderValue reports whether text has no control characters but the tab. HTTP parsers refuse others, but values
-// from the console's forms and from transactions do not pass through an HTTP parser.
+// isHeaderValue reports whether text is free of control characters other than the tab. An HTTP parser makes this check
+// for real headers. It is needed here for values that later become headers but arrive another way: in the web console's
+// forms, or in the JSON body of a transaction.
 func isHeaderValue(text string) bool {
 	for _, c := range []byte(text) {
 		if c < ' ' && c != '\t' || c == 0x7f {
@@ -134,8 +135,9 @@ func isHeaderValue(text string) bool {
 	return true
 }
 
-// safeContentType returns a stored content type in a form that is valid in a header. It drops parameters with control
-// characters, which the console of release 0.3 could store.
+// safeContentType returns a stored content type in a form that is valid in a header. If the type contains control
+// characters, safeContentType drops its parameters and returns only type/subtype. The web console of release 0.3 could
+// store such types.
 func safeContentType(contentType string) string {
 	if isHeaderValue(contentType) {
 		return contentType
@@ -144,8 +146,8 @@ func safeContentType(contentType string) string {
 }
 
 // runsScripts reports whether browsers may run scripts in content of this type. Such content must be served in a
-// sandbox, or its scripts could read and write all other streams. A content type with a comma always counts, because
-// browsers use the type after the comma.
+// sandbox, or its scripts could read and write all other streams. The result is true for any content type with a comma,
+// such as "text/plain, text/html", because browsers use the type after the comma.
 func runsScripts(contentType string) bool {
 	media := stream.MediaType(contentType)
 	return media == "text/html" || media == "text/xsl" ||

@@ -24,9 +24,10 @@ const (
 	// Chromium opens at most 256 HTTP/2 streams, whatever the server announces.
 	maxChromiumLiveStreams = 250
 
-	// goAwayAfter is the time, from the first live read that a connection refuses, after which a further refusal also
-	// sends GOAWAY. GOAWAY makes the client use another connection. Without it, a client with a connection pool would
-	// retry on this connection forever, because the connection appears to have free HTTP/2 streams.
+	// goAwayAfter is measured from the first live read that an HTTP/2 connection refuses. Once this time has passed,
+	// each further refusal also sends GOAWAY, which makes the client use another connection. Without GOAWAY, a client
+	// with a connection pool would retry on this connection forever, because the connection appears to have free HTTP/2
+	// streams.
 	goAwayAfter = 5 * time.Second
 )
 

@@ -19,7 +19,8 @@ func parseIdentity(head http.Header, name string) (string, error) {
 	return identity, nil
 }
 
-// identities reports the identities of streams to clients.
+// identities puts stream identities into responses. It withholds them until the cluster's feature version shows that
+// all members support them.
 type identities struct {
 	level func() uint64 // the cluster's feature version
 }
@@ -39,8 +40,9 @@ func (ids identities) set(head http.Header, info *stream.Info) {
 	}
 }
 
-// describeCreation sets the headers with a stream's identity and creation time. Together they let a client tell the
-// stream from other streams of the same name, and from copies of it.
+// describeCreation sets the response headers that give a stream's identity and creation time. The identity lets a
+// client tell the stream from others of the same name. A copy of a stream keeps the identity, so the creation time is
+// needed to tell the copy from the original.
 func (ids identities) describeCreation(head http.Header, info *stream.Info) {
 	ids.set(head, info)
 	head[hCreatedAt] = []string{time.UnixMilli(info.Created).UTC().Format("2006-01-02T15:04:05.000Z")}

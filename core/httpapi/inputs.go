@@ -19,13 +19,14 @@ type input struct {
 	where    string // hint for the error message: where the input is valid
 }
 
-// Some routes ignore an input instead of refusing it, for the sake of the TypeScript and Python clients. These clients
-// have a handle object for each stream, and send the headers and query parameters configured on the handle with every
-// request. They have no other way to send extension headers, and their documentation creates forks and sets TTLs this
-// way. Therefore:
+// The following route sets describe where a misplaced header or query parameter is ignored instead of refused:
 //   - reads of a stream ignore the headers meant for writes;
 //   - appends and deletes ignore the headers meant for a create;
 //   - writes ignore the parameters that limit reads.
+//
+// The TypeScript and Python clients need this. They have a handle object for each stream, and send the headers and
+// parameters configured on that handle with every request. The handle is their only way to send extension headers, and
+// their documentation uses it to create forks and set TTLs.
 const (
 	streamReads  = readStream | headStream
 	streamWrites = createStream | appendStream | deleteStream
@@ -73,8 +74,11 @@ var knownHeaders = [...]input{
 	},
 }
 
-// A HEAD request may be sent to any URL that GET accepts. It describes the whole stream, so it ignores the parameters
-// of reads.
+// knownParameters lists the query parameters that the server knows. Each entry has the name, the routes that use the
+// parameter, the routes that ignore it, and a hint for the error message on all other routes.
+//
+// HEAD of a stream ignores the parameters of reads. A client may send HEAD to any URL that GET accepts, but the
+// response always describes the whole stream.
 var knownParameters = [...]input{
 	{"offset", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention; If-Match makes a write conditional"},
 	{"record", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention"},
@@ -102,9 +106,13 @@ func lookUp(table []input, name string) int {
 	return -1
 }
 
-// checkInputs refuses a request in which a known header or query parameter would otherwise be silently ignored. That is
-// the case if the input has no meaning on this route, has conflicting values, or is malformed. The handlers validate
-// the values themselves.
+// checkInputs refuses a request that has a known header or query parameter which the handler would silently ignore.
+// There are three such cases:
+//   - the header or parameter has no meaning for this method and URL;
+//   - it is given several times with different values;
+//   - it is malformed.
+//
+// Each handler still validates the values that it uses.
 func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
 	on := routeOf(r, t)
 	if on == 0 {
@@ -127,9 +135,9 @@ func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
 	return nil
 }
 
-// reportIgnored tells the client of a write which of its request headers or parameters were ignored. It lists their
-// names in the given response header. It does nothing for a read, because a cache may serve that response to clients
-// that sent other headers.
+// reportIgnored tells the client which of its request headers or parameters were ignored, by listing their names in the
+// given response header. It does so only for writes to a stream. The response to a read may be cached, and then served
+// to clients that sent different headers.
 func reportIgnored(response http.Header, header string, names []string, on routes) {
 	if names != nil && on&streamWrites != 0 {
 		slices.Sort(names)
@@ -158,7 +166,8 @@ func checkHeaders(response, request http.Header, on routes) error {
 	return nil
 }
 
-// maxParameters is below the number of parameters at which package url discards a whole query.
+// maxParameters is the most query parameters that a request may have. It must be lower than the limit of package
+// net/url, which discards the whole query if it has too many parameters.
 const maxParameters = 1000
 
 // checkParameters refuses a query in which a known parameter is malformed, has conflicting values, or does not belong
@@ -197,9 +206,11 @@ func checkParameters(response http.Header, query string, on routes) error {
 	return nil
 }
 
-// parameterOf returns the index in knownParameters of the key of a key=value pair, or -1 if the key is unknown. Some
-// clients separate parameters with ";" instead of "&". To detect that, parameterOf also checks each key that follows a
-// semicolon in the pair.
+// parameterOf looks up the key of a query's key=value pair in knownParameters. It returns the index, or -1 if the key
+// is unknown.
+//
+// Some clients wrongly separate parameters with ";" instead of "&", so that one pair hides several keys. parameterOf
+// therefore also looks up each key that follows a semicolon, which lets the caller refuse such a query.
 func parameterOf(pair string) int {
 	for part := range strings.SplitSeq(pair, ";") {
 		key, _, _ := strings.Cut(part, "=")
@@ -215,7 +226,8 @@ func isEscaped(pair string) bool {
 	return err == nil && !strings.Contains(pair, ";")
 }
 
-// checkPosition checks that the URL of a snapshot or of retention names at most one position.
+// checkPosition validates the position in the URL of a snapshot or trim (retention) request. The URL may give an offset
+// or a record number, but not both. Outside the built-in bucket, the offset must be in the path and not in the query.
 func checkPosition(query url.Values, t target) error {
 	switch {
 	case query.Get("offset") != "" && t.bucket != stream.DefaultBucket: // an empty offset counts as absent

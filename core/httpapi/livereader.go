@@ -22,7 +22,8 @@ import (
 // wakes the reader may use its fields. The exceptions are timer, timerFired, hungUp and revoked, which any goroutine
 // may use.
 type liveReader struct {
-	// The fields that relay uses come first, for CPU cache locality during a fan-out.
+	// The fields that liveReader.relay uses come first. One stream change may wake very many readers, and keeping these
+	// fields together saves CPU cache misses for each of them.
 	h           *sseHandler
 	watch       *feed.Watch
 	direct      syscall.RawConn // the socket, for writes that bypass r.wire; nil with TLS or HTTP/2
@@ -54,9 +55,9 @@ func (r *liveReader) start(w wire, page *store.Page) {
 	go func() { r.sleepOrClose(r.run(r.h.tracker.stop, page)) }()
 }
 
-// sleepOrClose ends a round of work. Its argument is the result of liveReader.run or liveReader.resume: true means that
-// the reader must wait for more data, and false that the connection must end. sleepOrClose puts the reader to sleep or
-// closes it accordingly. If new work arrives before the reader is asleep, it does that work and tries again.
+// sleepOrClose puts the reader to sleep if idle is true, and closes it otherwise. Pass the result of liveReader.run or
+// liveReader.resume as idle. If new work arrives before the reader is asleep, sleepOrClose does that work and then
+// decides again.
 func (r *liveReader) sleepOrClose(idle bool) {
 	for ; idle; idle = r.resume() {
 		if r.sleep() {
@@ -85,7 +86,8 @@ func (r *liveReader) Wake() {
 	}
 }
 
-// onTimer is called by the timer.
+// onTimer runs when r.timer fires. It records that fact. If the reader is asleep, onTimer also wakes it and does its
+// pending work.
 func (r *liveReader) onTimer() {
 	r.timerFired.Store(true)
 	if r.watch.Rouse() {
@@ -204,9 +206,11 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 	return appendData(out, r.enc.encoding, parts, r.enc.next()), err
 }
 
-// appendMessages appends an SSE data event with the page's JSON messages to out. A single message may be much larger
-// than a piece. To bound memory, appendMessages then sends the start of the event before it reads the rest of the page.
-// If that read fails, the client drops the incomplete event.
+// appendMessages encodes the page's JSON messages as one SSE data event, and appends the event to out.
+//
+// A single message may be much larger than a piece. To bound memory, appendMessages sends what it has encoded so far
+// whenever out exceeds the size of a piece. If reading a later piece fails, the event stays incomplete, and the client
+// discards it.
 func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
 	body := newPageBody(page, false)
 	for out = sse.AppendBegin(out, r.enc.next()); ; {

@@ -35,9 +35,10 @@ func (r *liveReader) tail(ctx context.Context) feed.Status {
 	}
 }
 
-// relay is the fast path, which handles nearly all wake-ups. It sends one change without blocking, as the SSE bytes
-// that all readers share, and puts the reader back to sleep. It returns false if the reader is still awake, and the
-// caller must do the remaining work.
+// relay tries to handle a wake-up of the reader cheaply, without starting a goroutine. This works for nearly all
+// wake-ups. It sends one stream change with a non-blocking write, using the SSE bytes that all readers share. Then it
+// puts the reader back to sleep and returns true. If it returns false, the reader is still awake, and the caller must
+// do the remaining work.
 func (r *liveReader) relay() bool {
 	if r.direct == nil || r.hasSignal() {
 		return false
@@ -68,10 +69,12 @@ func (r *liveReader) sendUnsent() bool {
 	return cut == nil || r.wire.send(cut) == nil
 }
 
-// hasSignal reports whether the timer has fired or the server is draining.
+// hasSignal reports whether something other than new data needs the reader's attention: its timer has fired, or the
+// server is shutting down.
 func (r *liveReader) hasSignal() bool { return r.timerFired.Load() || r.h.tracker.stop.Err() != nil }
 
-// handleSignals handles a drain or a fired timer. It reports whether the connection must end.
+// handleSignals asks the client to reconnect if the server is shutting down, and otherwise calls r.tick if the reader's
+// timer has fired. It returns true if the connection must end.
 func (r *liveReader) handleSignals() bool {
 	switch {
 	case r.h.tracker.stop.Err() != nil:
@@ -113,11 +116,12 @@ func (r *liveReader) revoke() {
 	}
 }
 
-// tick handles the reader's timer, which fires twice per heartbeat interval, and also after a hang-up or a revocation.
-// tick sends a heartbeat if nothing was sent since the previous tick. Thanks to this scheme, sending data only has to
-// clear r.silent, and need not read the clock.
+// tick runs when the reader's timer has fired. That happens twice per heartbeat interval, and also when the client
+// disconnects or its permission is revoked. tick returns false if the connection must end: its lifetime is over, the
+// client has left, or the grant is revoked.
 //
-// tick returns false if the connection must end: its lifetime is over, the client has left, or the grant is revoked.
+// Otherwise tick sends a heartbeat if nothing was sent since the previous tick. It learns that from the flag r.silent,
+// which every send clears. Clearing a flag is cheaper than reading the clock on every send.
 func (r *liveReader) tick() bool {
 	r.timerFired.Store(false)
 	left := time.Until(r.rotate)

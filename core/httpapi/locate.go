@@ -47,9 +47,10 @@ func (l *locator) positionOfRecord(r *http.Request, t target, record string) (in
 	return info, at, err
 }
 
-// findRecord sets q.from to the offset of the first record that q asks for. The Last-Event-ID of an EventSource, which
-// is an offset, overrides the record in the URL. When a read is retried after a trim, the caller passes the stream's
-// latest state as current. On the first attempt it passes nil.
+// findRecord translates the record number that q asks for into an offset, and stores that in q.from. If the request has
+// a Last-Event-ID header, findRecord uses the offset in that header instead of the record number in the URL.
+//
+// current is nil on the first attempt of a read. On a retry after a trim, it is the stream's latest state.
 func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, head http.Header, current *stream.Info) (err error) {
 	if l.records == nil {
 		return store.ErrElsewhere
@@ -89,8 +90,8 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	return err
 }
 
-// endOfRecords looks up the offset at which the records of an append end, by their numbers in result.Records. It
-// returns false if the lookup fails, or if the stream no longer has that position.
+// endOfRecords looks up the offset after the last record of an append. It finds that record by its number, from
+// result.Records. It returns false if the lookup fails, or if the stream no longer has that position.
 func (l *locator) endOfRecords(ctx context.Context, name stream.Name, result *stream.Result) (end stream.Offset, ok bool) {
 	if l.records == nil || ctx.Err() != nil {
 		return end, false

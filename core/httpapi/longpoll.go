@@ -129,8 +129,8 @@ func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.P
 	}
 }
 
-// extend adds the data of stream changes to an empty page. Their total size is bounded, because feed.Hub buffers only a
-// limited amount for each stream.
+// extend appends the data of stream changes to an empty page, which saves reading that data from the stream. The page
+// cannot grow without bound, because the change feed buffers only a limited amount for each stream.
 func extend(page *store.Page, entries []*feed.Entry) {
 	for _, e := range entries {
 		page.Extend(e.Data, e.To)

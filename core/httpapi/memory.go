@@ -46,8 +46,8 @@ type reservation struct {
 	transfer   *transfer // nil until the reservation exceeds freeBody
 }
 
-// transfer represents the upload or download for which a reservation holds memory. It is the only part of the
-// reservation that other requests may access. They use it to abort the upload or download when they need the memory.
+// transfer is the state through which other requests can abort an upload or download when they need its memory. Each
+// reservation that holds memory has one. Other requests may access the transfer, but not the rest of the reservation.
 type transfer struct {
 	memory     *memory
 	all, large fair.Claim
@@ -78,8 +78,8 @@ func (t *transfer) Evict() bool {
 	return t.evict()
 }
 
-// evict aborts the upload or download, unless the transfer has no interrupter at the moment. It reports whether the
-// transfer has been evicted, by this call or an earlier one. The caller holds memory.mu.
+// evict aborts the upload or download by interrupting t.source. It does nothing while t.source is nil. It reports
+// whether the transfer has been evicted, by this call or an earlier one. The caller holds memory.mu.
 func (t *transfer) evict() bool {
 	if t.source != nil {
 		t.source.Interrupt()
@@ -89,8 +89,9 @@ func (t *transfer) evict() bool {
 	return t.evicted
 }
 
-// stop removes the transfer's interrupter, so that the transfer cannot be evicted, and no longer watches it for stalls.
-// It does not stop the upload or download. The caller holds memory.mu.
+// stop makes the transfer ineligible for eviction. It clears t.source, through which an eviction would abort the upload
+// or download. It also removes t from the list that is checked for stalls. The upload or download itself continues. The
+// caller holds memory.mu.
 func (t *transfer) stop() {
 	if t.element != nil {
 		t.memory.active.Remove(t.element)
@@ -98,9 +99,9 @@ func (t *transfer) stop() {
 	t.source, t.element = nil, nil
 }
 
-// reset replaces the interrupter that an eviction calls. With a nil interrupter, the transfer cannot be evicted. In
-// either case the transfer does not count as stalled until the next markProgress. reset reports whether the transfer
-// has already been evicted.
+// reset sets t.source, the object that an eviction interrupts. If source is nil, the transfer cannot be evicted. reset
+// also stops checking the transfer for stalls, until the next markProgress. If the transfer has already been evicted,
+// reset does not set t.source, and returns true.
 func (t *transfer) reset(source interrupter) (evicted bool) {
 	t.memory.mu.Lock()
 	defer t.memory.mu.Unlock()
@@ -149,10 +150,12 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 	return err
 }
 
-// whileWaiting runs the wait callback, in which the request waits for the server and not for its client. So the
-// reservation does not count as stalled meanwhile. It can still be evicted in favour of a client that uses less memory.
-// An eviction cancels the callback's context, and whileWaiting then returns errEvicted. Otherwise it returns ctx.Err().
-// The reservation must be larger than freeBody.
+// whileWaiting runs a callback that waits for a resource of the server, such as memory. The reservation must be larger
+// than freeBody.
+//
+// The client is not to blame for this wait, so the request is not evicted for being stalled meanwhile. It can still be
+// evicted in favour of a client that uses less memory. An eviction cancels the callback's context, and whileWaiting
+// then returns errEvicted. Otherwise it returns ctx.Err().
 func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Context)) error {
 	evictable, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -169,10 +172,13 @@ func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Contex
 // downloads to evict.
 const evictionRounds = 4
 
-// await waits until n bytes have been added to the claim, and reports whether that happened. The wait is divided into
-// evictionRounds rounds. Each round begins by evicting stalled transfers. After a fifth of the round, await also evicts
-// transfers of clients that use more memory than this one. It delays that step because, in a burst of requests, those
-// transfers soon finish by themselves.
+// await waits until it can reserve n more bytes for the claim. It returns false if that takes longer than m.wait, or if
+// ctx ends.
+//
+// To free memory, await aborts other uploads or downloads. It works in evictionRounds rounds of equal length. Each
+// round first aborts transfers that have stalled. After a fifth of the round, it also aborts transfers of clients that
+// use more memory than this one. That second step is delayed because, in a burst of requests, those transfers soon
+// finish by themselves.
 func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	for i := 0; i < evictionRounds && ctx.Err() == nil; i++ {
 		m.evictStalled(n)
@@ -202,9 +208,10 @@ func (m *memory) evictStalled(n int64) {
 	}
 }
 
-// markProgress records that the upload or download has made progress, and so is not stalled. The source argument is
-// what the request may block on, usually its body or its connection. If source implements interrupter, other requests
-// may from now on evict the transfer by calling source.Interrupt.
+// markProgress records that the upload or download has made progress, and so is not stalled.
+//
+// source is the object on which the request may block next, usually its body or its connection. If source has an
+// Interrupt method, other requests that need the memory may from now on abort this request by calling it.
 func (s *reservation) markProgress(source any) {
 	if s.all == 0 {
 		return
@@ -221,8 +228,8 @@ func (s *reservation) markProgress(source any) {
 	}
 }
 
-// endTransfer protects the reservation from eviction until the next call of markProgress. It returns true if the
-// reservation has already been evicted.
+// endTransfer records that the request is no longer blocked on an upload or download. Until the next call of
+// markProgress, other requests cannot abort it to get its memory. endTransfer returns true if one has already done so.
 func (s *reservation) endTransfer() (evicted bool) { return s.transfer != nil && s.transfer.reset(nil) }
 
 // release returns all memory.

@@ -63,7 +63,7 @@ func (p *multipartWriter) begin(contentType string) {
 	}
 }
 
-// write adds bytes to the current message, and begins one if there is none.
+// write adds bytes to the current part of the multipart response. If no part is open, it begins a new one.
 func (p *multipartWriter) write(parts [][]byte) {
 	for _, part := range parts {
 		if p.part == nil {
@@ -89,8 +89,8 @@ func (p *multipartWriter) close() error {
 	return p.err
 }
 
-// binary writes the records in one piece of a non-JSON stream, each as its own part. The second argument is the stream
-// position where the piece starts, and piece.Ends has the record boundaries.
+// binary writes one piece of a non-JSON stream to the multipart response. Each record becomes one part of the response.
+// at is the stream position where the piece starts, and piece.Ends has the positions where records end.
 func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 	ends := piece.Ends
 	for _, part := range piece.Parts {

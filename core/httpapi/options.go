@@ -36,10 +36,10 @@ type Options struct {
 
 	// IsTail reports whether both of these hold:
 	//   - the given offset is probably the tail of an open stream;
-	//   - Tails will learn of the stream's next change.
+	//   - the stream's next change will wake the readers that wait through Options.Tails.
 	//
-	// If they do, a long-poll from that offset waits first and reads the stream afterwards. That way, all readers that
-	// one change wakes can share a read. Default: always false.
+	// A long-poll normally reads the stream before it waits. If IsTail returns true, the long-poll waits first, so that
+	// all readers that one change wakes can share a read. Default: always false.
 	IsTail func(name stream.Name, at stream.Offset) bool
 
 	// Level returns the cluster's feature version. It must not block. Default: the newest version that this build

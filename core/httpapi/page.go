@@ -11,15 +11,15 @@ import (
 	"ursula/core/store"
 )
 
-// responseStall is how long a client may stop reading a response before it can be evicted for requests that wait for
-// memory.
+// responseStall is how long a client may go without reading its response. After that time, the response may be aborted
+// if other requests are waiting for memory.
 const responseStall = 5 * time.Second
 
 // writeDeadline sets the write deadline of a response, to interrupt a client that does not read.
 type writeDeadline func(time.Time) error
 
-// newWriteDeadline returns the writeDeadline of w. It returns nil if the response has reserved no memory, because such
-// a response is never evicted.
+// newWriteDeadline returns the function that sets w's write deadline. Other requests use that function to abort the
+// response when they need its memory. So the result is nil if the response has reserved no memory.
 func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
 	if mem.all == 0 {
 		return nil
@@ -30,16 +30,18 @@ func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
 // Interrupt makes writes to the client fail.
 func (set writeDeadline) Interrupt() { _ = set(time.Unix(1, 0)) }
 
-// finish must be called after the last write of a response. An eviction interrupts a response by setting a write
-// deadline in the past. If that happened too late to interrupt the last write, finish clears the deadline, so that the
-// connection stays usable.
+// finish must be called after the last write of a response. It keeps the connection usable for the next request.
+//
+// When another request needs this response's memory, it aborts the response by setting a write deadline in the past.
+// That may happen just after the last write has succeeded. The deadline would then break the next response on the
+// connection, so finish clears it.
 func (set writeDeadline) finish(mem *reservation) {
 	if mem.endTransfer() {
 		_ = set(time.Time{})
 	}
 }
 
-// pageWriter loads pages within the memory budget of responses, and writes them to clients.
+// pageWriter loads pages and writes them to clients. It charges their memory to the budget that all responses share.
 type pageWriter struct {
 	responses    *memory
 	pieceBytes   int64
@@ -47,8 +49,8 @@ type pageWriter struct {
 	errs         errorWriter
 }
 
-// load reserves memory for a page and reads its first piece. It runs before the headers are written, so an error can
-// still become a status. The caller releases the reservation.
+// load reserves memory for a page and reads its first piece. Call it before writing the response headers, so that a
+// failure can still be reported with an HTTP error status. The caller releases the reservation.
 func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) (reservation, error) {
 	size := int64(page.Next - page.From)
 	s := reservation{memory: p.responses, client: client, isLarge: size > smallBody}
@@ -63,9 +65,11 @@ func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) 
 	return s, nil
 }
 
-// loadEvents does what pageWriter.load does, for a page that is sent as SSE events. If maxRecords is not 0, the whole
-// page is encoded at once, which needs three times the page's size in memory. loadEvents reserves this extra memory
-// only for a page that is larger than a piece. Such a page consists of a single large record.
+// loadEvents reserves memory for a page that will be sent as SSE events, and reads the page's first piece.
+//
+// If maxRecords is not 0, the caller encodes the whole page at once, which needs three times the page's size in memory.
+// loadEvents reserves that much only if the page is larger than one piece, which happens when it holds a single large
+// record.
 func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
 	mem, err := p.load(ctx, client, page)
 	if size := page.Next - page.From; err == nil && maxRecords > 0 && size > store.PieceBytes {
@@ -124,9 +128,11 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 // messageEnd follows each message in a JSON stream.
 const messageEnd = ",\n"
 
-// pageBody encodes a page as a response body: a non-JSON stream's bytes unchanged, and JSON messages as an array or as
-// lines. For an array it drops the two-byte separator after the last message and adds two brackets, so the body of a
-// nonempty page is as long as its stored bytes.
+// pageBody encodes a page as a response body. The bytes of a non-JSON stream are sent unchanged. JSON messages are sent
+// as an array or as NDJSON lines.
+//
+// The array of a nonempty page has exactly as many bytes as the stored messages: it gains two brackets, and loses the
+// two-byte separator after the last message.
 type pageBody struct {
 	page *store.Page
 	size uint64
@@ -149,8 +155,9 @@ func newPageBody(page *store.Page, asLines bool) pageBody {
 	return pageBody{page: page, size: left + uint64(len("[]")), left: left, open: []byte{'['}}
 }
 
-// describe sets the response headers for the body. If the page has a single piece, the given first bytes are the whole
-// encoded body, and determine its length.
+// describe sets the Content-Type, Content-Encoding and Content-Length headers. first is the page's first piece in
+// encoded form. If the page has only that piece, first is the whole body, so the length is known even for a compressed
+// or NDJSON body.
 func (b *pageBody) describe(head http.Header, first [][]byte) {
 	setContentType(head, b.page.Info.ContentType)
 	if b.lines != nil {

@@ -14,7 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// readHandler serves GET and HEAD of streams. It serves catch-up reads itself, and admits live reads and passes them on.
+// readHandler serves GET and HEAD of streams. It serves catch-up reads itself. It checks long-polls and SSE reads
+// against the limits on live reads, and then passes them to their own handlers.
 type readHandler struct {
 	reader    store.Reader
 	present   store.Reader
@@ -30,7 +31,8 @@ type readHandler struct {
 	sse       *sseHandler
 }
 
-// get serves GET, and ends the grant when the response ends.
+// get serves a GET of a stream. If the requested offset is trimmed or belongs to another stream, get adds a hint on
+// where the client can continue. The grant is ended when the response ends.
 func (h *readHandler) get(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
 	err := h.read(w, r, t, grant)
 	h.advisor.suggestBootstrap(w, r, t, err)
@@ -60,8 +62,8 @@ func (h *readHandler) read(w http.ResponseWriter, r *http.Request, t target, gra
 	return h.followRetention(r, &q, func(current *stream.Info) error { return h.readOnce(w, r, &q, current) })
 }
 
-// admitLive counts a long-poll or an SSE connection against the server's limit on live reads, until the grant ends. The
-// error wraps feed.ErrTooManyWaiters.
+// admitLive counts a long-poll or an SSE connection against the server's limit on live reads. The read stays counted
+// until its grant ends. If the limit leaves no room, admitLive returns an error that wraps feed.ErrTooManyWaiters.
 func (h *readHandler) admitLive(ctx context.Context, grant *access.Grant) error {
 	if !newSlot(h.liveSlots, grant).take(ctx, 1) {
 		return fmt.Errorf("%w: --max-waiters allows %d on this server, and all are in use", feed.ErrTooManyWaiters, h.liveSlots.Size())
@@ -167,9 +169,14 @@ func setPosition(head http.Header, page *store.Page) {
 	}
 }
 
-// pageTag returns the page's entity tag. It consists of the incarnation, the byte range, and flags: c if the stream is
-// closed there, m if more data follows, n for NDJSON, and p for a private response. A cache keeps its old headers
-// while the tag matches, so the tag must change when a page is no longer at the tail or no longer public.
+// pageTag returns the page's entity tag. It consists of the incarnation, the byte range, and these flags:
+//   - c if the stream is closed at the end of the page;
+//   - m if more data follows;
+//   - n for NDJSON;
+//   - p for a private response.
+//
+// The flags are needed because a cache keeps serving its stored headers for as long as the tag matches. So the tag must
+// change whenever those headers would, for example when the page is no longer at the tail or no longer public.
 func pageTag(page *store.Page, q *query) string {
 	tag := make([]byte, 0, 64)
 	tag = append(tag, '"')
@@ -215,10 +222,12 @@ func (q *query) earliest() bool { return !q.explicit && !q.now && q.records.by =
 // for a read of the last records (tail_records) without an explicit offset.
 func (q *query) relative() bool { return q.earliest() || q.records.by == fromTail && !q.explicit }
 
-// followRetention runs a read, and retries it if a concurrent trim removed its start. This applies only to reads whose
-// start depends on what the stream retains, such as offset -1. The serve callback gets nil on the first attempt and the
-// stream's current state on retries, and must not have responded if it returns an error. Retries stop once the earliest
-// retained offset no longer moves.
+// followRetention runs a read by calling serve, and retries the read if a concurrent trim removed its start. It retries
+// only reads that can simply start later, such as one from offset -1, the earliest retained data. It gives up once the
+// earliest retained offset no longer moves.
+//
+// serve gets nil on the first attempt, and the stream's current state on retries. If serve returns an error, it must
+// not have written a response.
 func (h *readHandler) followRetention(r *http.Request, q *query, serve func(current *stream.Info) error) error {
 	var first stream.Offset
 	for err := serve(nil); ; {

@@ -22,7 +22,8 @@ var (
 	errBeyondRecord = errors.New("stream does not have so many records")
 )
 
-// recordError is an error about a record number, with the stream's state from which the valid range is reported.
+// recordError is the error for a requested record number that the stream does not have. It carries the stream's state,
+// so that the response can tell the client the valid range.
 type recordError struct {
 	error
 	info stream.Info
@@ -37,7 +38,8 @@ func (e *recordError) explain(head http.Header) {
 	setUint(head, hRecordNext, e.info.Records)
 }
 
-// advertiseRecords advertises the extension for record numbers if the stream's records are numbered.
+// advertiseRecords tells the client, in the Stream-Extensions header, that it can read the stream by record number. It
+// does nothing if the stream's records have no numbers.
 func advertiseRecords(head http.Header, info *stream.Info) {
 	if info.Counted {
 		advertise(head, tokenRecords)
@@ -56,8 +58,8 @@ func setRecords(head http.Header, r stream.Records) {
 	}
 }
 
-// createdRecords returns the range of records that a create request added. The second argument is the number of records
-// in the request body. The range is empty if the stream already existed.
+// createdRecords returns the range of record numbers that a create request added to the stream. initial is the number
+// of records in the request body. The range is empty if the stream already existed.
 func createdRecords(result *stream.Result, initial uint64) stream.Records {
 	r := stream.Records{From: result.Info.Records, To: result.Info.Records, Counted: result.Info.Counted}
 	if result.Created && r.Counted {
@@ -193,7 +195,8 @@ func (r *recordQuery) in(info *stream.Info) (uint64, error) {
 	return r.number, nil
 }
 
-// maxRecordPage bounds the bytes of a response with records. A larger record is sent whole.
+// maxRecordPage bounds the bytes of the response to a read by record number. A single record that exceeds the limit is
+// still sent whole.
 const maxRecordPage = maxPoll
 
 // Content types of records.
@@ -242,7 +245,8 @@ func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *
 	return nil
 }
 
-// envelopeBytes estimates the bytes that an envelope adds to its record.
+// envelopeBytes estimates the size of an envelope: the JSON object {"record":N,"value":...} that wraps a record to give
+// its number.
 const envelopeBytes = 32
 
 // size estimates the size of the given records after recordQuery.render has encoded them.
@@ -253,7 +257,8 @@ func (r *recordQuery) size(stored []byte) int64 {
 	return int64(len(stored)) + envelopeBytes*int64(stream.CountRecords(stored))
 }
 
-// describeRecords sets the headers of a response with count records.
+// describeRecords sets the response headers for a read by record number. count is the number of records in the
+// response.
 func describeRecords(head http.Header, page *store.Page, q *query, count uint64) {
 	setPosition(head, page)
 	setUint(head, hRecordFirst, page.Info.FirstRecord)
@@ -305,7 +310,7 @@ func (r *recordQuery) render(dst, stored []byte) []byte {
 	return dst
 }
 
-// appendEnvelope appends a record with its number.
+// appendEnvelope appends one stored JSON record to dst, wrapped as {"record":number,"value":record}.
 func appendEnvelope(dst []byte, number uint64, stored []byte) []byte {
 	dst = strconv.AppendUint(append(dst, `{"record":`...), number, 10)
 	dst = append(dst, `,"value":`...)

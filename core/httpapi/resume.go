@@ -9,7 +9,8 @@ import (
 	"ursula/core/stream"
 )
 
-// resumeAdvisor adds headers to the error response of a read that tell the client where to continue.
+// resumeAdvisor tells a client where to continue after a read has failed because of its offset. It does so by adding
+// headers to the error response.
 type resumeAdvisor struct {
 	present store.Reader
 	public  publicURL
@@ -27,8 +28,9 @@ func (e goneOffsetError) Error() string {
 // Unwrap returns the sentinel.
 func (goneOffsetError) Unwrap() error { return stream.ErrForeignOffset }
 
-// suggestResume tells a client whose offset does not belong to the stream where to resume. It returns the error to
-// respond with.
+// suggestResume handles the error of a read whose offset does not belong to the stream (stream.ErrForeignOffset). It
+// looks up the offset at which the client should resume, and returns an error that includes that offset. It returns
+// other errors unchanged, and also returns err if the lookup fails.
 func (a *resumeAdvisor) suggestResume(w http.ResponseWriter, r *http.Request, t target, err error) error {
 	if !errors.Is(err, stream.ErrForeignOffset) {
 		return err
@@ -46,8 +48,9 @@ func (a *resumeAdvisor) suggestResume(w http.ResponseWriter, r *http.Request, t 
 	return goneOffsetError{resume}
 }
 
-// suggestBootstrap handles a read of trimmed data. It sets headers that tell the client where to continue: at the
-// snapshot, or at the earliest retained offset.
+// suggestBootstrap adds headers to the error response if err says that the client asked for trimmed data. The headers
+// give the offsets of the stream's snapshot and of its earliest retained byte, so that the client can continue at one
+// of them. It does nothing for other errors.
 func (a *resumeAdvisor) suggestBootstrap(w http.ResponseWriter, r *http.Request, t target, err error) {
 	if !isTrimmed(err) {
 		return

@@ -41,7 +41,8 @@ const (
 	positioned = getSnapshot | putSnapshot | deleteSnapshot | putRetention
 )
 
-// resource maps each HTTP method to its route, for one kind of URL. A method that is not allowed has 0.
+// resource lists the routes of one kind of URL, such as a stream or a bucket, with one field for each HTTP method. A
+// route identifies a combination of method and kind of URL. The field of an unsupported method is 0.
 type resource struct{ get, head, put, post, patch, delete routes }
 
 // routeOf returns the route of a request, or 0 if there is none.
@@ -121,8 +122,8 @@ func advertise(head http.Header, token string) {
 	head[hStreamExtensions] = []string{token}
 }
 
-// advertisePath advertises the extensions that t's URL uses: affinity keys and transactions. Error responses get the
-// header too.
+// advertisePath lists in the Stream-Extensions response header the extensions that the request's URL uses: affinity
+// keys and transactions. Error responses get the header too.
 func advertisePath(head http.Header, t target) {
 	if t.affine {
 		head[hStreamExtensions] = byAffinity

@@ -19,9 +19,9 @@ const (
 	slotWait = 5 * time.Second
 )
 
-// slot is what one live read holds of the server's limit on live reads. When that limit is reached, a read can be
-// evicted to make room for another client's read. An evicted read ends as if its permission were revoked, and its
-// client reconnects at its last offset.
+// slot counts one live read against the server's limit on live reads. When that limit is reached, the server may evict
+// (end) a read to make room for another client's read. The evicted read ends in the same way as one whose permission is
+// revoked, and its client reconnects at its last offset.
 type slot struct {
 	claim   fair.Claim
 	evicted atomic.Bool
@@ -31,8 +31,10 @@ type slot struct {
 	released bool
 }
 
-// newSlot returns an empty slot in the given budget; slot.take fills it. newSlot also changes the grant in two ways:
-// grant.Watch reports an eviction of the slot as a revocation, and grant.End releases the slot.
+// newSlot returns a slot, which counts a live read against the given budget. The slot holds nothing of the budget until
+// slot.take is called. newSlot also ties the slot to the grant:
+//   - if the slot is evicted to make room for another read, grant.Watch reports that as a revoked permission;
+//   - grant.End releases the slot.
 func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	s := new(slot)
 	s.claim = of.Claim(grant.Client, s)
@@ -53,8 +55,9 @@ func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	return s
 }
 
-// take adds n units of the budget to the slot, and reports whether it succeeded. If too few units are free, it evicts
-// live reads of clients that hold more units than this slot's client, and waits up to slotWait for them to end.
+// take counts the live read n times against the server's limit, and reports whether there was room. If there is none,
+// take evicts live reads of clients that use more of the limit than this read's client. It waits up to slotWait for
+// those reads to end.
 func (s *slot) take(ctx context.Context, n int) bool {
 	if s.claim.TryGrow(int64(n)) {
 		return true
@@ -76,7 +79,8 @@ func (s *slot) Evict() bool {
 	return true
 }
 
-// revoke calls the read's revocation callback. It returns false once the read has ended.
+// revoke tells the live read to end, by calling the same callback as a revoked permission would. It returns true while
+// the read has not ended yet, so that the caller can try again.
 func (s *slot) revoke() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

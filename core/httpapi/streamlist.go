@@ -79,8 +79,8 @@ func (h *streamLister) serve(w http.ResponseWriter, r *http.Request, t target) e
 	return writeJSON(w, list)
 }
 
-// anySuffix is the wildcard for any text. A prefix followed by anySuffix is the pattern for all stream names with that
-// prefix, which the access policy is asked about.
+// anySuffix is the wildcard that matches any text in the access policy's name patterns. To authorize a listing, the
+// handler asks the policy about the listing's prefix followed by anySuffix.
 const anySuffix = "**"
 
 // entryOf returns the JSON object that describes a stream in a listing.

@@ -50,7 +50,8 @@ const (
 	maxBucketedName = 122 // bytes of a stream's name outside the built-in bucket
 )
 
-// reservedBuckets are paths that servers and proxies need for themselves.
+// reservedBuckets are names that no bucket may have. A bucket's name is the first segment of its URL, and servers and
+// proxies need these paths for themselves.
 var reservedBuckets = []string{reserved, "admin", "console", "health", "healthz", "metrics", "readyz"}
 
 var errBucketName = errors.New("no bucket can have this name: streams are at " + Root + "{path} and /{bucket}/{path}, where a " +
@@ -69,7 +70,7 @@ func CutBucket(path string) (below string, found bool) {
 	return below, IsBucketName(bucket)
 }
 
-// parseTarget parses the path of a URL.
+// parseTarget determines from the path of a URL which bucket, stream or subresource the URL names.
 func parseTarget(u *url.URL) (target, error) {
 	if path, found := strings.CutPrefix(u.Path, Root); found {
 		return builtInTarget(u, path)
@@ -108,8 +109,9 @@ func (t target) subresource(part, at, query string) string {
 	return path
 }
 
-// builtInTarget parses a decoded path below Root. Subresources and the control APIs are below __ds, because every
-// other path may name a stream.
+// builtInTarget parses the URL of a resource in the built-in bucket. path is the percent-decoded part after Root. In
+// this bucket any path may be the name of a stream, so subresources and the subscription API are all below the reserved
+// segment __ds.
 func builtInTarget(u *url.URL, path string) (t target, err error) {
 	t = target{bucket: stream.DefaultBucket}
 	if first, below, _ := strings.Cut(path, "/"); first == reserved {
@@ -131,7 +133,8 @@ func builtInTarget(u *url.URL, path string) (t target, err error) {
 	return t, err
 }
 
-// bucketTarget parses the segments below a bucket that a client has created.
+// bucketTarget parses a URL of the form /{bucket}/..., for any bucket but the built-in one. path holds the segments
+// after the bucket's name.
 func bucketTarget(bucket string, path []string) (t target, err error) {
 	if !IsBucketName(bucket) {
 		return t, errBucketName
@@ -167,8 +170,8 @@ func cutPart(path []string) (rest []string, part, at string) {
 	return path, "", ""
 }
 
-// bucketedName returns the name of a stream outside the built-in bucket, whose path is one
-// segment, or an affinity key and one segment.
+// bucketedName validates and returns the name of a stream outside the built-in bucket. path holds the URL segments
+// after the bucket: either the stream's name alone, or an affinity key and the name.
 func bucketedName(bucket string, path []string) (stream.Name, error) {
 	name, err := stream.MakeName(bucket, strings.Join(path, "/"))
 	switch {
@@ -252,13 +255,13 @@ func streamName(path string) (stream.Name, error) {
 // publicURL is Options.PublicURL. It may be empty.
 type publicURL string
 
-// base returns the server's URL for clients.
+// base returns the server's URL for use in links: the configured public URL, or else the URL that the request used.
 func (u publicURL) base(r *http.Request) string {
 	return cmp.Or(strings.TrimSuffix(string(u), "/"), base(r))
 }
 
-// base returns the server's URL as the client sees it, also through a trusted proxy
-// (package proxies).
+// base returns the scheme and host with which the client addressed the server. Behind a trusted proxy, these are the
+// values that the proxy reported (see package proxies).
 func base(r *http.Request) string {
 	if r.TLS != nil || r.URL.Scheme == "https" {
 		return "https://" + r.Host

@@ -7,8 +7,8 @@ import (
 	"ursula/core/base/dirty"
 )
 
-// requestTracker counts the requests and live readers in progress, and rejects new ones during a drain. Every request
-// passes through it, so it takes no lock.
+// requestTracker counts the requests and live readers in progress, and rejects new ones while the server drains for a
+// shutdown. It uses atomics instead of a lock, because every request passes through it.
 type requestTracker struct {
 	active   atomic.Int64
 	draining atomic.Bool
@@ -24,8 +24,10 @@ func newRequestTracker(tails Tails) *requestTracker {
 	return &requestTracker{drained: make(chan struct{}, 1), stop: stop, stopLive: func() { cancel(); tails.WakeAll() }}
 }
 
-// enter registers a request, or returns false during a drain. It increments the count before it checks for a drain, so
-// a concurrent drain either sees this request and waits for it, or is seen by this request, which is then rejected.
+// enter registers a request. It returns false if the server is draining, and the request must then be rejected.
+//
+// enter increments the count first and checks for a drain second. With this order, a concurrent drain cannot miss the
+// request: either the drain sees the count and waits, or the request sees the drain.
 func (g *requestTracker) enter() bool {
 	g.active.Add(1)
 	if g.draining.Load() {
@@ -41,7 +43,8 @@ func (g *requestTracker) leave() {
 	}
 }
 
-// wait blocks during a drain until no request is active, or returns ctx's error.
+// wait blocks until no request is active. It returns ctx's error if ctx ends first. Call it only after g.draining is
+// set, because only then does the last request signal g.drained.
 func (g *requestTracker) wait(ctx context.Context) error {
 	for g.active.Load() > 0 {
 		select {

@@ -106,9 +106,9 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 	return nil
 }
 
-// operations decodes a transaction's body into its appends. It reserves memory of three times the body's size for them.
-// A tiny operation needs thirty times its size once decoded, so decoding stops as soon as there are more than
-// maxOperations.
+// operations decodes a transaction's body into its appends. It reserves three times the body's size in memory for the
+// decoded form. A body of very many tiny operations would need far more, about thirty times its size. To prevent that,
+// decoding stops as soon as there are more than maxOperations.
 func (b *body) operations(ctx context.Context) (all []transactionAppend, err error) {
 	if size := int64(len(b.data)); size > freeBody {
 		if err := b.mem.growTo(ctx, b.mem.all+3*size); err != nil {
@@ -135,8 +135,9 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 }
 
 // expect reads the given JSON tokens from d, and fails on any other token. A nil token stands for the end of the input.
-// The input should be an object with a single array field. The list argument is the name of that field, and is used
-// only in the error message.
+//
+// Callers use it to parse a document of the form {"name": [...]}. They pass that name as list, which is used only in
+// the error message.
 func expect(d *json.Decoder, list string, tokens ...json.Token) error {
 	for _, want := range tokens {
 		token, err := d.Token()

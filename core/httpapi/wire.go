@@ -11,7 +11,7 @@ import (
 	"ursula/core/httpapi/writev"
 )
 
-// wire sends events to one SSE client.
+// wire is the transport over which SSE events reach one client: a hijacked connection or an http.ResponseWriter.
 type wire interface {
 	// send writes p now. It fails if the client has left or does not read.
 	send(p []byte) error
@@ -85,12 +85,13 @@ func (s *sseConns) watch(c rawWire, gone func()) rawWire {
 	return c
 }
 
-// hijack takes over the connection and writes the response headers. The body is not chunked, and ends when the
-// connection closes. If this process dies, the kernel closes the connection, and the client sees a complete response
-// and reconnects. An unfinished chunked response would look like an error, after which many clients give up. If the
-// connection ends in the middle of an SSE event, it ends with a TCP reset instead.
+// hijack takes over the connection from net/http, and writes the response headers. The error is http.ErrNotSupported if
+// the connection cannot be hijacked, as with HTTP/2.
 //
-// The error is http.ErrNotSupported if the connection cannot be hijacked, as with HTTP/2.
+// The body is deliberately not chunked: it simply ends when the connection closes. So if this process dies, the client
+// sees a complete response and reconnects. An unfinished chunked response would look like an error, after which many
+// clients give up. The exception is a connection that ends in the middle of an SSE event. It ends with a TCP reset, so
+// that the client does not accept the partial event.
 func (s *sseConns) hijack(w http.ResponseWriter) (c rawWire, err error) {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {

@@ -124,9 +124,9 @@ func (m *Machine) closeAccount(bucket string) {
 	}
 }
 
-// hasTotals reports whether a bucket's cumulative totals (appends, bytes written, byte-hours) are replicated at the
-// given feature version. Release 0.2 does not keep them for the built-in bucket. Below version 2, replicas therefore
-// agree only on that bucket's current streams and bytes.
+// hasTotals reports whether all replicas agree on a bucket's cumulative totals (appends, bytes written, byte-hours) at
+// the given feature version. They do, except for the built-in bucket below version 2. A replica may then run release
+// 0.2, which keeps only the current number of streams and bytes for that bucket.
 func hasTotals(bucket string, level uint64) bool { return bucket != DefaultBucket || level >= 2 }
 
 // startBuiltInTotals resets the totals of the built-in bucket when the group reaches feature version 2.
@@ -176,9 +176,11 @@ func (c *Command) copied() int64 {
 	return int64(c.Fork.At - min(c.First.Position, c.Fork.At))
 }
 
-// Added returns how many bytes of its bucket's quota a command needs. Call it only if Grows is true for the command.
-// New attributes or a new stream snapshot replace the current ones, so they need at most the difference in size. Added
+// Added returns how many bytes of its bucket's quota a command needs. Call it only if Grows is true for the command. It
 // does not modify the machine.
+//
+// Usually the result is c.MaxAdded. But new attributes, or a new stream snapshot, replace the current ones, and so need
+// at most the difference in size.
 func (m *Machine) Added(c *Command) int64 {
 	s, found := m.streams.Get(c.Name)
 	switch {
@@ -192,16 +194,17 @@ func (m *Machine) Added(c *Command) int64 {
 	return c.MaxAdded()
 }
 
-// addedBySnapshot returns how many bytes of quota the new stream snapshot next needs. Normally that is its size minus
-// the size of the current snapshot.
+// addedBySnapshot returns how many bytes of the bucket's quota are needed to replace the stream's snapshot by next.
+// Normally that is the size of next minus the size of the current snapshot.
 //
-// But a client needs a snapshot in order to trim, so a snapshot that lets the client shrink the stream needs no quota.
-// That is so in two cases:
-//   - The new snapshot is no larger than the stored bytes that it covers.
-//   - The snapshot grows by no more than the stored bytes that it covers and the current one does not.
+// There is an exemption, so that a client whose bucket is full can still free space. To free space the client must
+// trim, and to trim it must first publish a snapshot. So next needs no quota in two cases, in both of which a trim
+// could free at least as much as next adds:
+//   - next is no larger than all stored bytes before its position.
+//   - next exceeds the current snapshot's size by no more than the stored bytes between the positions of the two.
 //
-// Each stored byte thus exempts at most one byte of snapshot from the quota, so a client that never trims can at most
-// double the stream's size. A stream with forks gets no exemption, because trimming it frees nothing.
+// Each stored byte exempts at most one byte of snapshot, so a client that never trims can at most double the stream's
+// size. A stream with forks gets no exemption, because trimming it frees nothing.
 func (s *state) addedBySnapshot(next *Published) int64 {
 	var old Published
 	if p := s.readExtra().snapshot; p != nil {

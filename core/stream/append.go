@@ -52,9 +52,11 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	})
 }
 
-// admit validates an append by producer p. If done is true, r is the final result and nothing is to be appended. admit
-// changes only the stream's producer state: a duplicate updates the producer's time of last use, and a new producer may
-// evict an idle one.
+// admit validates the append c. p is the state of the append's producer, or nil if the stream has none for it. If done
+// is true, the append was refused or is a duplicate: r is then the final result, and nothing must be appended.
+//
+// admit changes only the stream's producers. A duplicate updates the producer's time of last use, and a new producer
+// may evict an idle one.
 func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool) {
 	refuse := func(err error) (Result, bool) {
 		return Result{Err: err, Next: s.at(s.tail), Closed: s.closed, Records: s.recordsSince(s.records)}, true

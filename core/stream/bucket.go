@@ -38,9 +38,12 @@ const (
 // epoch, so a delayed command cannot reopen a deleted bucket.
 const Gates = "gate/"
 
-// BuiltInConfigured is the key of a metadata entry which says that the built-in bucket may have settings. It is written
-// to each group before the first setting, so a group without it can create streams without asking group 0. The entry is
-// not a creation fence. Its key starts with Gates only so that a split copies it to the child group (see inEachGroup).
+// BuiltInConfigured is the key of a metadata entry that acts as a flag: the built-in bucket may have settings. The
+// settings themselves are stored in group 0. Before the first setting is stored, the flag is written to every group. So
+// a group without the flag can create streams without asking group 0 for settings.
+//
+// The key starts with Gates, the prefix of creation fences, although the entry is not a fence. The prefix only makes a
+// split copy the entry to the child group (see inEachGroup).
 const BuiltInConfigured = Gates + DefaultBucket
 
 // fence returns the epoch of a bucket's creation fence, and whether the fence is open.
@@ -103,9 +106,9 @@ func (m *Machine) bucketHasStreams(bucket string, now int64) (found bool) {
 	return found
 }
 
-// removeFence removes the creation fence of a deleted bucket. epoch is the fence's current epoch, and deleted is the
-// epoch of the deletion. If the fence's epoch is higher, the fence belongs to a newer bucket of the same name, and
-// stays.
+// removeFence removes the creation fence of a deleted bucket. Epochs order the changes of a bucket: the argument epoch
+// is that of the fence's last change, and the argument deleted is that of the deletion. If the fence changed after the
+// deletion, it belongs to a newer bucket of the same name, and removeFence does nothing.
 func (m *Machine) removeFence(bucket string, epoch, deleted uint64) {
 	if epoch > deleted {
 		return

@@ -53,8 +53,9 @@ type Command struct {
 	Replaces string     // OpPublish: the digest that the current snapshot must have, or empty
 	First    Mark       // OpCreate and OpRetain: the first inherited byte
 
-	// Ref is the unique string that identifies a fork's reference to its source. ID is the incarnation that the named
-	// stream must have.
+	// Ref and ID say what the command refers to:
+	//   - Ref identifies the reference that a fork holds to its source. It is unique for each fork.
+	//   - ID is the incarnation that the stream called Name must have.
 	Ref string
 	ID  uint64
 
@@ -74,8 +75,9 @@ type Command struct {
 	Group    uint32   // the child group; for OpReturn, the group that releases the objects
 	AllSlots bool     // OpSplit: all slots move to the new group, instead of half
 
-	// Fields of OpBucket. When a fence is opened for a stream that is about to be created, Name is that stream's name.
-	// It routes the command to the stream's group.
+	// The following are the fields of OpBucket, which changes a bucket's creation fence. If the command opens the fence
+	// so that a stream can be created, Name is set to that stream's name. The name only routes the command to the
+	// stream's group.
 	Gate        Gate
 	Bucket      string
 	BucketEpoch uint64
@@ -132,8 +134,9 @@ func (c *Command) validPublish() bool {
 
 func (c *Command) validCopy() bool { return len(c.Data) > 0 && c.endsFit() }
 
-// inheritsFit reports whether the Snapshot and First fields of an OpCreate are valid. Only a fork may have them, and
-// both must be at or before the position at which the fork diverges.
+// inheritsFit reports whether the Snapshot and First fields of an OpCreate are valid. They hold what a fork inherits
+// from a trimmed source: the source's stream snapshot, and its first untrimmed position. Only a command that creates a
+// fork may set them. Neither position may be after the one at which the fork diverges.
 func (c *Command) inheritsFit() bool {
 	if c.Fork == nil {
 		return c.Snapshot == nil && c.First == Mark{}

@@ -47,9 +47,12 @@ const (
 
 	tagCondition = 40
 
-	// tagLevel encodes the target of an OpUpgrade to feature version 2 or higher. Lower versions use tagAt. The
-	// separate tag stops release 0.2, which refuses a command with an unknown tag. If it got such a version under
-	// tagAt, it would accept the upgrade, and then apply the rest of the log by its old rules.
+	// tagLevel encodes the feature version in an OpUpgrade, if that version is 2 or higher. Lower versions are encoded
+	// under tagAt.
+	//
+	// The separate tag protects replicas of release 0.2, which cannot run version 2. They do not know the tag, and so
+	// refuse the command. Under tagAt they would accept the upgrade, and then apply the rest of the log by their old
+	// rules.
 	tagLevel = 50
 
 	tagSeqSpan = 55

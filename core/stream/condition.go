@@ -68,9 +68,11 @@ func AttributesTag(incarnation uint64, attributes string) string {
 	return fmt.Sprintf(`"%d:a:%x"`, incarnation, sum[:16])
 }
 
-// Version returns the version that the stream had when its tail was r.Next. r must be the result of a create, an
-// append, a change of attributes, or a command whose Condition failed. ok is false if r does not tell the stream's
-// incarnation. That happens only if a leader of release 0.2 produced r.
+// Version returns the stream's Version right after the command, when the stream's tail was r.Next. r must be the result
+// of a create, an append, a change of attributes, or a command whose Condition failed.
+//
+// A Version includes the stream's incarnation. ok is false if r lacks that incarnation, which happens only if a leader
+// of release 0.2 produced r.
 func (r *Result) Version() (v Version, ok bool) {
 	v = Version{r.Next.Incarnation, r.Next.Position, r.Closed}
 	if r.Info != nil {
@@ -79,12 +81,13 @@ func (r *Result) Version() (v Version, ok bool) {
 	return v, v.Incarnation != LegacyIncarnation
 }
 
-// versioned prepares the result of an append for Result.Version, which needs the stream's current incarnation. Usually
-// r.Next carries that incarnation. If r.Next carries another one, versioned supplies the current one in r.Info. That
-// happens for a stream migrated from release 0.1, and for a fork or a restored stream that has not grown yet.
-//
-// The result of an append without bytes (grew is false) always gets an Info. That distinguishes it from a result of
-// release 0.2, in which Next may have the wrong incarnation.
+// versioned adds the stream's Info to the result of an append, if Result.Version will need it. Result.Version must know
+// the stream's current incarnation, and without an Info takes it from the offset r.Next. The Info is added in two
+// cases:
+//   - r.Next carries another incarnation than the current one. That happens for a stream migrated from release 0.1, and
+//     for a fork or a restored stream that has not grown yet.
+//   - The append added no bytes (grew is false). For such an append, a leader of release 0.2 sends no Info, and its
+//     r.Next may have the wrong incarnation. Always adding the Info lets the receiver tell the two results apart.
 func (s *state) versioned(r Result, grew bool) Result {
 	if !grew || s.history != nil && r.Next.Incarnation != s.present() {
 		r.Info = s.infoPointer()
@@ -103,8 +106,8 @@ func (s *state) checkCondition(c *Command) error {
 	return c.If.Check(Version{s.present(), s.tail, s.closed}.Tag())
 }
 
-// conditionFailed returns the result of a command that checkCondition has refused. Its Info has
-// everything that the current tag depends on.
+// conditionFailed returns the result of a command that checkCondition has refused. The result's Info has everything
+// that the caller needs to compute the current ETag for the response.
 func (s *state) conditionFailed(c *Command, err error) Result {
 	r := Result{Err: err, Next: s.at(s.tail), Closed: s.closed, Records: s.recordsSince(s.records), Info: s.infoPointer()}
 	if c.Op == OpAttributes {

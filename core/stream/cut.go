@@ -25,18 +25,20 @@ type Cut struct {
 type Base struct {
 	// Index is a log index. The checkpoint includes all changes up to this index.
 	Index uint64
-	// A checkpoint writes unflushed bytes to cold objects, and an OpFlush later records their locations in the group's
-	// state. Committed is true if that has happened for all bytes of this checkpoint. It is not known for another
-	// leader's checkpoint. If Committed is false, the cut also includes the streams that were flushed after Index,
-	// because the state and the checkpoint may have different locations for their bytes.
+	// Committed is true if the group's state is known to have the same locations for stream bytes as this checkpoint.
+	// The two can differ for a while: a checkpoint writes unflushed bytes to cold objects, and only a later OpFlush
+	// records these locations in the state. For another leader's checkpoint, it is unknown whether that has happened.
+	//
+	// If Committed is false, the next checkpoint also includes the streams that were flushed after Index, because their
+	// locations may differ.
 	Committed bool
 }
 
-// Cut returns a view of the current state, from which a checkpoint can be written. Like Freeze, it takes constant time.
-// The caller must release the cut.
+// Cut returns a view of the current state, from which a checkpoint can be written. It takes constant time. The caller
+// must release the cut.
 //
-// base identifies the previous checkpoint. Cut.Each visits only the streams that changed since that checkpoint. If the
-// machine cannot tell which streams those are, the cut is full, and Each visits all streams.
+// base identifies the previous checkpoint. Normally Cut.Each visits only the streams that changed since that
+// checkpoint. If the machine cannot tell which streams those are, it sets Cut.Full, and Each visits all streams.
 func (m *Machine) Cut(base Base) *Cut {
 	return &Cut{
 		Full: base.Index == 0 || base.Index < m.streams.stampFloor || base.Index > m.clock, Pending: tree(&m.pending).Len() > 0,
@@ -57,8 +59,10 @@ func (b Base) differs(changedAt, flushedAt uint64, unflushed bool) bool {
 }
 
 // At tells the machine the log index of its last applied command. Call it after reading a portable Raft snapshot, which
-// does not store log indexes. The machine cannot tell when a stream changed before the given index, so a Cut with an
-// earlier base is full. At does nothing if the machine already has a log index.
+// does not store log indexes. At does nothing if the machine already has a log index.
+//
+// The machine still does not know at which earlier log index each stream last changed. So if the previous checkpoint is
+// older than the given index, the next checkpoint includes all streams (see Cut.Full).
 func (m *Machine) At(index uint64) {
 	if m.clock == 0 {
 		m.clock, m.streams.stampFloor = index, index
@@ -130,7 +134,8 @@ func (c *Cut) Newest() uint64 { return c.snapshot.counters[0] }
 // Garbage returns the cold objects that the state no longer references.
 func (c *Cut) Garbage() []uint64 { return c.snapshot.garbage }
 
-// Claim returns the group's slots, or nil if it still has exactly its initial slots.
+// Claim returns the slots that the group owns after a split. It returns nil if the group was never the parent or the
+// child of a split, and so still has its initial slots.
 func (c *Cut) Claim() *slot.Share {
 	if c.snapshot.slots == nil {
 		return nil

@@ -127,9 +127,11 @@ const hashAheadBytes = 256 << 10
 // Hashed holds the digests of a stream before and after an append. HashAhead computes it before the append is applied.
 type Hashed struct{ before, after *Digest }
 
-// HashAhead precomputes the digests for the large commands of a log entry. The result is keyed by the command's index
-// in the entry, and is nil if no command is large. digestOf must return a stream's current digest, or nil. If the
-// stream has a different digest when the command is applied, Apply hashes the data again.
+// HashAhead computes the stream digests that will result from the large commands of a log entry, so that Apply need not
+// hash their data. The result maps a command's index in the entry to its digests. It is nil if no command is large.
+//
+// digestOf must return a stream's current digest, or nil. An earlier command may still change that digest. Apply then
+// ignores the precomputed result, and hashes the data itself.
 func HashAhead(entry []byte, digestOf func(Name) *Digest) (ahead map[int]*Hashed) {
 	if len(entry) < hashAheadBytes {
 		return nil

@@ -19,8 +19,7 @@
 //
 // The entries of idle streams may be kept in an Index on disk. That does not affect any result.
 //
-// The package does not know time, randomness, goroutines, Raft, files, HTTP or
-// object stores. A Machine is not safe for concurrent use: its owner serialises
-// Apply against everything else, and may run the reading methods concurrently
-// with each other.
+// The package does not know time, randomness, Raft, files, HTTP or object stores. It runs no background work: its only
+// goroutine helps with a split, and ends before Apply returns. A Machine is not safe for concurrent use: its owner
+// serialises Apply against everything else, and may run the reading methods concurrently with each other.
 package stream

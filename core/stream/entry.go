@@ -27,7 +27,8 @@ func (e Entry) ReadPlan(from uint64, limit int) (Plan, error) {
 	return e.state.visible(from, limit)
 }
 
-// InheritedPlan plans a read of the range [from, to) of the given incarnation, like Machine.InheritedPlan.
+// InheritedPlan plans a read of the range [from, to), like Machine.InheritedPlan. It returns ErrNotFound unless id is
+// the stream's incarnation.
 func (e Entry) InheritedPlan(id, from, to uint64) (Plan, error) {
 	if e.state.id != id {
 		return Plan{}, ErrNotFound

@@ -156,8 +156,10 @@ func (d *deadlines) watch(s *state) {
 	}
 }
 
-// renew rebuilds the heap if some of its times may be later than the real deadlines. That can happen after a clock
-// correction, and after the maximum grace period (the argument grace) was reduced.
+// renew rebuilds the heap of deadlines if the heap could make an OpExpire come too late. A time in the heap can be
+// later than the stream's real deadline for two reasons:
+//   - The clock was set back (see clockCorrection).
+//   - The maximum grace period, which is the argument grace, was reduced.
 func (d *deadlines) renew(m *Machine, now, grace int64) {
 	if d.grace = max(d.grace, grace); !d.late && d.grace == grace && d.newest-now <= clockCorrection {
 		return

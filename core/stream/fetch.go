@@ -5,9 +5,13 @@ import (
 	"math"
 )
 
-// Fetch prefetches stream entries from the index without blocking the machine, so that only the requests that need them
-// wait for the disk. Machine.Fetch prepares it, Read does the I/O, and Machine.Admit puts the result into the cache.
-// Prefetching is optional: the machine reads missing entries itself. A nil Fetch has nothing to read.
+// Fetch loads stream entries from the index into the cache before they are needed. The machine is not blocked
+// meanwhile, so only the requests that need these entries wait for the disk. There are three steps:
+//   - Machine.Fetch prepares the Fetch.
+//   - Fetch.Read does the I/O.
+//   - Machine.Admit puts the entries into the cache.
+//
+// This is optional: the machine reads missing entries itself. A nil Fetch has nothing to read.
 type Fetch struct {
 	disk  *layers
 	refs  tableRefs
@@ -135,8 +139,8 @@ func (m *Machine) Admit(f *Fetch) bool {
 }
 
 // scanned records which key ranges of the index FetchDue has already searched for streams that need an OpExpire. The
-// next FetchDue skips these ranges, because the streams in them are already in the deadline heap. A spill may drop
-// those streams from the cache and the heap, so a spill resets this record.
+// streams that it found were loaded into the cache, where Machine.Due tracks their deadlines. So the next FetchDue can
+// skip these ranges. A spill may drop those streams from the cache again, and therefore resets this record.
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan

@@ -166,8 +166,8 @@ func (f *Flushed) describe(s *state) *Flushed {
 //
 // After a split, the child's streams have bytes in objects that other groups created. To refer to such an object, the
 // child puts the creator's group number into the highest bits of the object's number. So the same object has different
-// numbers in different groups. To interpret a number from a state, a read plan or a table, you must know which group
-// that came from.
+// numbers in different groups. An object number in a state, a read plan or a table is meaningful only together with the
+// group that wrote it.
 
 // ObjectTermShift is the bit position of the Raft term in a cold object's number.
 const ObjectTermShift = 32
@@ -177,8 +177,9 @@ const (
 	ownerShift = 51      // bit position of the creator's group number; the term must fit below it, so a group splits only below term 2^19
 )
 
-// ObjectOwner takes an object number as the given group uses it. It returns the group that created the object, and the
-// object's number in that group.
+// ObjectOwner returns the group that created a cold object, and the number that the object has in that group. After a
+// split, groups refer to the same object by different numbers. The argument object is the number by which the given
+// group refers to it.
 func ObjectOwner(group uint32, object uint64) (owner uint32, number uint64) {
 	if object&foreign == 0 {
 		return group, object
@@ -195,7 +196,8 @@ func ObjectIn(group, owner uint32, number uint64) uint64 {
 	return foreign | uint64(owner)<<ownerShift | number
 }
 
-// translate converts an object number as fromGroup uses it to the number of the same object in toGroup.
+// translate converts the number by which fromGroup refers to a cold object into the number by which toGroup refers to
+// it. The numbers differ, because a group's number for another group's object also encodes the creator (see ObjectIn).
 func translate(fromGroup, toGroup uint32, object uint64) uint64 {
 	owner, number := ObjectOwner(fromGroup, object)
 	return ObjectIn(toGroup, owner, number)

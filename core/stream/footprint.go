@@ -17,8 +17,9 @@ const (
 	slotBytes = 32
 )
 
-// ExcessLimit returns how much Excess memory is allowed in a cache that may hold the given number of idle stream
-// entries.
+// ExcessLimit returns a cache's memory budget for unusually large stream entries, in bytes. Only the part of an entry
+// beyond ordinaryBytes counts against the budget (see Excess). The argument is the number of idle stream entries that
+// the cache may hold.
 func ExcessLimit(entries int) int64 { return max(int64(entries)*excessPerEntry, minExcess) }
 
 // Excess is the total memory, in bytes, that large stream entries take beyond ordinaryBytes each.

@@ -140,11 +140,11 @@ type detachment struct {
 	detached []Name
 }
 
-// keep reports whether the named stream will survive Reconcile. If the stream is a fork that has lost its inherited
-// bytes but has bytes of its own, keep first rescues it by turning it into an ordinary stream.
+// keep reports whether the named stream will survive Reconcile, which drops the forks that have lost their inherited
+// bytes. If such a fork has bytes of its own, keep rescues it by turning it into an ordinary stream, and returns true.
 //
-// keep handles a fork's source before the fork. The source may be a fork that needs rescuing too. It then loses its own
-// inherited bytes, which this fork may have needed.
+// keep recurses into a fork's source first, because the source may itself be a fork that needs rescuing. A rescued
+// source no longer has its inherited bytes, and this fork may have depended on those.
 func (d *detachment) keep(name Name) bool {
 	m := d.groups[d.place(name)]
 	s, ok := m.streams.Get(name)

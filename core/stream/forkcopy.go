@@ -14,15 +14,16 @@ import (
 //
 // Both commands may be repeated. The copy is trimmed and removed with its fork.
 
-// originSeparator separates two parts of Fork.Ref. When a fork switches to its private copy of the inherited bytes
-// (OpDetach), its Ref becomes the original Ref, this separator, and the name of the former source.
+// originSeparator is used in the Ref of a fork that has switched to its private copy of the inherited bytes (OpDetach).
+// Such a Ref has three parts: the original Ref, this separator, and the name of the fork's former source.
 const originSeparator = "\x00"
 
 // Foreign reports whether the fork's source is in another bucket than the fork. name is the fork's name.
 func (f *Fork) Foreign(name Name) bool { return f.Source.Bucket() != name.Bucket() }
 
-// token returns the fork's original Ref, without the suffix that OpDetach adds. It identifies the fork both before and
-// after that command.
+// token returns the Ref with which the fork was created. OpDetach appends a suffix to f.Ref when the fork switches to
+// its private copy of the inherited bytes. token strips that suffix, so its result identifies the fork both before and
+// after the switch.
 func (f *Fork) token() string {
 	token, _, _ := strings.Cut(f.Ref, originSeparator)
 	return token
@@ -63,8 +64,8 @@ func (m *Machine) forkWith(name Name, ref string) (*state, bool) {
 	return s, ok && s.fork != nil && s.fork.token() == ref
 }
 
-// inheritedStart returns the first inherited byte that a fork retains, or the end of the inherited bytes if it retains
-// none.
+// inheritedStart returns where the inherited bytes that a fork still needs begin. A trim of the fork moves this point
+// forward. If the fork needs none of its inherited bytes any more, the result is the end of those bytes.
 func (s *state) inheritedStart() Mark {
 	if start := s.readExtra().start; start.Position < s.fork.At {
 		return start
@@ -151,9 +152,12 @@ func (m *Machine) adoptCopy(s, dst *state) {
 	m.trimCopy(s)
 }
 
-// adoptCopies makes each fork of a stream in another bucket read from its private copy of the inherited bytes. It skips
-// a fork whose copy is incomplete. Call it on a state that was rebuilt from checkpoints, where the original source may
-// be gone: the checkpoint of the source's group may be newer than that of the fork's group.
+// adoptCopies switches forks over to their private copies of the inherited bytes. This concerns each fork that still
+// reads from a source in another bucket, although its copy is complete.
+//
+// Call it on a state that was rebuilt from checkpoints, because the original source may be missing there. The
+// checkpoint of the source's group may be from after the source was removed, while the checkpoint of the fork's group
+// is from before the switch.
 func (m *Machine) adoptCopies() {
 	m.updateRetained(func(s *state) bool { return s.fork != nil && s.fork.Foreign(s.name) }, func(s *state) {
 		dst, ok := m.streams.Get(s.name.forkCopy())
@@ -242,8 +246,8 @@ func (c *Chunk) Command(name Name, ref string) *Command {
 	return command
 }
 
-// The methods below help to clean up after a deleted bucket: they find its remaining streams, and the forks that still
-// read them. They do not modify the machine.
+// Leftovers and ForeignForks help to clean up after a bucket is deleted. Leftovers finds the bucket's remaining
+// streams, and ForeignForks finds the forks that still read them. Neither modifies the machine.
 
 // Leftovers returns at most limit streams of a bucket that still exist, but that clients can no longer see. These are
 // expired streams and soft-deleted streams. The result has at most one soft-deleted stream, which is enough to show

@@ -9,12 +9,13 @@ import (
 	"strings"
 )
 
-// A stream's identity distinguishes it from earlier and later streams of the same name. Unlike an incarnation, it is
-// not reused by a rebuilt cluster, and no restore changes it.
+// A stream's identity distinguishes it from earlier and later streams of the same name. An incarnation does that too,
+// but a rebuilt cluster may reuse incarnations, and a restore may change them. Neither happens to an identity.
 //
-// Most streams do not store their identity: it is derived from the name and the creation time. The incarnation is not
-// an input, because recovery from a damaged index (see Salvage) may have to guess it. A stream stores an identity if
-// its creator supplied one, or if an earlier stream of the same name may have had the same creation time.
+// Most streams do not store their identity: it is a hash of the name and the creation time. The hash leaves out the
+// incarnation, because recovery from a damaged index (see Salvage) may have to guess the incarnation. A stream stores
+// an identity if its creator supplied one, or if an earlier stream of the same name may have had the same creation
+// time.
 
 // IdentityLevel is the feature version from which commands may have an identity.
 const IdentityLevel = 3
@@ -66,9 +67,11 @@ func deriveIdentity(name Name, created int64, salt uint64) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// assignIdentity decides the identity of a new stream. Most streams store none, and derive it from their name and
-// creation time. The stream stores an identity in two cases: the creator supplied one, or a removed stream may have had
-// the same derived identity.
+// assignIdentity sets the identity of a new stream. Usually it has nothing to do, because the identity is computed on
+// demand from the stream's name and creation time. It stores an identity in the stream in two cases:
+//   - The creator supplied one.
+//   - A removed stream may have had the same name and creation time, and so the same computed identity. The new stream
+//     then gets a different one, by also hashing its incarnation.
 func (m *Machine) assignIdentity(s *state, c *Command) {
 	switch {
 	case c.Identity != "":
@@ -78,9 +81,11 @@ func (m *Machine) assignIdentity(s *state, c *Command) {
 	}
 }
 
-// retireIdentity keeps the identity of a removed stream from being reused. A later stream with the same name and
-// creation time would derive the same identity. So m.removed records the latest creation time of the removed streams
-// that had a derived identity. assignIdentity gives a different identity to a stream that is not newer than that.
+// retireIdentity keeps the identity of the removed stream s from being reused. Most identities are derived from the
+// name and the creation time, so a later stream with the same name and creation time would get the same identity.
+//
+// To prevent that, m.removed tracks the latest creation time of all removed streams with a derived identity. If a new
+// stream's creation time is not after m.removed, assignIdentity gives that stream a different identity.
 func (m *Machine) retireIdentity(s *state) {
 	if m.level >= IdentityLevel && s.storedIdentity() == "" && !s.name.IsSnapshot() && !s.name.isForkCopy() {
 		m.removed = max(m.removed, s.created)

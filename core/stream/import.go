@@ -2,9 +2,9 @@ package stream
 
 // Only core/node/migrate writes OpImport and OpImportProducer, when it translates log entries of release 0.1.
 
-// nextIncarnation returns the incarnation for the stream that c creates. Normally it allocates a new one. A stream that
-// is imported from release 0.1 keeps the id that it had there, because cold objects, forks and subscriptions refer to
-// that id.
+// nextIncarnation returns the incarnation for the stream that c creates. Normally it allocates a new one. But a stream
+// that is imported from release 0.1 keeps its old id as its incarnation, because cold objects, forks and subscriptions
+// refer to that id.
 func (m *Machine) nextIncarnation(c *Command) uint64 {
 	if c.Op == OpImport {
 		m.lastStream = max(m.lastStream, MigratedFloor+uint64(m.Group()))
@@ -14,8 +14,9 @@ func (m *Machine) nextIncarnation(c *Command) uint64 {
 	return m.lastStream
 }
 
-// importProducer applies OpImportProducer. It records c.Producer as the writer of the stream's last append, without
-// checking the epoch or the sequence number. If c.Close is set, it removes the producer from the stream instead.
+// importProducer applies OpImportProducer, which carries over a producer's state from release 0.1. It records that
+// c.Producer made the stream's last append, without checking the epoch or the sequence number. In this command, c.Close
+// has a special meaning: the producer is removed from the stream instead.
 func (m *Machine) importProducer(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if !ok || c.Producer.ID == "" {

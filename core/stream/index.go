@@ -26,8 +26,8 @@ var ErrIndex = errors.New("the stream index cannot be read")
 // Index configures where machines store the entries of idle streams.
 type Index struct {
 	Tables Tables
-	// Batch is how many idle stream entries a machine holds in memory while it is loaded from a snapshot or rebuilt.
-	// ExcessLimit also bounds the memory of unusually large entries.
+	// Batch is how many idle stream entries a machine may collect in memory before it spills them, while it is being
+	// loaded from a snapshot or rebuilt. If entries are unusually large, the machine spills sooner (see ExcessLimit).
 	Batch int
 	// Progress, if not nil, is called after each batch with the number of streams read so far.
 	Progress func(group uint32, streams int)
@@ -150,8 +150,8 @@ func (d *Decoder) row(name Name, types *mediaTypes) *state {
 	return s
 }
 
-// stampOf takes a value that appendRow encoded. It returns the stream's stamp: the log index of its last change or last
-// flush, whichever is later. absent is true if the value is a tombstone.
+// stampOf reads the start of an index row's value, as appendRow encoded it. stamp is the log index of the stream's last
+// change or last flush, whichever is later. absent is true if the row is a tombstone.
 func stampOf(value []byte) (stamp uint64, absent bool) {
 	d := Decoder{buf: value}
 	stamp = max(d.Uvarint(), d.Uvarint())
@@ -202,7 +202,8 @@ func (l *layers) err() error {
 
 func indexError(cause error) error { return fmt.Errorf("%w: %w", ErrIndex, cause) }
 
-// narrow returns the view of the index for a group that has only the slots in share after a split.
+// narrow returns the index for one of the two groups of a split. share is the set of slots that this group owns after
+// the split. The result has the same tables as l, but ignores the rows of streams in other slots.
 func (l *layers) narrow(group uint32, share slot.Share) *layers {
 	if l == nil || share.Empty() {
 		return nil
@@ -239,8 +240,8 @@ func (l *layers) get(name Name) (*state, error) {
 	return &state{name: nameOf(key), absent: true}, nil
 }
 
-// decode decodes a stream's state from its value in the index. The state has generation 0, which marks an unmodified
-// copy of an index entry.
+// decode decodes a stream's state from the value of its index row. It leaves the state's copy-on-write generation at 0.
+// That value tells the machine that the state still equals its row in the index.
 func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (*state, error) {
 	d := Decoder{buf: value}
 	s := d.row(name, types)

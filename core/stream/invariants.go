@@ -28,9 +28,11 @@ type progress struct {
 	closed, deleted                   bool
 }
 
-// remainder holds the group's totals minus the contributions of the cached streams. So it equals the totals of the
-// streams that are only in the index. A command must leave the remainder unchanged, unless the command loads such a
-// stream into the cache.
+// remainder holds the totals of the streams that are only in the index, and not in the cache. It is computed without
+// reading the index, as the group's totals minus those of the cached streams.
+//
+// It serves to check the group's totals. A command changes only cached streams, so the remainder must be the same
+// before and after the command, unless the command has loaded a stream into the cache.
 type remainder struct {
 	streams, expired, internal int
 	visible, bytes             int64 // of all buckets

@@ -57,7 +57,8 @@ type object struct {
 	since uint64 // every stream with a range in it was changed or flushed at this log index or later
 }
 
-// count adds a range of a stream, or subtracts it if sign is -1.
+// count adds one flushed range to the object's counters, or subtracts it if sign is -1. name is the range's stream, and
+// bytes is the range's length.
 func (o *object) count(name Name, bytes uint64, sign int64) {
 	o.ranges += int(sign)
 	o.bytes += sign * int64(bytes)
@@ -72,18 +73,22 @@ type metadataEntry struct {
 // MaxGroups bounds the groups of a cluster.
 const MaxGroups = 4096
 
-// NewMachine returns the empty state of a group at the newest feature version. It owns all slots until Own is called. A
-// group allocates increasing incarnations whose remainder modulo MaxGroups is the group's number, so no two groups
-// allocate the same one.
+// NewMachine returns the empty state of a group, at the newest feature version. The machine owns all slots until Own is
+// called.
+//
+// The machine's incarnation counter (lastStream) starts at the group's number, and grows in steps of MaxGroups. So no
+// two groups allocate the same incarnation.
 func NewMachine(group uint32) *Machine {
 	group %= MaxGroups
 	return &Machine{generation: 1, share: slot.All(), parent: group, lastStream: uint64(group), level: Level}
 }
 
-// SkipIncarnations is for a group that stores nothing across restarts, and so does not know which incarnations an
-// earlier process used. It derives the incarnation counter from time, the start time of this process in Unix
-// milliseconds. It skips one incarnation for each 100 ms. So no incarnation is reused, unless the group allocated more
-// than ten a second on average in the earlier process.
+// SkipIncarnations advances the incarnation counter past the values that an earlier process may have used. It is for a
+// group that stores nothing across restarts, and so has forgotten its counter.
+//
+// The argument is the start time of this process, in Unix milliseconds. The counter is set as if the group had
+// allocated one incarnation every 100 ms since 1970. So no incarnation is reused, unless the earlier process allocated
+// more than ten a second on average.
 func (m *Machine) SkipIncarnations(time int64) {
 	m.lastStream = max(m.lastStream, uint64(time/100)*MaxGroups+m.lastStream%MaxGroups)
 }
@@ -154,9 +159,12 @@ func (m *Machine) validateAndApply(c *Command, events []Event) (Result, []Event)
 	return r, events
 }
 
-// retryIfUnexpired is called after c was refused with result r. It brings the recorded expiry of the command's stream
-// up to date. That may show that a clock correction has undone the stream's expiry, which may have caused the refusal.
-// In that case it applies c again, and returns the new result. Otherwise it returns r.
+// retryIfUnexpired applies a refused command again if the command's stream turns out not to be expired after all. r is
+// the result of the refusal.
+//
+// It first brings the stream's recorded expiry up to date. If the clock has been set back, that update can undo the
+// expiry, which may have been the reason for the refusal. In that case it applies c again, and returns the new result.
+// Otherwise it returns r.
 func (m *Machine) retryIfUnexpired(c *Command, r Result, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok || !s.expiryOutdated(c.Now) {

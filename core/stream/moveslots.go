@@ -20,16 +20,22 @@ type slotMove struct {
 	dirty, cached, watched int // number of valid entries that moved in the flush, eviction and deadline queues
 }
 
-// ticketSet is a bitmap of tickets, the serial numbers of entries in the flush queue (local.dirty). Bit 0 stands for
-// the ticket in the field "first". The set lets a split divide that queue without hashing each stream's name again.
+// ticketSet is a set of tickets, stored as a bitmap. A ticket is the serial number of an entry in the flush queue
+// (local.dirty). Bit i stands for the ticket first+i.
+//
+// A split collects the tickets of the moving streams in such a set. It can then divide the flush queue between parent
+// and child without hashing each stream's name again.
 type ticketSet struct {
 	first uint64
 	bits  []uint64 // nil if the tickets are too sparse for a bitmap
 }
 
-// newTicketSet returns an empty set that can hold the tickets (serial numbers) of the flush queue. If the tickets are
-// too far apart, the set gets no bitmap, because a bitmap could then take gigabytes. Tickets drift apart when one
-// stream always has unflushed bytes and so keeps its old ticket, while other streams get a new one after each flush.
+// newTicketSet returns an empty set with space for all tickets in the flush queue. A ticket is the serial number that a
+// stream gets when it enters that queue.
+//
+// The set is a bitmap over the range from the oldest ticket to the newest. That range can be huge: a stream that always
+// has unflushed bytes keeps its old ticket, while other streams get a new one after each flush. The bitmap could then
+// take gigabytes, so newTicketSet leaves it nil if the tickets are too sparse.
 func newTicketSet(l *local) (t ticketSet) {
 	if len(l.dirty.entries) > 0 {
 		t.first = l.dirty.entries[0].ticket
@@ -50,7 +56,8 @@ func (t *ticketSet) has(ticket uint64) bool {
 	return t.bits[(ticket-t.first)/64]&(1<<((ticket-t.first)%64)) != 0
 }
 
-// moveSlots moves everything that belongs to the slots in child.share from m to the child.
+// moveSlots carries out a split. It moves the streams and metadata entries in the slots of child.share from m to the
+// child, together with their totals and queue entries.
 func (m *Machine) moveSlots(child *Machine) {
 	from, l := &m.local, &child.local
 	l.media, l.dropFlushed = mediaTypes{maps.Clone(from.media.known)}, from.dropFlushed
@@ -130,9 +137,11 @@ func (p *slotMove) move(s *state) *state {
 	return p.moveCold(s)
 }
 
-// queued subtracts a cached stream's memory use and unflushed bytes from the parent's totals, and adds them to the
-// child's. It also counts the stream's entries in the flush, eviction and deadline queues. The sweep method needs those
-// counts to know how many of the moved queue entries are obsolete.
+// queued accounts for a cached stream that moves to the child group. It moves the stream's memory use and its count of
+// unflushed bytes from the parent's totals to the child's.
+//
+// It also counts the stream's valid entries in the flush, eviction and deadline queues. The queues hold obsolete
+// entries too, and slotMove.sweep later uses these counts to work out how many of those have moved.
 func (p *slotMove) queued(s *state) {
 	from, to := &p.from.local, &p.to.local
 	memory, unflushed := int64(s.hot.Size()), s.unflushed()
@@ -233,8 +242,8 @@ func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 	q.entries, to.entries = kept, given
 }
 
-// sweep updates the count of obsolete entries in each queue of parent and child, after the queues were divided. If most
-// entries of a queue are now obsolete, it removes those entries.
+// sweep finishes dividing the flush, eviction and deadline queues between parent and child. It recomputes each queue's
+// count of obsolete entries. If most entries of a queue are obsolete, it removes those entries.
 func (p *slotMove) sweep() {
 	from, to := &p.from.local, &p.to.local
 	from.dirty.divideDead(&to.dirty, p.dirty)
@@ -248,8 +257,8 @@ func (p *slotMove) sweep() {
 	}
 }
 
-// divideDead corrects the counts of obsolete entries in both queues, after divide has moved entries from q to dst.
-// liveInDst is the number of entries in dst that are not obsolete.
+// divideDead recomputes the number of obsolete ("dead") entries in q and in dst. Call it after the divide method has
+// moved entries from q to dst. liveInDst is the number of entries in dst that are not obsolete.
 func (q *lazyQueue[T]) divideDead(dst *lazyQueue[T], liveInDst int) {
 	dst.dead = len(dst.entries) - liveInDst
 	q.dead -= dst.dead

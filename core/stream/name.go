@@ -63,10 +63,12 @@ func (n Name) Snapshot() Name { return n + snapshotSuffix }
 // IsSnapshot reports whether n names an internal stream that holds a stream snapshot.
 func (n Name) IsSnapshot() bool { return strings.HasSuffix(string(n), snapshotSuffix) }
 
-// forkCopySuffix ends the name of the internal stream that holds a fork's copy of its inherited bytes. It starts with a
-// slash for the sake of edges of release 0.2, which do not strip the suffix before they compute a name's slot. Outside
-// the built-in bucket, the slot depends only on the bucket and the first path segment. The slash keeps the suffix out
-// of that segment, so those edges compute the right slot anyway.
+// forkCopySuffix is appended to a fork's name, to name the internal stream that holds the fork's copy of its inherited
+// bytes.
+//
+// The leading slash is for edges of release 0.2. The copy must have the same slot as its fork, but those edges compute
+// the slot without stripping the suffix. Outside the built-in bucket, a slot depends only on the bucket and the first
+// path segment. The slash keeps the suffix out of that segment, so those edges still get the right slot.
 const forkCopySuffix = "/\x00copy"
 
 func (n Name) forkCopy() Name { return n + forkCopySuffix }

@@ -99,16 +99,21 @@ func digits(text string) (value uint64, ok bool) {
 // is never the ID of a stream.
 const LegacyIncarnation = 1 << 62
 
-// MigratedFloor keeps the two offset formats apart. In a group with streams migrated from release 0.1, every new stream
-// gets an incarnation of at least this value. The number after a token's underscore is a position in the old format,
-// and ten times the incarnation in the current format. Ten times this floor is greater than any real position, so the
-// size of that number reveals the format.
+// MigratedFloor is the lowest incarnation that a new stream can get in a group that has streams migrated from release
+// 0.1.
+//
+// It lets the server tell the two offset formats apart by the number after a token's underscore. In a legacy token,
+// that number is a position. In a current token, it is ten times the incarnation, and so at least 10*MigratedFloor. No
+// real position is that large.
 const MigratedFloor = 1 << 48
 
-// lastDigitShift is a bit position in Offset.Incarnation. ParseOffset normally ignores the last digit of an offset
-// token. But a token whose first half is zero may be a legacy offset, in which that digit is part of the position. For
-// such a token, ParseOffset saves the digit in the bits from lastDigitShift up. Nodes of earlier releases tolerate
-// that: they forward these bits, and ignore the incarnation at position 0.
+// lastDigitShift is the bit position in Offset.Incarnation at which ParseOffset saves the last digit of an offset
+// token.
+//
+// Normally that digit is ignored. But a token whose first half is zero may be a legacy offset. Its second half is then
+// a position, and every digit of it matters. So ParseOffset saves the digit for such tokens only. The extra bits do no
+// harm on nodes of earlier releases: those nodes forward the bits unchanged, and ignore the incarnation of an offset at
+// position 0.
 const lastDigitShift = 56
 
 // LegacyHistory returns the OffsetHistory of a stream whose offsets all have the format of release 0.1.
@@ -140,12 +145,14 @@ func (o Offset) Migrated() bool {
 	return ok && legacy.Position < 10*MigratedFloor
 }
 
-// Resolve interprets a parsed offset for this stream. A token whose first half is zero is ambiguous: it is either
-// position 0 in the current format, or any position in the format of release 0.1. Call Resolve before using the
-// position of an offset from a client.
+// Resolve decides which format a client's offset has, and returns the offset as read in that format. Call it before
+// using the position of a result of ParseOffset.
 //
-// This stream may have replaced a migrated stream of the same name. An old-format offset of that stream then resolves
-// to an offset that Check refuses, so that the client does not silently read from position 0.
+// A token whose first half is zero is ambiguous. In the current format it means position 0. In the legacy format of
+// release 0.1, its second half is the position. Resolve chooses the legacy format in two cases:
+//   - This stream uses legacy offsets.
+//   - The token looks like a legacy offset of an earlier, migrated stream of the same name. Check then refuses the
+//     result. Otherwise the client would silently read this stream from position 0.
 func (i *Info) Resolve(o Offset) Offset {
 	legacy, ok := o.AsLegacy()
 	if !ok {
@@ -158,13 +165,15 @@ func (i *Info) Resolve(o Offset) Offset {
 	return o
 }
 
-// Legacy reports whether bytes that are appended now get offsets in the format of release 0.1. That holds for a
-// migrated stream and its forks, until the cluster is restored.
+// Legacy reports whether newly appended bytes get offsets in the format of release 0.1. That holds for a stream that
+// was migrated from that release, and for its forks. A restore of the cluster switches such streams to the current
+// format.
 func (i *Info) Legacy() bool { return i.At(MaxOffset).Legacy() }
 
-// present returns the incarnation in the offsets of bytes that are appended from now on. id is the stream's ID. Callers
-// use the result to tell the stream apart from other streams of the same name. LegacyIncarnation cannot do that,
-// because all migrated streams share it, so present returns id in its place.
+// present returns the incarnation that the offsets of newly appended bytes carry. id is the stream's ID.
+//
+// If the stream uses legacy offsets, present returns id instead of LegacyIncarnation. Callers use the result to tell
+// streams of the same name apart, and LegacyIncarnation is the same for all migrated streams.
 func (p *OffsetHistory) present(id uint64) uint64 {
 	if incarnation := p.incarnation(id, MaxOffset); incarnation != LegacyIncarnation {
 		return incarnation

@@ -14,7 +14,8 @@ type OffsetHistory struct {
 	Before      *OffsetHistory
 }
 
-// incarnation returns the incarnation that the offset of the given position carries. id is the stream's ID.
+// incarnation returns the incarnation that the offset of the given position carries. If the history does not cover the
+// position, the result is id, which must be the stream's ID.
 func (p *OffsetHistory) incarnation(id, position uint64) uint64 {
 	for ; p != nil && position <= p.To; p = p.Before {
 		id = p.Incarnation
@@ -27,8 +28,9 @@ func (i *Info) At(position uint64) Offset {
 	return Offset{Position: position, Incarnation: i.Past.incarnation(i.ID, position)}
 }
 
-// Present returns the incarnation in the offsets of bytes that are appended from now on. Legacy offsets have no
-// incarnation, so for a stream that uses them it returns the stream's ID.
+// Present returns the stream's current incarnation: the one that the offsets of newly appended bytes carry. This is
+// usually the stream's ID, but a restore changes it. If the stream uses legacy offsets, which carry no incarnation,
+// Present returns the stream's ID.
 func (i *Info) Present() uint64 { return i.Past.present(i.ID) }
 
 // Check returns ErrForeignOffset if the offset does not belong to this stream.
@@ -39,10 +41,11 @@ func (i *Info) Check(o Offset) error {
 	return ErrForeignOffset
 }
 
-// Resume returns the offset at which a client should continue after Check has refused its offset o. That happens, for
-// example, if a restore has lost bytes that the client has read. The result is the end of the prefix that is the same
-// in the client's view and in this stream. If there is no such prefix, or its end is trimmed, the result is the
-// stream's first readable offset.
+// Resume returns the offset at which a client should continue reading, after Check has refused the client's offset o.
+// Check refuses o, for example, if a restore has lost bytes that the client had already read.
+//
+// The result is the last point up to which the bytes that the client has read are still this stream's bytes. If there
+// is no such point, or the point is in trimmed bytes, the result is the stream's first readable offset.
 func (i *Info) Resume(o Offset) Offset {
 	o = i.Resolve(o)
 	for p := i.Past; p != nil; p = p.Before {
@@ -98,9 +101,9 @@ func (s *state) at(position uint64) Offset {
 
 func (s *state) present() uint64 { return s.history.present(s.id) }
 
-// renew changes the incarnation in the offsets after the given position, as a restore does so that no offset is reused.
-// This also applies to bytes that are appended later. The position must be at least that of any earlier call for this
-// stream.
+// renew gives the stream new offsets after the given position: they carry the given incarnation, and so do the offsets
+// of all future bytes. A restore uses this so that new bytes never get the offsets of lost bytes. The position must not
+// be lower than in any earlier call for this stream.
 func (s *state) renew(position, incarnation uint64) {
 	before := s.history
 	if before != nil && before.To == MaxOffset { // an earlier restore or migration has set the incarnation of future bytes

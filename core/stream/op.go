@@ -105,7 +105,8 @@ const (
 	reservesDisk diskRule = iota + 1
 	// skipsDiskCheck operations are accepted while the disk is full, and may use the journal's emergency reserve. Each
 	// of them does one of the following:
-	//   - It frees space, or leads to an operation that does (OpDate, OpBucket, OpUpgrade).
+	//   - It frees space.
+	//   - It prepares for a later operation that frees space (OpDate, OpBucket, OpUpgrade).
 	//   - It completes work that was accepted earlier.
 	//   - It changes the cluster's layout.
 	skipsDiskCheck

@@ -8,8 +8,9 @@ import (
 // pin keeps one incarnation of a stream readable for responses in progress. They can finish reading the stream's hot
 // bytes even if the stream is deleted or trimmed meanwhile. Pins are local to this node, and never replicated.
 //
-// If a split moves a pinned stream, the child group starts with one pin on that stream. The owner of the child's
-// machine must find such pins with Machine.Pinned, and release them later.
+// If a split moves a pinned stream, the child group's machine starts with one pin on that stream. No response will
+// release that pin. So the code that runs the child's machine must list such pins with Machine.Pinned, and unpin them
+// later.
 type pin struct {
 	readers int
 	removed *state      // the stream's last state; nil until it is removed
@@ -17,7 +18,8 @@ type pin struct {
 	copyID  uint64      // for a fork: the incarnation of its private copy of inherited bytes, if that is pinned too
 }
 
-// untrimmed is the state of a pinned stream before a trim, for the responses that started before the trim.
+// untrimmed is a copy of a stream's state from just before a trim. It is kept while the stream is pinned (see Pin), so
+// that responses that started before the trim can still read the trimmed bytes.
 type untrimmed struct {
 	*state
 	memory int64 // bytes that the trim would have freed
@@ -27,7 +29,8 @@ type untrimmed struct {
 // fail if the stream is trimmed more often than this.
 const maxUntrimmed = 16
 
-// Pin keeps a stream incarnation readable by InheritedPlan until the matching Unpin, even if it is deleted or trimmed.
+// Pin keeps the stream with the incarnation id readable for a response in progress, even if the stream is deleted or
+// trimmed meanwhile. The response reads the stream with InheritedPlan, and must call Unpin when it is done.
 func (m *Machine) Pin(id uint64) {
 	if m.local.pins == nil {
 		m.local.pins = make(map[uint64]*pin)
@@ -40,9 +43,9 @@ func (m *Machine) Pin(id uint64) {
 	h.readers++
 }
 
-// pinCopy keeps dst readable for as long as the fork is pinned by a read (see Pin). dst is the fork's private copy of
-// its inherited bytes, which such a read may need too. pinCopy does nothing if the fork is not pinned. Call it before
-// trimming or removing the copy.
+// pinCopy pins dst, a fork's private copy of its inherited bytes, if a response in progress has pinned the fork (see
+// Pin). That response may still need to read the copy. The copy stays pinned until the fork is unpinned. Call pinCopy
+// before trimming or removing the copy.
 func (m *Machine) pinCopy(fork, dst *state) {
 	if h := m.local.pins[fork.id]; h != nil && h.copyID == 0 {
 		h.copyID = dst.id
@@ -79,9 +82,11 @@ func (l *local) keep(s *state) {
 	}
 }
 
-// keepUntrimmed saves the state that a pinned stream had before a trim, for the responses in progress. memory is the
-// amount that the trim has subtracted from l.memory. The saved state keeps those bytes allocated, so keepUntrimmed adds
-// the amount back.
+// keepUntrimmed saves the state that a pinned stream (see Pin) had before a trim, so that responses in progress can
+// still read the trimmed bytes.
+//
+// The trim has already counted the trimmed bytes as freed, by subtracting the amount in the argument "memory" from
+// l.memory. The saved state keeps those bytes allocated, so keepUntrimmed adds the amount back.
 func (l *local) keepUntrimmed(before *state, memory int64) {
 	h := l.pins[before.id]
 	h.trimmed = append(h.trimmed, untrimmed{before, memory})
@@ -92,8 +97,9 @@ func (l *local) keepUntrimmed(before *state, memory int64) {
 	}
 }
 
-// evict drops the hot bytes of the states that the pin saved before trims, and returns how much memory that frees.
-// Responses in progress can then read only those trimmed bytes that were flushed to cold objects.
+// evict frees the memory that the pin holds for trimmed bytes, and returns the number of bytes freed. At each trim, the
+// pin saved the stream's earlier state, so that responses in progress could finish. evict drops the hot bytes of these
+// saved states. Afterwards, the responses can read trimmed bytes only from cold objects.
 func (h *pin) evict() (freed int64) {
 	for i := range h.trimmed {
 		u := &h.trimmed[i]
@@ -104,8 +110,9 @@ func (h *pin) evict() (freed int64) {
 	return freed
 }
 
-// findForRange is like findForRead, for a read of [from, to). If the byte at from was trimmed while the stream was
-// pinned, it returns the state that the pin saved before that trim, so that the read can finish.
+// findForRange is like findForRead, for a read of [from, to). It also lets a response in progress read bytes that were
+// trimmed after the response pinned the stream (see Pin). If the byte at "from" is such a byte, findForRange returns
+// the stream's saved state from before the trim.
 func (m *Machine) findForRange(name Name, id, from, to uint64) (*state, error) {
 	s, err := m.findForRead(name, id, to)
 	if h := m.local.pins[id]; h != nil && err == nil && from < s.readExtra().start.Position {
@@ -118,9 +125,11 @@ func (m *Machine) findForRange(name Name, id, from, to uint64) (*state, error) {
 	return s, err
 }
 
-// findForRead returns the stream with the given name and incarnation, for a read that ends at position to. It also
-// finds a stream that was removed while pinned, provided that the read ends at or before that stream's tail. It returns
+// findForRead returns the stream with the given name and incarnation, for a read that ends at position "to". It returns
 // the same errors as Machine.find.
+//
+// A stream that is removed while a response has pinned it (see Pin) is kept in memory for that response. findForRead
+// also returns such a stream, unless the read goes beyond the stream's tail.
 func (m *Machine) findForRead(name Name, id, to uint64) (*state, error) {
 	if h := m.local.pins[id]; h != nil && h.removed != nil && to <= h.removed.tail {
 		return h.removed, nil

@@ -47,8 +47,8 @@ func (p *producer) accept(t Producer, next uint64, now int64, a *recordRanges) {
 	p.epoch, p.seq, p.next, p.used, p.ranges = t.Epoch, t.Seq, next, max(p.used, now), a
 }
 
-// maxRecordRanges is the number of appends for which a producer remembers the range of record numbers that they got. A
-// retry of one of its latest maxRecordRanges appends is answered with the original range.
+// maxRecordRanges is how many of its latest appends a producer remembers the record numbers of. If a client retries one
+// of these appends, the response repeats the record numbers that the append originally got.
 const maxRecordRanges = 5
 
 // recordRanges holds the record ranges of a producer's latest appends, newest first. It is immutable.
@@ -86,7 +86,8 @@ func (a *recordRanges) at(distance uint64) Records {
 	return a[distance]
 }
 
-// tuple returns the producer's id, and its last accepted epoch and sequence number. The id does not alias a log entry.
+// tuple returns the producer's id, and its last accepted epoch and sequence number. The id is the producer's own copy
+// of the string, so keeping the result does not keep a log entry in memory.
 func (p *producer) tuple() Producer { return Producer{ID: p.id, Epoch: p.epoch, Seq: p.seq} }
 
 // idleLonger orders producers by the time of their last append, then by id, so that every replica evicts the same one.
@@ -110,9 +111,12 @@ func (p *producer) checkAppend(c *Command) (verdict, error) {
 	return v, err
 }
 
-// rangesBefore returns the record ranges of the producer's earlier appends, to be kept when c is accepted. It returns
-// nil if c uses several sequence numbers (SeqSpan > 0). The reason is that a retry finds its range by how far its
-// sequence number is behind the latest one. That works only if each append in between used one number.
+// rangesBefore returns the record ranges of earlier appends that the producer should still remember once the append c
+// is accepted. The ranges serve to answer retries of those appends.
+//
+// If c uses several sequence numbers (SeqSpan > 0), the result is nil, and the earlier ranges are forgotten. They could
+// no longer be looked up: a retry that is n sequence numbers behind gets the range of n appends ago, which is right
+// only if each append used one number.
 func (p *producer) rangesBefore(c *Command) *recordRanges {
 	if c.SeqSpan > 0 {
 		return nil

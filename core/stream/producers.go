@@ -10,13 +10,14 @@ const TemporaryPrefix = "__ds-tmp-"
 const temporaryLevel = 3
 
 const (
-	// producerRetention is how long, in milliseconds, an ordinary producer is safe from eviction after its last append.
-	// Clients retry unanswered appends within this time, and the stream needs the producer's state to recognise a retry
-	// as a duplicate. A temporary producer is removed once it has been idle this long.
+	// producerRetention is a time in milliseconds, counted from a producer's last append. It has two uses:
+	//   - An ordinary producer cannot be evicted during this time. Clients retry unanswered appends within it, and the
+	//     stream needs the producer's state to recognise a retry as a duplicate.
+	//   - A temporary producer (see TemporaryPrefix) is removed after this time.
 	producerRetention = 10 * 60 * 1000
 	// temporaryRetention is how long, in milliseconds, a temporary producer is safe from eviction after its last
-	// append. It matters only when the stream is at its limit of temporary producers, and must evict one to add
-	// another.
+	// append. Eviction happens only when the stream has reached its limit of temporary producers, and a new one
+	// appends.
 	temporaryRetention = 2 * 60 * 1000
 
 	// maxTemporary caps the temporary producers of a stream, so that its entry always fits into one block of the index,
@@ -39,8 +40,9 @@ func (l Limits) producers() int {
 
 func isTemporary(id string) bool { return strings.HasPrefix(id, TemporaryPrefix) }
 
-// producers holds the producers of a stream in two tables. A producer is in the temporary table if its id starts with
-// TemporaryPrefix. That is so at every feature version, even at those that treat both kinds alike.
+// producers holds the producers of a stream in two tables. A producer whose id starts with TemporaryPrefix is in the
+// temporary table, and any other is in the ordinary table. This split is made even below feature version
+// temporaryLevel, where the same rules apply to both kinds.
 type producers struct {
 	ordinary  producerTable
 	temporary *producerTable // nil if there are none
@@ -85,8 +87,8 @@ func (t *producers) each(fn func(*producer)) {
 	}
 }
 
-// accept records a producer's last append in the table for its id (see producerTable.accept). It creates that table if
-// necessary.
+// accept records a producer's last append: see producerTable.accept. Ordinary and temporary producers are in separate
+// tables, and the producer's id selects the table. The table of temporary producers is created on first use.
 func (t *producers) accept(known *producer, last Producer, next uint64, now int64, a *recordRanges) Producer {
 	if t.tableOf(last.ID) == nil {
 		t.temporary = new(producerTable)
@@ -135,9 +137,10 @@ func (t *producers) oldest() *producer {
 	return oldest
 }
 
-// evict removes the producer p, and reports whether it did. It refuses if p's last append is less than retention
-// milliseconds old. An append that seems to lie producerRetention or more in the future does not protect p: the clock
-// has been set back since, and p could otherwise stay for a very long time.
+// evict removes the producer p if p has been idle for at least retention milliseconds, and reports whether it did.
+//
+// It also removes p if the time of p's last append is producerRetention or more in the future. That means that the
+// clock has been set back since, and p could otherwise stay for a very long time.
 func (t *producers) evict(p *producer, retention, now int64) bool {
 	if idle := now - p.used; -producerRetention < idle && idle < retention {
 		return false

@@ -44,7 +44,8 @@ func (i *Info) Inherited() *Published {
 	return i.Snapshot
 }
 
-// Inherit adds the source's snapshot p and its content to a command that creates a fork. p may be nil.
+// Inherit adds the stream snapshot of a fork's source to c, the command that creates the fork. p describes the
+// snapshot, and is nil if the fork inherits none. The snapshot's content is put at the start of c.Data.
 func (c *Command) Inherit(p *Published, content []byte) {
 	if c.Snapshot != nil { // remove the snapshot of an earlier attempt
 		c.Data = c.Data[c.Snapshot.Size:]

@@ -10,7 +10,8 @@ import (
 // each stream.
 type Rebuild struct{ in restorer }
 
-// NewRebuild returns a state without streams. index may be nil. The error wraps ErrCodec.
+// NewRebuild starts to rebuild a group's state from a checkpoint. state and metadata are the outputs of Cut.State and
+// Cut.Metadata. The result has no streams yet; call Add for each. index may be nil. The error wraps ErrCodec.
 func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
 	r := &Rebuild{restorer{m: NewMachine(0)}} // the counters item sets the real group number
 	r.in.m.UseIndex(index)
@@ -28,11 +29,14 @@ func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
 	return r, nil
 }
 
-// Add adds a stream. The error wraps ErrCodec, or comes from writing the index.
+// Add adds a stream to the state, given the stream's encoded entry from the checkpoint. It fails with an error that
+// wraps ErrCodec if the entry is malformed. It also fails if the index cannot be written.
 func (r *Rebuild) Add(entry []byte) error { return r.in.read(itemStream, entry) }
 
 // Machine returns the rebuilt state. Call it after adding all streams. sizeOf must return the size of a cold object.
-// The state does not yet list the cold objects that only child groups reference; Reconcile adds them.
+//
+// The state lists only the cold objects that its own streams reference. After a split, a group must also keep the
+// objects that its child groups still reference. Reconcile adds those later.
 func (r *Rebuild) Machine(sizeOf func(object uint64) int64) *Machine {
 	m := r.in.m
 	m.countObjects(sizeOf)
@@ -68,12 +72,12 @@ func EmptyGroup(group, parent uint32) *Machine {
 	return m
 }
 
-// Settle sets the slots of a restored group. share is the slots that the group owns, and given lists those that its
-// splits have moved to other groups. Settle then drops:
+// Settle sets the slots of a group that is being restored. share is the set of slots that the group owns. given lists
+// the slots that the group's splits have moved to other groups. Settle also drops from the state:
 //   - the streams and metadata entries whose slots are not in share;
-//   - the garbage list;
-//   - the initial state of a split's child;
-//   - the shared object references, which Reconcile rebuilds.
+//   - the list of garbage cold objects;
+//   - the initial state of a child group, if a split was unfinished;
+//   - the references of child groups to this group's cold objects, which Reconcile rebuilds later.
 func (m *Machine) Settle(share slot.Share, given []MovedSlots) {
 	m.share, m.movedSlots = share, given
 	for _, key := range tree(&m.metadata).Keys() {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// ErrOtherEntries says that a checkpoint cannot repair a damaged index, because its stream entries differ from the lost
-// ones.
+// ErrOtherEntries means that a checkpoint cannot repair a damaged index, because the checkpoint's stream entries differ
+// from those that the index has lost.
 var ErrOtherEntries = errors.New("the checkpoint is not of the same moment as the damaged tables")
 
 // RebuiltIndex is an index that was rebuilt from a checkpoint.
@@ -63,9 +63,9 @@ func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) err
 	return &RebuiltIndex{t.disk, m.streams.disk, m.streams.disk.retain()}, nil
 }
 
-// intact returns the layers of the index that are newer than every damaged table. Damage shows only when a table is
-// read, so intact reads the entries of the layers that it is about to return. If that reveals more damage, it tries
-// again with fewer layers.
+// intact returns the undamaged top of the index: the layers that are newer than the newest damaged table. Damage is
+// detected only when a table is read, so intact reads the stream entries of these layers as a test. If the test finds
+// more damage, intact tries again with fewer layers.
 func (l *layers) intact() *layers {
 	for {
 		damaged := slices.IndexFunc(l.stack, func(in layer) bool { return in.Err() != nil })
@@ -77,8 +77,8 @@ func (l *layers) intact() *layers {
 	}
 }
 
-// UseRebuiltIndex replaces the machine's damaged index by r, and reports whether it did. r was rebuilt from a Snapshot
-// of this machine. Since that Snapshot was taken, the machine must not have applied a command or spilled.
+// UseRebuiltIndex replaces the machine's damaged index by r, and reports whether it did. r must have been rebuilt from
+// a Snapshot of this machine. The machine must not have applied a command or spilled since that Snapshot was taken.
 func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	defer r.refs.release()
 	if !slices.Equal(m.streams.disk.all(), r.from.stack) || m.streams.broken != nil {

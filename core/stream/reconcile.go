@@ -101,8 +101,9 @@ func (r *reconciliation) addReferences() {
 	flush()
 }
 
-// dropHidden removes soft-deleted streams that no fork reads. If such a stream is itself a fork, its soft-deleted
-// sources may be removed in turn.
+// dropHidden removes the soft-deleted streams that no fork reads any more. A removed stream may itself be a fork, and
+// may have been the last reader of a soft-deleted source. dropHidden then removes that source too, and so on along the
+// chain.
 func (r *reconciliation) dropHidden() {
 	unread := func(s *state) bool { return s.deleted && len(s.refs()) == 0 }
 	for _, m := range r.groups {
@@ -116,9 +117,11 @@ func (r *reconciliation) dropHidden() {
 	}
 }
 
-// release takes the Fork of a removed stream, and deletes its reference from the source. It returns the source's
-// machine and the source. Both are nil if f is nil or the source no longer exists. The source is gone if it was the
-// fork's private copy of its inherited bytes, because that copy is removed with the fork.
+// release deletes the reference that a removed fork held to its source. f is the Fork field of the removed stream.
+// release returns the source's machine and the source.
+//
+// Both results are nil if f is nil, or if the source no longer exists. The latter is normal if the source was the
+// fork's private copy of its inherited bytes, because that copy is removed together with the fork.
 func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 	if f == nil {
 		return nil, nil
@@ -147,9 +150,9 @@ func (m *Machine) drop(s *state) {
 // updateRetained is like Machine.update, but only for "retained" streams: those that are forks, have forks, or are
 // hidden from clients.
 //
-// Machine.update scans all streams, so updateRetained first checks whether there is anything to change. It looks up the
-// retained streams by their secondary key in the index, and returns if selects is false for all of them. It gives up
-// this check after referenceBatch lookups, because the scan is then faster.
+// Machine.update scans all streams, which is slow. So updateRetained first looks at the retained streams alone, which
+// the index lists separately. If selects is false for all of them, the scan is skipped. With more than referenceBatch
+// retained streams, it goes on to the scan anyway, because that is faster than so many lookups.
 func (m *Machine) updateRetained(selects func(*state) bool, change func(*state)) {
 	scan, seen := false, 0
 	m.streams.eachRetained(func(s *state) bool {
@@ -166,10 +169,12 @@ func (m *Machine) touchAll(now int64) {
 	m.update(func(s *state) bool { return s.touched < now }, func(s *state) { s.touched = now })
 }
 
-// Tombstone soft-deletes a stream in a state that was rebuilt from a checkpoint. A restore uses it to repeat a deletion
-// that happened after the checkpoint. It does nothing if the stream's incarnation is higher than the given one, because
-// the deletion was then of an earlier stream. It reports whether it deleted the stream. Reconcile later removes the
-// stream if no fork reads it.
+// Tombstone soft-deletes a stream in a state that was rebuilt from a checkpoint, and reports whether it did. A restore
+// calls it to redo a deletion that happened after the checkpoint. Reconcile later removes the stream if no fork reads
+// it.
+//
+// incarnation is that of the deleted stream. If the existing stream has a higher incarnation, it was created after the
+// deletion, and Tombstone leaves it alone.
 func (m *Machine) Tombstone(name Name, incarnation uint64) bool {
 	s, ok := m.streams.Get(name)
 	if !ok || s.deleted || s.present() > incarnation {

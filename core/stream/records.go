@@ -129,8 +129,8 @@ type Seek struct {
 	ByPosition bool
 }
 
-// Key returns the field of m that has the same unit as s.Number: the position if ByPosition is set, and otherwise the
-// record count.
+// Key returns the field of m to compare with s.Number during a search. That is the position if ByPosition is set, and
+// otherwise the record count.
 func (s Seek) Key(m Mark) uint64 {
 	if s.ByPosition {
 		return m.Position
@@ -157,9 +157,11 @@ type Found struct {
 	Source   *Fork
 }
 
-// Seek narrows down where a record or position is, in the stream with the given name and incarnation. The state has
-// record counts only at a few positions, so the result is the nearest such positions on both sides (see Found). Seek
-// also finds streams that clients cannot see. It returns ErrBeyondTail if this replica does not have the record or
+// Seek helps to convert a record number to a position, or the reverse, in the stream with the given name and
+// incarnation. The state has record counts only at a few positions. So Seek may not know the exact answer, and returns
+// the nearest known points before and after it (see Found).
+//
+// Seek also finds streams that clients cannot see. It returns ErrBeyondTail if this replica does not have the record or
 // position yet, and ErrUncounted if the stream does not count records.
 func (m *Machine) Seek(name Name, id uint64, at Seek) (Found, error) {
 	s, err := m.findForRead(name, id, 0)

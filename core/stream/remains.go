@@ -37,7 +37,8 @@ func (r *Remains) mayLack(key []byte) bool {
 	}) && (r.MayHave == nil || r.MayHave(key))
 }
 
-// names returns the bounds of the gap as stream names. ok is false if the gap covers only secondary keys.
+// names converts the gap's bounds from index keys to stream names. An empty name means no bound. ok is false if the gap
+// cannot contain stream entries, because it covers only keys of other kinds (see keyEntry).
 func (g Gap) names() (after, before Name, ok bool) {
 	if len(g.After) > 0 && g.After[0] > keyEntry || len(g.Before) > 0 && g.Before[0] < keyEntry {
 		return "", "", false
@@ -54,8 +55,9 @@ func (g Gap) names() (after, before Name, ok bool) {
 // Fallback is a second source for a group's stream entries, such as its checkpoint or another replica, which results
 // from the same Raft log. It supplies the entries that a damaged index has lost.
 type Fallback struct {
-	// The Fallback has the group's state as of one log index, which is somewhere in [From, To]. Both fields are 0 if
-	// that log index is unknown, or if the Fallback is incomplete.
+	// From and To say how recent the Fallback is. Its entries show the group's state at a single log index, which is
+	// only known to be between From and To, inclusive. Both fields are 0 if nothing is known about that log index, or
+	// if the Fallback may lack streams.
 	From, To uint64
 	Share    slot.Share
 
@@ -209,8 +211,8 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	return m.Err()
 }
 
-// newerThan helps to choose between two entries of one stream: s, which is from the readable part of the index, and the
-// entry in the Fallback f. It reports whether s may be the newer one.
+// newerThan reports whether the stream entry s may be newer than the entry that the Fallback f has for the same stream.
+// s comes from the readable part of the damaged index. A repair uses the answer to choose between the two entries.
 func (d *damagedIndex) newerThan(f *Fallback, s *state) bool {
 	if s.absent {
 		return f.From != 0 && s.changed > f.From

@@ -7,28 +7,32 @@ import (
 	"slices"
 )
 
-// Salvage replays a log on top of a Raft snapshot whose stream index may be damaged, during a recovery.
+// Salvage replays a log on top of a Raft snapshot whose stream index may be damaged. It is used during a recovery, and
+// has two problems to solve.
 //
-// A stream whose newest index entry may be lost is "in doubt". If the index has an older entry for it, the stream keeps
-// that entry, which is a state that it really had. Salvage skips the stream's later commands and reports them as lost,
-// because it is unknown whether they were accepted, and at which offsets. There are two exceptions (see mayTry):
+// The first problem is lost stream entries. A stream whose newest index entry may be lost is "in doubt". If the index
+// has an older entry for the stream, the stream keeps that entry, which is a state that it really had. Salvage skips
+// the stream's later commands and reports them as lost, because it is unknown whether they were accepted, and at which
+// offsets. There are two exceptions (see mayTry):
 //   - An OpCreate for a name without any entry is assumed to have created a new stream.
 //   - An OpDelete without a condition or an identity is applied.
 //
-// Incarnations come from a counter, so the replay must advance that counter as the original commands did. But it is
-// unknown whether a skipped command, or such an OpCreate, allocated an incarnation when it was first applied. Salvage
-// assumes that it did. The counter can then only be too high. So a replayed stream never gets a lower incarnation than
-// it had, nor that of an earlier stream of the same name.
+// The second problem is incarnations. They come from a counter, so the replay must advance that counter as the original
+// commands did. But it is unknown whether a skipped command, or an OpCreate as above, originally allocated an
+// incarnation. Salvage guesses that it did. A wrong guess can only make the counter too high. So a replayed stream
+// never gets a lower incarnation than it had, nor the incarnation of an earlier stream of the same name.
 //
-// A later command in the log may name the incarnation that the replay gave a stream. That confirms all assumptions up
-// to the creation of that stream. Streams with an unconfirmed incarnation get new offsets.
+// Some commands in the log contain their stream's true incarnation. If that equals the incarnation that the replay gave
+// the stream, all guesses up to the creation of that stream were right. Streams whose incarnation is never confirmed in
+// this way get new offsets.
 type Salvage struct {
 	m        *Machine
 	repaired []string      // files that were damaged without any loss
 	index    *damagedIndex // nil if no row is lost
 
-	// The Fallback supplied the streams whose index entries may be lost, as of one log index in [from, to]. Both fields
-	// are 0 unless the Fallback is known to be at least as new as the lost entries.
+	// from and to say how recent the stream entries are that the Fallback supplied in place of lost ones. Those entries
+	// show the state at a single log index, somewhere in [from, to]. Both fields are 0 if the Fallback's entries may be
+	// older than the lost ones, or if there is no Fallback.
 	from, to uint64
 
 	frozen  map[Name]bool   // true: commands were skipped. false: the stream was replayed from its creation on
@@ -61,9 +65,9 @@ func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 		original.refs.release()
 		return v, err
 	}
-	// whole rebuilds the index, and reports whether nothing was lost. To find out, it compares the result with the
-	// snapshot's checksum of all stream entries. A match proves that any repairs of flipped bits were right, and that
-	// each lost entry was replaced by an equal one.
+	// The function "whole" rebuilds the index, and reports whether all stream entries were recovered. To find out, it
+	// compares the checksum of the rebuilt entries with the checksum that the Raft snapshot recorded. A match proves
+	// that any repairs of flipped bits were right, and that each lost entry was replaced by an equal one.
 	whole := func(f *Fallback) bool {
 		err = d.rebuild(m, f)
 		return err == nil && m.streams.sum == original.sum && m.streams.count == original.count
@@ -124,7 +128,7 @@ func (v *Salvage) Apply(c *Command, events []Event) []Event {
 	return events
 }
 
-// namesOf returns the streams on which the outcome of a command depends.
+// namesOf returns the names of the streams whose state decides the outcome of the command c.
 func (v *Salvage) namesOf(c *Command) (names []Name) {
 	switch {
 	case c.Name == "", c.Op == OpBucket, v.m.CheckName(c.Name) != nil:
@@ -140,8 +144,10 @@ func (v *Salvage) namesOf(c *Command) (names []Name) {
 	return names
 }
 
-// inDoubt reports whether the state that a stream had just before the given log index is unknown. That is so if its
-// index entry may be lost, or if the replay has skipped one of its commands.
+// inDoubt reports whether the replay does not know the state that the named stream had just before the given log index.
+// There are two possible reasons:
+//   - The stream's entry may have been lost with the damaged part of the index.
+//   - The replay has skipped an earlier command of the stream.
 func (v *Salvage) inDoubt(name Name, index uint64) bool {
 	if frozen, decided := v.frozen[name]; decided {
 		return frozen
@@ -153,9 +159,12 @@ func (v *Salvage) unconfirmed() bool { return v.doubted > v.confirmed }
 
 func (v *Salvage) isAssumed(name Name) bool { return v.unconfirmed() && v.assumed[name] > v.confirmed }
 
-// mayTry reports whether to apply c even though its stream is in doubt. It allows an OpCreate for a name without an
-// entry, and an OpDelete without a condition or an identity. It allows neither if the Fallback may already include the
-// effect of c.
+// mayTry reports whether the replay should apply c even though the state of the command's stream is unknown (see
+// Salvage). Two kinds of command qualify:
+//   - an OpCreate for a name that has no stream entry;
+//   - an OpDelete without a condition or an identity.
+//
+// Neither qualifies if the stream entries that were recovered from the Fallback may already include the effect of c.
 func (v *Salvage) mayTry(c *Command) bool {
 	if c.Index <= v.to {
 		return false
@@ -164,9 +173,13 @@ func (v *Salvage) mayTry(c *Command) bool {
 	return c.Op == OpCreate && !exists || c.Op == OpDelete && c.If == nil && c.Identity == ""
 }
 
-// skip records that c is not replayed. It marks the command's streams in v.frozen, so that their later commands are
-// skipped too. It does not mark a stream whose entry came from the Fallback and already includes the effect of c. skip
-// also advances the incarnation counter if c may have allocated an incarnation.
+// skip records that the replay leaves out the command c. names lists the streams that c affects.
+//
+// These streams now lack the effect of c, so their later commands must be skipped too. skip marks them in v.frozen for
+// that purpose. A stream is not marked if its entry was recovered from the Fallback, and already includes the effect of
+// c.
+//
+// If c may have allocated an incarnation when it was first applied, skip also advances the incarnation counter.
 func (v *Salvage) skip(c *Command, names []Name) {
 	for _, name := range names {
 		if c.Index > v.from || !v.index.mayLack(name) {
@@ -185,9 +198,9 @@ func (v *Salvage) skip(c *Command, names []Name) {
 	v.useIncarnations(c, v.m.lastStream)
 }
 
-// useIncarnations assumes that c allocated the most incarnations that such a command can, when it was first applied. It
-// advances the incarnation counter accordingly, and records that the new value is unconfirmed (see Salvage). lastBefore
-// is the highest incarnation before c.
+// useIncarnations advances the incarnation counter for a command whose original outcome is unknown. To be safe, it
+// assumes that c allocated as many incarnations as such a command can. It records that the counter's new value is only
+// a guess, which a later command may confirm (see Salvage). lastBefore is the counter's value before c.
 func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	n := uint64(1)
 	switch {
@@ -203,9 +216,10 @@ func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	v.doubted = v.m.lastStream
 }
 
-// applied updates the salvage's records after c was replayed with result r. It notes whether the result depends on an
-// assumption about lost streams. doubtful is true if a stream of c was in doubt (see Salvage). before is the highest
-// incarnation before c.
+// applied does the bookkeeping after the replay has applied c with result r. It records whether r rests on a guess
+// about lost stream entries, and so may differ from the command's original result.
+//   - doubtful is true if the state of one of the command's streams was unknown ("in doubt", see Salvage).
+//   - before is the value of the incarnation counter before c was applied.
 func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	created := c.Op == OpCreate && r.Created
 	switch {
@@ -232,11 +246,12 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	}
 }
 
-// confirm looks for proof that the replay has guessed incarnations correctly (see Salvage). If c names a stream with
-// the incarnation that the replay gave it, that incarnation is right, and v.confirmed advances to it.
+// confirm checks whether the command c proves that the replay has guessed an incarnation correctly (see Salvage). c
+// comes from the original log, so the incarnations in it are the true ones. If one equals the incarnation that the
+// replay gave the same stream, v.confirmed advances to it.
 //
-// confirm also edits an OpFlush: it removes each range that is already recorded in the stream's entry from the
-// Fallback.
+// If c is an OpFlush, confirm also deletes the ranges from c that must not be applied again. These belong to streams
+// whose entries were recovered from the Fallback, and already include this flush.
 func (v *Salvage) confirm(c *Command) {
 	see := func(name Name, id uint64) {
 		if id != 0 && v.created[name] == id {
@@ -350,8 +365,9 @@ func (m *Machine) dropUnpaired(lost func(Name)) {
 	})
 }
 
-// SizeObjects fills in the sizes of the cold objects whose size is unknown, by calling the size function. A size is
-// unknown if only stream entries that a Salvage has recovered refer to the object. Call it after Settle.
+// SizeObjects fills in the unknown sizes of cold objects, by calling the size function for each such object. Sizes can
+// be unknown after the repair of a damaged index (see Salvage): a recovered stream entry may refer to an object that
+// the machine had no record of. Call SizeObjects after Settle.
 func (m *Machine) SizeObjects(size func(object uint64) int64) {
 	for _, id := range tree(&m.objects).Keys() {
 		if o, _ := tree(&m.objects).Get(id); o.size == 0 {

@@ -5,9 +5,11 @@ import (
 	"slices"
 )
 
-// After a split, the child's streams have bytes in cold objects of the parent, including objects that the parent in
-// turn got from its own parent. The parent keeps these objects until the child releases them, and the child may share
-// them with its own children meanwhile. Only the group that created an object deletes it, once no group needs it.
+// A split does not copy cold objects. So the child group's streams still have bytes in the parent's objects, and the
+// two groups share those objects:
+//   - The parent keeps a shared object until the child releases it.
+//   - If the child splits too, it shares the object with its own child in the same way.
+//   - Only the group that created an object deletes it, once no group needs it.
 
 // sharedObjects lists the cold objects that a child group still references. It is immutable.
 type sharedObjects struct {
@@ -73,11 +75,12 @@ func (m *Machine) countShared() {
 	}
 }
 
-// rebuildShared rebuilds the shared object references after a restore, which drops them. groups is indexed by group
-// number.
+// rebuildShared records in each parent group which of its cold objects its child groups still reference. A restore
+// drops these records, so they must be rebuilt. groups is indexed by group number.
 //
-// Handling a child can add objects to its parent, which the parent in turn borrows from its own parent. So children
-// must be handled first. A child has a higher number than its parent, so the loop runs backward.
+// Children must be handled before their parents. A child may reference an object of its grandparent. Handling the child
+// adds that object to the parent, and handling the parent then passes the reference on to the grandparent. A child has
+// a higher number than its parent, so the loop runs backward.
 func rebuildShared(groups []*Machine) {
 	for _, m := range slices.Backward(groups) {
 		borrowed, _ := m.Borrowed(tree(&m.objects).Keys())
@@ -102,9 +105,12 @@ func rebuildShared(groups []*Machine) {
 	}
 }
 
-// Borrowed returns those of the given cold objects that other groups created. lender is the parent group, which shared
-// them with this group. To give up such an object, first propose OpReturn to the parent. Only after that, propose
-// OpSweep to this group.
+// Borrowed filters a list of cold objects: it returns those that another group created, and that this group references
+// because of a split. lender is the parent group, which keeps these objects alive for this group.
+//
+// Giving up such an object takes two commands, in this order:
+//   - OpReturn, proposed to the parent, releases this group's reference.
+//   - OpSweep, proposed to this group, removes the object from this group's garbage list.
 func (m *Machine) Borrowed(objects []uint64) (borrowed []uint64, lender uint32) {
 	for _, id := range objects {
 		if id&foreign != 0 {

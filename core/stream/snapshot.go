@@ -202,8 +202,10 @@ func (s *Snapshot) writeMetadata(e *itemWriter) {
 	})
 }
 
-// ReadSnapshot reads a machine from a snapshot, and keeps all its streams in memory. Call Machine.Own afterwards to set
-// the group's slots, because a snapshot records them only if the group took part in a split.
+// ReadSnapshot reads a machine from a Raft snapshot. The machine has no index, and so keeps all its streams in memory.
+//
+// Afterwards, call Machine.Own to tell the machine which slots its group owns. A snapshot records the slots only if the
+// group was the parent or the child of a split.
 func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnapshot(r) }
 
 // ReadSnapshot reads a machine from a Raft snapshot. The machine uses the index x, which may be nil.

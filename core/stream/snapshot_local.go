@@ -53,9 +53,11 @@ type totals struct {
 	overheads         overheads
 }
 
-// writeTotals writes the items of a local snapshot that hold the list of index tables and the totals over all streams.
-// A portable snapshot has no totals, because its reader recomputes them. Call writeTotals after writing the bucket
-// accounts and the cold objects, because the reader adds the totals to those.
+// writeTotals writes the items that only a local Raft snapshot has: the list of index tables, and the totals over all
+// streams. (The reader of a portable snapshot recomputes the totals from the streams.)
+//
+// Call it after writing the bucket accounts and the cold objects. The reader stores some totals in those accounts and
+// objects, so it must have read them first.
 func (s *Snapshot) writeTotals(e *itemWriter) {
 	t := s.streams
 	e.item(itemIndex, func(b []byte) []byte {

@@ -31,11 +31,13 @@ type SpillOptions struct {
 	// Rewrite replaces all index tables, so that no data of removed streams and no outdated entries remain in the
 	// index.
 	Rewrite bool
-	// Room limits the total size, in bytes, of the tables that are merged. It is ignored if it is 0 or Rewrite is set.
+	// Room limits the disk space that the spill needs, in bytes. A spill merges its rows with the newest existing
+	// tables, and Room caps the total size of those tables. There is no cap if Room is 0 or Rewrite is set.
 	Room int64
 }
 
-// idleEntry is a cached stream entry that EndSpill will drop from the cache, unless the entry changes before that.
+// idleEntry is the cached entry of an idle stream, as a spill found it. When the spill is done, EndSpill drops the
+// entry from the cache, unless the stream has changed meanwhile.
 type idleEntry struct {
 	*state
 	sum uint64 // the checksum to add to streamSet.sum
@@ -51,8 +53,9 @@ func (m *Machine) UseIndex(index *Index) { m.streams.index = index }
 // command that reads a damaged table fails, and the machine then refuses all further commands.
 func (m *Machine) Err() error { return m.streams.err() }
 
-// Cached returns the number of stream entries in memory. pinned is how many of them cannot be spilled, because they
-// have unflushed bytes or are pending forks. That count has nothing to do with Machine.Pin.
+// Cached returns the number of stream entries in memory. pinned is how many of those entries must stay in memory,
+// because their streams have unflushed bytes or are pending forks. (Despite its name, this result is unrelated to
+// Machine.Pin.)
 func (m *Machine) Cached() (entries, pinned int) {
 	entries = tree(&m.streams.cache).Len()
 	return entries, min(len(m.local.dirty.entries)-m.local.dirty.dead+tree(&m.pending).Len(), entries)
@@ -119,8 +122,8 @@ func (p *Spill) Write() error {
 // times that an entry is rewritten are logarithmic in the number of streams.
 const mergeRatio = 2
 
-// changes collects the idle stream entries in p.idle, and returns the rows that bring the index up to date, sorted by
-// key.
+// changes finds the cached entries of idle streams, and saves them in p.idle. It returns the rows that the spill must
+// write to bring the index up to date, sorted by key.
 func (p *Spill) changes() (rows []row, err error) {
 	tree(&p.from.cache).Scan(func(_ Name, s *state) bool {
 		next := s
@@ -161,11 +164,12 @@ func appendChange(rows []row, old, next *state) []row {
 	return rows
 }
 
-// merge writes one table that combines the given rows with the rows of the tables in stack. If a key is in both, the
-// given row wins. total is an upper bound on the number of rows.
+// merge writes one new table that combines the given rows with the rows of the tables in stack. If a key is in both,
+// the given row wins. total is an upper bound on the number of rows.
 //
-// oldest is true if the index will have no table older than the new one. Tombstones then have no older rows to hide, so
-// merge drops those up to log index p.Published.
+// oldest is true if the new table will be the oldest one in the index. Its tombstones then have no older rows to hide,
+// so merge drops them. It keeps the tombstones from after log index p.Published, because the next checkpoint must still
+// record those deletions.
 func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged layer, err error) {
 	merged.group = p.group
 	merged.Table, err = p.from.index.Tables.Write(total, func(add func(key, value []byte) error) (err error) {
@@ -210,10 +214,13 @@ func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged
 	return merged, err
 }
 
-// EndSpill installs the index that Spill.Write has produced, and reports whether it did. It drops the spilled entries
-// from the cache, except those that have changed since the spill began. If Write has failed, EndSpill keeps the old
-// index, and drops only the cached entries that are unmodified copies from that index. Like Apply, it must not run
-// concurrently with any other method.
+// EndSpill completes a spill, and reports whether it has installed a new index.
+//   - If Spill.Write has succeeded, EndSpill installs the new index. It drops the spilled entries from the cache,
+//     except those that have changed since the spill began.
+//   - If Spill.Write has failed, EndSpill keeps the old index. It drops only those cached entries that the old index
+//     already has in identical form.
+//
+// Like Apply, it must not run concurrently with any other method.
 func (m *Machine) EndSpill(p *Spill) bool {
 	defer p.from.refs.release()
 	defer p.made.release()

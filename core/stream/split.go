@@ -145,8 +145,9 @@ type MovedSlots struct {
 	Group uint32
 }
 
-// Own sets the slots with which an initial group starts. It does nothing if the group is the parent or the child of a
-// split, because the slots of such a group are part of its replicated state.
+// Own tells the machine which slots its group got when the cluster was created. It does nothing if the group has been
+// the parent or the child of a split. Such a group already knows its slots, because a split records them in the
+// replicated state.
 func (m *Machine) Own(share slot.Share) {
 	if !m.divided() {
 		m.share = share
@@ -159,7 +160,8 @@ func (m *Machine) divided() bool { return m.parent != m.Group() || len(m.movedSl
 // Share returns the slots that the group owns. The group lists only streams in these slots.
 func (m *Machine) Share() slot.Share { return m.share }
 
-// Claim returns the group's slots, or nil if it still has exactly its initial slots.
+// Claim returns the slots that the group owns after a split. It returns nil if the group was never the parent or the
+// child of a split, and so still has its initial slots.
 func (m *Machine) Claim() *slot.Share {
 	if !m.divided() {
 		return nil
@@ -173,8 +175,8 @@ func (m *Machine) MovedSlots() []MovedSlots { return m.movedSlots }
 // CheckName returns an error that wraps ErrMoved if another group has the slot of a stream.
 func (m *Machine) CheckName(name Name) error { return m.checkKey(name.Affinity()) }
 
-// CheckHome returns an error that wraps ErrMoved if another group stores the metadata entries with the given home. A
-// home is the string that selects a metadata entry's slot: see HomeOf.
+// CheckHome returns an error that wraps ErrMoved if a metadata entry belongs to another group. The argument is the
+// entry's "home": the string that is hashed to select the entry's slot. HomeOf derives it from the entry's key.
 func (m *Machine) CheckHome(home string) error {
 	if home == "" {
 		return nil

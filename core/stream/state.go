@@ -119,9 +119,12 @@ func (s *state) rangeBytes(i int) uint64 {
 // unflushed returns how many of the stream's bytes are not yet in a cold object.
 func (s *state) unflushed() int64 { return int64(s.tail - s.flushed()) }
 
-// slackShare sets the slack of a sliding TTL, which is TTL/slackShare. A stream outlives its TTL by the slack. The
-// reason is that reads write a renewal to the log at most once in each slack period, so the latest read can be that
-// much later than the recorded one. Expiring late is safe, but expiring early is not.
+// slackShare sets the extra time, called slack, that a stream lives beyond its sliding TTL. The slack is
+// TTL/slackShare.
+//
+// Every read renews the TTL, but to limit writes, a renewal is written to the log at most once per slack period. So the
+// latest read can be up to one slack period later than the log says. The extra time keeps the stream from expiring too
+// early in that case. Expiring late is safe.
 const slackShare = 8
 
 // deadline returns when the stream expires, in Unix milliseconds. ok is false if it never

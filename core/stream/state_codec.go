@@ -87,9 +87,11 @@ func (s *state) appendLists(dst []byte) []byte {
 	return dst
 }
 
-// appendRefs encodes the list of references that forks hold to the stream. If the stream stores an identity, the
-// identity is added at the front of the list, as if it were a reference. A separate field would break edges and Lambda
-// functions up to release 0.3: they refuse a stream entry with an unknown field, but they ignore the references.
+// appendRefs encodes the list of references that forks hold to the stream. If the stream stores an identity, appendRefs
+// also encodes the identity, as the first element of that list.
+//
+// The identity has no field of its own for the sake of edges and Lambda functions up to release 0.3. They refuse a
+// stream entry with an unknown field, but they ignore the elements of this list.
 func (s *state) appendRefs(dst []byte) []byte {
 	if identity := s.storedIdentity(); identity != "" {
 		dst = appendBytes(binary.AppendUvarint(dst, uint64(len(s.refs())+1)), identity)

@@ -23,7 +23,8 @@ type streamSet struct {
 	count int    // of streams
 	sum   uint64 // sum of the checksums of the streams that have not changed since they were spilled
 
-	// The following fields are log indexes. A log index that records the time of a change is also called a stamp.
+	// The following three fields are log indexes. This package calls a log index a "stamp" if it records when something
+	// changed.
 	changed    uint64 // of the newest change of an entry
 	flushStamp uint64 // of the newest flush
 	stampFloor uint64 // for changes up to this log index, the streams' stamps and tombstones may be missing
@@ -56,8 +57,8 @@ func (t *streamSet) err() error {
 	return t.disk.err()
 }
 
-// check takes the error from a read of the index, and reports whether it is nil. During Apply, an error makes check
-// panic with an indexFailure instead, which aborts the command.
+// check reports whether err, the error from a read of the index, is nil. During Apply it never returns false: it panics
+// with an indexFailure instead, in order to abort the command.
 func (t *streamSet) check(err error) bool {
 	if err != nil && t.applying != nil {
 		panic(indexFailure{err})
@@ -111,7 +112,9 @@ func (t *streamSet) insert(s *state) {
 	}
 }
 
-// replace replaces the current version of a stream's state by a new one.
+// replace replaces a stream's current state, old, by next. It also maintains t.sum, the sum of the checksums of the
+// streams that are unchanged since they were spilled. If old was such a stream (its generation is 0), replace subtracts
+// its checksum.
 func (t *streamSet) replace(old, next *state) {
 	if old.generation == 0 {
 		t.sum -= old.checksum()
@@ -133,8 +136,8 @@ func (t *streamSet) remove(s *state, generation uint32, stamp uint64) {
 	}
 }
 
-// keepCached drops the cached entries for which keep returns false. It rebuilds the tree, which is faster than many
-// deletions.
+// keepCached removes from the cache each entry for which keep returns false. It builds a new tree from the remaining
+// entries, because that is faster than many deletions.
 func (t *streamSet) keepCached(keep func(*state) bool) {
 	var kept sortedMap[Name, *state]
 	t.excess = Excess{}
@@ -167,8 +170,8 @@ func (t *streamSet) Ascend(startName Name, visit func(Name, *state) bool) {
 	t.ascend(startName, 0, func(s *state) bool { return s.absent || visit(s.name, s) })
 }
 
-// ascend is like Ascend, but includes tombstones. It may skip entries that were last changed or flushed before log
-// index minIndex.
+// ascend is like Ascend, but also visits tombstones. minIndex is a log index that can save time: ascend may skip the
+// entries that have been neither changed nor flushed since then. Pass 0 to visit all entries.
 func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) bool) {
 	if t.disk == nil {
 		tree(&t.cache).Ascend(startName, func(_ Name, s *state) bool { return visit(s) })
@@ -177,9 +180,11 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	cache, types := tree(&t.cache).Iter(), new(mediaTypes)
 	cached, more := cache.Seek(startName), true
 	var invalid error
-	// Skip the tables whose changes are all older than minIndex. A skipped row may have been hiding an outdated row of
-	// the same stream in an older table, which the merge then returns. That is harmless: the outdated row's log index
-	// is also below minIndex, so the check of the stamp below ignores it.
+	// To save time, skip the tables in which nothing has changed since log index minIndex.
+	//
+	// This cannot produce a wrong entry. If a stream's newest row is in a skipped table, the merge may return an
+	// outdated row of that stream from an older table. But the outdated row also dates from before minIndex, so the
+	// comparison with minIndex below filters it out.
 	stack := slices.DeleteFunc(slices.Clone(t.disk.stack), func(in layer) bool { return in.newest < minIndex })
 	err := t.disk.merge(stack, entryKey(startName), []byte{keyEntry + 1}, func(key, value []byte, in *layer) bool {
 		hidden := false

@@ -38,9 +38,11 @@ func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 	return Result{Parts: parts}, events
 }
 
-// checkRepeats takes the results of a transaction's appends. It returns an error if some are duplicates and others are
-// new. Such a transaction cannot be the retry of an earlier one, and applying only its new appends would break
-// atomicity. The error wraps ErrSequence and has no code of its own, so that edges of release 0.2 can decode it.
+// checkRepeats returns an error if a transaction mixes duplicate appends with new ones. parts holds the result of each
+// append. In a retry of an earlier transaction, all appends would be duplicates. So a mixed transaction is not a retry,
+// and applying only its new appends would break atomicity.
+//
+// The error wraps ErrSequence instead of having a new wire code, which edges of release 0.2 could not decode.
 func checkRepeats(parts []Result) error {
 	repeat := slices.IndexFunc(parts, func(r Result) bool { return r.Duplicate })
 	fresh := slices.IndexFunc(parts, func(r Result) bool { return !r.Duplicate })

@@ -54,10 +54,12 @@ func (m *Machine) trimDigest(s *state) {
 	s.digest = newDigest(first).extend(m.hasher(), retained, s.media.json)
 }
 
-// EachTrimmedDigest finds the visible streams whose digest still buffers trimmed bytes in clear text. Trims below
-// feature version DigestRestartLevel left such bytes behind. For each stream, it calls visit with an OpTrim that trims
-// nothing more, but restarts the digest. It stops when visit returns false. It reads all stream entries. The error
-// wraps ErrIndex.
+// EachTrimmedDigest finds the visible streams whose digest still contains trimmed bytes. SHA-256 buffers its last
+// partial block in clear text, and trims below feature version DigestRestartLevel did not erase that buffer.
+//
+// For each such stream, it calls visit with an OpTrim that erases those bytes. The command repeats the stream's last
+// trim, so its only effect is to restart the digest. EachTrimmedDigest stops when visit returns false. It reads all
+// stream entries. The error wraps ErrIndex.
 func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	s.streams.Scan(func(name Name, st *state) bool {
 		if !st.isVisible() || !st.digestHasTrimmed() {
@@ -69,10 +71,12 @@ func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	return s.Err()
 }
 
-// DigestIsNeeded takes a stream entry from a checkpoint. The entry's digest buffers up to 63 bytes of the stream in
-// clear text. DigestIsNeeded reports whether s still stores all of those bytes. If not, the checkpoint contains bytes
-// that have since been trimmed or deleted. A damaged index can also make it return false, so check Err after a false
-// result.
+// DigestIsNeeded reports whether the stream bytes inside a checkpoint's digest still exist in the state s. e is a
+// stream entry from the checkpoint. Its digest contains up to 63 of the stream's last bytes in clear text, because
+// SHA-256 buffers its last partial block.
+//
+// A false result means that the checkpoint holds bytes that have since been trimmed or deleted. A damaged index can
+// also cause a false result, so check Err after one.
 func (s *Snapshot) DigestIsNeeded(e Entry) bool {
 	from := e.state.clearFrom()
 	return from == e.state.tail || s.Needs(e.state.name, e.state.id, from)

@@ -145,8 +145,9 @@ func (all *overheads) count(bucket string, o Overhead, sign int64) {
 	(*all)[strings.Clone(bucket)] = sum
 }
 
-// countStream adds or subtracts a stream's overhead. Code that changes a stream's attributes or marks it as deleted
-// subtracts before the change and adds after it.
+// countStream adds a stream's Overhead to its bucket's total, or subtracts it if sign is -1. The overhead depends on
+// the stream's attributes, and on whether the stream is soft-deleted. To change either, call countStream with -1 before
+// the change, and with 1 after it.
 func (all *overheads) countStream(s *state, sign int64) {
 	o := Overhead{MetadataBytes: int64(len(s.attributes()))}
 	if s.deleted && !s.name.isInternal() {

@@ -24,8 +24,8 @@ func (m *Machine) Stat(name Name, now int64) (Info, error) {
 	return info, nil
 }
 
-// Touched returns the time of a stream's last write or TTL renewal, which Stat leaves out of its Info. It returns 0 if
-// there is no such stream.
+// Touched returns the time of a stream's last write or TTL renewal, in Unix milliseconds. It returns 0 if there is no
+// such stream. The method is needed because Stat does not fill in Info.Touched.
 func (m *Machine) Touched(name Name) int64 {
 	if s, ok := m.streams.Get(name); ok {
 		return s.touched
@@ -36,9 +36,12 @@ func (m *Machine) Touched(name Name) int64 {
 // Newest returns the highest incarnation that the group has allocated.
 func (m *Machine) Newest() uint64 { return m.lastStream }
 
-// NeedsExpire reports whether an OpExpire at time now would change a stream's recorded expiry (state.expiredAt). If so,
-// propose OpExpire before telling a client that the stream is gone. Otherwise a command with a slightly earlier
-// timestamp could still find the stream afterwards.
+// NeedsExpire reports whether the stream's recorded expiry (state.expiredAt) is out of date at time now, so that an
+// OpExpire would change it.
+//
+// If it returns true, propose OpExpire before telling a client that the stream is gone. Until the expiry is recorded,
+// each command judges it by its own timestamp. A command with a slightly earlier timestamp could then still use the
+// stream, after the client was told that it is gone.
 func (m *Machine) NeedsExpire(name Name, now int64) bool {
 	s, ok := m.streams.Get(name)
 	return ok && s.expiryOutdated(now)

@@ -81,7 +81,8 @@ func (f Files) Complete() bool {
 	return true
 }
 
-// parseAuthorities reads the value of the secret, which an operator may have restored from a file.
+// parseAuthorities parses the JSON list of authorities that is stored in the secret. It accepts several text encodings,
+// because an operator may have restored the secret from a file.
 func parseAuthorities(value []byte) (all Authorities, err error) {
 	if value, err = textfile.Decode(value); err == nil {
 		err = json.Unmarshal(value, &all)

@@ -29,18 +29,19 @@ const (
 
 const maxJournal = 64 << 10
 
-// reserved reports whether a directory entry stays in place when the contents are replaced, because it belongs to the
-// volume or to this package rather than to the node's state. The cache may stay too: its old contents are harmless,
-// because a node empties it at every start.
+// reserved reports whether an entry of the data directory must stay in place when the contents are replaced. These
+// entries hold no state of the node: they are the lock file, the files of this package, and the file system's
+// lost+found. The cache directory stays too. Its old contents are harmless, because a node empties it at every start.
 func reserved(name string) bool {
 	return slices.Contains([]string{previousDir, scratchDir, journalFile, journalFile + ".tmp", lockFile, "cache", "lost+found"}, name)
 }
 
-// Stage is the progress of a replacement.
+// Stage says how far the replacement of a data directory's contents has progressed.
 type Stage string
 
-// The stages. A replacement that leaves the directory empty has only the stage Retiring. A recovery goes through
-// the others in order.
+// The stages of replacing a data directory's contents. If the directory is only emptied, so that its node can join a
+// recovered cluster, the only stage is Retiring. On the machine that runs the recovery, the stages are Building, Built
+// and Installing, in that order.
 const (
 	Retiring   Stage = "retiring"   // the old contents are being set aside
 	Building   Stage = "building"   // the old contents are or will be set aside; the scratch directory is incomplete
@@ -56,8 +57,8 @@ type Journal struct {
 	// package only stores them for its caller.
 	Source  string `json:"source,omitempty"`
 	Attempt string `json:"attempt,omitempty"`
-	// Cluster is the id of the cluster that the old contents belong to. Disk is the data directory id of the new
-	// contents, which is set once they are built.
+	// Cluster is the id of the cluster that the old contents of the data directory belong to. Disk is the data
+	// directory id of the new contents. It is empty until the new contents have been built.
 	Cluster string `json:"cluster,omitempty"`
 	Disk    string `json:"disk,omitempty"`
 }
@@ -74,8 +75,8 @@ func (d Dir) Scratch() string { return filepath.Join(d.Path, scratchDir) }
 // Aside is where the old contents are kept.
 func (d Dir) Aside(j Journal) string { return filepath.Join(d.Path, previousDir, j.Aside) }
 
-// FreeName returns a name for Journal.Aside that starts with the given stem, and whose subdirectory is missing or
-// empty.
+// FreeName returns an unused name for the subdirectory that receives the old contents (Journal.Aside). It tries stem,
+// stem-2, stem-3 and so on, until it finds a subdirectory that is missing or empty.
 func (d Dir) FreeName(stem string) (string, error) {
 	for n, name := 2, stem; ; n, name = n+1, fmt.Sprintf("%s-%d", stem, n) {
 		if entries, err := d.list(d.Aside(Journal{Aside: name})); err != nil || len(entries) == 0 {

@@ -34,8 +34,9 @@ func (k *Reconciler) features() placement.Features {
 func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List, reports map[string]placement.Report, decides bool) (progress bool) {
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })
-	// After a disk rollback, this data directory may hold a lower version than the cluster has already decided on
-	// (l.Decided). The directory must then record the cluster's version again.
+	// Record the higher of two versions: the one that all members support, and the one that the cluster has already
+	// decided on (l.Decided). The second matters after a disk rollback, which can leave this directory behind the
+	// cluster.
 	if due := min(max(supported, l.Decided), own.Supported); due > own.Recorded {
 		err := k.Directory.RecordFeatureVersion(due)
 		if err != nil {

@@ -8,8 +8,9 @@ import (
 	"ursula/control/placement"
 )
 
-// bootstrap writes the cluster's first member list. It does nothing unless this node leads group 0. At this stage only
-// an initial member can lead that group, because nodes that join later have no vote yet.
+// bootstrap writes the cluster's first member list. Only the leader of group 0 does this; on other nodes bootstrap does
+// nothing. That leader is certain to know the first list (k.First), because it must be an initial member: nodes that
+// join later have no vote yet.
 func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (progress bool) {
 	defer k.finish()
 	if k.First.Version == 0 || !leads(own, 0) || !k.bootstrapPlacement(ctx) {
@@ -23,8 +24,11 @@ func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (pr
 	})
 }
 
-// bootstrapPlacement stores the initial placement, which every initial member knows from the start. Call it before
-// writing the first member list, because the bootstrap counts as complete as soon as that list exists.
+// bootstrapPlacement stores the cluster's initial placement, and reports whether it is stored or none is needed. Every
+// initial member has computed that placement locally.
+//
+// Call it before writing the first member list. Once that list exists, the bootstrap counts as complete and is not run
+// again, so the placement would never be stored.
 func (k *Reconciler) bootstrapPlacement(ctx context.Context) (known bool) {
 	first := k.Members.Placement()
 	if first.Version == 0 {

@@ -8,9 +8,9 @@ import (
 	"ursula/control/placement"
 )
 
-// outage tracks how long each group has been unserved on this node. A group is served while the node knows its
-// leader, and that leader is reachable and confirms its leadership. A leader that loses its majority steps down by
-// itself.
+// outage tracks how long this node has been unable to serve each group. The node can serve a group if it knows the
+// group's leader, and that leader is reachable and reports that it still leads. No separate check of the quorum is
+// needed, because a leader that loses its majority steps down by itself.
 type outage struct {
 	since  map[uint32]time.Time // when each unserved group was first seen unserved
 	polled time.Time            // time of the last observation
@@ -18,9 +18,11 @@ type outage struct {
 	logged bool                 // the outage has been logged
 }
 
-// observe records which groups were unserved in this round. If more than maxGap has passed since the previous call, all
-// timers restart. Such a gap occurs when a slow move or disk delays a round. A group may have had a leader during the
-// gap, and two short elections must not count as one long outage.
+// observe records which groups this node cannot serve now, and since when.
+//
+// If more than maxGap has passed since the previous call, observe forgets the earlier start times. Such a gap occurs
+// when a slow move or disk delays the reconciler. A group may have had a leader during the gap, and two short elections
+// must not count as one long outage.
 func (o *outage) observe(own []placement.Replica, v placement.View, now time.Time, maxGap time.Duration) {
 	if now.Sub(o.polled) > maxGap {
 		o.since = nil
@@ -51,9 +53,11 @@ func (k *Reconciler) voting(own []placement.Replica) []placement.Replica {
 	return slices.DeleteFunc(slices.Clone(own), func(o placement.Replica) bool { return !slices.Contains(o.Voters, k.Self) })
 }
 
-// worse reports whether another member serves more groups than this node, or this node serves no group at all. Only
-// then does an outage make this node unready. Without this check, one group that has lost its majority would make all
-// members unready, because none of them can serve that group.
+// worse reports whether this node is worse off than the other members. That is the case if another member can serve
+// more groups, or if this node can serve none.
+//
+// A node that cannot serve some group fails its readiness check only if worse is true. Otherwise one group that has
+// lost its majority would make all members unready, because none of them can serve that group.
 func (k *Reconciler) worse(v placement.View, reports map[string]placement.Report) bool {
 	unserved := len(k.outage.since)
 	for id, r := range reports {
@@ -64,19 +68,21 @@ func (k *Reconciler) worse(v placement.View, reports map[string]placement.Report
 	return unserved == len(v.Groups)
 }
 
-// Unserved returns the reason why this node is not ready, or "" if it is ready. The node is not ready if both hold:
-//   - it has been unable to reach some group's leader for longer than longestOutage, which exceeds a normal election;
-//   - another member serves more groups than this node, or this node serves none.
+// Unserved returns the reason why this node should fail its readiness check, or "" if it is ready. The node is not
+// ready if both hold:
+//   - it has been unable to reach some group's leader for longer than longestOutage, which is longer than a normal
+//     election takes;
+//   - another member can serve more groups than this node, or this node can serve none.
 //
-// The node is ready again after one round in which it serves all groups.
+// The node is ready again as soon as one poll shows that it can serve all groups.
 func (k *Reconciler) Unserved() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.unserved()
 }
 
-// longestOutage returns how long a group may be without a reachable leader before this node becomes unready. It spans
-// several rounds, so that a single observation never suffices.
+// longestOutage returns how long a group may be without a reachable leader before this node fails its readiness check.
+// The result is at least four polling intervals, so that one bad poll is never enough.
 func (k *Reconciler) longestOutage() time.Duration { return max(k.Outage, 4*k.interval(k.status)) }
 
 func (k *Reconciler) unserved() string {

@@ -10,11 +10,12 @@ import (
 	"ursula/control/placement"
 )
 
-// reconcilePlacement stores the next placement, if one is due. A group's replica set changes again only after its
-// voters match the current set.
+// reconcilePlacement computes the next placement, and stores it if it differs from the current one. A group's replica
+// set is changed only after the previous change is complete, that is, when the group's voters match the set.
 //
-// While members migrate between object stores, no group moves. Even then, the child of a split gets a replica set.
-// Without one the child would never match the placement, and a rollout waits until every group does.
+// While members migrate between object stores, no replica set is changed. But a new group from a split still gets its
+// first replica set. Otherwise that group would block rollouts, which wait until every group's voters match the
+// placement.
 func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placement.View) (progress bool) {
 	next, why := r.placement, []placement.Change(nil)
 	switch {
@@ -47,7 +48,8 @@ func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placem
 	return true
 }
 
-// setsUnneeded reports whether the placement's replica sets can be deleted. Both of these must hold:
+// setsUnneeded reports whether the placement can drop its replica sets. A placement without them puts every group on
+// every member. So both of these must hold:
 //   - the cluster should have every group on every member, for example because it is small or has no shared object
 //     store;
 //   - the replica sets already assign every group to every member.
@@ -112,9 +114,11 @@ func (k *Reconciler) reconcileReplicas(ctx context.Context, r records, own []pla
 	return all.Wait() == nil && progress
 }
 
-// assigned returns a function that reports whether the member should have a replica of a group. A cluster may need
-// replica sets before any have been stored. The function then returns false for every group, so that a joining member
-// waits for the placement instead of opening all groups.
+// assigned returns a function that reports whether the member should have a replica of a group. The answer comes from
+// the placement's replica sets. Without replica sets, a member normally has every group.
+//
+// The exception is a cluster that should have replica sets but has not stored them yet. The function then returns false
+// for every group, so that a joining member waits for the placement instead of opening all groups.
 func (r records) assigned(id string) func(group uint32) bool {
 	if r.placement.Groups != nil {
 		return func(group uint32) bool { return slices.Contains(r.placement.Of(group, nil), id) }
@@ -124,9 +128,11 @@ func (r records) assigned(id string) func(group uint32) bool {
 	return func(uint32) bool { return every }
 }
 
-// released reports whether the member may drop its replica: the group's leader confirms that the member is not in the
-// committed configuration. If the placement has no replica sets, the result is always false, and a leaving member keeps
-// its replicas until it exits.
+// released reports whether a member may delete its replica of a group. It may once the group's leader reports a
+// committed Raft configuration in which the member is neither voter nor learner.
+//
+// The result is always false if the placement has no replica sets (every member has every group). A leaving member then
+// keeps its replicas until it exits.
 func (r records) released(g placement.Group, id string) bool {
 	_, known := r.list.Find(id)
 	return known && r.placement.Groups != nil && g.LeaderReported && g.Settled && !slices.Contains(g.Voters, id) && !slices.Contains(g.Learners, id)

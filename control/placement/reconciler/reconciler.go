@@ -19,9 +19,11 @@ type Members interface {
 	// List returns the newest member list that this node has applied, with version 0 if there is none. It does not
 	// block.
 	List() membership.List
-	// Update reads the member list linearizably and replaces it with the result of the callback, retrying after a
-	// conflict. It writes nothing if the version is unchanged. If there is no list yet, the callback receives one with
-	// version 0. An error from the callback is returned unwrapped. Update works on any node.
+	// Update changes the member list, and can be called on any node. It reads the list linearizably, passes it to the
+	// callback, and stores the result. After a conflicting write it tries again.
+	//
+	// If there is no list yet, the callback receives one with version 0. If the callback leaves the version unchanged,
+	// nothing is written. An error from the callback is returned unwrapped.
 	Update(ctx context.Context, change func(membership.List) (membership.List, error)) error
 	// Placement and UpdatePlacement are like List and Update, for the placement.
 	Placement() placement.Placement
@@ -32,9 +34,11 @@ type Members interface {
 type Groups interface {
 	// View describes every local replica. It does not block.
 	View() []placement.Replica
-	// OpenReplica opens an empty replica, which the group's leader fills. It does nothing if the replica exists.
+	// OpenReplica creates an empty local replica of a group, so that the group's leader can send it the log. It does
+	// nothing if the replica exists.
 	OpenReplica(group uint32) error
-	// DropReplica deletes the local replica, unless the group's leader refuses.
+	// DropReplica deletes the local replica of a group. It first asks the group's leader for permission, and fails if
+	// the leader refuses.
 	DropReplica(ctx context.Context, group uint32) error
 	// Slots returns this node's view of how the slots are divided among the groups. It does not block.
 	Slots() placement.Slots
@@ -57,20 +61,21 @@ type Options struct {
 	Groups  Groups
 	Peers   Peers
 
-	// First is the cluster's first member list, which is written if none exists. It has version 0 on nodes that are not
-	// initial members.
+	// First is the member list that a new cluster starts with. The reconciler stores it if the cluster has no member
+	// list yet. On a node that is not an initial member, First has version 0 and is not used.
 	First membership.List
 	// Traits returns this node's properties, such as its zone and object store, for publication in the member list. It
 	// must not block. If nil, the published traits are left unchanged.
 	Traits func() membership.Traits
-	// Directory records feature versions. If nil, the cluster stays at its current version.
+	// Directory is this node's data directory, in which the reconciler records feature versions. If it is nil, the
+	// cluster's feature version is never raised.
 	Directory Directory
 	// Unfit returns why this node must not lead, such as a full disk, or "" if it may. It must not block. If nil, the
 	// node may always lead.
 	Unfit func() string
-	// Cold returns how complete this node's copies of cold objects are. The result must account for the objects of all
-	// log entries that earlier calls of Groups.View reported as applied. Cold must not block. If it is nil, the copies
-	// count as complete.
+	// Cold reports whether this node has its copies of all cold objects. The result must be up to date with
+	// Groups.View: if View has reported a log entry as applied, Cold must account for the objects that the entry refers
+	// to. Cold must not block. If it is nil, the copies count as complete.
 	Cold func() placement.Cold
 	// Health returns the state of this node's object store and certificates. It must not block. If nil, none is
 	// reported.
@@ -210,12 +215,12 @@ func (r records) upToDate(reports map[string]placement.Report) bool {
 	return true
 }
 
-// agreed reports whether both of these hold:
-//   - no member knows a newer member list or placement than r;
+// agreed reports whether the cluster agrees on the member list and placement in r. Both of these must hold:
+//   - no member knows a newer member list or placement;
 //   - every group leader uses exactly the versions in r.
 //
-// Only then can the Raft configurations that the leaders report be trusted. A leader with an older member list could
-// still add a removed member back.
+// Until then, no decision may rely on the Raft configurations that the leaders report. For example, a leader with an
+// older member list could still add a removed member back to its group.
 func (r records) agreed(reports map[string]placement.Report) bool {
 	for _, report := range reports {
 		if len(report.Led) > 0 && (report.MemberList != r.list.Version || report.Placement != r.placement.Version) {
@@ -252,9 +257,10 @@ func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	return progress
 }
 
-// collect requests all members' reports concurrently. The result omits members that do not answer in time. A member
-// that has no data directory id in the member list yet is not asked, because nothing would prove that the node which
-// answers is that member.
+// collect requests all members' reports concurrently. The result omits members that do not answer in time.
+//
+// It skips members whose data directory id is not in the member list yet. Without that id, nothing would prove that the
+// node which answers is really that member.
 func (k *Reconciler) collect(ctx context.Context, own []placement.Replica, r records) map[string]placement.Report {
 	self := k.report(r, own)
 	var ids []string
@@ -283,8 +289,8 @@ func (k *Reconciler) mine(moves []placement.Move) (mine []placement.Move) {
 	return mine
 }
 
-// execute runs the moves concurrently. They concern different groups, and Limits bounds their number. A failed move
-// is planned again from the next view.
+// execute runs the moves concurrently. That is safe because each move is for a different group, and placement.Limits
+// bounds their number. A failed move is not retried here: the reconciler's next round plans it again.
 func (k *Reconciler) execute(ctx context.Context, moves []placement.Move) (progress bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*k.Timeout)
 	defer cancel()

@@ -19,7 +19,8 @@ var ErrNoCandidate = errors.New("no other member may lead")
 // the cause of ctx if that is canceled first. The reconciler must be running.
 func (k *Reconciler) StepDown(ctx context.Context) error {
 	k.stopLeading()
-	// Without a pause, rounds would use a whole core while no member can take over.
+	// The loop below wakes the reconciler again and again. Without a pause, it would use a whole CPU core while no
+	// other member is able to take over the leaderships.
 	pause := backoff.Backoff{Schedule: backoff.Schedule{First: 2 * time.Millisecond, Longest: 250 * time.Millisecond}}
 	for k.leadsAny() {
 		if !k.hasCandidate() {

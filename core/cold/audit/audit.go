@@ -40,8 +40,8 @@ const (
 type Groups interface {
 	// Led returns the groups that the node leads, in order.
 	Led() []uint32
-	// Checkpointed reports whether this process knows that the store has had a checkpoint of the group. A missing root
-	// counts as lost only in that case.
+	// Checkpointed reports whether this process knows that a checkpoint of the group was ever written to the store. If
+	// not, a missing root does not count as lost, because the root may never have existed.
 	Checkpointed(group uint32) bool
 	// Objects returns the cold objects that the streams of a group need.
 	Objects(group uint32) []coldobject.ID
@@ -184,8 +184,10 @@ func (c *checker) checkSuspects(ctx context.Context) {
 }
 
 // recheckObjects checks the objects that are recorded as lost, and forgets those that are readable again or no longer
-// needed. Checking an object that streams still reference costs requests to the store. So once a batch of objects has
-// turned out to be still lost, recheckObjects skips the remaining referenced ones.
+// needed.
+//
+// Checking an object that streams still reference costs requests to the store, so recheckObjects limits those checks.
+// Once it has found as many objects still lost as the constant batch allows, it skips the other referenced objects.
 func (c *checker) recheckObjects(ctx context.Context) {
 	findings, requests := c.Auditor.Objects(), 0
 	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })
@@ -258,8 +260,9 @@ func (c *checker) read(ctx context.Context, id coldobject.ID, d cold.Damage) err
 	return err
 }
 
-// checkRoots spot-checks one of the groups that this node leads, taking the groups in turn. It also checks up to a
-// batch of suspect roots. A group's root is suspect if any of these holds:
+// checkRoots looks for missing or damaged roots among the groups that this node leads. Each call checks one group as a
+// sample, taking the groups in turn. It also checks a limited number of suspect roots. A group's root is suspect if any
+// of these holds:
 //   - a write of the root had a conflict;
 //   - this process has not checkpointed the group yet;
 //   - an earlier check found the root missing or damaged.

@@ -63,8 +63,8 @@ type Manager struct {
 
 const (
 	kickCall = rpc.JSON[rpc.None, rpc.None](rpc.Backups)
-	// kickTimeout bounds the wait for kickCall, which wakes another member's flusher, because that member may be down.
-	// A member that misses the call acts on the backup notes at its next checkpoint.
+	// kickTimeout bounds the wait for kickCall, the RPC that wakes another member's flusher. The bound is needed
+	// because that member may be down. A member that misses the call acts on the backup notes at its next checkpoint.
 	kickTimeout = time.Second
 )
 
@@ -129,8 +129,9 @@ func summarize(notes []cold.BackupNote, groups int) Status {
 	return s
 }
 
-// CreateBackup asks the leaders of all groups to write their parts of a backup. It returns once
-// every group has the note. The same request may be repeated.
+// CreateBackup asks the leaders of all groups to write their parts of a backup. It does so by committing a note in each
+// group. It returns once every group has the note, without waiting for the parts. It is safe to call it again with the
+// same name and request id.
 func (m *Manager) CreateBackup(ctx context.Context, name, request string) error {
 	id := manifest.BackupID{Name: name, Request: request}
 	if err := id.Check(); err != nil {
@@ -153,8 +154,8 @@ func (m *Manager) CreateBackup(ctx context.Context, name, request string) error 
 	})
 }
 
-// DeleteBackup asks the leaders of all groups to delete their parts of a backup. It returns once
-// every group has the note.
+// DeleteBackup asks the leaders of all groups to delete their parts of a backup. It does so by marking the backup's
+// note in each group as Gone. It returns once all notes are marked, without waiting for the deletions.
 func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
 	var found atomic.Bool
 	err := m.update(ctx, name, func(note cold.BackupNote) (cold.BackupNote, error) {

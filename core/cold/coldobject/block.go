@@ -26,12 +26,13 @@ func sealBlock(header []byte, id ID, block uint64, version uint16, length int, s
 	binary.LittleEndian.PutUint32(header, blockSum(sum, id, block, header))
 }
 
-// positionSize is the number of bytes that blockSum adds to a block's checksum after the payload. They hold the
-// object's ID, the block's number and the rest of the header.
+// positionSize is the number of extra bytes that a block's checksum covers after the payload (see blockSum). These
+// bytes are the object's ID, the block's number, and the block's header without the checksum field.
 const positionSize = 20
 
-// blockSum extends the checksum of a block's payload with the object's ID, the block's number and the rest of the
-// header.
+// blockSum returns a block's checksum, given the checksum of its payload. It also covers the object's ID and the
+// block's number, so that a block from another object or position fails verification. Finally, it covers the header's
+// version and length fields.
 func blockSum(payload uint32, id ID, block uint64, header []byte) uint32 {
 	var place [positionSize]byte
 	binary.LittleEndian.PutUint32(place[0:], id.Group)
@@ -47,7 +48,7 @@ func versionOf(header []byte) uint16 { return binary.LittleEndian.Uint16(header[
 // blocksOf returns the number of blocks needed for the given number of uncompressed payload bytes.
 func blocksOf(data uint64) uint64 { return (data + BlockSize - 1) / BlockSize }
 
-// blockStart returns the position of a block in an object of version 2.
+// blockStart returns the byte position of a block in an uncompressed (version 2) object.
 func blockStart(block uint64) int64 { return int64(block) * stride }
 
 // physicalSize returns the size of the given number of payload bytes plus their block headers, in format version 2
@@ -192,21 +193,24 @@ func (e Entry) Ends(from, to uint64) iter.Seq[uint64] {
 	}
 }
 
-// markEvery is the approximate distance between two endMarks, in bytes of encoded record ends.
+// markEvery is the approximate number of bytes between two points in a range's encoded record ends at which decoding
+// can start (see endMark).
 const markEvery = 4 << 10
 
 // markMemory is the size of an endMark in memory, in bytes.
 const markMemory = 16
 
-// endMark is a position in the encoded record ends at which decoding can resume. Without these positions, a reader that
-// pages through a range would decode the ends from the beginning for each page. They exist only in memory.
+// endMark is a shortcut into a range's list of record ends. The list is delta-encoded, so decoding can start only at
+// its beginning or at an endMark. Without endMarks, a reader would decode the list from its beginning for each page of
+// the range. They exist only in memory.
 type endMark struct {
 	end uint64 // the last record end before this position
 	at  int    // byte offset in the encoded record ends
 }
 
-// markEnds computes the endMarks of a range that starts at the stream position from. The table argument is the range's
-// encoded record ends, which must be valid. A table of at most markEvery bytes gets no marks.
+// markEnds returns the points at which a reader can start to decode a range's record ends, about one per markEvery
+// bytes of table. The table argument holds the encoded record ends, and must be valid. The range starts at the stream
+// position from. If table has at most markEvery bytes, the result is empty.
 func markEnds(from uint64, table []byte) (marks []endMark) {
 	for at, next := 0, markEvery; next < len(table); {
 		delta, n := binary.Uvarint(table[at:])
@@ -217,8 +221,8 @@ func markEnds(from uint64, table []byte) (marks []endMark) {
 	return marks
 }
 
-// markBefore returns the last endMark at or before the given stream position, or the start of the range if there is
-// none.
+// markBefore returns the point from which to decode the record ends that follow the given stream position. That is the
+// last of e.marks at or before the position. If there is none, it is the start of the range.
 func (e Entry) markBefore(position uint64) endMark {
 	if i := sort.Search(len(e.marks), func(i int) bool { return e.marks[i].end > position }); i > 0 {
 		return e.marks[i-1]

@@ -39,7 +39,8 @@ const (
 	MaxRead = 8 << 20
 )
 
-// The versions of the format, which the footer and each block carry. Both are written and read.
+// The versions of the format. An object records its version in its footer and in each block. This release writes and
+// reads both versions.
 const (
 	versionPlain = 2 // written by Build
 	versionZstd  = 3 // written by Compress; releases up to 0.2 cannot read it
@@ -51,9 +52,9 @@ type ID struct {
 	Object uint64
 }
 
-// Of converts an object number from a group's state, read plans or tables to the object's ID. The ID's group can differ
-// from the given group: a child of a split still references objects of its parent, and the number then also encodes the
-// owning group.
+// Of returns the ID of the object that a group refers to by the given number, in its state, read plans or tables. The
+// object may belong to another group, because the child of a split still references objects of its parent. In that case
+// the number also encodes the owning group, and the ID has that group.
 func Of(group uint32, object uint64) ID {
 	owner, number := stream.ObjectOwner(group, object)
 	return ID{Group: owner, Object: number}
@@ -71,8 +72,8 @@ func appendPrefix(dst []byte, group uint32) []byte {
 	return append(appendNumber(append(dst, 'g'), uint64(group), 10, 5), '/')
 }
 
-// appendNumber appends n, padded with zeros to the given number of digits. It avoids fmt, which is ten times slower,
-// because every cold read builds a key.
+// appendNumber appends n, padded with zeros to the given number of digits. It must be fast, because every read of a
+// cold object builds a key. The fmt package would be ten times slower.
 func appendNumber(dst []byte, n uint64, base, digits int) []byte {
 	var buffer [20]byte
 	number := strconv.AppendUint(buffer[:0], n, base)

@@ -6,8 +6,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Compress converts a built object to the compressed format, version 3, unless that saves less than an eighth of its
-// size. Logical offsets do not change. Blocks that do not compress still share the ranges' memory.
+// Compress converts a built object to the compressed format, version 3. If that would save less than an eighth of the
+// size, it leaves the object unchanged. The values in o.Offsets stay valid, because they refer to the uncompressed
+// payload. Blocks that do not compress are not copied: they still point to the bytes that were passed to Build.
 func (o *Object) Compress() {
 	if o.footer.version != versionPlain {
 		return
@@ -42,8 +43,8 @@ func sizeOf(parts [][]byte) (n int) {
 	return n
 }
 
-// compressor compresses the blocks of one object. It is not reused for the next object: an idle node should not hold
-// its memory, and creating it takes less time than compressing one block.
+// compressor compresses the blocks of one object. Each object gets a new compressor, so that an idle node holds no
+// memory for one. That is cheap: creating a compressor takes less time than compressing one block.
 type compressor struct {
 	id      ID
 	encoder *zstd.Encoder // nil until a block looks compressible

@@ -95,8 +95,8 @@ func (f footer) check(id ID, size int64) error {
 	return nil
 }
 
-// PlainSize returns the size that an object would have without compression, given its stored size. It reads the footer.
-// Errors are *CorruptionError and those of the source.
+// PlainSize reads an object's footer, and returns the size that the object would have without compression. The size
+// argument is the object's stored size. The error is a *CorruptionError or an error from src.
 func PlainSize(ctx context.Context, src Source, id ID, size int64) (int64, error) {
 	f, _, err := readFooter(ctx, src, id, size, footerSize)
 	return f.plainSize(), err

@@ -44,8 +44,8 @@ func (x *Index) Entries() []Entry { return x.entries }
 func (x *Index) Memory() int { return x.memory }
 
 // Find returns the entry for the named stream's range that contains the given offset. That offset is a position in the
-// object's uncompressed payload, as in a read plan. Find does not compare incarnations, because the stream's
-// incarnation number may have changed since the object was written.
+// object's uncompressed payload, as in a read plan. The name and the offset suffice to identify the range. Find takes
+// no incarnation, because the stream's current incarnation number can differ from the one in the object.
 func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	first := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].Name >= name })
 	for _, e := range x.entries[first:] {

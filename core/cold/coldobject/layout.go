@@ -43,7 +43,8 @@ func (l layout) place(offset, length uint64) (from, size int64) {
 	return int64(l.starts[first]), int64(l.starts[end] - l.starts[first])
 }
 
-// encodeTable returns the block table for payloads of these lengths.
+// encodeTable returns the block table with which a compressed object begins. The data argument is the object's total
+// uncompressed payload size. The lengths are those of each block's payload as stored.
 func encodeTable(id ID, data uint64, lengths []int) []byte {
 	b := make([]byte, headerSize, headerSize+tableFixed+2*len(lengths))
 	b = binary.LittleEndian.AppendUint32(b, uint32(data))

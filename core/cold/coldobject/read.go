@@ -55,8 +55,8 @@ const layoutsMemory = 4 << 20
 // request. All methods may be called concurrently.
 type Reader struct {
 	layouts *lru.Cache[ID, layout]
-	// The pool is per Reader rather than global, because a decoder holds a channel, and a channel created in one
-	// testing/synctest bubble must not be used outside it.
+	// decoders holds zstd decoders for reuse. The pool is not global because of tests that use testing/synctest. A
+	// decoder holds a channel, and a channel that one such test has created must not be used outside that test.
 	decoders sync.Pool
 }
 
@@ -73,25 +73,27 @@ func Read(ctx context.Context, src Source, id ID, offset, length uint64, buf []b
 // Forget drops the cached layout of an object.
 func (r *Reader) Forget(id ID) { r.layouts.Remove(id) }
 
-// Learn caches the layout of an object, given its first HeadSize bytes or all of a shorter object. It ignores damage,
-// which the next Read reports.
+// Learn caches the positions of an object's blocks, which saves the next Read a request. The head argument must be the
+// object's first HeadSize bytes, or the whole object if it is shorter. If head is damaged, Learn caches nothing, and
+// leaves it to the next Read to report the damage.
 func (r *Reader) Learn(id ID, head []byte) {
 	if l, err := decodeLayout(head, id); err == nil {
 		r.layouts.Add(id, l)
 	}
 }
 
-// Place returns the byte range of the stored object that the next Read of [offset, offset+length) will request. It may
-// reach beyond the object's end. ok is false if the range depends on a layout that is not cached.
+// Place says which bytes of the stored object a Read of [offset, offset+length) will request, so that the caller can
+// prefetch them. The result may reach beyond the object's end. ok is false if the answer depends on the positions of
+// the object's blocks, and the Reader has not cached those.
 func (r *Reader) Place(id ID, offset, length uint64) (from, size int64, ok bool) {
 	l, known := r.layouts.Get(id)
 	from, size = l.place(offset, length)
 	return from, size, known || offset < BlockSize
 }
 
-// Read returns the logical bytes [offset, offset+length) of an object, as slices of buf, which must be at least
-// Space(offset, length) bytes long. It reads and verifies the whole blocks that hold them. It returns a
-// *CorruptionError, an error of the source, or ErrLimit for a range beyond MaxRead or MaxData.
+// Read returns the bytes [offset, offset+length) of an object's uncompressed payload. The results are slices of buf,
+// which must be at least Space(offset, length) bytes long. Read fetches and verifies every block that overlaps the
+// range. The error is a *CorruptionError, an error of the source, or ErrLimit for a range beyond MaxRead or MaxData.
 func (r *Reader) Read(ctx context.Context, src Source, id ID, offset, length uint64, buf []byte) ([][]byte, error) {
 	if length > MaxRead || offset > MaxData || len(buf) < Space(offset, length) {
 		return nil, fmt.Errorf("read %s: %w: [%d, +%d) into %d bytes", id.Key(), ErrLimit, offset, length, len(buf))
@@ -114,8 +116,9 @@ func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error
 		if err := q.readHead(ctx); err != nil {
 			return nil, err
 		}
-		// If the block table seems damaged, try the read anyway. The object may really be uncompressed, with a damaged
-		// first header that looks like that of a block table. The object's other blocks are still readable then.
+		// If the block table seems damaged, read the object as an uncompressed one, which has no block table. The
+		// object may really be uncompressed: damage to its first block's header can make that block look like a block
+		// table. Its other blocks are still readable then.
 		l, tableErr = decodeLayout(q.head, q.id)
 	}
 	if l.compressed() {
@@ -161,9 +164,12 @@ type request struct {
 	whole bool   // the head field holds the entire object
 }
 
-// readHead reads the beginning of the object, from which the object's layout is decoded. If the requested range begins
-// in the first block, readHead tries to get the range with the same request: it reads as many bytes as the range would
-// need in an uncompressed object. That is nearly always enough for a compressed object too.
+// readHead reads the beginning of the object into q.head. The caller needs those bytes to learn the positions of the
+// object's blocks.
+//
+// If the requested range begins in the first block, readHead tries to save a request by reading the range too. It reads
+// as many bytes as the range would need in an uncompressed object. That is nearly always enough for a compressed object
+// as well.
 func (q *request) readHead(ctx context.Context) error {
 	size := int64(HeadSize)
 	if q.offset < BlockSize {

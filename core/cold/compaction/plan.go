@@ -58,9 +58,14 @@ type Marks struct {
 	Size func(object uint64) int64
 }
 
-// Plan returns the copies for the next object, sorted by name, or none if nothing needs compaction. It prefers to empty
-// stale objects (with deleted bytes), then sparse ones (mostly unreferenced), then small ones. If there are none, it
-// joins the ranges of fragmented streams. The current time is given in Unix milliseconds.
+// Plan decides which ranges the next compaction copies into a new object. It returns the copies sorted by stream name,
+// or none if nothing needs compaction. The argument now is in Unix milliseconds.
+//
+// Plan takes the first of these kinds of work that it finds:
+//  1. Copy the live ranges out of stale objects, which hold deleted bytes.
+//  2. Copy the live ranges out of sparse objects, which consist mostly of unreferenced bytes.
+//  3. Merge small objects.
+//  4. Join adjacent ranges of streams that are stored in many small ranges.
 func Plan(v View, now int64, marks Marks) []Copy {
 	objects := measure(v, marks.Unreadable)
 	if chosen := chooseFitting(objects, marks.Stale); len(chosen) > 0 {
@@ -82,8 +87,9 @@ type plan struct {
 	bytes, places int
 }
 
-// add adds a copy to the plan, which joins s.Places[first:last] into one range. It adds nothing if the plan already has
-// copies and this one would exceed maxBytes. It reports whether the caller should go on adding copies.
+// add adds one Copy to the plan. That Copy joins the stream's ranges s.Places[first:last] into one range. If the Copy
+// would take the plan beyond maxBytes, add skips it, unless the plan is still empty. The result is false if the plan is
+// full, so that the caller must stop adding.
 func (p *plan) add(s *stream.Flushed, first, last int) bool {
 	from := start(s, first)
 	size := int(s.Places[last-1].To - from)
@@ -109,8 +115,9 @@ func start(s *stream.Flushed, place int) uint64 {
 	return s.Places[place-1].To
 }
 
-// growth is the minimum ratio between the size of a merged object or range and that of each of its sources. Every copy
-// thus moves a byte into something this many times larger, which keeps the number of copies logarithmic.
+// growth limits how often compaction copies the same bytes. Small objects or ranges are merged when the result is at
+// least this many times as large as each of them. Each merge thus multiplies the size, so a byte is copied only a
+// logarithmic number of times.
 const growth = 12
 
 // usage measures the part of an object that streams still reference. The bytes field counts those stream bytes. The
@@ -134,7 +141,8 @@ func measure(v View, unreadable map[uint64]bool) map[uint64]usage {
 	return all
 }
 
-// chooseFitting returns as many of the stale objects as fit into one new object.
+// chooseFitting chooses objects from the set stale, as long as their live bytes together fit into one new object. The
+// first object is chosen even if it is too large.
 func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]bool {
 	chosen, bytes := map[uint64]bool{}, 0
 	for object := range stale {
@@ -147,11 +155,12 @@ func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]b
 	return chosen
 }
 
-// sparse returns the objects that have at least 1 MiB, of which less than a quarter is live (still referenced).
-// Compacting such an object frees at least three times as many bytes as it copies.
+// sparse returns the objects that consist mostly of bytes that no stream references. An object is sparse if it has at
+// least 1 MiB, and less than a quarter of it is live (still referenced). Compacting such an object frees at least three
+// times as many bytes as it copies.
 //
-// The object's index counts as live too, with usage.places as its estimated size. Otherwise a newly compacted object
-// with a large index could look sparse, and be compacted again.
+// The object's index counts as live too. Otherwise a newly compacted object with a large index could look sparse, and
+// be compacted again. The field w.places serves as an estimate of the index's size.
 func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
 	found := map[uint64]bool{}
 	if size == nil {
@@ -165,9 +174,10 @@ func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64
 	return found
 }
 
-// small chooses small objects to merge into one new object. It chooses none unless one of these holds:
-//   - together they fill the new object;
-//   - together they are at least growth times as large as the largest of them.
+// small chooses small objects to merge into one new object. To avoid copying the same bytes often, it chooses none
+// unless one of these holds:
+//   - the chosen objects together fill the new object;
+//   - their total size is at least the constant growth times the size of the largest one.
 func small(objects map[uint64]usage) map[uint64]bool {
 	all := slices.SortedFunc(maps.Values(objects), func(a, b usage) int {
 		return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object))
@@ -230,8 +240,10 @@ func planJoins(v View, now int64, unreadable map[uint64]bool) []Copy {
 	return p.copies
 }
 
-// idle reports whether a stream has been unused for more than an hour, and also for more than a quarter of the time
-// between its creation and its last use.
+// idle reports whether a stream is unlikely to be used again soon, so that joining its small ranges is worthwhile. The
+// time since the stream's last use must exceed both:
+//   - one hour;
+//   - a quarter of the time between the stream's creation and its last use.
 func idle(s *stream.Flushed, now int64) bool {
 	const hour = 3600_000
 	return now-s.Touched > max(hour, (s.Touched-s.Created)/4)
@@ -273,8 +285,9 @@ func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 	return more
 }
 
-// join looks for sequences of adjacent small runs, where small means at most limit bytes. If such a sequence has at
-// least growth*limit bytes in total, join merges it into one run. All other runs are returned unchanged.
+// join merges adjacent small runs (sequences of a stream's ranges) into larger runs. A run is small if it has at most
+// limit bytes. Adjacent small runs are merged only if together they have at least growth*limit bytes. All other runs
+// are returned unchanged.
 func join(all []run, limit uint64) (joined []run) {
 	for i := 0; i < len(all); {
 		sum, j := uint64(0), i
@@ -294,7 +307,8 @@ func join(all []run, limit uint64) (joined []run) {
 	return joined
 }
 
-// joinSmallest joins the two adjacent runs with the smallest combined size. It reports whether any two could be joined.
+// joinSmallest joins the two adjacent runs with the smallest combined size. It returns false if no two adjacent runs
+// together have fewer than maxBytes bytes.
 func joinSmallest(all *[]run) bool {
 	best, least := -1, uint64(maxBytes)
 	for i := 1; i < len(*all); i++ {

@@ -57,9 +57,11 @@ func (g *Gate) IsOpen() bool {
 	}
 }
 
-// Wait blocks until the gate opens or shuts, or ctx is done. It returns nil if the gate is open: the node has compared
-// its state with the object store, or serves without that check, for example because the store is unreachable. If the
-// gate is shut, Wait returns the reason why the node must not serve.
+// Wait blocks until the gate opens or shuts, or ctx is done. It returns nil if the gate is open. If the gate is shut,
+// it returns the reason why the node must not serve.
+//
+// The gate normally opens once the node has compared its state with the object store. It also opens if the node has to
+// serve without that check, for example because the store is unreachable.
 func (g *Gate) Wait(ctx context.Context) error {
 	if g == nil {
 		return nil

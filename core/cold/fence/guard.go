@@ -28,8 +28,9 @@ const (
 	answerTimeout = 5 * time.Second
 	// compareTimeout is how long a starting node blocks commands while it compares its state with a reachable store.
 	compareTimeout = 30 * time.Second
-	// identityEvery is the interval between reads of the store's identity. Together with identityTimeout, it bounds how
-	// long a node keeps running after a restore.
+	// identityEvery is the interval at which a node reads the store's identity, to learn whether a restore has taken
+	// the store over. If so, the node stops. identityTimeout bounds each read. Together they bound how long a node
+	// keeps running after a restore.
 	identityEvery   = 10 * time.Second
 	identityTimeout = 5 * time.Second
 	// identityRetry is the pause after a read that failed.
@@ -56,9 +57,9 @@ type Options struct {
 	Groups   Groups
 	Log      *slog.Logger
 
-	// Claimed tells the node whether the store is known to belong to this cluster. It is called with own=false if the
-	// first attempt to verify the store fails. It is called with own=true when an attempt has passed its checks; if
-	// Claimed then returns an error, that attempt fails after all.
+	// Claimed tells the node whether the store is known to belong to this cluster. The Guard calls it in two cases:
+	//   - With own=false, after the first attempt to verify the store has failed.
+	//   - With own=true, after an attempt has passed all checks. An error from Claimed makes that attempt fail.
 	Claimed func(ctx context.Context, own bool) error
 	// Verified is called once, when checkpoints may be written.
 	Verified func(manifest.Identity)
@@ -68,7 +69,8 @@ type Options struct {
 	Stop func(reason error)
 }
 
-// Guard fences one node. Its methods may be called concurrently.
+// Guard stops its node if the object store holds changes that the node lacks, or belongs to another cluster. Its
+// methods may be called concurrently.
 type Guard struct {
 	options Options
 	gate    *Gate
@@ -128,9 +130,11 @@ func (g *Guard) openUnlessAnswered(ctx context.Context) {
 	}
 }
 
-// openOnceClaimed opens the gate. If this node leads group 0, it first waits, for up to answerTimeout, until the
-// flusher has claimed that group's root. This guards against two copies of a data directory that start at the same
-// moment. Both copies can pass the comparison with the store, but only one wins the claim.
+// openOnceClaimed opens the gate, which lets the node accept writes. If this node leads group 0, it first waits for up
+// to answerTimeout until the flusher has claimed that group's root.
+//
+// The wait guards against two copies of a data directory that start at the same moment. The store is then ahead of
+// neither copy, so both pass the check at startup. But only one of them can claim the root.
 func (g *Guard) openOnceClaimed(ctx context.Context) {
 	if g.options.Groups.Leads(0) {
 		select {
@@ -197,8 +201,8 @@ func (g *Guard) tryVerify(ctx context.Context) (manifest.Identity, error) {
 	return id, err
 }
 
-// watch stops the node when a restore or another cluster has taken the store over. Every node polls for itself, because
-// a follower or an idle leader makes no other request that would reveal it.
+// watch polls the store's identity, and stops the node if a restore or another cluster has taken the store over. Every
+// node must poll. A follower or an idle leader makes no other request to the store that would reveal the takeover.
 func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
 	next := time.NewTimer(identityEvery)
 	defer next.Stop()
@@ -222,9 +226,11 @@ func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
 	}
 }
 
-// GuardHeartbeat calls the given function to write the heartbeat, unless a diverged copy of the cluster uses the store.
-// It detects such a copy by comparing the root of group 0 with that group's lineage, and then stops the node. It
-// compares them in two cases:
+// GuardHeartbeat calls write, which writes the heartbeat. It keeps this node from overwriting the heartbeat of a
+// diverged copy of the cluster that uses the same store.
+//
+// To detect such a copy, it checks whether the root of group 0 shows commands that the group's lineage lacks. If so, it
+// stops the node. It makes this check at two points:
 //   - before the write, if this node has not yet claimed that root in the given term;
 //   - after the write, if the write failed with manifest.ErrFenced.
 func (g *Guard) GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) (err error) {

@@ -13,12 +13,11 @@ import (
 // rootsAtOnce limits how many roots a starting node reads concurrently.
 const rootsAtOnce = 32
 
-// history compares the roots and the heartbeat in an object store with the groups' lineages. It only reads, so a node
-// that fails the check leaves the store unchanged.
+// history detects a disk rollback. It checks that the groups' lineages include every command that the roots and the
+// heartbeat in the object store show. It only reads, so a node that fails the check leaves the store unchanged.
 //
-// The order matters: it reads the store first, and then lineages that cover all committed commands. Those lineages must
-// include every command that the store showed, unless there was a disk rollback. A replica that merely lags therefore
-// never fails the check.
+// It reads the store first, and only then asks for the lineages. Each lineage covers all commands that were committed
+// before the request, and the store shows only committed commands. So a replica that merely lags never fails the check.
 type history struct {
 	groups Groups
 	roots  objstore.Conditional
@@ -87,10 +86,11 @@ func ignoreUnreadable(err error) error {
 	return err
 }
 
-// compare checks that a group's lineage has all commands that the group's root and its status in the heartbeat show.
+// compare checks that a group has lost no commands. The group's lineage must include all commands that the given root
+// and heartbeat status show.
 //
 // If the group has no quorum, its lineage is unavailable. compare then returns nil, so that this group does not keep
-// the others from using the store. The group's next leader checks the root when it claims it.
+// the others from using the store. That is safe, because the group's next leader checks the root when it claims it.
 func (h history) compare(ctx context.Context, root *manifest.Root, status manifest.GroupStatus) error {
 	if root == nil {
 		return nil

@@ -40,8 +40,9 @@ type ended struct {
 	changed bool
 }
 
-// Applied records the streams that were deleted or expired by a log entry, given that entry's events. The groups
-// argument is the number of groups in the cluster. It determines this group's part of the heartbeat's size limit.
+// Applied records the streams that a log entry has deleted or expired, given that entry's events. The groups argument
+// is the number of groups in the cluster. It limits how many streams are recorded, because all groups share the
+// heartbeat's limited space.
 func (e *Endings) Applied(events []stream.Event, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -52,7 +53,9 @@ func (e *Endings) Applied(events []stream.Event, groups int) {
 	}
 }
 
-// Changed records a stream whose checkpoint entry is now outdated. Call it before answering the client.
+// Changed records that a live stream's entry in the last checkpoint is now outdated, for example after a trim. The
+// heartbeat then tells readers of the object store to ask a node about the stream. Call Changed before answering the
+// client that made the change.
 func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -61,9 +64,11 @@ func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 	}
 }
 
-// add appends a stream to e.list, unless the stream is newer than the last cut. Each group may use an equal part of the
-// heartbeat's size limit. If the list outgrows that part, add discards the list and marks it incomplete. The caller
-// holds e.mu.
+// add appends an ended stream to e.list. It ignores a stream that was created after the last cut, because no checkpoint
+// has that stream.
+//
+// The heartbeat's size is limited, and each group may use an equal part of it. If the list outgrows that part, add
+// discards the list and marks it incomplete. The caller holds e.mu.
 func (e *Endings) add(s ended, groups int) {
 	if s.id > e.newest {
 		return
@@ -78,15 +83,17 @@ func (e *Endings) add(s ended, groups int) {
 // endedBytes returns an upper bound on a name's size in a heartbeat. JSON escaping can turn one byte into six.
 func endedBytes(name stream.Name) int { return 6*len(name) + 64 }
 
-// BeginCut starts tracking for a new checkpoint. Call it just before the state is frozen for that checkpoint. A stream
-// that ends after this call may still be live in the checkpoint, so Published keeps it in the list.
+// BeginCut notes which streams have ended before a new checkpoint. Call it just before the state is frozen for that
+// checkpoint. Once the checkpoint is written, the Published method drops those streams from e.list. It keeps the
+// streams that end after this call, because the checkpoint may still show them as live.
 func (e *Endings) BeginCut() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.beforeCut, e.newest, e.incompleteSinceCut = len(e.list), math.MaxUint64, false
 }
 
-// EndCut records the newest incarnation in the given cut. Call it after BeginCut, once the state is frozen.
+// EndCut records the highest incarnation in the given cut. Streams with a higher one are not in the checkpoint, so
+// their end need not be tracked. Call EndCut after BeginCut, once the state is frozen.
 func (e *Endings) EndCut(cut *stream.Cut) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -117,7 +124,8 @@ func (e *Endings) Reset() {
 	e.incompleteSinceCut = true // a checkpoint in progress does not make the list complete
 }
 
-// overflowed reports whether the list of ended streams is incomplete, which it remains until the next checkpoint.
+// overflowed reports whether the list of ended streams is incomplete, for example because it grew too large for the
+// heartbeat. Only a new checkpoint can make the list complete again.
 func (e *Endings) overflowed() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -84,8 +84,9 @@ func (r *Reporter) Serve(mux rpc.Mux) {
 	statusesCall.Handle(mux, func(ctx context.Context, _ string, _ rpc.None) (Statuses, error) { return r.Statuses(ctx), nil })
 }
 
-// Run writes the heartbeat whenever this node leads group 0, until ctx is done. It writes as soon as this node has
-// claimed that group's root, without waiting for the next tick, because the leadership may not last a whole interval.
+// Run writes the heartbeat at regular intervals while this node leads group 0. It returns when ctx is done. It also
+// writes as soon as this node has claimed the root of group 0. If it waited for the next interval, a leader that lasts
+// only briefly might never write a heartbeat.
 func (r *Reporter) Run(ctx context.Context, id manifest.Identity) {
 	w := manifest.NewHeartbeatWriter(r.Store, id)
 	next := time.NewTicker(r.Every)

@@ -57,9 +57,11 @@ func WriteBackup(ctx context.Context, b objstore.Store, id BackupID, part *Backu
 	return b.Put(ctx, id.key(part.Root.Group), data)
 }
 
-// AdvanceBackup is like WriteBackup, but never replaces a part that a later leader has written. If the stored part has
-// a greater BackupPart.To than the given one, AdvanceBackup fails with objstore.ErrConflict. Replacing that part would
-// be unsafe: the given part has an older root, and objects that only the older root needs may already be deleted.
+// AdvanceBackup is like WriteBackup, but never replaces a part that a later leader has written. It recognizes such a
+// part by its greater BackupPart.To, because object numbers only grow. It then fails with objstore.ErrConflict.
+//
+// Replacing that part would be unsafe. The given part has an older root, and objects that only the older root needs may
+// already be deleted.
 func AdvanceBackup(ctx context.Context, b objstore.Conditional, id BackupID, part *BackupPart) error {
 	data, err := seal(part)
 	if err != nil {

@@ -37,8 +37,8 @@ func CorrectFlip(data []byte) (corrected bool) {
 	return false
 }
 
-// contentFlip locates a flipped bit in the content of a document. It does not parse the content, which may no longer be
-// valid JSON.
+// contentFlip uses a document's checksum to locate a flipped bit in its "content" field. It does not parse that field,
+// which may no longer be valid JSON.
 func contentFlip(data []byte) (_ bitflip.Bit, found bool) {
 	frame := regexp.MustCompile(`^\{"version":\d,"checksum":(\d+),"content":`).FindSubmatch(data[:maxFrame])
 	if frame == nil {

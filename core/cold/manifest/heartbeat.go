@@ -41,25 +41,27 @@ type GroupStatus struct {
 
 	Share *slot.Share `json:"share,omitempty"` // the slots that the group has; see ShareOf
 
-	// Confirmed is the leader's applied log index. A starting node whose log ends before this index has had a disk
-	// rollback. The root alone would not reveal a rollback that lost only commands after the last checkpoint.
+	// Confirmed is the leader's applied log index. A starting node uses it to detect a disk rollback: if the group's
+	// log ends before this index, commands were lost. The root alone would not reveal the loss of commands that are
+	// newer than the last checkpoint.
 	Confirmed uint64 `json:"confirmed,omitempty"`
 }
 
-// Ended is the heartbeat's record of a stream that was deleted or has expired. It says that the incarnation ID and all
-// earlier incarnations of the name have ended. (For a live stream with an outdated entry, see the Again field.)
+// Ended is the heartbeat's record of a stream that was deleted or has expired. The ID field is an incarnation of the
+// stream. That incarnation and all earlier ones of the same name have ended. (The heartbeat also uses this type for a
+// live stream whose entry in the checkpoint is outdated; see the Again field.)
 //
-// A recreated stream always gets a higher incarnation. So a reader can compare ID with the incarnation in a root's
-// entry to learn whether that stream has ended. This works for any root of the same store epoch, whether it is older or
-// newer than the heartbeat.
+// A recreated stream always gets a higher incarnation. So a reader that finds the stream in a checkpoint can compare
+// incarnations: if the checkpoint's is at most ID, that stream has ended. This works for any checkpoint of the same
+// store epoch, whether it is older or newer than the heartbeat.
 type Ended struct {
 	Name  string `json:"name"`
 	ID    uint64 `json:"id"`              // the newest incarnation that has ended
 	Kept  bool   `json:"kept,omitempty"`  // forks still read the stream, so its name cannot be reused
 	Again bool   `json:"again,omitempty"` // the name has a new stream, or the root's entry is outdated; readers must ask a node
 
-	// Replaced tells apart the two reasons for Again. It is true if this incarnation has ended and a new stream of the
-	// same name exists. It is false if the stream is still live and only the root's entry is outdated.
+	// Replaced says why the Again field is set. If Replaced is true, this incarnation has ended and a new stream of the
+	// same name exists. If it is false, the stream is still live, and only its entry in the checkpoint is outdated.
 	Replaced bool `json:"replaced,omitempty"`
 }
 
@@ -107,9 +109,9 @@ func NewHeartbeatWriter(b objstore.Conditional, store Identity) *HeartbeatWriter
 	return &HeartbeatWriter{objects: b, store: store}
 }
 
-// Write replaces the heartbeat. The caller leads group 0 in the given term. The statuses are indexed by group, and
-// their leaders must have confirmed them after askedAt. If a group's status is zero or missing, Write repeats the
-// group's previous status and increases its Age.
+// Write replaces the heartbeat. The caller must lead group 0 in the given term. The groups argument has each group's
+// status, indexed by group number. The groups' leaders must have confirmed these statuses after askedAt. If a group's
+// status is zero or missing, Write repeats the group's previous status with a higher Age.
 //
 // The error wraps ErrFenced or ErrForeign if another node now writes the heartbeat. After an error of the object store,
 // Write can be retried.

@@ -16,8 +16,8 @@ const (
 	maxIdentityBytes = 16 << 10
 )
 
-// Identity identifies the cluster that owns an object store. All fields are set once, except that a restore increments
-// the epoch.
+// Identity identifies the cluster that owns an object store. It does not change during normal operation. A restore
+// writes a new Identity, usually with the next epoch.
 type Identity struct {
 	Store  string `json:"store"` // random ID of the store
 	Epoch  uint64 `json:"epoch"` // 1 for a new store
@@ -29,8 +29,8 @@ type Identity struct {
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	// Parent is the store that this one was restored or recovered from, if any.
 	Parent string `json:"parent,omitempty"`
-	// Compress is true unless release 0.2, which cannot read compressed cold objects, created the identity. With
-	// --cold-compress auto, nodes compress objects only if it is true.
+	// Compress allows nodes that run with --cold-compress auto to compress cold objects. It is false only if release
+	// 0.2 created the identity, because that release cannot read compressed objects.
 	Compress bool `json:"compress,omitempty"`
 	// Copy is true for a store that only holds backups copied from another store. No cluster may use it, except through
 	// a restore. In particular, the cluster that the backups came from would take the copied objects for orphans, and
@@ -132,9 +132,10 @@ func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) er
 
 // ShareOf returns a group's slots. The recorded argument is the Share field of the group's root or heartbeat status.
 //
-// That field is nil if a release without splits wrote it, or if the group has no checkpoint yet. For a nil field,
-// ShareOf returns the group's initial slots if the cluster began with that group. It returns no slots for a group that
-// a split has created.
+// That field is nil if the group has no checkpoint yet, or if the writer ran a release that does not support splits.
+// The result then depends on the group:
+//   - A group that the cluster began with has its initial slots.
+//   - A group that a split has created has no slots.
 func (id *Identity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
 	switch {
 	case recorded != nil:
@@ -160,10 +161,11 @@ func (h *Heartbeat) Lists(group uint32) bool {
 	return int(group) < len(h.Groups) && h.Groups[group].Term != 0
 }
 
-// replaces reports whether a group's new status may replace its previous one in the heartbeat. That is in doubt only if
-// the group has lost slots in a split. Each lost slot must then already appear in the status of a higher-numbered
-// group; the later argument has those statuses. Otherwise the heartbeat would have no group for that slot, and readers
-// could not find the slot's streams.
+// replaces reports whether a group's next status may replace its previous status (before) in the heartbeat.
+//
+// It may, unless a split has moved slots from the group to a child that the heartbeat does not show yet. The heartbeat
+// would then have no group for those slots, and readers could not find their streams. A child always has a higher
+// number than its parent, so the later argument holds the statuses of all higher-numbered groups.
 func (id *Identity) replaces(group uint32, next, before *GroupStatus, later []GroupStatus) bool {
 	now, had := id.ShareOf(group, next.Share), id.ShareOf(group, before.Share)
 	if before.Term == 0 || now == had {

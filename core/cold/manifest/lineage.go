@@ -12,23 +12,23 @@ type Span struct {
 	ID    string `json:"id"`    // random; empty for the part of the log before the first recorded leadership
 	First uint64 `json:"first"` // index of the command that recorded the span
 	Last  uint64 `json:"last"`  // index of the span's last command
-	// Pinned keeps the span in the lineage when Extend drops old spans. It is set while this may be the newest span in
-	// the root of some object store. CheckRoot needs to find that span.
+	// Pinned keeps the span in the lineage when Extend drops old spans. It is set while a root in some object store may
+	// have been last written by this span's leader. CheckRoot accepts such a root only if it finds this span.
 	Pinned bool `json:"pinned,omitempty"`
 }
 
-// Lineage identifies a state of a group by the leaderships that led to it, oldest first. It
-// starts with the span that has no ID, and ends at the last command of the state. Methods never
-// modify their receiver.
+// Lineage identifies a state of a group by the leaderships that led to it. It has one Span per leadership, oldest
+// first. The first span has no ID, and covers the log before the first recorded leadership. The last span ends at the
+// state's last command. Methods never modify their receiver.
 type Lineage []Span
 
 // Limits of a lineage, in spans.
 const (
 	maxRecentSpans = 64
 	maxPinnedSpans = 8
-	// afterPinned is how many spans are kept after each pinned one. A leader pins its span only after it has claimed
-	// the root, and may stop between the two steps. The root's newest span is then not pinned, but follows shortly
-	// after a pinned one.
+	// afterPinned is how many spans Extend keeps after each pinned span. The span of the leader that last claimed the
+	// root must stay in the lineage, so that leader marks its span as Pinned. But the leader may stop after the claim
+	// and before it sets the mark. Its span then closely follows an earlier pinned one, and is kept for that reason.
 	afterPinned = 3
 )
 
@@ -79,12 +79,12 @@ func (l Lineage) Extend(next Span) Lineage {
 	return append(kept, next)
 }
 
-// Pin returns the lineage with its Pinned flags updated. Call it after the leader of the given term has claimed a root.
-// That term's span is now the newest in the root, so Pin pins it. The span with replacedID was the newest in the
-// previous root, so Pin unpins it.
+// Pin returns the lineage with its Pinned flags updated. A pinned span is kept when old spans are dropped, so that a
+// root written by that span's leader can still be recognized. Call Pin after the leader of the given term has claimed a
+// root. Pin pins the span of that term. It unpins the span with replacedID, whose leader wrote the previous root.
 //
-// Other pinned spans stay pinned. The roots in object stores that the cluster used earlier may name those spans, and
-// the cluster needs them to return to such a store.
+// Other pinned spans stay pinned. Their leaders may have written the roots in object stores that the cluster used
+// earlier. The cluster can return to such a store only if it still recognizes those roots.
 func (l Lineage) Pin(term uint64, replacedID string) Lineage {
 	pinned := slices.Clone(l)
 	for i, s := range pinned {
@@ -99,9 +99,11 @@ func (l Lineage) includes(other Lineage) bool {
 	return slices.ContainsFunc(l, func(s Span) bool { return s.ID == head.ID && s.Last >= head.Last })
 }
 
-// includesUnrecorded reports whether l contains the checkpoint of a root that has no lineage. Such a root was written
-// by an older release, whose leaders record no spans. In l, the commands of such a leader therefore extend the last
-// span that began before the leader's term.
+// includesUnrecorded reports whether the history l includes the checkpoint in r, for a root that has no lineage.
+//
+// Such a root comes from a leader that ran an older release. That leader added no span (the record of a leadership) to
+// the lineage. Its commands count as part of the preceding span, which is the last one with a lower term. So the
+// checkpoint's log index must not be beyond the end of that span.
 func (l Lineage) includesUnrecorded(r *Root) bool {
 	for _, s := range slices.Backward(l) {
 		if s.ID == "" || s.Term < r.Term {
@@ -124,11 +126,12 @@ func (l Lineage) CheckRoot(r *Root) error {
 		ErrBehind, rootKey(r.Group), r.Term, max(r.Applied, r.Lineage.Head().Last))
 }
 
-// CheckConfirmed checks that l has the commands that the heartbeat reports for a group: those of the given term, up to
-// the given log index. If l's span of that term ends before that index, it returns an error that wraps ErrBehind.
+// CheckConfirmed checks that the history l has all commands that the heartbeat reports for a group. The heartbeat says
+// that the leader of the given term has applied the log up to the given index. If that term ends at an earlier index in
+// l, CheckConfirmed returns an error that wraps ErrBehind.
 //
-// Call it only after CheckRoot has passed. CheckConfirmed finds the span by its term alone, and two diverged copies of
-// a cluster can use the same term for different leaderships.
+// Call it only after CheckRoot has passed, which rules out a diverged history. CheckConfirmed cannot detect one: it
+// identifies a leadership only by its term, and two diverged copies of a cluster can use the same terms.
 func (l Lineage) CheckConfirmed(group uint32, term, index uint64) error {
 	for _, s := range l {
 		if s.ID != "" && s.Term == term && s.Last < index {
@@ -157,8 +160,8 @@ func (r Relation) String() string {
 
 // Compare returns the relation between two states of one group, which must belong to the same store and epoch. There
 // are three special cases:
-//   - Leaderships at the end of a lineage are ignored if they only committed the command that records them. A node
-//     leaves such a leadership when it starts, and is then stopped because its data directory is outdated.
+//   - Compare ignores leaderships at the end of a lineage that committed nothing but their own record. A node with an
+//     outdated data directory can add one: it starts, becomes leader, and is then stopped.
 //   - States that are more than 64 leaderships apart are reported as Diverged.
 //   - States without recorded leaderships are compared by log index.
 func Compare(a, b Lineage) Relation {
@@ -166,8 +169,9 @@ func Compare(a, b Lineage) Relation {
 	return relation(b.includes(a), a.includes(b))
 }
 
-// CompareRoot is like Compare, with the checkpoint in the given root as the first state. If the group has not written a
-// checkpoint in the root's epoch yet, the root counts as the empty state, from which all other states descend.
+// CompareRoot is like Compare. It returns the relation of the checkpoint in r to the state with the lineage l. If the
+// group has written no checkpoint in the root's store epoch yet, the root stands for the empty state. That state is an
+// ancestor of all others.
 func CompareRoot(r *Root, l Lineage) Relation {
 	if r.Applied == 0 {
 		return Compare(nil, l)
@@ -192,8 +196,8 @@ func relation(older, newer bool) Relation {
 	return Diverged
 }
 
-// withoutIdleSpans returns l without the idle spans at its end. A span is idle if its only command is the one that
-// recorded the span.
+// withoutIdleSpans returns l without the idle leaderships at its end. Each leader first commits a command that adds its
+// span to the lineage. A leadership is idle if it committed nothing else.
 func (l Lineage) withoutIdleSpans() Lineage {
 	if len(l) == 0 {
 		return l.At(0)

@@ -78,9 +78,9 @@ func ParseBackupKey(key string) (id BackupID, group uint32, ok bool) {
 // ErrOverlap means that the keys of two stores cannot be told apart.
 var ErrOverlap = errors.New("one store is in the directory private/ of another, so their objects cannot be told apart")
 
-// CheckOverlap returns ErrOverlap if a second store is nested in this one, under the prefix private/. This store keeps
-// its objects with metadata entries under that prefix. The nested store's cold objects would have keys of the same
-// form, so IsStoreKey could not tell which store they belong to.
+// CheckOverlap returns ErrOverlap if the directory private/ of this store contains a second store. This store uses that
+// directory for its cold objects with metadata entries. The second store's cold objects would have keys of the same
+// form, so IsStoreKey could not tell which store an object belongs to.
 func CheckOverlap(ctx context.Context, b objstore.Store) error {
 	for _, err := range b.List(ctx, coldobject.PrivatePrefix+IdentityKey) {
 		if err != nil {
@@ -91,7 +91,7 @@ func CheckOverlap(ctx context.Context, b objstore.Store) error {
 	return nil
 }
 
-// Versions of the format. The version of a root is also that of its tables.
+// Versions of the manifest's format. Tables record no version; they have the version of the root that references them.
 const (
 	Version = 1
 	// VersionOfSplits is the version of documents that record a group's slots. The higher version makes releases that

@@ -188,7 +188,8 @@ func Rows(ctx context.Context, objects objstore.Store, group uint32, tables []Ta
 	}
 }
 
-// first returns the cursor with the smallest name, preferring the newest table, or nil if all are exhausted.
+// first returns the cursor (table iterator) that is at the smallest stream name. If several are at that name, it
+// returns the one for the newest table. It returns nil if all cursors have reached their end.
 func first(cursors []*cursor) (found *cursor) {
 	for _, c := range cursors {
 		if !c.done && (found == nil || c.name <= found.name) {

@@ -41,9 +41,9 @@ type Root struct {
 	// Stopped marks the final checkpoint of a leader that stopped cleanly and knew of no successor. The next leader
 	// clears it when it claims the root.
 	Stopped bool `json:"stopped,omitempty"`
-	// Earlier holds the log position that the root's checkpoint had in an earlier store epoch. A restore sets it when
-	// it claims the root for a new epoch, because the root still has the old checkpoint's content then. The first
-	// checkpoint in the new epoch clears it.
+	// Earlier is set between a restore and the group's first checkpoint after it. The restore claims the root for a new
+	// store epoch, which overwrites the root's epoch, term, log index and lineage. The root still describes the old
+	// checkpoint, so Earlier keeps the old values of those fields.
 	Earlier *Checkpoint `json:"earlier,omitempty"`
 }
 
@@ -144,16 +144,16 @@ func NewWriter(b objstore.Conditional, store Identity, group uint32) *Writer {
 	return &Writer{objects: b, store: store, group: group, stopped: errors.New("the root was not claimed")}
 }
 
-// WithLineage sets the function that returns the group's current lineage. Call it before Claim. The writer then records
-// that lineage in each root. It also fails with ErrBehind instead of replacing a root that shows commands which the
-// group's lineage lacks.
+// WithLineage sets the function that returns the group's current lineage. Call it before Claim. It has two effects:
+//   - The writer records the lineage in each root.
+//   - The writer fails with ErrBehind if the stored root shows commands that the lineage lacks. It keeps that root.
 func (w *Writer) WithLineage(current func() Lineage) *Writer {
 	w.lineage = current
 	return w
 }
 
-// Replaced returns the ID of the newest leadership in the lineage of the previous root, which Claim has overwritten. It
-// returns "" if that root had no lineage. Lineage.Pin takes this ID.
+// Replaced returns the ID of the leadership that wrote the previous root, which Claim has overwritten. The ID comes
+// from that root's lineage, and is "" if the root had none. The caller passes it to Lineage.Pin.
 func (w *Writer) Replaced() string { return w.replaced }
 
 // Claim fences the leaders of earlier terms: it rewrites the root with the given term and otherwise the same content.

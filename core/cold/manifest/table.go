@@ -158,8 +158,10 @@ func (w *TableWriter) Add(name string, entry []byte) {
 // Size returns the bytes of the blocks that Finish would return.
 func (w *TableWriter) Size() uint64 { return w.size }
 
-// Finish returns the encoded blocks, their total size, and a Table whose offsets are relative to the first block. A
-// table without entries has no blocks. Entries added afterwards form the next part of the same table.
+// Finish returns the blocks that were written since the last call, and their total size. The result t lists those
+// blocks, with offsets relative to the first one. If no entries were added, there are no blocks.
+//
+// A large table can be written in parts: the caller may add more entries afterwards, and call Finish again.
 func (w *TableWriter) Finish() (blocks [][]byte, size uint64, t Table) {
 	blocks, size, t = w.blocks, w.size, w.table
 	*w = TableWriter{last: w.last}
@@ -234,7 +236,8 @@ func (e *entries) next() bool {
 	return e.err == nil
 }
 
-// take consumes a length-prefixed byte string. The stored prefix is the string's length plus bias.
+// take consumes a byte string that is prefixed with its length plus bias. Names have a bias of 0. Stream entries have a
+// bias of 1, because the prefix 0 marks a tombstone.
 func (e *entries) take(bias uint64) []byte {
 	length, n := binary.Uvarint(e.rest)
 	if n <= 0 || length < bias || length-bias > uint64(len(e.rest)-n) {

@@ -42,9 +42,11 @@ const (
 	// in their Authorization header, and webhook receivers read jwks.json without any token.
 	Subscribe Operation = "subscribe"
 
-	// Scope asks which subscriptions a client may use; the answer is Grant.Subscriptions. Its name is
-	// "bucket/__ds/subscriptions". A request that lists or creates subscriptions is checked for Subscribe first and
-	// then for Scope, and counts only once against the client's limits.
+	// Scope asks which subscriptions a client may use. The policy answers in Grant.Subscriptions. The name passed to
+	// Allow is "bucket/__ds/subscriptions".
+	//
+	// A request that lists or creates subscriptions is checked twice: for Subscribe, and then for Scope. It counts only
+	// once against the client's limits.
 	Scope Operation = "scope"
 
 	// Follow is a request to follow a list of streams on one SSE connection; its name is "bucket/". Follow alone gives
@@ -69,9 +71,9 @@ type Policy interface {
 
 type furtherKey struct{}
 
-// Further returns a copy of r that is marked as already counted. A long request uses the copy for each Policy.Allow
-// call after its first. These calls do not count against the client's limits. Their grants need no Watch, because the
-// caller calls Allow again before it sends more data.
+// Further returns a copy of r for further Policy.Allow calls on a request that has already been allowed once. A
+// long-running request uses the copy for each call after its first. These calls do not count against the client's
+// limits. Their grants need no Watch, because the caller calls Allow again before it sends more data.
 func Further(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), furtherKey{}, true))
 }
@@ -94,8 +96,8 @@ type Grant struct {
 	Signed  bool      // the credential is the token of a signed URL, for a stream or a prefix
 	Done    func()    // releases the request's share of a concurrency limit; nil: there is none
 
-	// Client is the name under which the request is charged for the server's shared resources. A policy leaves it empty
-	// if it does not know the client. httpapi.Ask then fills in a name based on the client's network address.
+	// Client identifies the client when the server accounts for resources that all clients share. A policy leaves it
+	// empty if it does not know the client. httpapi.Ask then fills in a name based on the client's network address.
 	Client string
 
 	// Subscriptions lists the subscription ids that the client may use. An entry that ends in "*" stands for all ids
@@ -103,16 +105,17 @@ type Grant struct {
 	// and must not be modified.
 	Subscriptions []string
 
-	// Watch registers a callback that ends a long read when its permission is revoked. Watch is nil if the permission
-	// cannot be revoked. If live is true, reaching Grant.Until also counts as a revocation.
+	// Watch lets a long read learn that its permission has been revoked. The reader passes a callback that ends the
+	// read, and calls stop when the read is over. If live is true, the expiry of the credential (Grant.Until) also
+	// counts as a revocation. Watch is nil if the permission cannot be revoked.
 	//
 	// The policy first runs the callback a few seconds after the revocation, and then about once a second until stop is
 	// called. The calls do not overlap and must not block. No call is running once stop has returned.
 	Watch func(live bool, revoked func()) (stop func())
 
-	// Follow reports to the policy how many streams the request now follows on its SSE connection. These streams count
-	// against the client's limit until Done is called. If a higher number would exceed that limit, Follow keeps the old
-	// number and returns an error that wraps a *Throttled. Follow is nil if there is no limit.
+	// Follow tells the policy how many streams the request now follows on its SSE connection. The client has a limit on
+	// followed streams, and these count against it until Done is called. If the new number would exceed the limit,
+	// Follow keeps the old number and returns an error that wraps a *Throttled. The field is nil if there is no limit.
 	Follow func(streams int) error
 
 	// Notify registers a callback that tells a request to check its permissions again. It is for requests that follow a

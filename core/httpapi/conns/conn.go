@@ -32,12 +32,13 @@ type Conn struct {
 	lingering atomic.Bool
 }
 
-// usedBonus makes the listener evict unused connections before those that have served a request. MarkIdle adds it to
-// the time at which a connection became idle, so that the connection appears to have been idle for less time.
+// usedBonus makes the listener evict connections that never sent a request before those that did. The listener evicts
+// the connection that has been idle for longest. After a request, MarkIdle records an idle start time that is usedBonus
+// in the future, so the connection appears to have been idle for less time.
 const usedBonus = 10 * time.Second
 
-// MarkIdle records that the server waits for the next request. The connection may be
-// evicted from now on.
+// MarkIdle records that the server is waiting for the connection's next request. From now on, the listener may close
+// the connection to make room for another.
 func (c *Conn) MarkIdle(now time.Time) { c.idleSince(now.Add(usedBonus)) }
 
 func (c *Conn) idleSince(moment time.Time) {
@@ -79,14 +80,13 @@ func (c *Conn) CloseNow() error {
 	return c.TCPConn.Close()
 }
 
-// lingerTime is how long a client may still send after the server has closed the
-// connection.
+// lingerTime is how long the server keeps reading and discarding a client's bytes after Conn.Close, so that the client
+// gets no TCP reset.
 const lingerTime = 10 * time.Second
 
-// Close closes the connection. If there are unread bytes, the client may still be
-// sending, and the kernel would reset the connection, after which many clients do not
-// read the response. So a goroutine first reads and drops the rest. A second Close
-// closes the connection at once.
+// Close closes the connection. If the socket has unread bytes, Close finishes in the background: a goroutine first
+// reads and discards whatever the client still sends. Closing a socket with unread bytes would send a TCP reset, after
+// which many clients do not read the response. A second Close closes the connection at once.
 func (c *Conn) Close() error {
 	if !c.lingering.Swap(true) && c.hasUnread() {
 		go c.linger()
@@ -119,7 +119,8 @@ func (c *Conn) hasUnread() (unread bool) {
 
 type contextKey struct{}
 
-// Context stores the connection in ctx, where the function From finds it. Call it from http.Server.ConnContext.
+// Context returns a copy of ctx that holds the connection, so that the function From can retrieve it. Call it from
+// http.Server.ConnContext.
 func Context(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, contextKey{}, Of(conn))
 }
@@ -185,7 +186,7 @@ func (c *Conn) displace() {
 	time.AfterFunc(displacedWait, func() { _ = c.CloseNow() })
 }
 
-// TrackState is for http.Server.ConnState. It marks connections idle and active.
+// TrackState tells the listener when a connection becomes idle or active. Use it as http.Server.ConnState.
 func TrackState(conn net.Conn, state http.ConnState) {
 	c := Of(conn)
 	if c == nil {
@@ -199,8 +200,8 @@ func TrackState(conn net.Conn, state http.ConnState) {
 	}
 }
 
-// Of returns the *Conn that conn wraps, or nil. It follows NetConn methods, and the
-// wrapper of net/http for HTTP/2 connections without TLS.
+// Of unwraps conn until it finds a *Conn, and returns nil if there is none. It can unwrap any connection with a NetConn
+// method, such as a TLS connection, and also the wrapper that net/http uses for HTTP/2 without TLS.
 func Of(conn net.Conn) *Conn {
 	for {
 		switch c := conn.(type) {

@@ -21,8 +21,8 @@ type Options struct {
 	// for each new connection, and its result may change.
 	Max func() int
 
-	// KeepUsed is how long after a request the connection is protected from eviction, because its client may already be
-	// sending the next request. Values above 10 s count as 10 s.
+	// KeepUsed is how long a connection is protected from eviction after it has served a request. During that time its
+	// client may already be sending the next request. Values above 10 s count as 10 s.
 	KeepUsed time.Duration
 
 	// Refusal is the complete HTTP response to a connection above the limit.
@@ -214,13 +214,13 @@ func (l *Listener) longestIdle() (found *Conn) {
 // as spare connections. A listener needs that many file descriptors in addition to Options.Max.
 const MaxRefused = 32
 
-// refusalWait is how long the listener waits for a refused client to send its request. The client then gets the same
-// time again to read the response.
+// refusalWait is how long the listener waits for the request on a connection that it refuses. After it has sent the
+// refusal, the listener waits up to the same time again, so that the client can read it.
 const refusalWait = time.Second
 
-// refuse sends Options.Refusal to the client, and closes the connection, in the background. At most MaxRefused such
-// connections may be open. To stay within that number, refuse first closes the oldest one, whose client is the least
-// likely to still send a request.
+// refuse sends Options.Refusal to the client and closes the connection. It does both in the background. At most
+// MaxRefused refused connections may be open at a time, so refuse first closes the oldest of them. The client of that
+// connection is the least likely to still send a request.
 func (l *Listener) refuse(c *net.TCPConn) {
 	oldest := &l.refused[l.countRefusal()%MaxRefused]
 	if *oldest != nil {
@@ -238,9 +238,9 @@ func (l *Listener) countRefusal() int64 {
 	return n
 }
 
-// sendRefusal waits for the request first, because some clients ignore a response that arrives earlier. It reads the
-// request to its end, because closing with unread bytes would send a TCP reset, and the client might then lose the
-// response.
+// sendRefusal answers a refused connection with the given response, and closes it. It waits for the start of the
+// request before it responds, because some clients ignore a response that arrives earlier. Afterwards it discards the
+// rest of the request. Closing with unread bytes would send a TCP reset, and the client might then lose the response.
 func sendRefusal(c *net.TCPConn, response []byte) {
 	defer func() { _ = c.Close() }()
 	_ = c.SetReadDeadline(time.Now().Add(refusalWait))

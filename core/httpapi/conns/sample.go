@@ -25,7 +25,8 @@ type idleConn struct {
 	state  int64
 }
 
-// takeSample examines connections that are spread evenly over l.conns. The caller holds l.mu.
+// takeSample collects up to searchLimit connections, evenly spaced in l.conns, as candidates for eviction. The caller
+// holds l.mu.
 func (l *Listener) takeSample() *sample {
 	s := &sample{now: int64(time.Since(l.began)), keepUsed: l.options.KeepUsed}
 	n := min(searchLimit, len(l.conns))
@@ -48,9 +49,9 @@ func (l *Listener) takeSample() *sample {
 
 // expendable returns the idle connections that may be closed, in the order in which to close them. A connection
 // qualifies in either of two cases:
-//   - it has been idle for at least usedBonus;
-//   - it has been idle for at least s.keepUsed, and its client has many connections. "Many" means more than the floor
-//     argument, and at least half as many as the client with the most.
+//   - it has been idle for at least 10 s (usedBonus);
+//   - it has been idle for at least s.keepUsed, and its client has many connections. That means more than floor
+//     connections, and at least half as many as the client that has the most.
 func (s *sample) expendable(floor int) (order []*Conn) {
 	_, largest := s.clients.Largest()
 	var found []idleConn
@@ -69,9 +70,9 @@ func (s *sample) expendable(floor int) (order []*Conn) {
 	return order
 }
 
-// ofLargestUser returns a connection of the client that has the most connections, preferably an idle one. The caller
-// wants to give its place to the client named by the other argument. That is fair only if the largest client has at
-// least two connections more, so otherwise ofLargestUser returns nil.
+// ofLargestUser picks a connection to close in favour of the client named other. It picks one of the client that has
+// the most connections, preferably an idle one. It returns nil unless that client has at least two connections more
+// than other, because the exchange would then not make the shares more equal.
 func (s *sample) ofLargestUser(other string) *Conn {
 	first, count := s.clients.Largest()
 	if count <= s.clients.Count(other)+1 {
@@ -85,15 +86,14 @@ func (s *sample) ofLargestUser(other string) *Conn {
 	return first
 }
 
-// evictionOrder returns the connections that may be closed to make room for a new one, whose client is still unknown.
-// The order is:
+// evictionOrder returns the connections that may be closed to make room for a new one, in this order:
 //   - connections that were refused, or that the listener is already closing;
-//   - the idle connections that s.expendable selects;
-//   - the other connections in spares and s.unidentified. Those from the address with the most of them come first, and
-//     among these the oldest.
+//   - the idle connections of known clients that s.expendable selects;
+//   - the remaining connections whose client is unknown or that are above the limit (s.unidentified and spares). Those
+//     from the address with the most of them come first, and among these the oldest.
 //
-// When s.expendable compares clients, the last group counts as one client. So a flood of new connections mostly evicts
-// its own connections, and takes only idle ones from other clients.
+// A recently used connection is in the second group only if its client has more connections than the whole third group.
+// So a flood of new connections mostly evicts its own connections, and takes only idle ones from other clients.
 func (s *sample) evictionOrder(spares []*Conn) []*Conn {
 	var refused, waiting []*Conn
 	byAddress := make(map[string]int)

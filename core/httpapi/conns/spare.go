@@ -90,10 +90,12 @@ func (l *Listener) promote(c *Conn, client string) bool {
 	return false
 }
 
-// takeSlot moves c from l.spares to l.conns, and reports whether it succeeded. If l.conns is full, c swaps places with
-// another connection, so the number of open descriptors is unchanged. The other connection is:
-//   - preferably one whose client is unknown. It stays usable in l.spares;
-//   - otherwise one of the client with the most connections. It is then closed. This requires that displace is true.
+// takeSlot moves c from the connections above the limit (l.spares) to those within it (l.conns), and reports whether it
+// succeeded. If l.conns is full, c swaps places with another connection, so that no additional file descriptor is
+// needed. The other connection is:
+//   - preferably one whose client is still unknown. That connection stays open, in l.spares;
+//   - otherwise, and only if displace is true, one of the client that has the most connections. That connection is then
+//     closed.
 func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 	limit := l.limit()
 	l.mu.Lock()

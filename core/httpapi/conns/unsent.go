@@ -8,10 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxUnsent is the number of bytes that the kernel buffers for a client in addition to those in flight. With the
-// kernel's default of 4 MiB, a few hundred clients that do not read would use up the memory for all TCP connections of
-// the machine. Also, a blocked write resumes only when a third of the buffer is free, so a slow client would seem to
-// read nothing for minutes.
+// maxUnsent limits the bytes that the kernel buffers for a client but has not sent yet. The kernel's default of 4 MiB
+// is too high for two reasons:
+//   - a few hundred clients that do not read would use up the TCP memory of the whole machine;
+//   - a blocked write resumes only when a third of the buffer is free. A slow client could take minutes to read that
+//     much, and the server would take it for a client that reads nothing.
 const maxUnsent = 128 << 10
 
 func boundUnsent(c *net.TCPConn) {

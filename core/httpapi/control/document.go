@@ -30,7 +30,7 @@ type subscriptionDocument struct {
 	Description    *string          `json:"description,omitempty"`
 }
 
-// failureDocument says why the status is "failed".
+// failureDocument is the JSON object that explains why a subscription has the status "failed".
 type failureDocument struct {
 	Code    wake.Failure `json:"code"`
 	Message string       `json:"message"`

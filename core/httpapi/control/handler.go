@@ -44,7 +44,7 @@ type Subscriptions interface {
 	Release(ctx context.Context, id string, r subscription.Report) error
 }
 
-// Root is the URL path below which this package serves requests, without a trailing slash.
+// Root is the URL path below which this package serves requests. The path has no trailing slash.
 const Root = httpapi.Root + "__ds"
 
 // Options configure a handler. Access is required.
@@ -114,7 +114,7 @@ func New(subscriptions Subscriptions, options Options) http.Handler {
 	return mux
 }
 
-// methods returns the methods of each pattern.
+// methods maps each URL pattern in the routing table to the HTTP methods that it allows. GET implies HEAD.
 func methods() map[string][]string {
 	allowed := make(map[string][]string)
 	for _, r := range routes() {

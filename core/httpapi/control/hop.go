@@ -12,9 +12,9 @@ import (
 	"ursula/core/subscription"
 )
 
-// Hop forwards requests about a subscription to the leader of the subscription's group, which has its timers and
-// pending deliveries. Such requests are few and small, so they are proxied as plain HTTP over a node-to-node
-// connection. The receiver always serves them itself, so a request is forwarded at most once.
+// Hop forwards requests about a subscription to the node that leads the subscription's group. That node holds the
+// subscription's timers and pending deliveries. Such requests are few and small, so they are proxied as plain HTTP over
+// a node-to-node connection. The receiving node never forwards them again.
 type Hop struct {
 	leader func(home string) (node string, here bool)
 	proxy  *httputil.ReverseProxy
@@ -23,8 +23,8 @@ type Hop struct {
 type driverKey struct{}
 
 // NewHop returns a Hop that uses three functions:
-//   - leader returns the node that leads a subscription's group, and whether that is this node. Its argument is the
-//     result of subscription.Home;
+//   - leader takes a subscription's routing key (the result of subscription.Home). It returns the node that leads the
+//     subscription's group, and whether that is this node;
 //   - open connects to another node;
 //   - inject writes a request's trace context into headers.
 func NewHop(leader func(home string) (node string, here bool),
@@ -51,9 +51,11 @@ func NewHop(leader func(home string) (node string, here bool),
 	}}
 }
 
-// Or returns a handler that forwards a request if another node leads its subscription's group, and otherwise passes it
-// to the given local handler. If no leader is known, the local handler serves the request, and its writes wait for a
-// leader.
+// Or returns a handler that forwards a request about a subscription to the node that leads the subscription's group.
+// The handler passes the request to the local handler, here, in any of these cases:
+//   - the request is not about a single subscription;
+//   - this node is the leader;
+//   - no leader is known. Any write that the request makes then waits for a leader.
 func (h *Hop) Or(here http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rest, about := strings.CutPrefix(r.URL.Path, Root+"/subscriptions/")
@@ -67,8 +69,10 @@ func (h *Hop) Or(here http.Handler) http.Handler {
 	})
 }
 
-// OrAny is the variant of Hop.Or for an edge, which cannot serve subscriptions itself. Requests without a known leader
-// go to the node that the reachable function returns. If that returns "", they get status 503.
+// OrAny returns the handler that an edge uses for subscription requests, which an edge cannot serve itself. Like the
+// handler of Hop.Or, it forwards a request to the leader of the subscription's group. If it knows no leader for a
+// request, it forwards the request to the node that the reachable function returns. If that function returns "", it
+// responds with status 503.
 func (h *Hop) OrAny(reachable func() string) http.Handler {
 	return h.Or(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if node := reachable(); node != "" {

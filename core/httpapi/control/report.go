@@ -21,7 +21,8 @@ const (
 	maxGap      = 1 << 20                 // bytes of JSON text without a complete ack
 )
 
-// readReport reads the token and the body of a worker's request.
+// readReport parses the request in which a subscription's worker reports its progress: the bearer token and the JSON
+// body.
 func readReport(r *http.Request) (subscription.Report, error) {
 	scheme, token, ok := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !ok || !strings.EqualFold(scheme, "Bearer") || token == "" {
@@ -39,7 +40,8 @@ func readReport(r *http.Request) (subscription.Report, error) {
 	return d.report, err
 }
 
-// reportDecoder decodes one ack at a time, so that it never holds a copy of the body.
+// reportDecoder decodes the JSON body of a worker's request. It decodes the acknowledged offsets one at a time, so that
+// it never holds a copy of the whole body.
 type reportDecoder struct {
 	text   io.LimitedReader // its limit is renewed after each ack
 	json   *json.Decoder

@@ -116,7 +116,7 @@ func (h *handler) claim(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// progress is the response to a callback or an ack.
+// progress is the JSON response to a worker's callback or ack request.
 type progress struct {
 	OK       bool `json:"ok"`
 	NextWake bool `json:"next_wake"`

@@ -25,7 +25,8 @@ type conn struct {
 	broken bool
 }
 
-// open returns the connection of a client, and a context that ends with it. The caller calls close.
+// open prepares to send SSE events to a client. It returns the conn that buffers the events, and a context that is
+// canceled when the connection must end. The caller must call conn.close.
 func (s *Server) open(ctx context.Context, client *Client) (context.Context, *conn) {
 	c := &conn{Client: client, server: s, tick: time.NewTicker(max(s.options.Heartbeat/2, time.Millisecond))}
 	ctx, c.end = context.WithCancel(ctx)

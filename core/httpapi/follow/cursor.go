@@ -18,7 +18,7 @@ type Start struct {
 	Earliest bool // start at the earliest retained message, and ignore From
 }
 
-// phase is the state of one stream in a list.
+// phase says what a List is currently doing with one of its streams.
 type phase uint8
 
 const (
@@ -43,7 +43,7 @@ type cursor struct {
 	flagged  bool // it is in inbox.flagged; guarded by inbox.mu
 }
 
-// request returns the request for the next turnBytes of the stream.
+// request returns the store request that reads up to turnBytes bytes from the position in s.
 func (s *Start) request() store.ReadRequest {
 	return store.ReadRequest{From: s.From, Now: s.Now, Earliest: s.Earliest, Max: turnBytes, Live: true}
 }
@@ -59,7 +59,7 @@ func (c *cursor) isContiguous(e *stream.Event) bool {
 	return c.phase == idle && e.ID == c.present && e.From == c.From.Position && !e.Gone && uint64(len(e.Data)) == e.To-e.From
 }
 
-// part is the content of one data event.
+// part is the content of one SSE data event about one stream.
 type part struct {
 	data             []byte
 	contentType      string // only in the stream's first event
@@ -74,8 +74,8 @@ func (c *cursor) held(p *part) int {
 	return store.UnfinishedRune(p.data)
 }
 
-// takeChange advances the cursor past a change, and returns the content to send. The change must begin at the cursor's
-// offset (see cursor.isContiguous).
+// takeChange moves the client's offset (c.From) past the data of a stream change, and returns the content of the SSE
+// event to send. The change must begin at that offset; check this with cursor.isContiguous.
 func (c *cursor) takeChange(e *stream.Event) part {
 	p := part{data: e.Data, upToDate: true, closed: e.Closed}
 	if p.data = p.data[:len(p.data)-c.held(&p)]; len(p.data) == 0 {
@@ -88,7 +88,8 @@ func (c *cursor) takeChange(e *stream.Event) part {
 	return p
 }
 
-// takePage advances the cursor past a page, and returns the content to send.
+// takePage moves the client's offset (c.From) past a page that was read, and returns the content of the SSE event to
+// send. data holds the page's bytes.
 func (c *cursor) takePage(page *store.Page, data []byte) part {
 	info := &page.Info
 	p := part{data: data, upToDate: page.UpToDate() || page.Closed(), closed: page.Closed()}

@@ -57,8 +57,8 @@ type Options struct {
 	Heartbeat time.Duration // longest silence on a connection
 }
 
-// Client connects one request to its HTTP connection, its memory budget and its permissions. Load and Holder must be
-// safe for concurrent use. The other functions are called by one goroutine at a time.
+// Client holds the callbacks through which one request sends events, reserves memory and checks permissions. Load and
+// Holder must be safe for concurrent use. The other functions are called by one goroutine at a time.
 type Client struct {
 	// Name identifies the client that is charged for the request.
 	Name string
@@ -78,7 +78,8 @@ type Client struct {
 	MayRead func(stream.Name) error
 	// MayFollow authorizes the whole request again. It returns an error if the request is no longer allowed.
 	MayFollow func() error
-	// Lifetime is how long the connection stays open. It starts to count only when every stream has been reported once.
+	// Lifetime is how long the server keeps the connection open. The time starts only after the client has been sent a
+	// first event for every stream.
 	Lifetime time.Duration
 }
 
@@ -106,11 +107,13 @@ const (
 	turnTime = 10 * time.Millisecond
 )
 
-// Size measures the streams that a request follows. A prefix counts as one stream.
+// Size is the number of streams that a request follows, and the total length of their names. A request that follows a
+// name prefix counts as following one stream.
 type Size struct{ Streams, NameBytes int }
 
-// Slots returns how many requests this one counts as, against the server's limit on requests that follow many streams.
-// The count reflects memory: 10 streams need about as much as one request, and so do 4 KiB of names.
+// Slots returns the weight of a request of this size in the server's limit on requests that follow many streams. The
+// weight reflects the request's memory. It is one for every 10 streams, or one for every 4 KiB of names if that is
+// more.
 func (s Size) Slots() int { return max((s.Streams+9)/10, s.NameBytes/(4<<10)) }
 
 // Server holds the limits that all clients share. Its methods may be called concurrently.
@@ -126,8 +129,9 @@ func New(o Options) *Server {
 	return &Server{options: o, queued: fair.New(maxAllQueued), turns: fair.New(maxTurns)}
 }
 
-// inTurn waits until the client may start one of the maxTurns concurrent reads, and then runs the callback. It returns
-// ctx.Err() if ctx ends first. Clients get equal shares of these reads, however many they have waiting.
+// inTurn runs the read callback under the server's limit of maxTurns concurrent reads. At that limit it waits for its
+// turn, and returns ctx.Err() if ctx ends first. Each client gets an equal share of the turns, no matter how many of
+// its reads are waiting.
 func (s *Server) inTurn(ctx context.Context, client *Client, read func() error) error {
 	turn := s.turns.Claim(client.Name, nil)
 	if !turn.Grow(ctx, 1, fair.Patient) {
@@ -138,8 +142,8 @@ func (s *Server) inTurn(ctx context.Context, client *Client, read func() error) 
 	return read()
 }
 
-// allowance counts the bytes of the changes that are queued for one request, and charges them to the server's budget
-// for such changes. The mutex of the struct that contains the allowance guards it.
+// allowance tracks the memory of the stream changes that are queued for one request. It charges that memory to a budget
+// that all requests share (Server.queued). An allowance has no lock: the struct that contains it must guard it.
 type allowance struct {
 	claim fair.Claim // covers the bytes beyond freeQueued
 	used  int
@@ -158,7 +162,8 @@ func (a *allowance) take(bytes int) bool {
 	return true
 }
 
-// shrinkTo reduces the counted bytes to the given number, and returns the difference to the server's budget.
+// shrinkTo lowers the request's count of queued bytes to the given number. The freed bytes go back to the budget that
+// all requests share.
 func (a *allowance) shrinkTo(bytes int) {
 	if a.used > freeQueued {
 		a.claim.Shrink(int64(max(0, bytes-freeQueued)))

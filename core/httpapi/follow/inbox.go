@@ -10,8 +10,8 @@ import (
 	"ursula/core/stream"
 )
 
-// inbox is the feed.Consumer of a list. It queues changes together with their data. When its memory allowance is used
-// up, it drops further changes, and flags their streams to be read again.
+// inbox receives stream changes from the change feed, and queues them with their data until the List sends them. If a
+// change does not fit into the inbox's memory limit, the inbox drops it, and flags its stream to be read again.
 type inbox struct {
 	signal chan struct{}
 
@@ -29,7 +29,8 @@ type change struct {
 	feed.Change
 }
 
-// Changed implements feed.Consumer. The data of a change is immutable, so the inbox keeps it without copying.
+// Changed implements feed.Consumer. It queues a change of a followed stream. The change's data is immutable, so the
+// inbox keeps it without copying.
 func (in *inbox) Changed(e *feed.Change) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -76,7 +77,12 @@ func (in *inbox) releaseTaken() {
 	in.mem.shrinkTo(in.waiting)
 }
 
-// take empties the inbox. The caller calls releaseTaken when it no longer holds the changes.
+// take removes and returns the inbox's content:
+//   - changes are the queued stream changes;
+//   - flagged are the streams that must be read again, because a change did not fit into the inbox;
+//   - gap is true if the change feed may have missed changes.
+//
+// The changes stay charged to the client until the caller calls releaseTaken.
 func (in *inbox) take() (changes []change, flagged []*cursor, gap bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

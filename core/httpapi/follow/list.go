@@ -12,7 +12,7 @@ import (
 	"ursula/core/stream"
 )
 
-// List follows streams, each from its own offset.
+// List sends one SSE client the data of a list of streams. The client chooses a start offset for each stream.
 type List struct {
 	server  *Server
 	client  *Client
@@ -32,7 +32,8 @@ type List struct {
 	overdue atomic.Pointer[time.Timer] // ends the request if a pending Recheck is not handled in time
 }
 
-// refusal is a stream that the client was not allowed to read at the start.
+// refusal records a stream of the list that the client was not allowed to read when the request began, and the error to
+// report for it.
 type refusal struct {
 	name    stream.Name
 	problem *Problem
@@ -42,8 +43,10 @@ type refusal struct {
 const refusalOverhead = 32
 
 // List prepares a request that follows the given streams, whose names must be distinct. The result holds no resources
-// until Run is called. client.Send and client.Load need not be set until then. List fails only if client.MayFollow
-// fails, and returns that error.
+// until Run is called, and client.Send and client.Load need not be set until then.
+//
+// A stream that the client may not read is no error here; Run reports it in an event. List fails only if
+// client.MayFollow refuses the whole request.
 func (s *Server) List(client *Client, starts []Start) (*List, error) {
 	l := &List{server: s, client: client, recheck: make(chan struct{}, 1)}
 	problems := make(map[Problem]*Problem) // most are the same
@@ -113,9 +116,9 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	}
 }
 
-// recheckWithin is the time in which a List must complete the permission check that Recheck asks for. A slow client can
-// delay the check, because the List blocks while it sends. After this time the request is ended, because the client
-// could be receiving a stream that it may no longer read.
+// recheckWithin is how long a List may take for the permission check that Recheck asks for. The check can be late
+// because a List does nothing else while a send is blocked on a slow client. If the check is not done in time, the
+// request is ended. Otherwise the client could keep receiving a stream that it may no longer read.
 const recheckWithin = 3 * time.Second
 
 // Recheck tells Run to check again, for each stream in the list, whether the client may read it. Recheck does not wait
@@ -127,7 +130,8 @@ func (l *List) Recheck() {
 	dirty.Wake(l.recheck)
 }
 
-// checkAll drops the streams that the client may no longer read.
+// checkAll performs the permission check that Recheck asks for. It drops the streams that the client may no longer
+// read. Then it stops the timer that would end the request if the check took too long.
 func (l *List) checkAll(ctx context.Context) {
 	overdue := l.overdue.Swap(nil)
 	for _, c := range l.cursors {
@@ -262,9 +266,9 @@ func (l *List) takeResult(r *result) {
 	}
 }
 
-// deliver sends p, the result of cursor.takeChange or cursor.takePage, as an SSE data event. An event without data is
-// sent only if the stream is closed, or if the always argument is true. If the stream is closed, deliver also drops it
-// from the list.
+// deliver sends p to the client as an SSE data event. If p has no data, deliver skips it, unless p reports that the
+// stream is closed or the always argument is true. After reporting a closed stream, deliver drops that stream from the
+// list.
 func (l *List) deliver(c *cursor, p part, always bool) {
 	if len(p.data) > 0 || p.closed || always {
 		c.send(l.conn, p)
@@ -274,7 +278,7 @@ func (l *List) deliver(c *cursor, p part, always bool) {
 	}
 }
 
-// failure is the data of the events "error" and "delayed".
+// failure is the JSON data of the SSE events "error" and "delayed", which report that a stream cannot be read.
 type failure struct {
 	Stream string `json:"stream_id"`
 	Problem

@@ -13,11 +13,13 @@ import (
 )
 
 // AttributeBatch is how many streams have their attributes looked up at a time. The attributes of one batch need at
-// most 1 MiB. Each stream needs its own look-up, because nodes omit attributes from listings. Nodes of every release
-// include attributes when they are asked about a single stream.
+// most 1 MiB.
+//
+// The listings that nodes return have no attributes, so each stream needs a look-up of its own. Such a look-up returns
+// the attributes, whichever release the node runs.
 const AttributeBatch = 64
 
-// Found is the outcome of a look-up.
+// Found is the result of looking up one stream: its state, or an error.
 type Found struct {
 	stream.Info
 	Err error
@@ -28,9 +30,9 @@ func (f *Found) Deleted() bool {
 	return errors.Is(f.Err, stream.ErrNotFound) || errors.Is(f.Err, stream.ErrGone)
 }
 
-// Since returns the state that the look-up found. If that state lacks the time of the last write, Since takes the time
-// from listed, the stream's entry in an earlier listing. This is needed because a node of release 0.3 reports that time
-// only in listings.
+// Since returns the stream state in f, with the time of the last write (Touched) filled in. A node of release 0.3
+// reports that time in listings, but not in the look-up of a single stream. If the time is missing, Since takes it from
+// listed, the same stream's entry in an earlier listing.
 func (f *Found) Since(listed *stream.Info) *stream.Info {
 	f.Touched = cmp.Or(f.Touched, max(listed.Touched, f.Created))
 	return &f.Info

@@ -31,7 +31,8 @@ const (
 	coalesce = 25 * time.Millisecond
 )
 
-// prefix reports the streams whose names begin with a prefix, and then their changes.
+// prefix serves a request that follows all streams with a name prefix. It first sends the state of each such stream,
+// and then sends a stream's state again whenever it changes.
 type prefix struct {
 	server  *Server
 	changed changedNames
@@ -74,7 +75,9 @@ func (s *Server) Prefix(ctx context.Context, client *Client, text string, attrib
 	}
 }
 
-// catchUp reports the changed streams, and returns how long to wait before the next time.
+// catchUp sends the client the state of each stream that has changed since the last call. If changes may have been
+// missed, it lists all streams with the prefix instead. It returns how long the caller should pause before calling it
+// again.
 func (p *prefix) catchUp(ctx context.Context) time.Duration {
 	names, gap := p.changed.take()
 	defer p.changed.releaseTaken()
@@ -165,8 +168,9 @@ func (p *prefix) attributeBytes(streams int) int64 {
 	return int64(min(streams, AttributeBatch)) * stream.MaxAttributes
 }
 
-// listAttributes reports listed streams with their attributes. It stops at the first stream that it cannot look up, and
-// returns the name of the last stream that it handled.
+// listAttributes looks up the attributes of the listed streams, and sends each stream's state with its attributes to
+// the client. It stops at the first stream that it cannot look up. It returns the name of the last stream that it
+// handled.
 func (p *prefix) listAttributes(ctx context.Context, after stream.Name, listed []stream.Info) (last stream.Name, err error) {
 	for batch := range slices.Chunk(listed, AttributeBatch) {
 		names := make([]stream.Name, len(batch))
@@ -201,7 +205,8 @@ func (p *prefix) head(ctx context.Context, name stream.Name) (info stream.Info, 
 	return info, err
 }
 
-// report looks up streams and sends their states. It returns false if some have to be looked up again.
+// report looks up the named streams, and sends their states to the client. It returns false if some look-ups failed and
+// must be repeated.
 func (p *prefix) report(ctx context.Context, names []stream.Name) (complete bool) {
 	if !p.attributes {
 		return p.reportBatch(ctx, names)
@@ -239,7 +244,8 @@ func (p *prefix) reportBatch(ctx context.Context, names []stream.Name) (complete
 	return complete
 }
 
-// state is the data of the event "stream". Its fields are named as in a listing.
+// state is the JSON data of the SSE event "stream", which reports a stream's current state. Its fields have the same
+// names as in the response that lists a bucket's streams.
 type state struct {
 	Stream      string `json:"stream_id"`
 	Status      string `json:"status"`

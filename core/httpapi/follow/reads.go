@@ -45,7 +45,8 @@ func newReads(s *Server, client *Client) reads {
 	return reads{server: s, client: client, results: make(chan result, maxReads)}
 }
 
-// next removes the stream whose turn it is from its queue. It returns nil if there is none, or no room for another read.
+// next dequeues the next stream to read, taking from rs.changed and rs.backlog in turn. It returns nil if both queues
+// are empty, or if maxReads reads are already in progress.
 func (rs *reads) next() *cursor {
 	if rs.running == maxReads || len(rs.changed)+len(rs.backlog) == 0 {
 		return nil
@@ -82,7 +83,8 @@ func (rs *reads) finish(r *result) {
 	}
 }
 
-// abandon waits for the reads in progress, whose context has ended.
+// abandon waits for all reads in progress, and discards their results. Call it only after the context of those reads
+// has been canceled.
 func (rs *reads) abandon() {
 	for rs.running > 0 {
 		r := <-rs.results
@@ -90,8 +92,8 @@ func (rs *reads) abandon() {
 	}
 }
 
-// read reads up to turnBytes. If id is not 0 and the stream now has another ID, the stream was deleted and created
-// again, and read returns stream.ErrNotFound.
+// read reads one page of up to turnBytes into r. id is the stream's ID as seen by an earlier read, or 0 on the first
+// read. If the stream now has another ID, it was deleted and created again, and read returns stream.ErrNotFound.
 func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err error) {
 	if r.page, err = rs.server.options.Reader.Read(ctx, s.Name, s.request()); err != nil {
 		return err

@@ -72,8 +72,8 @@ func beyond(is bool) error {
 	return nil
 }
 
-// drive completes the creation of a fork: it adds a reference to the source stream, which keeps the inherited bytes,
-// and then activates the fork.
+// drive completes the creation of a fork in two steps. First it registers the fork with its source stream, so that the
+// source keeps the bytes that the fork inherits. Then it activates the fork.
 func (s *Store) drive(name stream.Name, f *stream.Fork) (stream.Result, error) {
 	retained := s.apply(&stream.Command{Op: stream.OpRetain, First: s.machine.First(name), Name: f.Source, ID: f.SourceID, Position: f.At, Ref: f.Ref})
 	if retained.Err != nil {

@@ -52,7 +52,8 @@ func (p planner) Plan(_ context.Context, r page.Range) (page.Plan, error) {
 	return page.Plan{Spans: plan.Spans, Ends: p.machine.RecordEnds(r.Name, r.ID, r.From, r.To)}, err
 }
 
-// piece reads a piece of at most size bytes. The caller holds s.mu.
+// piece reads the first piece of the stream's bytes between the positions from and to. The piece has at most size
+// bytes. The caller holds s.mu.
 func (s *Store) piece(ctx context.Context, info *stream.Info, from, to, size uint64) (store.Piece, error) {
 	pages := page.Reader{Planner: planner{s.machine}, PieceBytes: size}
 	return pages.Piece(ctx, page.Range{Name: info.Name, ID: info.ID, From: from, To: to})

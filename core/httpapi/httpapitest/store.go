@@ -14,8 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Store implements store.Writer, store.Reader and the protocol's Tails. Fields
-// must not be set while it is in use; methods may be called concurrently.
+// Store is an in-memory stream store for tests. It implements store.Writer, store.Reader and httpapi.Tails. Its methods
+// may be called concurrently, but its fields must not be changed while it is in use.
 type Store struct {
 	Hub  *feed.Hub
 	Feed *feed.Feed // for requests that follow many streams
@@ -39,15 +39,15 @@ var (
 	_ store.Seeker = (*Store)(nil)
 )
 
-// New returns an empty store with a hub of its own.
+// New returns an empty store. It has its own feed.Hub, through which it wakes live readers.
 func New() *Store {
 	return &Store{Hub: feed.NewHub(feed.Options{}), Feed: feed.New(feed.Options{}), Now: time.Now, machine: stream.NewMachine(0)}
 }
 
-// Watch watches through the store's hub.
+// Watch implements httpapi.Tails. It registers a live reader of the stream with s.Hub.
 func (s *Store) Watch(name stream.Name) (*feed.Watch, error) { return s.Hub.Watch(name) }
 
-// WakeAll wakes all watches of the store's hub.
+// WakeAll implements httpapi.Tails. It wakes all live readers that wait on s.Hub.
 func (s *Store) WakeAll() { s.Hub.WakeAll() }
 
 // Create creates a stream. It runs all steps of a fork's creation at once, under the lock.
@@ -138,8 +138,9 @@ func (s *Store) before(op string, name stream.Name) error {
 
 func (s *Store) now() int64 { return s.Now().UnixMilli() }
 
-// apply runs a command, publishes its changes, and releases the references that deleted forks held to their sources.
-// The machine keeps no reference to c.
+// apply runs a command on the state machine, and publishes the resulting changes to live readers. If the command
+// removed forks, apply also releases the references that those forks held to their sources. The caller may reuse c
+// afterwards.
 func (s *Store) apply(c *stream.Command) stream.Result {
 	c.Now = s.now()
 	result, changes := s.machine.Apply(c, nil)

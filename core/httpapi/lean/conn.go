@@ -11,7 +11,8 @@ import (
 	"ursula/core/httpapi/writev"
 )
 
-// conn is a connection on the fast path. Its fields belong to its goroutine.
+// conn is a connection that this package serves itself, without net/http. Only the goroutine that serves the connection
+// may use its fields.
 type conn struct {
 	server   *Server
 	tcp      *conns.Conn

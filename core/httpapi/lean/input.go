@@ -11,8 +11,8 @@ import (
 	"ursula/core/httpapi/pace"
 )
 
-// input is the receiving side of a connection. It takes a buffer (block) from the pool when the kernel reports bytes to
-// read, and returns it when all of them are consumed. An idle connection holds none.
+// input buffers the bytes that arrive on a connection. It takes a buffer (in.block) from the pool when the kernel
+// reports bytes to read. It puts the buffer back once all bytes are consumed, so an idle connection holds no buffer.
 type input struct {
 	conn     *conns.Conn
 	raw      syscall.RawConn
@@ -80,7 +80,8 @@ func (in *input) more() bool {
 	return err == nil && in.err == nil && in.end-in.start > before
 }
 
-// receive reads once into the block's free space. It returns false if nothing has arrived.
+// receive makes one non-blocking read from the socket into the free space of in.block. It returns false if the socket
+// has no bytes yet.
 func (in *input) receive(fd uintptr) bool {
 	if in.block == nil {
 		in.block = in.blocks.Get(blockSize)[:blockSize]

@@ -8,15 +8,16 @@ import (
 	"strings"
 )
 
-// Limits of the fast path. A request above any of them goes to net/http.
+// Limits on the requests that this package serves itself. A request that exceeds any of them goes to net/http.
 const (
 	maxHead   = blockSize // bytes of request line and header fields
 	maxFields = 32
 	maxBody   = 64 << 10
 )
 
-// liveQuery is a substring of the URL query of every live read. Such requests go to net/http. Their handler must detect
-// a disconnect or hijack the connection, and the fast path supports neither.
+// liveQuery is text that occurs in the URL query of every live read. A request whose query contains it goes to
+// net/http. The reason is that the handler of a live read must detect a disconnect or hijack the connection, and this
+// package supports neither.
 const liveQuery = "live"
 
 var (
@@ -70,7 +71,7 @@ func isFastQuery(query string) bool {
 	return consistsOf(query, func(c byte) bool { return c == '=' || c == '&' || isUnreserved(c) })
 }
 
-// purpose classifies the header fields that the parser itself needs.
+// purpose says whether a header is Host or Content-Length, the two whose values the parser itself needs.
 type purpose uint8
 
 const (
@@ -102,7 +103,8 @@ func parseField(line []byte) (f field, ok bool) {
 	return f, f.interpret()
 }
 
-// interpret sets the field's purpose, or returns false for a field that needs net/http.
+// interpret examines the headers that matter to the parser, such as Host and Content-Length, and sets f.purpose. It
+// returns false if the header's name or value means that net/http must serve the request.
 func (f *field) interpret() (ok bool) {
 	value := f.value[0]
 	switch f.name {

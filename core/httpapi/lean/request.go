@@ -31,8 +31,9 @@ func (r *request) start(ctx context.Context, remote string) {
 	r.header = make(http.Header)
 }
 
-// parse parses the head at the beginning of data. It returns the head's size and the length of the body that follows.
-// It returns errIncomplete if it needs more bytes, and errFallback if the request must go to net/http.
+// parse parses the request line and headers at the beginning of data. It returns their size in bytes, and the length of
+// the body that follows. It returns errIncomplete if it needs more bytes, and errFallback if the request must go to
+// net/http.
 func (r *request) parse(data []byte) (size, length int, err error) {
 	line, rest, err := cutLine(data)
 	if err != nil {
@@ -129,7 +130,7 @@ type body struct {
 	interrupted atomic.Bool
 }
 
-// open begins a body of n bytes.
+// open resets b to read the next request's body, which has n bytes. It returns the value for http.Request.Body.
 func (b *body) open(in *input, n int) io.ReadCloser {
 	b.input, b.left, b.closed, b.err = in, n, false, nil
 	if n == 0 {

@@ -109,7 +109,8 @@ func (w *response) FlushError() error {
 // The method exists to save an allocation: without it, http.ResponseController would build its own error.
 func (w *response) SetReadDeadline(time.Time) error { return http.ErrNotSupported }
 
-// SetWriteDeadline bounds later writes, in addition to the bound of package pace.
+// SetWriteDeadline sets a deadline for later writes. Independently of this deadline, a write also fails if the client
+// reads too slowly (see package pace).
 func (w *response) SetWriteDeadline(t time.Time) error { return w.conn.out.SetWriteDeadline(t) }
 
 // finish completes the response when the handler has returned. It reports whether another
@@ -249,7 +250,7 @@ type second struct {
 	line string
 }
 
-// line returns the field with its line end.
+// line returns the Date header line for the current second, including its CRLF.
 func (d *date) line() string {
 	now := time.Now()
 	if s := d.current.Load(); s != nil && s.unix == now.Unix() {
@@ -262,8 +263,8 @@ func (d *date) line() string {
 
 const lastChunk = "0\r\n\r\n"
 
-// sendWhole sends a response that was collected as a whole. Appending the body to the head is cheaper than writing two
-// buffers.
+// sendWhole sends a response whose entire body is in the buffer w.body. It copies the body to the end of the encoded
+// headers, because one small copy is cheaper than writing two buffers.
 func (w *response) sendWhole() {
 	if w.declared == unknown && allowsBody(w.status) && !(w.noBody && w.written == 0) {
 		w.declared = w.written
@@ -338,7 +339,7 @@ func (w *response) write(head []byte, parts ...[]byte) {
 	_, w.err = all.WriteTo(w.conn.out)
 }
 
-// release returns the blocks to the pool.
+// release returns the buffers of the response's headers and body to the server's pool.
 func (w *response) release() {
 	w.conn.server.blocks.Put(w.head)
 	w.conn.server.blocks.Put(w.body)

@@ -47,8 +47,8 @@ type Server struct {
 	empty chan struct{} // created by Shutdown; closed when no connection is left
 }
 
-// blockSize is the size of all buffers: enough for a typical head and a small body, or a response that is sent with
-// one write.
+// blockSize is the size of this package's pooled buffers. One buffer is enough for the headers and small body of a
+// typical request, or for a response that is sent with one write.
 const blockSize = 4 << 10
 
 // DefaultIdleTimeout is the default of Options.IdleTimeout.
@@ -179,15 +179,15 @@ func (s *Server) drain() <-chan struct{} {
 	return empty
 }
 
-// replayed is a connection whose first bytes have been read already; Read returns them
-// again. All other methods are the TCP connection's, so that it can still use writev and
-// sendfile. It must not be read through SyscallConn or File.
+// replayed is a connection that is handed to net/http after this package has already read some bytes from it. Read
+// returns those bytes (rest) first. All other methods are those of the TCP connection, so writev and sendfile still
+// work. Do not read through SyscallConn or File, because that would skip rest.
 type replayed struct {
 	*conns.Conn
 	rest []byte
 }
 
-// NetConn returns the wrapped connection, for conns.Of.
+// NetConn returns the wrapped connection. The function conns.Of uses it to find the *conns.Conn.
 func (h *replayed) NetConn() net.Conn { return h.Conn }
 
 // Read implements net.Conn.

@@ -18,7 +18,7 @@ import (
 
 const wildcard = "*."
 
-// ErrSyntax reports text that is not of the form scheme://host[:port].
+// ErrSyntax is the error for text that is not of the form scheme://host[:port].
 var ErrSyntax = errors.New("not an origin")
 
 // Normalize returns an allowed origin as browsers spell it: in lower case and Punycode, without a default port or a

@@ -26,9 +26,9 @@ import (
 	"ursula/core/httpapi/conns"
 )
 
-// Pacer enforces Limits on the request bodies of one or several servers. It also limits how many bodies the servers
-// wait for at a time, so that silent clients do not keep others from being served. At that limit, it finds the client
-// with the most such bodies, and interrupts the one that has waited longest.
+// Pacer enforces Limits on the request bodies of one or several servers. It also limits how many bodies may be waiting
+// for more bytes at a time, so that clients that send nothing cannot block others. At that limit, the Pacer finds the
+// client with the most waiting bodies, and aborts that client's body that has waited longest.
 type Pacer struct {
 	limits    Limits
 	maxBodies int
@@ -37,13 +37,15 @@ type Pacer struct {
 	awaited list.List // of Interrupter, in the order of Await
 }
 
-// Interrupter is a body whose reads another goroutine can end. Its methods must not block.
+// Interrupter is a request body that another goroutine can abort, which makes reads of the body fail. Its methods must
+// not block.
 type Interrupter interface {
 	Interrupt()
 	Client() string // the client that sends the body, as returned by conns.Conn.Client
 }
 
-// sampleSize is how many of the oldest waiting bodies a Pacer examines to find the client with the most.
+// sampleSize bounds the search for a request body to abort. When too many bodies are waiting for bytes, a Pacer looks
+// only at this many of the oldest ones, and picks the client that has the most of them.
 const sampleSize = 64
 
 // New returns a pacer that waits for up to maxBodies bodies at a time. 0 means no limit.
@@ -52,8 +54,9 @@ func New(limits Limits, maxBodies int) *Pacer { return &Pacer{limits: limits, ma
 // Begin returns the deadline of a body that begins now.
 func (p *Pacer) Begin(now time.Time) Deadline { return Begin(p.limits, now) }
 
-// Await records that a goroutine is about to wait for more bytes of b. Pass the result to Done when the wait is over.
-// Until then, the Pacer may interrupt b to make room for another body.
+// Await records that a goroutine is about to wait for more bytes of the request body b. Pass the result to Done when
+// the wait is over. If too many bodies are waiting, Await aborts one of the others. Likewise, a later Await may abort b
+// until Done is called.
 func (p *Pacer) Await(b Interrupter) *list.Element {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,8 +79,10 @@ func (p *Pacer) Done(e *list.Element) {
 }
 
 // Limits say how fast a request body must arrive. Each Step bytes must arrive within Wait, and the whole body within
-// Total. The deadline is moved only when it gains at least a quarter of Wait, so in the worst case a client has only
-// three quarters of Wait for a step.
+// Total.
+//
+// Moving a connection's deadline is expensive, so a move by less than a quarter of Wait is skipped. In the worst case,
+// a client therefore has only three quarters of Wait for the next Step bytes.
 type Limits struct {
 	Step  int
 	Wait  time.Duration
@@ -91,8 +96,8 @@ func Default() Limits { return Limits{Step: 1 << 10, Wait: 30 * time.Second, Tot
 // keep sending for 10 seconds after the response.
 func Dropped() Limits { return Limits{Step: 1 << 30, Wait: 10 * time.Second, Total: 10 * time.Second} }
 
-// Deadline is the time by which more of a body must arrive. The zero value belongs to a
-// body that has not begun.
+// Deadline is the time by which more bytes of a request body must arrive. The zero value means that the wait for the
+// body has not started.
 type Deadline struct {
 	limits Limits
 	final  time.Time // for the whole body
@@ -105,14 +110,14 @@ func Begin(limits Limits, now time.Time) Deadline {
 	return Deadline{limits: limits, final: now.Add(limits.Total), next: now.Add(limits.Wait), needed: limits.Step}
 }
 
-// Begun reports whether the body has begun.
+// Begun reports whether d was created by Begin, and is not the zero value.
 func (d *Deadline) Begun() bool { return !d.final.IsZero() }
 
 // Time returns the current deadline.
 func (d *Deadline) Time() time.Time { return d.next }
 
-// Received records the arrival of n bytes. It reports whether that moved the deadline,
-// which it does rarely, because setting one on a connection is expensive.
+// Received records that n bytes of the body have arrived, and reports whether that moved the deadline. If so, the
+// caller must set the new deadline on the connection. That is expensive, so Received moves the deadline only rarely.
 func (d *Deadline) Received(n int) (moved bool) {
 	if d.needed -= n; d.needed > 0 {
 		return false
@@ -220,15 +225,16 @@ func (b *body) Read(p []byte) (int, error) {
 // Client implements Interrupter.
 func (b *body) Client() string { return conns.From(b.request.Context()).Client() }
 
-// fail records that reading has failed.
+// fail marks the body as ended after a read error, so that nothing tries to read the rest.
 func (b *body) fail() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.ended = true
 }
 
-// complete records that the whole body has arrived. It removes the read deadline, which must not apply to the wait for
-// the next request, and withdraws the "Connection: close" header.
+// complete records that the whole request body has arrived. It removes the read deadline, which must not apply to the
+// wait for the next request. It also deletes the "Connection: close" response header, which Pacer.Handler set in
+// advance in case the body would remain unread.
 func (b *body) complete() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -239,7 +245,8 @@ func (b *body) complete() {
 	}
 }
 
-// extend applies the current value of b.deadline to the connection. It returns false if Interrupt has ended the body.
+// extend sets the connection's read deadline to the current value of b.deadline. It returns false, and sets nothing, if
+// Interrupt has aborted the body.
 func (b *body) extend() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -291,8 +298,9 @@ func Send(conn net.Conn, parts net.Buffers) (written int64, err error) {
 	}
 }
 
-// response is a response over HTTP/2. Each one has its own flow control, so a client can keep reading the connection
-// while this response stalls.
+// response wraps the ResponseWriter of an HTTP/2 request, and makes writes fail if the client stops reading. A deadline
+// on the connection would not detect that: HTTP/2 has flow control per response, so a client can stall one response
+// while it keeps reading the connection.
 type response struct {
 	http.ResponseWriter
 	stream *http.ResponseController

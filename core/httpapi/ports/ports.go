@@ -122,7 +122,7 @@ type Public struct {
 	listener atomic.Pointer[conns.Listener] // nil until Open
 }
 
-// Public returns a port that does not listen yet.
+// Public returns the port for clients. It does not listen until its Open method is called.
 func (p Ports) Public(o PublicOptions) *Public {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -170,7 +170,7 @@ func (p *Public) Open(address string) (string, error) {
 	return raw.Addr().String(), nil
 }
 
-// Stats counts connections. It reports false before Open.
+// Stats returns the port's connection statistics. It returns false if Open has not been called yet.
 func (p *Public) Stats() (conns.Stats, bool) {
 	if l := p.listener.Load(); l != nil {
 		return l.Stats(), true

@@ -33,7 +33,7 @@ func (s *State) currentStep() string {
 	return "opening the data directory"
 }
 
-// The pauses between two messages of LogStart double from the first to the longest.
+// LogStart waits firstPause before its first message. It doubles the pause after each message, up to longestPause.
 const (
 	firstPause   = 10 * time.Second
 	longestPause = time.Minute
@@ -58,7 +58,7 @@ func (s *State) SetReady() { s.ready.Store(true) }
 // SetStopping makes /readyz fail permanently.
 func (s *State) SetStopping() { s.stopping.Store(true) }
 
-// SetClosing makes the handlers from UntilClosing refuse requests.
+// SetClosing makes every handler that UntilClosing has wrapped respond with status 503 from now on.
 func (s *State) SetClosing() { s.closing.Store(true) }
 
 // Unready returns the reason why a load balancer should send the server no requests. It returns "" if the server is
@@ -125,7 +125,8 @@ func probes(readyz http.HandlerFunc) *http.ServeMux {
 	return mux
 }
 
-// UntilClosing keeps requests away from h after SetClosing, when the components that h uses are being closed.
+// UntilClosing returns a handler that passes requests to h until SetClosing is called, and responds with status 503
+// afterwards. This keeps requests away from components that the server is closing.
 func (s *State) UntilClosing(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.closing.Load() {

@@ -44,7 +44,7 @@ func Access(more ...Rule) Table {
 	}, more...)
 }
 
-// Problem returns the rule's problem with a detail text.
+// Problem returns an error response with the rule's status and code, and the given detail text.
 func (r Rule) Problem(detail string) Problem {
 	return Problem{Status: r.Status, Code: r.Code, Detail: detail}
 }

@@ -40,8 +40,8 @@ const (
 	field        = "data:"
 )
 
-// AppendData appends a data event with the given bytes to dst. The event's id is the given offset, which must be the
-// offset after those bytes. For JSON, the bytes must be one or more whole messages in stored form.
+// AppendData appends an SSE data event with the bytes in parts to dst. next becomes the event's id, and must be the
+// stream offset after those bytes. With the JSON encoding, the bytes must be one or more whole messages in stored form.
 func AppendData(dst []byte, encoding Encoding, parts [][]byte, next stream.Offset) []byte {
 	dst = AppendBegin(dst, next)
 	switch encoding {
@@ -62,7 +62,8 @@ func AppendBegin(dst []byte, next stream.Offset) []byte {
 	return append(appendID(dst, next, "\n"), dataEvent+field...)
 }
 
-// AppendJSON appends a part of a JSON array, without the newlines between messages.
+// AppendJSON appends the bytes of JSON messages to dst, and leaves out the newline that is stored after each message. A
+// newline would end the SSE data line. The caller supplies the brackets of the JSON array.
 func AppendJSON(dst []byte, parts [][]byte) []byte {
 	for _, part := range parts {
 		for line := range bytes.SplitSeq(part, []byte{'\n'}) {
@@ -75,7 +76,8 @@ func AppendJSON(dst []byte, parts [][]byte) []byte {
 // End ends every event.
 const End = "\n\n"
 
-// Control is the content of a control event.
+// Control is the content of a control event: the SSE event that tells the client its offset and whether it is up to
+// date.
 type Control struct {
 	Next     stream.Offset // offset at which to resume
 	Cursor   uint64        // left out when Closed
@@ -190,8 +192,8 @@ func appendBase64(dst []byte, parts [][]byte) []byte {
 // A browser's EventSource reconnects by itself to the URL that it began with. It waits
 // for the milliseconds of the last retry field, and sends the last id as Last-Event-ID.
 const (
-	// First precedes the first event of a connection. It sets the reconnect delay for the case that the connection
-	// breaks, as when the node dies.
+	// First is sent before the first event of a connection. It tells the client to wait one second before reconnecting
+	// if the connection breaks, for example because the node dies.
 	First = "retry:1000\n"
 	// Last is sent when the server ends a connection on purpose. It shortens the reconnect delay.
 	Last = "retry:100\n"

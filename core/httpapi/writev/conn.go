@@ -87,7 +87,8 @@ func (c *Conn) CloseWrite() error {
 
 type key struct{}
 
-// Context stores the connection in ctx, where the function Of finds it. Call it from http.Server.ConnContext.
+// Context returns a copy of ctx that holds the connection, so that the function Of can later find it from a request.
+// Call it from http.Server.ConnContext.
 func Context(ctx context.Context, conn net.Conn) context.Context {
 	if c, ok := conn.(*Conn); ok {
 		return context.WithValue(ctx, key{}, c)
@@ -95,7 +96,8 @@ func Context(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// Of returns the connection of a request, or nil if that cannot buffer writes.
+// Of returns the Conn on which a request arrived. It returns nil if the request's writes cannot be buffered, as with
+// HTTP/2 or TLS.
 func Of(r *http.Request) *Conn {
 	if r.ProtoMajor != 1 {
 		return nil
@@ -104,8 +106,9 @@ func Of(r *http.Request) *Conn {
 	return c
 }
 
-// Send writes the given byte slices to w, which must be the ResponseWriter of a request on c. The caller may modify
-// them after Send returns. c may be nil.
+// Send writes the given byte slices to w, which must be the ResponseWriter of a request on c. It collects the resulting
+// writes of net/http, and passes them to the kernel together. If c is nil, Send just writes the slices to w. The caller
+// may modify the slices after Send returns.
 func (c *Conn) Send(w io.Writer, pieces [][]byte) error {
 	if c == nil {
 		return send(w, pieces, func([]byte) {})
@@ -128,10 +131,11 @@ func send(w io.Writer, pieces [][]byte, announce func([]byte)) error {
 	return nil
 }
 
-// Write implements net.Conn. While Send is running, Write buffers p instead of writing it. net/http passes two kinds of
-// slices:
-//   - the rest of a slice that the caller gave to Send. It stays valid until Send returns, so Write does not copy it;
-//   - one of net/http's own buffers. net/http will reuse it, so Write copies it.
+// Write implements net.Conn. Normally it writes p at once. While Conn.Send is running, Write only adds p to a list that
+// Send writes at its end. In that case the caller of Write is net/http, and p is one of two things:
+//   - the end of a slice that the handler passed to Send. That slice stays valid until Send returns, so Write need not
+//     copy it;
+//   - one of net/http's own buffers. net/http will reuse the buffer, so Write copies it.
 func (c *Conn) Write(p []byte) (int, error) {
 	switch {
 	case !c.buffering:

@@ -9,10 +9,11 @@ import (
 // Large is the size, in bytes, at and above which a write might not fit into the socket's send buffer.
 const Large = 64 << 10
 
-// WriteWhole writes a unit, such as an SSE event, that the client must not accept in part. It is for responses whose
-// end is marked only by closing the connection. There, a normal close would make a truncated p look complete. So if the
-// connection ends before all of p is written, the client gets a TCP reset instead. That can happen if the client reads
-// too slowly, or if this process dies.
+// WriteWhole writes p so that the client cannot mistake a part of it for the whole. p is a unit such as an SSE event.
+//
+// Use it for responses that end by closing the connection, where a normal close in the middle of p would look like a
+// proper end. If the connection ends before all of p is written, the client gets a TCP reset instead. That can happen
+// if the client reads too slowly, or if this process dies.
 func (c *Conn) WriteWhole(p []byte) error {
 	if len(p) >= Large { // the process may die after the kernel has accepted only part of p
 		c.markPartial()
@@ -53,8 +54,9 @@ func (c *Conn) resetAtEnd(reset bool) {
 	}
 }
 
-// Close closes the connection. If a unit, such as an SSE event, has been written only in part, Close bypasses TLS. A
-// TLS close_notify alert would tell the client that nothing is missing.
+// Close closes the connection. If a unit, such as an SSE event, has been written only in part, Close closes the TCP
+// connection directly and skips the TLS shutdown. That shutdown would send a close_notify alert, which tells the client
+// that it has received everything.
 func (c *Conn) Close() error {
 	if c.partial {
 		return innermost(c.Conn).Close()

@@ -62,8 +62,10 @@ func New(o Options) *Elections { return &Elections{Options: o, silent: dirty.New
 // startDelay gives the nodes of a starting cluster time to connect to each other.
 const startDelay = 250 * time.Millisecond
 
-// Run waits until existing leaders have had time to contact this node, and then starts elections for the groups
-// without a leader. It also replaces the leaders that Silent reports, until ctx ends.
+// Run starts failover elections until ctx ends. It does so on two occasions:
+//   - Once after startup, for the groups without a known leader. Run first gives existing leaders time to contact this
+//     node.
+//   - Whenever Silent reports a leader, to replace that leader (see Suspect).
 func (e *Elections) Run(ctx context.Context) {
 	started := time.After(e.Contact + startDelay)
 	for {
@@ -72,8 +74,9 @@ func (e *Elections) Run(ctx context.Context) {
 			e.Suspect(ctx, "", e.Timeout)
 		case <-e.silent.Kicked():
 			for id := range e.silent.Take() {
-				// Heartbeats of different groups are up to Contact apart, so other groups may have heard from this
-				// leader that much later than the group that reported it. Require a correspondingly shorter silence.
+				// One group has had no message from this leader for Timeout. The leader's other groups send their
+				// heartbeats at different moments, so their last heartbeat may be up to Contact more recent. To include
+				// those groups, require a silence of only Timeout-Contact.
 				e.Suspect(ctx, id, e.Timeout-e.Contact)
 			}
 		case <-ctx.Done():
@@ -92,9 +95,12 @@ func (e *Elections) Ended(ctx context.Context, id string) {
 	Failure{Leader: id}.Elect(ctx, e.Self, e.Replicas())
 }
 
-// Suspect handles a member that seems to have failed. It considers the groups that this member leads, and those without
-// a known leader. If id is "", it considers only the latter. It elects a new leader for such a group only if a majority
-// of the group's voters has not heard from any leader for the given duration.
+// Suspect handles a suspicion that the member with the given id has failed. It elects a new leader for each group for
+// which both of these hold:
+//   - The suspected member leads the group, or the group has no known leader.
+//   - A majority of the group's voters has not heard from any leader for the duration "silence".
+//
+// Pass "" as the id to check only the groups without a known leader.
 func (e *Elections) Suspect(ctx context.Context, id string, silence time.Duration) {
 	f := Failure{Leader: id, Silence: silence}
 	f.Elect(ctx, e.Self, e.agreed(ctx, f))
@@ -157,9 +163,10 @@ type candidate struct {
 	turn, survivors int // this node's place in the campaign order, and the number of surviving voters
 }
 
-// candidates returns a candidate for each group that needs a new leader and in which this node is a voter. Each
-// surviving voter of a group gets one turn to campaign. The result turns is the largest number of turns in any of these
-// groups.
+// candidates selects the groups in which this node should campaign: it is a voter, and the group needs a new leader.
+//
+// The surviving voters of a group campaign one after the other, each in its own turn. The result "turns" is how many
+// turns it takes until every voter has had one, which is the largest number of surviving voters in a selected group.
 func (f Failure) candidates(self string, groups []Replica) (list []candidate, turns int) {
 	for _, r := range groups {
 		if !f.affects(r) {

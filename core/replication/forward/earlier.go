@@ -8,9 +8,11 @@ import (
 	"ursula/core/stream"
 )
 
-// ForEarlierEdges returns a server like s for edges of releases 0.2 and 0.3. Those edges cannot decode the
-// StoredIdentity field of a stream, so the server omits it from results and plans. The feature version cannot prevent
-// the problem, because it covers only members, not edges.
+// ForEarlierEdges returns a variant of s that serves edges of releases 0.2 and 0.3. Those edges cannot decode the
+// StoredIdentity field of a stream, so this server omits the field from results and plans.
+//
+// New fields are normally held back by the feature version until all nodes support them. That does not help here,
+// because the feature version considers only the cluster's members, and edges are not members.
 func (s *Server) ForEarlierEdges() *Server {
 	return &Server{node: forEarlierEdges{s.node}, tracer: s.tracer}
 }
@@ -46,8 +48,8 @@ type earlierReply struct{ group.Reply }
 // Outcome implements group.Reply.
 func (e earlierReply) Outcome(r stream.Result, err error) { e.Reply.Outcome(withoutIdentities(r), err) }
 
-// withoutIdentities returns a copy of r without stored identities. It does not modify data that r points to, because
-// other callers may share it.
+// withoutIdentities returns a copy of r with all StoredIdentity fields cleared, for edges that cannot decode them. It
+// does not modify data that r points to, because other callers may share that data.
 func withoutIdentities(r stream.Result) stream.Result {
 	if r.Info != nil && r.Info.StoredIdentity != "" {
 		info := *r.Info

@@ -178,9 +178,10 @@ func (s *sender) checkRoute() error {
 
 var errLeft = fmt.Errorf("%w here", group.ErrShutdown)
 
-// send sends a command to the leader and returns its result. The channel "replaced" is closed when another node becomes
-// the leader. That makes send give up early in two cases: the command has not been sent yet, or it is safe to resend.
-// Otherwise send keeps waiting for the old leader's response.
+// send sends a command to the leader and returns its result.
+//
+// The channel "replaced" is closed when another node becomes the leader. send then gives up at once if the command has
+// not been sent yet, or is safe to resend. For any other command, send keeps waiting for the old leader's response.
 func (s *sender) send(
 	ctx context.Context, leader string, replaced <-chan struct{}, m rpc.Method, c *stream.Command,
 ) (stream.Result, error) {
@@ -232,15 +233,16 @@ type callWatch struct {
 }
 
 const (
-	// callTimeout limits a read-index call. Waiting longer is pointless, because a leader that has been unresponsive
-	// for that long has lost its lease.
+	// callTimeout limits a read-index call. Waiting longer is pointless. A Raft leader steps down once it has been out
+	// of contact with a majority for its lease timeout, which is typically shorter than this.
 	callTimeout = 2 * time.Second
 	// hedgeDelay is the time after which the response to a read-index call counts as late. Verify then asks the other
 	// voters too.
 	hedgeDelay = 20 * time.Millisecond
 )
 
-// startWatch records that the call for batch c begins, and returns its context.
+// startWatch starts timing the call that sends the batch c, so that onTimer notices if the call is slow. It returns the
+// context to use for the call.
 func (b *requestQueue) startWatch(c *batch) context.Context {
 	b.current, b.began = c, time.Now()
 	if b.silentSince.IsZero() {

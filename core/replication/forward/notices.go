@@ -33,7 +33,8 @@ func NewNotices(n Node, calls rpc.Caller, nodes func(group uint32) []string) *No
 	return &Notices{node: n, calls: calls, nodes: nodes, groups: make(map[uint32]struct{})}
 }
 
-// Committed schedules a notice for a group that this node leads. It does not block.
+// Committed records that a group which this node leads has committed an entry. It schedules a notice, which is a
+// message that tells the group's followers the new commit index. It does not block.
 func (n *Notices) Committed(group uint32) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -60,8 +61,8 @@ func (n *Notices) take() map[uint32]struct{} {
 	return groups
 }
 
-// encode returns the notice payload for each node. It omits groups with an entry in flight, because that entry
-// carries the commit index.
+// encode builds the message for each follower node, with the commit positions of the given groups. It omits a group
+// that is replicating another log entry, because Raft sends the commit index along with that entry.
 func (n *Notices) encode(groups map[uint32]struct{}) map[string][]byte {
 	payloads := make(map[string][]byte)
 	for id := range groups {

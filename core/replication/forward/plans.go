@@ -125,9 +125,10 @@ type planBatch struct {
 	retries map[int]*planBatch // calls that resend single queries, by index; guarded by planQueue.mu
 }
 
-// join adds a query to the next batch, and returns that batch and the query's index in it. If sentAfter is not zero,
-// join first tries to reuse the batch that was sent last. It returns that batch if it was sent after sentAfter and has
-// an identical query.
+// join adds a query to the next batch, and returns that batch and the query's index in it.
+//
+// If sentAfter is not zero, the caller accepts the response to any identical query that was sent after that time. If
+// the most recently sent batch has such a query, join adds nothing, and returns that batch instead.
 func (q *planQueue) join(query []byte, size uint64, sentAfter time.Time) (b *planBatch, place int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -194,8 +195,11 @@ func (b *planBatch) wait(ctx context.Context, place int) ([]byte, error) {
 	}
 }
 
-// retryAlone resends an unanswered query of b in a call of its own, and returns that call. All readers of the query
-// share it.
+// retryAlone resends one query of the batch b in a separate call. Use it for a query that the server left unanswered
+// because it was slow (see sharedCallTimeout). place is the query's index in b.
+//
+// It returns a new batch with only that query. The query is resent only once: all callers that wait for it get the same
+// new batch.
 func (q *planQueue) retryAlone(b *planBatch, place int) *planBatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -211,8 +215,9 @@ func (q *planQueue) retryAlone(b *planBatch, place int) *planBatch {
 	return a
 }
 
-// gather yields the processor while queries keep joining b, so that all readers woken by one event share the call.
-// It then closes b to new queries.
+// gather lets more queries join the batch b, and then closes b to new queries. It yields the processor for as long as
+// queries keep joining, up to planYields times. One event often wakes many readers, and this lets all of them share one
+// call.
 func (q *planQueue) gather(b *planBatch) {
 	for range planYields {
 		before := q.size(b)
@@ -235,7 +240,8 @@ func (q *planQueue) size(b *planBatch) int {
 	return b.joined
 }
 
-// sendNext sends the next batch, if b is still the active one.
+// sendNext sends the batch that was queued behind the batch b, if there is one. Only the batch in q.active holds back
+// later batches, so sendNext does nothing if b is not that batch.
 func (q *planQueue) sendNext(b *planBatch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

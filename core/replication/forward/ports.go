@@ -45,8 +45,8 @@ type Local interface {
 	Progress
 }
 
-// Progress has the methods of a replica with which a leader reports its commit index, and a follower catches up with
-// it.
+// Progress is the part of a replica that keeps followers up to date with commits. A leader uses Position and Idle to
+// report its commit index. A follower uses Advance and WaitApplied to catch up to that index.
 type Progress interface {
 	CurrentTerm() uint64
 	// Position returns this node's commit position, and whether it is the leader.

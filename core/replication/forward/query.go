@@ -25,18 +25,20 @@ type Query struct {
 	// Renew when a client reads the stream itself. Do not set it when a fork reads inherited bytes from the stream.
 	ID    uint64
 	Renew bool
-	// RecordEnd requests the end of the record that contains the byte at From, instead of a plan.
+	// RecordEnd changes the query to a lookup: at which position does the record that contains the byte at From end?
+	// The response has that position in Plan.From.
 	RecordEnd bool
-	// Cold requests the locations of bytes in cold objects, up to the first byte that is in memory.
+	// Cold requests a read plan with only bytes that are in cold objects. The plan ends before the first byte that is
+	// in memory.
 	Cold bool
 	// Seek requests a conversion between a record number and a byte position, instead of a plan. With SeekRecord, Max
 	// is a record number, and the response has its position in Plan.From. With SeekPosition, Max is a position, and
 	// Plan.From has the number of records before it.
 	Seek SeekBy
-	// Records also requests the record boundaries of the bytes in memory.
+	// Records requests that the read plan also lists where each record ends, for the bytes that are in memory.
 	Records bool
-	// Touched requests the time of the stream's last use (Info.Touched) in a metadata-only query. Release 0.3 ignores
-	// it.
+	// Touched requests that the stream's metadata includes the time of the stream's last use (Info.Touched). It applies
+	// to queries for only the metadata. A node that runs release 0.3 ignores this field.
 	Touched bool
 	// Since is the time at which the reader began to wait, or zero (see store.ReadRequest). If an identical query was
 	// sent after that time, its response is recent enough for this reader, and may be reused. Since is not sent to the
@@ -146,7 +148,8 @@ func decodeQuery(b []byte) (q groupQuery, err error) {
 // listBytes is the approximate size of a list response, in bytes.
 const listBytes = 64 << 10
 
-// List answers rpc.List, which carries one or more list requests. They are handled like the queries of Plan.
+// List answers rpc.List, which carries one or more list requests. The requests run concurrently. As in Plan, a slow one
+// delays the others by sharedCallTimeout at most.
 func (s *Server) List(ctx context.Context, payload []byte) ([]byte, error) {
 	parts, err := cutParts(payload)
 	if err != nil || len(parts) == 0 || len(parts) > maxQueries {

@@ -28,12 +28,12 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	}
 }
 
-// historyTimeout is how long Current waits for an unresponsive leader. After that time, a read of existing data (before
-// the stream's tail) tries the local replica, even though the replica may be behind. Such reads never wait for an
-// election.
+// historyTimeout is how long Current waits for an unresponsive leader. It keeps catch-up reads available during a
+// leader failure. After this time, a read of data before the stream's tail tries the local replica, even though the
+// replica may be behind. Such reads never wait for an election.
 //
-// The timeout starts at the first call that the leader left unanswered. So once it has passed, later reads do not wait
-// at all.
+// The time is not measured for each read, but from the first call that the leader left unanswered. So once the leader
+// has been unresponsive for this long, further reads do not wait at all.
 const historyTimeout = 250 * time.Millisecond
 
 // Current tries to bring this replica up to date for a linearizable read, and reports whether it succeeded. It is like
@@ -111,8 +111,8 @@ func (e *Engine) awaitApplied(ctx context.Context, index uint64) (err error) {
 	return err
 }
 
-// Clock returns the group's time in Unix milliseconds: the local clock, corrected by its difference from the leader's
-// clock, as measured by the last Confirm. All nodes use it to decide whether a stream has expired.
+// Clock estimates the time on the leader's clock, in Unix milliseconds. A follower adds to its own clock the difference
+// that the last Confirm measured. All nodes use this time to decide whether a stream has expired.
 func (e *Engine) Clock() int64 {
 	if e.Local.Leads() {
 		return e.clock()
@@ -140,7 +140,8 @@ type skew struct {
 	ahead  int64
 }
 
-// recordSkew stores s, unless the skew of a later term's leader is already known.
+// recordSkew stores s, a measured difference between the leader's clock and this node's. It ignores s if the stored
+// measurement is from the leader of a later term.
 func (e *Engine) recordSkew(s skew) {
 	for {
 		known := e.skew.Load()
@@ -264,7 +265,9 @@ func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, other
 	return fmt.Errorf("%w: %d more of %d nodes had to agree", group.ErrNoLeader, need, len(others))
 }
 
-// confirms reports whether a response confirms this node's leadership in the given term. The peer must know of no later
-// term than the request's, and the request must have carried exactly the given term. A request with a later term means
-// that this node had already lost its leadership of the given term.
+// confirms reports whether the peer's response confirms that this node leads in the given term. Both of these must
+// hold:
+//   - The peer knows of no later term than the one in the request.
+//   - The term in the request is the given term. A request carries this node's term at the time of sending. If that is
+//     a later term, this node had already stopped leading in the given one.
 func (p pending) confirms(a response, term uint64) bool { return a.agrees && p.terms[p.index] == term }

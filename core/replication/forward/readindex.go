@@ -125,8 +125,9 @@ func (s *Server) answerWithQuorum(ctx context.Context, from string, encodedReque
 	}
 }
 
-// request is a read-index request about one group. The term field is the newest term that the sender knows of. It
-// proves to the receiver that the sender has not voted in a later term.
+// request is a read-index request about one group. The term field is the newest term that the sender knows of, so the
+// sender cannot have voted in a later term. A leader of that term can therefore count the sender towards the majority
+// that confirms its leadership.
 type request struct {
 	group uint32
 	term  uint64
@@ -200,8 +201,8 @@ type batch struct {
 	late       bool          // doneOrLate was closed because the call is late
 	done       chan struct{} // closed when the call is done, and the fields below are final
 	// terms holds the term that was sent with each group's request, which is this node's current term in that group.
-	// The terms are read when the call begins, and not when a request joins the batch, because this node may vote in a
-	// later term in between.
+	// The peer takes that term as proof that this node has not voted in a later one. So the terms are read only when
+	// the call begins. A term that was read when a request joined the batch could be outdated by then.
 	terms  []uint64
 	answer []byte // nil if the call failed
 }

@@ -60,8 +60,9 @@ func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 	})
 }
 
-// Plan sends a query to the group's leader, and returns the response. The response is linearizable only if q.ID is 0,
-// which selects the stream's current incarnation.
+// Plan sends a query to the group's leader, and returns the response. If q.ID is 0, the query is about the stream's
+// current incarnation, and the response is linearizable. Any other ID continues a read of that incarnation, and the
+// response need not be linearizable.
 func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 	query, since := q.encode(r.id), q.Since
 	return askLeader(ctx, r, unanswered, func(leader string) (stream.Plan, error) {
@@ -120,7 +121,8 @@ func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bo
 		if !shouldRetry(err) {
 			return answer, err
 		}
-		// Never skip the pause twice in a row, because two nodes may each name the other as the leader.
+		// If another node has taken over as the leader, retry at once, without a pause. But never do so twice in a row:
+		// two nodes may each name the other as the leader, and the loop would then spin.
 		redirected = !redirected && r.leaderReplaced(ctx, leader, err)
 		if !redirected && !waited.pause(ctx, nil) {
 			return answer, err
@@ -167,9 +169,10 @@ func (r *Remote) lastLeader(ctx context.Context) (string, error) {
 	return r.Leader(ctx)
 }
 
-// leaderReplaced reports whether both of these hold:
-//   - err is a group.ErrNoLeader that the node refusedBy has returned.
-//   - A different node is known to lead. If no leader is cached, leaderReplaced asks the replicas.
+// leaderReplaced reports whether a request failed because it went to a former leader. refusedBy is the node that the
+// request went to. Both of these must hold:
+//   - That node responded with group.ErrNoLeader.
+//   - A different node is known to lead. If no leader is cached, leaderReplaced asks the group's replicas.
 func (r *Remote) leaderReplaced(ctx context.Context, refusedBy string, err error) bool {
 	var remote *remoteError
 	if !errors.As(err, &remote) || !errors.Is(err, group.ErrNoLeader) {
@@ -199,8 +202,8 @@ func (r *Remote) ask(ctx context.Context, refusedBy string) (string, error) {
 // find asks the group's replicas which node leads, and caches the result. It asks all of them in parallel, because a
 // partitioned or removed replica may have missed an election.
 //
-// refusedBy is the node that has just rejected a request, or "". Some replicas may still believe that this node leads,
-// so find prefers a response that names a different node.
+// refusedBy is the node that has just rejected a request, or "". Some replicas may still believe that refusedBy is the
+// leader, so find prefers a response that names a different node.
 func (r *Remote) find(refusedBy string) (leader string, err error) {
 	asking, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()

@@ -25,8 +25,8 @@ type Server struct {
 // NewServer returns the server of a node.
 func NewServer(n Node) *Server { return &Server{node: n} }
 
-// electionTimeout is how long a request waits for this node to win an election and start serving. Waiting is better
-// than failing, because the caller knows no other node to ask.
+// electionTimeout is how long a request waits for this node to win an election and start serving as the leader. Waiting
+// is better than failing at once, because the requesting node knows no other leader that it could try.
 const electionTimeout = 2 * time.Second
 
 // Propose answers rpc.Propose. The decoded command shares payload's memory, so the caller must not reuse it.
@@ -149,9 +149,11 @@ func NotServing(m rpc.Method) ([]byte, error) {
 // ErrWaits reports that a command cannot be proposed without blocking.
 var ErrWaits = errors.New("the command waits for another one")
 
-// Begin answers rpc.Propose asynchronously through reply, and takes ownership of payload. It returns false, and does
-// nothing, if this node is not the leader, if the command is malformed or traced, or if proposing it would block. The
-// caller must then use Propose.
+// Begin answers rpc.Propose asynchronously through reply, and takes ownership of payload. In the following cases it
+// does nothing and returns false, and the caller must use Propose instead:
+//   - This node is not the leader.
+//   - The command is malformed or traced.
+//   - Proposing the command would block.
 func (s *Server) Begin(payload []byte, reply Reply) (ok bool) {
 	p, err := decodePropose(payload)
 	if err != nil || p.trace != nil {

@@ -81,8 +81,8 @@ func (b *Backlog) beginCheckpoint() {
 	b.cutIndex = b.applied
 }
 
-// Checkpointed records that the checkpoint from the last Replica.Cut is in the object store. index is the log index
-// recorded in the checkpoint's root object.
+// Checkpointed records that a checkpoint is now in the object store. It is the checkpoint that the last call of
+// Replica.Cut began. index is the log index recorded in the checkpoint's root object.
 func (b *Backlog) Checkpointed(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -106,8 +106,10 @@ func (b *Backlog) Checkpoint() uint64 {
 }
 
 // Learn tells the backlog how much of the group is checkpointed. The position s comes from the leader, or was saved by
-// this node before a restart. s.Oldest may refer to a change that this backlog never recorded, because the replica
-// received the change in a Raft snapshot instead of applying it.
+// this node before a restart.
+//
+// s.Oldest is the time of the oldest change that is not checkpointed yet. The backlog may have no record of that
+// change, because it records only the changes that this replica applied, and not those that arrived in a Raft snapshot.
 func (b *Backlog) Learn(s StorePosition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -134,14 +136,15 @@ func (b *Backlog) stored() StorePosition {
 // Backlog returns the changes that are not checkpointed yet.
 func (r *Replica) Backlog() *Backlog { return &r.backlog }
 
-// Stored returns how much of the group is checkpointed, as far as this replica knows.
+// Stored returns how much of the group is checkpointed, as far as this replica knows. The result includes the time of
+// the oldest change that is not checkpointed yet.
 //
-// The backlog records only changes that this replica applied. It misses data that came from a Raft snapshot or a split.
-// So if no checkpoint is known and the backlog is empty, Stored also looks for unflushed bytes. It reports them as a
-// change made at the time of the last command.
+// That time normally comes from the backlog. But the backlog records only changes that this replica applied, and misses
+// data that came from a Raft snapshot or a split. So if no checkpoint is known and the backlog is empty, Stored checks
+// whether the state has unflushed bytes. If it has, Stored uses the time of the last command.
 //
-// Once a checkpoint is known, Stored ignores unflushed bytes. They may be in that checkpoint, because the checkpoint
-// taken at shutdown stores bytes without marking them as flushed.
+// Once a checkpoint is known, unflushed bytes do not prove that the checkpoint lacks anything, and Stored ignores them.
+// The reason is that the checkpoint taken at shutdown stores bytes without marking them as flushed.
 func (r *Replica) Stored() StorePosition {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

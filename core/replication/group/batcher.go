@@ -64,9 +64,11 @@ func (b *Batcher) Limit(bytes int) { b.limit = min(bytes, maxBatchBytes) }
 // anyway, and it lets more commands join the entry. Call Pace before the first Propose.
 func (b *Batcher) Pace(pace func()) { b.pace = pace }
 
-// Propose queues a command and waits for its result. If ctx ends first, the error wraps ErrUnknownOutcome and ctx's
-// cause. However, if no batch was in flight, the calling goroutine submits the batch itself, and then returns only when
-// the batch is done, even if ctx ends earlier.
+// Propose queues a command and waits for its result. If ctx ends first, Propose returns an error that wraps
+// ErrUnknownOutcome and ctx's cause.
+//
+// There is one exception. If no batch is in flight, the calling goroutine submits the next batch itself. Propose then
+// returns only when that batch is done, even if ctx ends earlier.
 func (b *Batcher) Propose(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	p := &proposal{command: c, traced: b.trace(ctx), done: make(chan struct{}, 1)}
 	first, err := b.enqueue(p)
@@ -135,8 +137,9 @@ func (b *Batcher) run() {
 	}
 }
 
-// linger gives more commands a chance to join the next log entry, without adding latency. It waits while the journal is
-// busy, and then yields once to goroutines that are about to propose.
+// linger gives more commands a chance to join the next log entry. It first waits while the journal is busy (see Pace).
+// That adds no latency, because the entry would have to wait for the journal anyway. It then yields the processor once,
+// so that goroutines that are about to propose can queue their commands.
 func (b *Batcher) linger() {
 	if b.pace != nil {
 		b.pace()

@@ -8,9 +8,11 @@ import (
 	"ursula/core/stream"
 )
 
-// Cache tracks the memory that stream entries use in all replicas of a node. It has two measures: the number of
-// entries, and the bytes by which large entries exceed the ordinary size. The Index field stores the entries that are
-// not in memory. All methods may be called concurrently.
+// Cache tracks the memory that stream entries use in all replicas of a node. It measures two things:
+//   - The number of stream entries in memory.
+//   - The "excess": the bytes that unusually large entries take beyond the size of an ordinary entry.
+//
+// The entries that are not in memory are stored in Index. All methods may be called concurrently.
 type Cache struct {
 	Index *stream.Index
 
@@ -18,8 +20,10 @@ type Cache struct {
 	wake            chan struct{}
 }
 
-// gauge tracks one measure of a Cache: the number of stream entries, or the excess bytes of large ones. It counts idle
-// entries, which can be spilled to the index, separately from pinned entries, which cannot.
+// gauge tracks one measure of a Cache: the number of stream entries, or the extra bytes that large entries take. It
+// keeps separate counts for two kinds of entries:
+//   - Idle entries can be spilled to the stream index.
+//   - Pinned entries must stay in memory, for example because their streams have unflushed bytes.
 type gauge struct {
 	limit        int64 // limit for the idle count; pinned entries are not limited
 	idle, pinned atomic.Int64
@@ -30,8 +34,10 @@ func (g *gauge) total() int64 { return g.idle.Load() + g.pinned.Load() }
 func (g *gauge) full() bool   { return g.idle.Load() > g.limit }
 func (g *gauge) resetAlarm()  { g.alarm.Store(g.total() + g.limit/4 + 1) }
 
-// add adds the given amounts, which may be negative, to the gauge. It returns true if the caller should signal
-// Cache.Woken, because the gauge has changed and is now over its limit or has reached its alarm value.
+// add adds the given amounts, which may be negative, to the gauge. It reports whether the caller should signal
+// Cache.Woken. That is the case if an amount is not zero, and afterwards one of these holds:
+//   - The idle count is over g.limit.
+//   - The sum of both counts has reached g.alarm.
 func (g *gauge) add(idle, pinned int64) bool {
 	return (idle != 0 || pinned != 0) && (g.idle.Add(idle)+g.pinned.Add(pinned) >= g.alarm.Load() || g.full())
 }
@@ -52,11 +58,15 @@ func (c *Cache) Excess() stream.Excess {
 	return stream.Excess{Idle: c.excess.idle.Load(), Pinned: c.excess.pinned.Load()}
 }
 
-// Full reports whether the idle entries are too many or too large.
+// Full reports whether the entries of idle streams exceed one of the cache's limits: on their number, or on the extra
+// bytes that large entries take.
 func (c *Cache) Full() bool { return c.entries.full() || c.excess.full() }
 
-// Load scores how much it would help to spill m. For each limit that the cache exceeds, it adds the amount that
-// spilling m would free, divided by that limit. The score is 0 unless the cache is full.
+// Load scores how much it would help to spill the idle stream entries of m. The node spills the replicas with the
+// highest scores first. The score is 0 unless the cache is full.
+//
+// The cache has two limits: on the number of entries, and on the extra bytes of large entries. Each limit that is
+// exceeded adds to the score the amount that the spill would free, as a fraction of that limit.
 func (c *Cache) Load(m *stream.Machine) (load float64) {
 	if entries, pinned := m.Cached(); c.entries.full() {
 		load = float64(entries-pinned) / float64(c.entries.limit)
@@ -67,9 +77,11 @@ func (c *Cache) Load(m *stream.Machine) (load float64) {
 	return load
 }
 
-// Woken returns a channel that is signaled in each of these cases:
+// Woken returns a channel that tells the node to check whether stream entries should be spilled. The channel is
+// signaled in each of these cases:
 //   - The cache is full.
-//   - Since the last call of Rest, the number of entries or their excess bytes have grown by a quarter of their limit.
+//   - Since the last call of Rest, the number of entries has grown by a quarter of its limit.
+//   - Since the last call of Rest, the extra bytes of large entries have grown by a quarter of their limit.
 //   - Wake is called.
 func (c *Cache) Woken() <-chan struct{} { return c.wake }
 

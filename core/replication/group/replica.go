@@ -82,8 +82,8 @@ func (r *Replica) View(read func(*stream.Machine)) {
 // Streams returns the number of streams, and the number of expired streams that are still retained. It never blocks.
 func (r *Replica) Streams() (streams, expired int64) { return r.streams.Load(), r.expired.Load() }
 
-// Child returns the initial state of the group that was last split off from this one. It returns nil if there is none,
-// or if this group no longer keeps that state. It never blocks.
+// Child returns the initial state of the group that was last split off from this one. This group keeps that state only
+// until the child's voters have stored it. Child returns nil after that, or if there was no split. It never blocks.
 func (r *Replica) Child() *stream.Child { return r.half.Load() }
 
 // Level returns the group's feature version. It never blocks.

@@ -46,9 +46,11 @@ func (t *Timings) Index(i uint64) {
 	}
 }
 
-// report adds child spans for the entry's journal write, quorum wait and reader notification to the span of one of its
-// commands. Waiting in the queue and applying the command get no child span, because they are visible as the gaps
-// before the first child span and before the last.
+// report adds the timings of a log entry to the span of one of the entry's commands. It adds three child spans: the
+// journal write, the wait for a quorum, and the notification of readers.
+//
+// Two steps need no child span, because a trace shows them as gaps. The wait in the queue is the gap before the journal
+// write. Applying the command is the gap before the notification.
 func (t *Timings) report(span trace.Span) {
 	span.Note(
 		trace.Attribute{Key: "ursula.entry.commands", Number: int64(t.commands)},
@@ -75,8 +77,9 @@ func (b *Batcher) Trace(t trace.Tracer, attributes ...trace.Attribute) {
 	b.tracer, b.attributes = t, attributes
 }
 
-// Timings returns the timings of the entry that is being submitted. It returns nil for any
-// other entry, and if none of its commands is traced.
+// Timings returns the timings of the given log entry. It returns nil unless both of these hold:
+//   - The batcher is submitting this entry right now.
+//   - At least one of the entry's commands is traced.
 func (b *Batcher) Timings(entry []byte) *Timings {
 	t := b.submitting.Load()
 	if t == nil || len(entry) == 0 || &entry[0] != &t.entry[0] {

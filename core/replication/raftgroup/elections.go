@@ -156,7 +156,8 @@ func (s *voteStore) requireTerm() error {
 	return s.storeTerm(0)
 }
 
-// termLog is a log store that rejects changes from a leader until Raft's current term is stored.
+// termLog is a log store that rejects changes from a leader while Raft's current term is not on disk. That happens
+// after a failed write of the term, for example on a full disk (see voteStore).
 type termLog struct {
 	monotonicLog
 	votes     *voteStore
@@ -220,18 +221,20 @@ func (s *voteStore) Set(key, value []byte) error {
 	if store, ok := s.StableStore.(atomicStore); ok {
 		return store.SetAll(map[string][]byte{voteTermKey: binary.BigEndian.AppendUint64(nil, term), voteCandidateKey: value})
 	}
-	// In-memory stores have no SetAll, so write the candidate first and the term last. If only the first write
-	// succeeds, the store has the new candidate together with the term of the previous vote. That is harmless, because
-	// that term is over.
+	// In-memory stores cannot write both keys atomically, so write the candidate first and the term last. If only the
+	// first write succeeds, the store shows a vote for the new candidate in the term of the previous vote. That is
+	// harmless, because this node has moved on to a later term, and grants no vote for an earlier one.
 	if err := s.StableStore.Set(key, value); err != nil {
 		return err
 	}
 	return s.StableStore.SetUint64([]byte(voteTermKey), term)
 }
 
-// Get implements raft.StableStore. To answer a vote request, Raft reads the candidate of its stored vote, and at no
-// other time. If the same candidate is asking again, Raft repeats the vote without comparing logs. Get prevents this by
-// hiding the stored candidate, unless mayRepeat allows the vote.
+// Get implements raft.StableStore. It keeps Raft from repeating a vote without checking the candidate's log.
+//
+// Raft reads voteCandidateKey only while it handles a vote request, to see whom it last voted for. If the same
+// candidate is asking again in the same term, Raft repeats the vote without comparing logs. So unless mayRepeat allows
+// that vote, Get returns a value that matches no candidate.
 func (s *voteStore) Get(key []byte) ([]byte, error) {
 	value, err := s.StableStore.Get(key)
 	if string(key) != voteCandidateKey || err != nil || value == nil {

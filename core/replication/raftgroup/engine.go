@@ -100,9 +100,11 @@ func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
 	return e.batcher.Begin(c, reply)
 }
 
-// reserve reserves journal space for a command, and fails if the disk is full. Commands that help to free space skip
-// the reservation, and use space that the journal sets aside for them. The TTL renewals that reads cause do not skip
-// it, because any number of them may arrive while the disk is full.
+// reserve reserves journal space for a command, and fails if the disk is full.
+//
+// Commands that help to free space need no reservation, so they still work on a full disk. They use space that the
+// journal sets aside for them. A command that renews a stream's TTL after a read does need a reservation. Any number of
+// reads may arrive while the disk is full, and their renewals could use up the space that is set aside.
 func (e *Engine) reserve(c *stream.Command) error {
 	if e.options.Reserve == nil || !c.Op.ReservesDisk() {
 		return nil
@@ -189,7 +191,8 @@ func (e *Engine) compactMemoryLog(log *memoryLog) {
 	}
 }
 
-// waitingTransport is a transport on which a leader's requests block while the follower is unreachable.
+// waitingTransport is a transport that does not fail a leader's request to an unreachable follower, but blocks until
+// the follower is reachable again. Its methods let the engine avoid or end that wait.
 type waitingTransport interface {
 	Reaches(node string) bool
 	Quit() // unblocks waiting requests, and fails all further requests of a leader

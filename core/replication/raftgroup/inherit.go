@@ -78,11 +78,11 @@ func (s *childSnapshots) store(state *stream.Snapshot, t raft.Transport, named *
 	return named.store(stateSnapshot{s.half.Index, state}, sink)
 }
 
-// loadChildState prepares the child of a split to start from its initial state in Options.Half. It returns that state,
-// for Raft to restore. It returns nil if the group must not start from that state (see childStateOutdated).
+// loadChildState prepares the child of a split to start from its initial state, which is in Options.Half. It returns
+// that state, for Raft to restore. It returns nil if the group must not start from that state (see childStateOutdated).
 //
-// In either case, it removes the streams from the engine's copy of Options.Half, and keeps only the description of the
-// split. Otherwise the engine would keep the initial state's index tables from ever being deleted.
+// In either case, it replaces the engine's Options.Half with a copy that describes the split but has no streams. The
+// original refers to index tables, which could never be deleted if the engine kept it.
 func (e *Engine) loadChildState() (*decoder, error) {
 	o := &e.options
 	half := o.Half
@@ -127,9 +127,11 @@ func (o *Options) childStateOutdated() (bool, error) {
 }
 
 // firstKey is a key in the stable store of a group that was created by a split. Its value is the index of the split's
-// entry in the parent's log. Until the child stores its first snapshot, neither the child's log nor its snapshots show
-// this index. But this node already acknowledges the index to the child's leader, so LogEnd must not report a lower
-// one.
+// entry in the parent's log, which is where the child's log starts.
+//
+// LogEnd needs this value until the child stores its first snapshot. Until then, the child's log and snapshots may both
+// be empty, although this node already acknowledges the index to the child's leader. If LogEnd reported less than the
+// node has acknowledged, that would look like a disk rollback.
 const firstKey = "First"
 
 // raiseTerm raises the stored term to the given one if it is lower, so that the next leader is elected in a later term.

@@ -65,9 +65,11 @@ func (l *leadership) follow(notify <-chan bool, e *Engine) {
 	}
 }
 
-// servingTerm prepares a newly elected leader to serve, by committing a barrier and Options.FirstCommand. It returns
-// the term in which the node may serve, or 0 if it may not. It also returns 0 if the term changes meanwhile, because
-// Raft will then send another notification.
+// servingTerm handles a notification from Raft that this node was elected, or has lost the leadership. It returns the
+// term in which the node may serve as the leader, or 0 if it may not.
+//
+// After an election, it first commits a barrier and Options.FirstCommand. If the term changes meanwhile, it returns 0.
+// Raft then sends another notification about that change.
 func (e *Engine) servingTerm(elected bool) uint64 {
 	r := e.raft
 	term := r.CurrentTerm()
@@ -77,8 +79,10 @@ func (e *Engine) servingTerm(elected bool) uint64 {
 	return term
 }
 
-// isCurrentIn reports whether the state still has every committed entry, given that a barrier of term has been applied.
-// Raft completes a barrier even if the state machine has rejected entries, and a later term may have more entries.
+// isCurrentIn reports whether this replica's state includes every committed entry. Call it after a barrier of the given
+// term has been applied. The barrier alone does not prove that, so isCurrentIn rules out two cases:
+//   - A later term has begun, in which more entries may have been committed.
+//   - The state machine has failed, or is skipping entries. Raft completes a barrier even then.
 func (e *Engine) isCurrentIn(term uint64) bool {
 	return e.raft.CurrentTerm() == term && e.leadership.failed.Err() == nil && !e.dropping.Load()
 }
@@ -172,8 +176,9 @@ func (e *Engine) commitFirst(term uint64) error {
 	}
 }
 
-// tryFirst makes one attempt to commit Options.FirstCommand. It holds proposalSlot, because a proposal that this
-// node queued in an earlier term may still be in flight.
+// tryFirst makes one attempt to commit Options.FirstCommand. Only one entry may be in flight at a time, and a proposal
+// that this node queued in an earlier term may not have finished yet. So tryFirst first acquires the proposalSlot
+// semaphore.
 func (e *Engine) tryFirst(term uint64) error {
 	select {
 	case e.proposalSlot <- struct{}{}:

@@ -73,7 +73,8 @@ func (n *snapshotTables) store(f stateSnapshot, sink raft.SnapshotSink) error {
 	return n.commit(sink, f.state.Tables())
 }
 
-// commit closes sink, and retains the tables that its snapshot refers to.
+// commit stores a snapshot by closing its sink. It takes a reference to each index table that the snapshot refers to,
+// so that the tables are not deleted.
 func (n *snapshotTables) commit(sink raft.SnapshotSink, tables []stream.Table) error {
 	n.committing.Lock()
 	defer n.committing.Unlock()

@@ -133,9 +133,12 @@ func (l newcomerLog) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// recordLeaderLogEnd durably records that the current leader's log reaches index. It does nothing unless this replica
-// is empty. It stores the current term and index as a release position (see Release), so this replica will not vote for
-// a candidate whose log ends earlier. The effect is as if the leader had removed the node and added it again.
+// recordLeaderLogEnd keeps an empty replica from voting for a candidate that lacks entries of the current leader's log.
+// index is the last index of that log. It does nothing unless this replica is empty.
+//
+// It durably stores the current term and the given index as the release position (see Release). This replica then does
+// not vote for a candidate whose log ends earlier. The effect is as if the leader had removed this node from the group
+// and added it again.
 func (e *Engine) recordLeaderLogEnd(index uint64) {
 	last, err := e.options.Logs.LastIndex()
 	if last > 0 {
@@ -157,7 +160,8 @@ func (e *Engine) recordLeaderLogEnd(index uint64) {
 	}
 }
 
-// logs returns the log store that Raft uses. base is the last entry of the newest snapshot, which the log continues.
+// logs builds the log store that Raft uses, by wrapping Options.Logs in several layers. base is the last entry that the
+// newest snapshot covers. The log continues after that entry.
 func (e *Engine) logs(base raft.Log) monotonicLog {
 	e.tail = &tailLog{
 		LogStore: e.options.Logs, snapshots: e.options.Snapshots, correct: e.correct, base: base, correcting: true,
@@ -194,8 +198,8 @@ func (l progressLog) StoreLogs(entries []*raft.Log) error {
 	return l.monotonicLog.StoreLogs(entries)
 }
 
-// tracedLog records the start and end time of the write of a traced entry. Raft may store other entries in the same
-// call.
+// tracedLog is a log store that measures how long it takes to write a log entry with a traced command. Raft may store
+// several entries in one call, and the measured time then covers all of them.
 type tracedLog struct {
 	monotonicLog
 	batcher *group.Batcher

@@ -346,9 +346,11 @@ type indexWaiter struct {
 	got  chan stateSnapshot // buffered for one snapshot
 }
 
-// change runs an update of the state under the lock. The change function must advance the state to the given index, and
-// report whether it succeeded. If it did, every waiter for that index or an earlier one gets a snapshot of the new
-// state.
+// change updates the state while it holds the lock. The parameter "change" does the update: it must advance the state
+// to the given log index, and report whether it succeeded.
+//
+// After a successful update, change wakes the callers of await that wait for that index or an earlier one. Each of them
+// gets a snapshot of the new state.
 func (i *stateLock) change(index uint64, change func() bool, freeze func() stateSnapshot) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -31,8 +31,9 @@ func (e *Engine) View() View {
 	v := View{Term: e.raft.CurrentTerm(), Leads: e.Leads(), Last: e.raft.LastIndex(), Applied: e.progress.get()}
 	v.Leader, _ = e.Leader()
 	v.Voters, v.Learners = e.servers()
-	// The configuration is committed if none of this leader's own membership changes is in progress. Changes by earlier
-	// leaders need no check, because a leader serves only after it has committed all entries of earlier terms.
+	// On a serving leader, the configuration is committed unless one of the leader's own membership changes is in
+	// progress. Changes by earlier leaders need no check, because a leader serves only after it has committed all
+	// entries of earlier terms.
 	v.Settled = v.Leads && e.changing.Load() == 0 && e.Term() == v.Term
 	return v
 }
@@ -119,8 +120,8 @@ func (e *Engine) transfer(id string, term uint64) error {
 	return err
 }
 
-// beginTerm starts a new term by making this node, the leader, a candidate. It waits until Raft has become a candidate,
-// because Raft could otherwise accept another entry in the old term first.
+// beginTerm forces a new term by making this node, the leader, campaign again. It returns only when Raft has become a
+// candidate. Until then, Raft is still the leader of the old term, and could accept another entry in that term.
 func (e *Engine) beginTerm() {
 	if candidate := e.injector.campaign(e.options.NodeID); candidate != nil {
 		select {
@@ -251,13 +252,13 @@ func without(list []string, id string) ([]string, bool) {
 // Promote makes a learner a voter, provided that the learner's node consents. The agree function asks the node, and
 // returns nil if it consents.
 //
-// Promote must never make a voter of a node that has no replica. Two rules prevent that. A node that is dropping its
-// replica does not consent. And a node drops its replica only while it is not in the group's configuration. So the node
-// still has its replica if it has stayed a member since it consented. Promote ensures this in three steps:
-//  1. It adds the learner again. That changes only the log index of the configuration.
+// The consent ensures that a node without a replica never becomes a voter. A node that is dropping its replica does not
+// consent. After consenting, a node can drop its replica only if it is first removed from the group's configuration. So
+// Promote must make sure that the configuration does not change between the consent and the promotion:
+//  1. It adds the learner again. That changes no member, but yields the log index of the newest configuration.
 //  2. It asks the node for its consent.
-//  3. It promotes the learner, on the condition that the configuration still has the index from step 1. The condition
-//     protects the promotion even if Raft handles it late, perhaps in another term.
+//  3. It tells Raft to promote the learner only if the configuration still has the index from step 1. Raft checks this
+//     when it handles the request, so the check holds even if that is late, perhaps in another term.
 func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Context) error) error {
 	if _, learners := e.servers(); !slices.Contains(learners, id) {
 		return fmt.Errorf("node %s is no learner of the group", id)

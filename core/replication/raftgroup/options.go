@@ -17,9 +17,11 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Transport carries a group's messages to the other voters. In each AppendEntries request, it must cap the commit index
-// at the index of the request's last entry. Without the cap, a follower would commit its own log up to the leader's
-// commit index. That could include entries that were never compared with the leader's log.
+// Transport carries a group's messages to the other voters.
+//
+// In each AppendEntries request, the transport must cap the commit index at the index of the request's last entry. A
+// request verifies the follower's log only up to that entry. Beyond it, the follower may still have entries that differ
+// from the leader's, and without the cap it could commit them.
 type Transport = raft.Transport
 
 // Options configures an Engine. Observer, Logger and OnFatal are required.
@@ -46,15 +48,18 @@ type Options struct {
 	// the goroutine that applies entries, and must not block. It may be nil if groups are never split.
 	Split func(*stream.Child)
 	// Cache lets the replica move the entries of idle streams from memory to the stream index. If Cache is nil, all
-	// entries stay in memory. If it is set, Snapshots must assign ids that sort in the order in which the snapshots
-	// were taken.
+	// entries stay in memory.
+	//
+	// If Cache is set, the store in Snapshots must assign ids that sort from oldest to newest. The engine compares ids
+	// to find the snapshots that a new one replaces, and then releases their index tables.
 	Cache  *group.Cache
 	Repair Repair
-	// Timers defaults to values for a group with a single voter.
+	// Timers holds Raft's timeouts. If it is not set, the engine uses values that suit a group with a single voter.
 	Timers Timers
 	// Elections holds the engine's election counters. Several engines may share it. Optional.
 	Elections *Elections
-	// Verify confirms this node's leadership with other voters. It is required if the group may have any.
+	// Verify asks other voters to confirm that this node is still the leader. It is required unless this node will
+	// always be the group's only voter.
 	Verify Verify
 	// BatchBytes limits the size of an entry with several commands. 0 selects the batcher's default.
 	BatchBytes int
@@ -128,7 +133,8 @@ func (o *Options) config(notify chan<- bool) *raft.Config {
 	c.CommitTimeout = o.Timers.Commit
 	c.MaxAppendEntries = maxAppendEntries
 	c.TrailingLogs = o.TrailingLogs
-	// Disable Raft's own snapshot trigger. core/storage/journal/shard requests snapshots by the journal's size.
+	// Disable Raft's automatic snapshots. Instead, core/storage/journal/shard requests a snapshot when the journal has
+	// grown too large.
 	c.SnapshotInterval = never
 	c.SnapshotThreshold = 1 << 62
 	c.NotifyCh = notify
@@ -189,9 +195,10 @@ func singleVoterTimers() Timers {
 	}
 }
 
-// heartbeatPerGroup is how much each group of a cluster adds to the heartbeat timeout (see TimersFor). The more groups
-// there are, the less often each group sends heartbeats. With two followers per group, the cluster sends at most about
-// 1400 heartbeats a second, which costs a few percent of a core.
+// heartbeatPerGroup is how much each group of a cluster adds to the heartbeat timeout (see TimersFor). Raft derives the
+// interval between heartbeats from that timeout. So the more groups there are, the less often each group sends
+// heartbeats, and the total rate stays bounded. With two followers per group, the cluster sends at most about 1400
+// heartbeats a second, which costs a few percent of a core.
 const heartbeatPerGroup = 10 * time.Millisecond
 
 // TimersFor returns the Raft timers for a cluster that was created with the given number of groups.

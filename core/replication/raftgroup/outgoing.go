@@ -12,8 +12,11 @@ import (
 	"ursula/core/stream"
 )
 
-// logPlaceholder is the type of an entry of which only the index and term are known (see snapshotEntry). It is never
-// stored or sent. Raft panics on applying an unknown type, so a placeholder cannot be mistaken for a no-op.
+// logPlaceholder is the type of a stand-in for the last log entry that a snapshot covers. Only the index and term of
+// that entry are still known (see snapshotEntry). A placeholder is never stored or sent.
+//
+// The value is deliberately not one of Raft's entry types. If a placeholder were ever applied by mistake, Raft would
+// panic, instead of skipping a real entry as if it were a no-op.
 const logPlaceholder raft.LogType = 255
 
 var (
@@ -57,8 +60,10 @@ func newCheckedTransport(t Transport, config *raft.Config, votes *voteStore) *ch
 	return &checkedTransport{Transport: t, votes: votes}
 }
 
-// check returns an error if the request's entries may be invalid because the log changed while Raft read them. Either
-// compaction removed an entry, so that Raft read a placeholder, or a later leader may have overwritten entries.
+// check returns an error if the request's entries may be invalid, because the log changed while Raft was reading them.
+// That can happen in two ways:
+//   - Compaction removed an entry. Raft then got a placeholder without the entry's content (see logPlaceholder).
+//   - A later leader overwrote entries.
 func (t *checkedTransport) check(request *raft.AppendEntriesRequest) error {
 	if len(request.Entries) == 0 {
 		return nil
@@ -101,9 +106,9 @@ func (t *checkedTransport) AppendEntriesPipeline(id raft.ServerID, to raft.Serve
 	return checkedPipeline{p, t}, nil
 }
 
-// RequestVote implements raft.Transport. It fails while Raft's current term is not on disk. voteStore makes the same
-// check when a candidate stores its vote for itself. That alone is not enough, because Raft may send the vote requests
-// first.
+// RequestVote implements raft.Transport. It fails while Raft's current term is not on disk, so that other nodes never
+// learn of a term that this node could forget in a crash. voteStore makes the same check when a candidate stores its
+// vote for itself. That alone is not enough, because Raft may send the vote requests before it stores that vote.
 func (t *checkedTransport) RequestVote(
 	id raft.ServerID, to raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
 ) error {

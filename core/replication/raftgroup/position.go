@@ -53,13 +53,13 @@ func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok b
 
 // Position returns this node's term, commit index and read index, and whether this node is the leader.
 //
-// If this node is the leader, the commit index refers to an entry of the returned term, because a leader commits such
-// an entry before it serves. Position checks the term again after it has read the commit index, because a later leader
-// may have advanced the index in between.
+// On the leader, the commit index refers to an entry of the returned term, because a leader commits such an entry
+// before it serves. A later leader could advance the commit index while Position runs, so Position checks the term
+// again at the end.
 //
-// The read index may be that of a committed entry that this node has not applied yet. Such an entry must count, because
-// readers on a follower may have seen it already. There is at most one, since entries are proposed one at a time (see
-// Engine.proposalSlot).
+// The read index is the last committed entry with commands, even if this node has not applied that entry yet. A
+// follower may have applied it already and shown it to readers, so later reads must see it too. At most one such entry
+// is not yet applied, because entries are proposed one at a time (see Engine.proposalSlot).
 func (e *Engine) Position() (p group.Position, leads bool) {
 	p.Term = e.leadership.term()
 	applied, stored := e.progress.appliedAndStored()
@@ -74,8 +74,9 @@ func (e *Engine) Position() (p group.Position, leads bool) {
 // LogEnd returns this node's current term and the index of its last log entry. If the node's release position is later
 // than that, LogEnd returns the release position instead.
 //
-// LogEnd reads the index before the term. So if a later leader has truncated the log, the lower index is always
-// returned with that leader's term, and never with the old term.
+// The result is used to detect a disk rollback: a log must not get shorter within one term. A later leader may truncate
+// the log, however. So LogEnd reads the index before the term, which ensures that a truncated index is never paired
+// with the old term.
 func (e *Engine) LogEnd() End {
 	index := e.raft.LastIndex()
 	return End{e.raft.CurrentTerm(), index}.max(e.releasedEnd())
@@ -102,8 +103,8 @@ func (e *Engine) Published() (restored, begun, applied uint64) {
 	return e.progress.restored.Load(), e.progress.begun.Load(), applied
 }
 
-// WaitApplied returns nil once this replica has applied the command at index, and group.ErrShutdown once the
-// engine closes.
+// WaitApplied waits until this replica has applied the command at index. It returns group.ErrShutdown if the engine
+// closes first.
 func (e *Engine) WaitApplied(ctx context.Context, index uint64) error {
 	err := e.progress.wait(ctx, index, e.leadership.closed)
 	if errors.Is(err, group.ErrShutdown) {
@@ -221,7 +222,9 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	return e.WaitApplied(ctx, p.ReadIndex)
 }
 
-// confirm returns nil if the needed number of other voters confirm the given term, and this node still leads in it.
+// confirm checks that this node is still the leader of the given term. It returns nil if both of these hold:
+//   - At least "need" of the other voters know of no later term.
+//   - After their responses, this node still leads in that term.
 func (e *Engine) confirm(ctx context.Context, term uint64, others []string, need int) error {
 	if need > 0 {
 		if err := e.options.Verify(ctx, term, others, need); err != nil {

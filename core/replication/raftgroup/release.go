@@ -110,12 +110,12 @@ func (e *Engine) mayVote(term uint64) error {
 	return nil
 }
 
-// Ready returns nil if this replica may vote normally. Both of these must hold:
-//   - The replica is not empty.
+// Ready returns nil if this replica may vote like any Raft voter. Both of these must hold:
+//   - The replica is not empty. An empty replica may have lost entries that this node acknowledged earlier.
 //   - If this node has a release position for the group, the replica's log has reached it.
 //
-// The first condition does not block a group's first election, because initial members start with the group's first
-// configuration entry. Other nodes become voters only after they have received the log.
+// The voters of a new group are not empty, so they can hold its first election: each initial member starts with the
+// group's first configuration entry in its log. Other nodes become voters only after they have received the log.
 func (e *Engine) Ready() error {
 	if e.ready.Load() {
 		return nil
@@ -196,8 +196,9 @@ func lastEntry(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, 
 	return end, false, err
 }
 
-// LogEnd is like Engine.LogEnd, but for a group that is not open. It returns the stored term and the index of the last
-// stored entry, or the release position if that is later. o.Snapshots may be nil.
+// LogEnd is like Engine.LogEnd, but for a group that is not open. It returns the term from the stable store, and the
+// index of the last stored entry. If the node's release position is later than that, LogEnd returns the release
+// position instead. o.Snapshots may be nil.
 func LogEnd(o *Options) (known End, err error) {
 	if known.Term, err = stableUint64(o.Stable, termKey); err != nil {
 		return known, err
@@ -238,8 +239,9 @@ func diverges(logs raft.LogStore, committed raft.Log) (bool, error) {
 	if !errors.Is(err, raft.ErrLogNotFound) {
 		return err == nil && entry.Term != committed.Term, err
 	}
-	// The log has no entry at that index, so it either ends earlier or begins later. Read the first index only now,
-	// after the lookup, because compaction may have just removed the entry.
+	// The log has no entry at that index. So the log either ends before the index, which is a mismatch, or begins after
+	// it, which is not. The first index tells the two apart. Read it only after the lookup: compaction may have just
+	// removed the entry, and an older first index would then suggest a mismatch.
 	first, err := logs.FirstIndex()
 	return first != 0 && first <= committed.Index, err
 }

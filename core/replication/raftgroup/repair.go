@@ -33,7 +33,8 @@ import (
 
 // Repair provides the sources from which a replica repairs a damaged stream index.
 type Repair struct {
-	// Peer returns the output of Engine.WriteState on another member. Optional.
+	// Peer fetches the group's state from the given node, in the format of Engine.WriteState. The state must include
+	// the log up to the index "from". Optional.
 	Peer func(ctx context.Context, node string, from uint64) (io.ReadCloser, error)
 	// Checkpoint reads the group's checkpoint from the object store, and calls the add function for each stream entry.
 	// Optional.
@@ -44,9 +45,9 @@ type Repair struct {
 
 var errRepairing = errors.New("the replica is repairing its index")
 
-// repairPause keeps callers of Engine.snapshot from waiting for a repair. A repair blocks the state machine, so no
-// snapshot can be taken meanwhile. The callers also serve other groups and must not be held up, so repairPause cancels
-// their request.
+// repairPause cancels snapshot requests while the stream index is being repaired. A repair blocks the state machine, so
+// Engine.snapshot would have to wait until the repair ends. Its callers cannot afford that wait, because they also take
+// the snapshots of other groups.
 type repairPause struct {
 	mu     sync.Mutex
 	on     bool
@@ -66,7 +67,8 @@ func (p *repairPause) begin() (end func()) {
 	}
 }
 
-// limit returns a context that is canceled if a repair is running or starts later.
+// limit returns the context for a snapshot request. The context is canceled at once if a repair is running, and
+// otherwise as soon as a repair starts.
 func (p *repairPause) limit(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -158,8 +160,9 @@ func (m *machine) repair(cause error, index uint64) bool {
 	return false
 }
 
-// drop records that the committed entry at index was not applied, and makes this node stop serving as the leader. From
-// now on, a repair must copy a peer's state that includes this entry.
+// drop records that the committed entry at index was skipped, because the stream index could not be repaired. The state
+// now lacks that entry, so drop makes this node stop serving as the leader. From now on, a repair must copy a peer's
+// state that includes the entry.
 func (m *machine) drop(index uint64) {
 	m.dropped = index
 	m.engine.dropping.Store(true)

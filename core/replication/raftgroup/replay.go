@@ -26,9 +26,9 @@ type Replayed struct {
 	// Last describes the writes that may be uncommitted, which are those of the last log entry with commands. For each
 	// stream that this entry wrote to, Last holds the stream's tail before the entry.
 	//
-	// All earlier commands are committed, because a leader proposes an entry with commands only after the previous one
-	// is committed. Entries without commands do not follow that rule, so they do not prove that the last commands were
-	// committed.
+	// All earlier commands are committed, because a leader proposes an entry with commands only after the previous such
+	// entry is committed. An entry without commands, such as a membership change, may be appended without that wait. So
+	// if one follows the last commands, it does not prove that they were committed.
 	Last map[stream.Name]uint64
 	// Committed is the index of the last command that is known to be committed.
 	Committed uint64
@@ -51,18 +51,21 @@ func IsDamage(err error) bool {
 	return errors.Is(err, raftsnap.ErrCorrupt) || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, stream.ErrCodec)
 }
 
-// Replay rebuilds a replica's state without changing its stores. A group without a snapshot starts from child, its
-// initial state after a split. If child is nil, it starts from an empty state that owns the given slots. If only the
-// log is damaged, Replay returns both the error and the state before the damaged entry. The given stream index must
-// hold the tables that the snapshot refers to.
+// Replay rebuilds a replica's state from its snapshot and log, without changing either. It applies the log to the first
+// of these that exists:
+//  1. The newest snapshot. The given stream index must hold the tables that this snapshot refers to.
+//  2. The parameter child, which is the initial state of a group that was created by a split.
+//  3. An empty state that owns the slots in share.
+//
+// If only the log is damaged, Replay returns both the error and the state before the damaged entry.
 func Replay(
 	group uint32, share slot.Share, child *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
 ) (*Replayed, error) {
 	return ReplayWith(nil, group, share, child, logs, snapshots, index)
 }
 
-// ReplayWith is like Replay, but takes the stream entries that damaged index tables have lost from fallback, which is
-// another state of the group, such as its checkpoint. fallback may be nil.
+// ReplayWith is like Replay, but can recover stream entries that were lost because index tables are damaged. It takes
+// those entries from fallback, which is another state of the same group, such as its checkpoint. fallback may be nil.
 func ReplayWith(
 	fallback *stream.Fallback,
 	group uint32, share slot.Share, child *stream.Child, logs raft.LogStore, snapshots raft.SnapshotStore, index *stream.Index,
@@ -88,8 +91,8 @@ func ReplayWith(
 	return r, damage
 }
 
-// replayLog applies the log entries after the base state, and stops at the first unreadable one. It returns r, or
-// nil if there is no usable state.
+// replayLog applies to r the log entries that follow r.End. At the first unreadable entry, it stops, and returns r
+// together with the error. It returns nil instead of r if there is no usable state.
 func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, error) {
 	last, err := logs.LastIndex()
 	if err != nil {

@@ -130,14 +130,15 @@ func (w *snapshotStore) setSender(r *raft.Raft) {
 	w.sender = r
 }
 
-// renew helps a follower that cannot use the leader's snapshot, by taking a new snapshot. It does so once the leader
-// has sent the given snapshot more times than there are followers, which suggests that a follower is stuck.
+// renew takes a new snapshot if a follower seems unable to use the leader's current one, which has the given id. The
+// sign is that the leader has sent that snapshot more times than it has followers. The send that is in progress still
+// uses the old snapshot.
 //
-// A follower is stuck if it has a later snapshot from a former leader, and its log no longer has the last entry of the
-// leader's snapshot. The follower can then neither install the leader's snapshot nor append entries after it.
-// Eventually, one of the leader's new snapshots is at least as recent as the follower's.
+// A follower can neither install the leader's snapshot nor append entries after it if both of these hold:
+//   - The follower already has a later snapshot, from a former leader.
+//   - The follower's log no longer has the last entry that the leader's snapshot covers.
 //
-// The send that is in progress still uses the old snapshot.
+// New snapshots resolve this, because eventually one of them is at least as recent as the follower's.
 func (w *snapshotStore) renew(id string) {
 	w.mu.Lock()
 	r := w.sender
@@ -148,8 +149,9 @@ func (w *snapshotStore) renew(id string) {
 	_ = r.Snapshot().Error() // if it fails, a later send tries again
 }
 
-// countSend counts one send of the given snapshot. It returns true, and restarts the count, once the snapshot has been
-// sent more times than the leader has followers.
+// countSend counts one send of the given snapshot. It returns true once the snapshot has been sent more times than the
+// leader has followers. Some follower has then been sent the snapshot twice, and may be stuck (see renew). The count
+// restarts at that point.
 func (w *snapshotStore) countSend(id string, r *raft.Raft) bool {
 	f := r.GetConfiguration()
 	if f.Error() != nil {
@@ -295,8 +297,9 @@ func (e *Engine) DiscardLog(ctx context.Context, index uint64) error {
 		return errors.New("the newest snapshot does not reach the entries to discard")
 	}
 	buggify.Delay("raftgroup: between a snapshot and discarding the log")
-	// Bypass tailLog, which could mistake the call for part of a snapshot installation. Committed entries that a
-	// durable snapshot covers may be deleted at any time.
+	// Delete directly from the underlying log store. The tailLog wrapper could mistake this call for Raft deleting the
+	// whole log to install a snapshot. Bypassing it is safe, because committed entries that a durable snapshot covers
+	// may be deleted at any time.
 	if err := e.options.Logs.DeleteRange(0, max(index, 1)-1); err != nil {
 		return fmt.Errorf("discard the log before %d: %w", index, err)
 	}

@@ -88,7 +88,8 @@ func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// visible reports whether a stored entry at index counts as part of the log.
+// visible reports whether a stored entry at index counts as part of the log. It does not count if a snapshot has
+// replaced the whole log, or if the entry is after the point at which Raft truncated the log.
 func (l *tailLog) visible(index uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,9 +104,11 @@ func (l *tailLog) truncationIndex() uint64 {
 	return l.truncatedAt
 }
 
-// DeleteRange implements raft.LogStore. When it deletes the end of the log, it records the truncation point (see
-// tailLog). When a snapshot replaces the whole log, the deletion may fail on a full disk. DeleteRange then hides the
-// old entries, as if they had been deleted.
+// DeleteRange implements raft.LogStore. It adds two things to the deletion:
+//   - After deleting the end of the log, it records the index that follows the new end in l.truncatedAt. The last index
+//     that Raft has cached is wrong at that moment (see tailLog).
+//   - When a snapshot replaces the whole log, the deletion may fail on a full disk. DeleteRange then hides the old
+//     entries, as if they had been deleted.
 func (l *tailLog) DeleteRange(from, to uint64) error {
 	last, err := l.LastIndex()
 	if err != nil {
@@ -178,8 +181,10 @@ func (l *tailLog) StoreLogs(entries []*raft.Log) error {
 // StoreLog implements raft.LogStore.
 func (l *tailLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// prepareAppend returns an error unless an entry at index would continue the log without a gap. If a snapshot has
-// replaced the log but the old entries could not be deleted then, prepareAppend deletes them now.
+// prepareAppend checks that an entry at index would continue the log without a gap, and returns an error otherwise.
+//
+// It also finishes a deletion that failed earlier. When a snapshot replaces the log, the old entries may remain because
+// the disk is full. prepareAppend deletes them before the first new entry is stored.
 func (l *tailLog) prepareAppend(index uint64) error {
 	last, err := l.LastIndex()
 	if err != nil {
@@ -206,11 +211,12 @@ func (l *tailLog) prepareAppend(index uint64) error {
 	return nil
 }
 
-// replace records that a snapshot replaces the whole log. The argument is the snapshot's last entry. Raft deletes the
-// log right afterwards.
+// replace records that a snapshot from the leader replaces the whole log. The argument is the snapshot's last entry.
+// Raft deletes the log right afterwards.
 //
-// If the old log reached the snapshot's index, Raft keeps using that log's last index, which it has cached. In that
-// case, replace starts a correction of the cached index (see Engine.correct).
+// Raft caches the log's last index, and does not reset it when it deletes the log. If the old log reached the
+// snapshot's index, Raft would keep treating that cached index as the end of the log. In that case, replace starts a
+// correction of the cached index (see Engine.correct).
 func (l *tailLog) replace(last raft.Log) error {
 	end, err := l.LastIndex()
 	if err != nil {
@@ -307,8 +313,11 @@ func (l *tailLog) close() {
 	l.closed = true
 }
 
-// correctionDone reports whether Raft's cached last index is correct again. Only the correction goroutine calls it, and
-// must exit if the result is true. correctionDone records that exit, so that a later correction starts a new goroutine.
+// correctionDone reports whether the last log index that Raft has cached is correct again. Only the goroutine that
+// corrects the index may call it (see Engine.correct).
+//
+// If the result is true, that goroutine must exit. correctionDone has then already marked it as stopped, so the next
+// correction will start a new goroutine.
 func (l *tailLog) correctionDone() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -22,8 +22,9 @@ func Of(key string, groups uint32) uint32 {
 	return uint32(xxhash.Sum64String(key) % uint64(Count(groups)))
 }
 
-// Home converts a home to a key for Of. A home is a string that metadata entries share in order to stay in one group
-// (see stream.HomeOf). The result never equals the key of a stream.
+// Home returns the key to pass to Of in order to find the slot of a metadata entry. The argument is the entry's "home",
+// a string that related entries have in common so that they stay in one group (see stream.HomeOf). The added prefix
+// keeps the result from ever being equal to the key of a stream.
 func Home(home string) string { return "\x00record/" + home }
 
 // Share is the set of slots that a group owns: all slots of one initial group, or one of several equal parts of them.

@@ -131,8 +131,8 @@ func text(value any) (string, bool) {
 	return "", false
 }
 
-// maxExponent is the largest exponent, and the greatest length, of a number that the function decimal converts. Without
-// it, a short number such as 1e999999999 would expand to a huge string.
+// maxExponent limits the numbers that the function decimal converts: both the exponent and the length of the text must
+// be at most this value. Without the limit, a short number such as 1e999999999 would expand to a huge string.
 const maxExponent = 400
 
 // decimal returns the canonical text of a JSON number: its exact value, without an exponent and without trailing zeros
@@ -154,9 +154,9 @@ func decimal(number string) string {
 	return exact.FloatString(digits)
 }
 
-// millisecondsFrom detects timestamps that were written in milliseconds by mistake: values from this one upwards are
-// rejected. Read as milliseconds, it is a time in 2001. Read as seconds, it is in the year 33658, so a token that
-// expires at the end of the year 9999 is still accepted.
+// millisecondsFrom is the lowest timestamp that is rejected as having been written in milliseconds instead of seconds.
+// The value separates the two units safely. As milliseconds it is in the year 2001, so every current time in
+// milliseconds is above it. As seconds it is in the year 33658, so even an expiry in the year 9999 is below it.
 const millisecondsFrom = 1e12
 
 var errNoExpiry = errors.New("lacks the claim exp")

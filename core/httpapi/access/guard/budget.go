@@ -19,8 +19,8 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// account says whose usage of which [[limit]] rule a budget tracks. It is the map key of that budget. All credentials
-// of one subject share the same account for a rule.
+// account is the map key of a budget, the counter of usage against a [[limit]] rule. It says which rule, client and
+// bucket the budget is for. Clients are identified by subject, so several tokens of one subject share an account.
 type account struct {
 	rule   *limitRule
 	holder policy.Identity // zero for a shared limit
@@ -90,7 +90,7 @@ func (e *entry) follow(streams int) (exceeded int) {
 	return 0
 }
 
-// entries are one request's shares of all its budgets.
+// entries lists what one request has been charged, with one entry for each limit that applies to the request.
 type entries []entry
 
 func (all entries) release() {
@@ -246,25 +246,30 @@ func (all *budgets) retain(rules limitRules, now time.Time) {
 	}
 }
 
-// limitRule identifies a [[limit]] rule across reloads of the policy file, so that its budgets survive them. Rules have
-// no names, so a rule counts as the same as long as it selects the same requests.
+// limitRule gives a [[limit]] rule an identity that survives reloads of the policy file, so that clients' usage under
+// the rule is not reset. Rules have no names. So a rule in the new file counts as the same rule if it applies to the
+// same clients and bucket, which the selector field encodes.
 type limitRule struct {
 	selector string
 	position int                          // index in the newest policy file; only Reset uses it
 	limit    atomic.Pointer[policy.Limit] // the rule's values in the newest policy file
 }
 
-// limitRules maps each [[limit]] rule of the current policy file to its limitRule. A reload of the file replaces the
-// keys, but keeps the limitRule of each rule that still exists.
+// limitRules maps each parsed [[limit]] rule of the current policy file to its limitRule, the identity under which
+// usage is recorded. Reloading the file creates new *policy.Limit keys, but a rule that is still in the file keeps its
+// limitRule.
 type limitRules map[*policy.Limit]*limitRule
 
 func selectorOf(l *policy.Limit) string {
 	return fmt.Sprintf("%#v %t %t %q", l.Who, l.Public, l.Shared, l.Bucket)
 }
 
-// inherit returns the limitRules for a reloaded policy file. A new rule takes over the limitRule of an old rule that
-// selects the same requests, so that clients keep their recorded usage. If several old rules qualify, inherit prefers
-// one with the same values (sameNumbers), and then one that limits the same quantities (sameKind).
+// inherit builds the limitRules for a reloaded policy file. Clients' usage is recorded per limitRule, so inherit reuses
+// old limitRules to preserve that usage.
+//
+// A new rule reuses the limitRule of an old rule that applies to the same clients and bucket. If several old rules
+// qualify, inherit prefers one with the same values (sameNumbers), and then one that limits the same quantities
+// (sameKind).
 func (old limitRules) inherit(limits []*policy.Limit) limitRules {
 	free := make(map[string][]*limitRule)
 	for _, rule := range slices.SortedFunc(maps.Values(old), func(a, b *limitRule) int { return cmp.Compare(a.position, b.position) }) {

@@ -20,9 +20,11 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// Authenticator returns the principal of a credential that is valid at the given time, or nil if it does not know this
-// kind of credential. The error is a reason for the client that does not contain the credential. It means 401, unless
-// it wraps an *access.Throttled or access.ErrUnverifiable. It may be called concurrently.
+// An Authenticator verifies one kind of credential, and may be called concurrently. It returns:
+//   - the principal, if the credential is valid at the given time;
+//   - nil and no error, if the credential is of another kind;
+//   - an error otherwise. The client sees its text, which must not contain the credential. The response is 401, unless
+//     the error wraps an *access.Throttled or access.ErrUnverifiable.
 type Authenticator func(credential string, now time.Time) (*policy.Principal, error)
 
 // Options configure a Guard. All but IsPublic are required.
@@ -64,7 +66,8 @@ func New(o Options) *Guard {
 	return g
 }
 
-// Reset makes the guard forget all clients. It keeps the budgets of the limits that still exist.
+// Reset applies changed rules or credentials. It empties the cache of authenticated clients, and authorizes the reads
+// in progress again. Clients keep their recorded usage of the limits that still exist.
 func (g *Guard) Reset() {
 	g.reset.Lock()
 	defer g.reset.Unlock()
@@ -141,8 +144,8 @@ func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p per
 	}
 }
 
-// publicReader returns the client that is charged for a read of a public stream. Without a valid
-// credential the read is still allowed, as an anonymous one.
+// publicReader returns the client whose limits a read of a public stream counts against. That is the holder of the
+// request's credential. If the credential is missing or invalid, the read is still allowed and counts as anonymous.
 func (g *Guard) publicReader(s *state, r *http.Request, now time.Time) *client {
 	if credential := access.Credential(r); credential != "" {
 		if who, err := g.clientOf(s, credential, now); err == nil {
@@ -171,7 +174,10 @@ func (g *Guard) isVisibleToAll(s *state, op access.Operation, name string) bool 
 	return g.isPublic(s, access.Read, name) || errors.Is(s.public.grants.Decide(op, name), access.ErrDenied)
 }
 
-// isExempt reports whether a request is allowed without authentication by this guard.
+// isExempt reports whether the guard lets a request pass without authenticating its client. That applies to:
+//   - admin requests, if they have the admin secret, or if the admin port is open because no rule grants access to it;
+//   - reads of the public keys for webhook signatures;
+//   - subscription requests that carry the token of a wake, which their handler checks.
 func (g *Guard) isExempt(s *state, r *http.Request, op access.Operation, name string) bool {
 	switch op {
 	case access.Administer:
@@ -187,8 +193,9 @@ func (g *Guard) hasSecret(r *http.Request) bool {
 	return secret != "" && subtle.ConstantTimeCompare([]byte(secret), []byte(access.Credential(r))) == 1
 }
 
-// subscriptions is the path prefix of subscription requests. A PUT there can also be checked for access.Append, on the
-// stream that receives the subscription's wakes, and must not be mistaken for the PUT of a snapshot.
+// subscriptions is the path prefix of subscription requests. isSnapshotOrTrim must exclude these requests. A PUT that
+// creates a subscription may be checked for access.Append, because the subscription appends its wakes to a stream. That
+// PUT would otherwise look like the PUT of a stream snapshot.
 const subscriptions = "/v1/stream/__ds/subscriptions/"
 
 // isSnapshotOrTrim reports whether a request publishes a stream snapshot or trims a stream. These are PUT requests that
@@ -217,9 +224,12 @@ func hasWakeToken(r *http.Request, name string) bool {
 	return r.Method == http.MethodPost && (action == "ack" || action == "callback" || action == "release")
 }
 
-// isFirstCheck reports whether this is the first Allow call for a request, judging by the HTTP method and the
-// operation. Only the first call counts against the client's limits. Later calls authorize other names in the same
-// request, such as a fork's source or a subscription's streams.
+// isFirstCheck reports whether this is the first Allow call for an HTTP request. Only the first call counts against the
+// client's limits. Later calls authorize other names in the same request, such as a fork's source or a subscription's
+// streams.
+//
+// The guard does not remember earlier calls. It recognizes the first call by its operation, which is the main operation
+// of the HTTP method, such as Create for a PUT.
 func isFirstCheck(r *http.Request, op access.Operation) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
@@ -253,8 +263,8 @@ func invalidCredential(reason error) error {
 	return &access.Unauthenticated{Challenge: realm + `, error="invalid_token", error_description="` + description(text) + `"`, Reason: text}
 }
 
-// description returns a reason in the characters that RFC 6750 allows: printable ASCII without
-// double quotes and backslashes.
+// description makes the reason for a refusal safe to put in a WWW-Authenticate header. It shortens the text, and
+// replaces the characters that RFC 6750 forbids there: double quotes, backslashes and all but printable ASCII.
 func description(reason string) string {
 	text := strings.Map(func(r rune) rune {
 		switch {

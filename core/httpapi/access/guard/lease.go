@@ -14,9 +14,10 @@ const (
 	// sweepPeriod is the time between two checks of all reads in progress.
 	sweepPeriod = time.Second
 
-	// maxUnverified limits how long a read may continue after Guard.Reset before its credential has been verified
-	// again. It is a number of sweeps (periodic checks). After that the read is ended, and the client's next request is
-	// authorized from scratch. Without this limit, a slow identity provider would delay every revocation.
+	// maxUnverified limits how long a read may continue while its credential waits to be verified again after a
+	// Guard.Reset. The limit is a number of periodic checks, one per sweepPeriod. After that the read is ended, and the
+	// client's next request is authorized from scratch. Without this limit, a slow identity provider would delay every
+	// revocation.
 	maxUnverified = 4
 )
 
@@ -73,8 +74,9 @@ func (ls *leases) watch(s *state, p permit) func(live bool, revoked func()) (sto
 	}
 }
 
-// revision holds everything that determines which streams of a bucket a valid credential may read: the version of the
-// rules, and whether the bucket is public. A client's permissions can change only when the revision changes.
+// revision is a value that changes whenever a client's permission to read the streams of a bucket may have changed. For
+// a valid credential, that permission depends on only two things: the version of the rules (generation), and whether
+// the bucket is public.
 type revision struct {
 	generation uint64
 	public     bool
@@ -139,7 +141,8 @@ func (l *lease) revoke() {
 	}
 }
 
-// sweep checks all leases. It does not wait for authenticators.
+// sweep is the periodic check of all reads in progress. It ends those that are no longer permitted. Credentials that
+// must be verified again are handed to a background goroutine, so a slow authenticator does not delay the sweep.
 func (ls *leases) sweep() {
 	ls.mu.Lock()
 	all := slices.AppendSeq(make([]*lease, 0, len(ls.all)), maps.Keys(ls.all))
@@ -181,17 +184,21 @@ func (ls *leases) startVerifying(outdated []*lease) {
 	}
 }
 
-// mayContinue reports whether a read in progress may continue. It also counts, in l.unverified, the sweeps for which
-// the read has waited to be authorized again after a Guard.Reset.
+// mayContinue reports whether a read in progress is still permitted. It is called once per sweep, the periodic check of
+// all reads.
+//
+// After a Guard.Reset, each read must be authorized again in the background. mayContinue counts the sweeps that pass
+// until then in l.unverified, and returns false after maxUnverified of them.
 func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 	if l.credential == "" {
 		return ls.guard.isPublic(s, access.Read, l.name)
 	}
 	v := l.verdict.Load()
-	// A live read ends when its credential expires. Any other read may continue past that time, because its content was
-	// determined while the credential was valid. Otherwise a slow client with short-lived tokens could never complete a
-	// download. But if the credential's expiry has been changed since the read began, the new expiry applies to every
-	// read.
+	// Decide whether the credential's expiry ends this read:
+	//   - A live read ends when its credential expires.
+	//   - Any other read may continue, because its content was determined while the credential was valid. Otherwise a
+	//     slow client with short-lived tokens could never complete a download.
+	//   - If the expiry has been changed since the read began, the new expiry ends both kinds of read.
 	expires := !v.until.IsZero() && (l.live || !v.until.Equal(l.until))
 	if !v.allowed || expires && !now.Before(v.until) {
 		return false
@@ -199,9 +206,10 @@ func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 	return v.generation >= s.generation || l.unverified.Add(1) <= maxUnverified
 }
 
-// verify authorizes the given reads again with the current rules and keys, and revokes those that are refused. It
-// validates each credential for the time at which the read was first allowed, so a token that has merely expired since
-// then is not refused here.
+// verify authorizes the given reads again with the current rules and keys, and revokes those that are refused.
+//
+// It checks each credential as of the time at which the read began (l.at). So a token that has merely expired since
+// then is not refused here. mayContinue handles expiry.
 func (ls *leases) verify(outdated []*lease) {
 	defer ls.verifying.Store(false)
 	refusedBy := make(map[string]*state) // caches refused credentials, because the guard caches only valid ones

@@ -92,8 +92,9 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 	return access.ErrHidden
 }
 
-// seesTransaction reports whether the name has the form "bucket/key/$transaction", and the principal has a permission
-// on some stream with that affinity key.
+// seesTransaction reports whether the principal may know that a transaction endpoint exists, so that a refusal is 403
+// rather than 404. The name must have the form "bucket/key/$transaction", where key is an affinity key. The principal
+// must have a permission on some stream with that key.
 func (g *Grants) seesTransaction(name string) bool {
 	key, found := strings.CutSuffix(name, "/$transaction")
 	if !found || bucketOf(name) == DefaultBucket {
@@ -107,10 +108,11 @@ func (g *Grants) seesTransaction(name string) bool {
 }
 
 // mayConfigureBuiltIn reports whether the principal may change the settings of the built-in bucket. These settings can
-// make all streams in that bucket public, or trim them.
+// make all streams in that bucket public, or trim them. The principal needs one of these:
+//   - the permission to manage the built-in bucket, from a rule that names that bucket;
+//   - the permission to manage all buckets, and also to read and delete the built-in bucket's streams.
 //
-// A rule to manage that bucket by name is enough. A rule to manage all buckets is enough only if the principal may also
-// read and delete the built-in bucket's streams. The reason is that in release 0.2 such a rule gave no access to those
+// Managing all buckets is not enough by itself. In release 0.2 that permission gave no access to the built-in bucket's
 // streams, and an upgrade must not widen it.
 func (g *Grants) mayConfigureBuiltIn() bool {
 	var may operations

@@ -17,8 +17,8 @@ const maxAlternatives = 1000
 
 // Lists names the TOML keys whose value may be either a string or an array of strings.
 type Lists struct {
-	Items        []string // keys of slices: a string is an array of one item
-	Alternatives []string // keys of strings: an array repeats the table for each item
+	Items        []string // keys that decode into a slice; a single string counts as an array of one item
+	Alternatives []string // keys that decode into a string; an array yields one copy of the TOML table per item
 }
 
 // Numbers lets error messages refer to a TOML table, such as the third [[allow]], by its position in the file. That
@@ -26,8 +26,8 @@ type Lists struct {
 // table name, Numbers maps the index after decoding to the position in the file.
 type Numbers map[string][]int
 
-// Of returns the position in the file, starting at 1, of the TOML table that has index i after decoding. kind is the
-// table's name, such as "allow".
+// Of returns the number by which an error message should refer to a rule: 3 for the third [[allow]] in the file. kind
+// is the name of the TOML table, such as "allow", and i is the rule's index in the decoded slice.
 func (n Numbers) Of(kind string, i int) int {
 	if i < len(n[kind]) {
 		return n[kind][i]
@@ -35,11 +35,12 @@ func (n Numbers) Of(kind string, i int) int {
 	return i + 1
 }
 
-// DecodeLists is like Decode, for a file that consists of arrays of TOML tables, such as [[allow]]. In addition, it
-// accepts both a string and an array for each key that the lists argument names.
+// DecodeLists decodes a file that consists of arrays of TOML tables, such as [[allow]]. Unlike Decode, it lets the keys
+// named in lists have either a string or an array as their value.
 //
-// The TOML library accepts only one type for each key. So DecodeLists first rewrites the tables that use the other
-// type. If it has rewritten any, its errors name the table instead of the line.
+// The TOML library accepts only one type for each key. So DecodeLists converts the values to that type, and decodes the
+// converted text. The line numbers of that text do not match the user's file, so errors then name the TOML table
+// instead of the line.
 func DecodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err error) {
 	plainErr := Decode(raw, &file)
 	if plainErr == nil {

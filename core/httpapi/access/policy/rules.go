@@ -126,9 +126,11 @@ type Only struct {
 	May    []string
 }
 
-// grants converts the permissions of a signed URL into grants. The first grant is for the URL's stream or prefix. If
-// the URL allows appends below an affinity key, a second grant allows starting a transaction on that key. Each
-// operation of such a transaction is still authorized for its own stream.
+// grants converts the permissions of a signed URL into grants. The first grant is for the URL's stream or prefix.
+//
+// There is a second grant if the URL allows appends and its path has an affinity key. It allows posting to that key's
+// transaction endpoint, "bucket/key/$transaction". This gives no access to other streams, because each operation in a
+// transaction is authorized separately for its own stream.
 func (o *Only) grants() []grant {
 	var may operations
 	for _, word := range o.May {

@@ -23,11 +23,11 @@ type streamSet struct {
 	tree bool
 }
 
-// covers reports whether the set contains the named stream. The name may also be a pattern with wildcards. covers then
-// reports whether the set contains every stream that the pattern matches.
+// covers reports whether the set contains the named stream. If the name is a pattern with wildcards, covers reports
+// whether the set contains every stream that the pattern matches.
 //
-// The same prefix comparison works for patterns, because the set's own path has no wildcards. If a pattern begins with
-// that path, all its wildcards come after the path.
+// Patterns need no special code. For example, the set "a/**" covers the pattern "a/*/x", because the pattern begins
+// with "a/" and so every match does too. This works because the set's own path ("a") never contains wildcards.
 func (p streamSet) covers(name string) bool {
 	path := p.name
 	if below, found := strings.CutPrefix(path, anyBucket); found {
@@ -68,8 +68,8 @@ func parseStreamSet(bucket, text string) (streamSet, error) {
 	return streamSet{bucket + path, tree}, nil
 }
 
-// Variables are whole segments that are filled in from the principal: "{subject}" and "{claims.NAME}". NAME may
-// contain slashes.
+// The syntax of variables in a rule's stream names. A variable is "{subject}" or "{claims.NAME}", and is replaced by
+// the authenticated client's value. It must be a whole path segment. NAME may contain slashes.
 const (
 	openBrace    = "{"
 	closeBrace   = "}"
@@ -111,8 +111,8 @@ func (p streamSet) resolve(who *Principal) (streamSet, bool) {
 			continue
 		}
 		value := who.valueOf(segment)
-		// If the variable is the bucket name (i == 0), it must never expand to the built-in bucket, because that bucket
-		// has the streams of all users.
+		// Refuse unsafe values. In addition, a variable in the first segment, which is the bucket, must never expand to
+		// the built-in bucket. The rule would then grant access to a bucket that has the streams of all users.
 		if !isPlain(value) || i == 0 && value == DefaultBucket {
 			return streamSet{}, false
 		}
@@ -144,7 +144,8 @@ func isPlain(value string) bool {
 // variable separates it from the rest of the id. If a principal's value contains that separator, the pattern grants
 // nothing: otherwise tenant "a:b" would get the ids "a:b:*", which also belong to tenant "a".
 
-// cutVariable splits an id pattern after the variable that it begins with. variable is "" if there is none.
+// cutVariable splits a pattern for subscription ids into its leading variable and the rest. For example, "{subject}:*"
+// yields "{subject}" and ":*". The variable is "" if the pattern does not begin with one.
 func cutVariable(pattern string) (variable, rest string) {
 	end := strings.Index(pattern, closeBrace) + len(closeBrace)
 	if !isVariable(pattern[:end]) {
@@ -154,7 +155,8 @@ func cutVariable(pattern string) (variable, rest string) {
 }
 
 // checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be expanded safely. The
-// policy file is still accepted: the variable in such a pattern is treated as literal text, as it was in release 0.2.
+// error does not make the policy file invalid. Instead, the variable in such a pattern is treated as literal text, as
+// it was in release 0.2.
 func checkIDPattern(pattern string) error {
 	variable, rest := cutVariable(pattern)
 	switch {
@@ -166,7 +168,9 @@ func checkIDPattern(pattern string) error {
 	return nil
 }
 
-// resolveIDPattern fills in the variable of an id pattern. It returns false if the principal has no usable value.
+// resolveIDPattern expands a pattern for subscription ids, such as "{subject}:*", with the principal's value for the
+// variable. It returns false if that value is missing or unsafe to insert, for example because it contains the
+// separator that follows the variable.
 func resolveIDPattern(pattern string, who *Principal) (string, bool) {
 	variable, rest := cutVariable(pattern)
 	if variable == "" || checkIDPattern(pattern) != nil {

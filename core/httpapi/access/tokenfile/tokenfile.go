@@ -83,7 +83,8 @@ func Parse(text []byte) (*Tokens, error) {
 	return t, nil
 }
 
-// Warnings lists the entries that have no effect. They are not errors, because earlier releases accept them.
+// Warnings returns a message for each token file entry that is ignored because a later entry has the same hash. Such
+// duplicates are not errors, because earlier releases accept them.
 func (t *Tokens) Warnings() (all []string) {
 	numbers := map[[sha256.Size]byte]int{}
 	for i, known := range t.known {

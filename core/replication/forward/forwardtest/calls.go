@@ -66,9 +66,11 @@ func (c caller) Call(ctx context.Context, peer string, m rpc.Method, payload ...
 	return answer, c.calls.links.Carry(ctx, peer, c.node)
 }
 
-// CallUntil implements rpc.Caller. When u.Over is closed, the real transport abandons a call in two cases: the request
-// has not been sent yet, or u.Again says that it is safe to repeat. This fake sends every request at once, so it
-// implements only the second case.
+// CallUntil implements rpc.Caller. It is like Call, but abandons the call when the channel u.Over is closed, provided
+// that u.Again marks the request as safe to repeat.
+//
+// The real transport also abandons a request that it has not sent yet. This fake does not need that case, because it
+// sends every request at once.
 func (c caller) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.Method, payload ...[]byte) ([]byte, error) {
 	if u.Again {
 		var leave context.CancelFunc
@@ -85,8 +87,8 @@ func (c caller) CallUntil(ctx context.Context, u rpc.Until, peer string, m rpc.M
 	return c.Call(ctx, peer, m, payload...)
 }
 
-// answered calls a server as the real transport does: it tries Server.Begin for a command, and otherwise uses
-// Server.Answer.
+// answered passes a call to the server s, and returns the response. Like the real transport, it first offers an
+// rpc.Propose call to the asynchronous Server.Begin. Other calls, and those that Begin declines, go to Server.Answer.
 func answered(ctx context.Context, s *forward.Server, m rpc.Method, from string, payload []byte) ([]byte, error) {
 	r := reply{answer: make(chan []byte, 1), sent: make(chan struct{})}
 	if m != rpc.Propose || !s.Begin(payload, r) {
