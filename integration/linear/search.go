@@ -58,16 +58,22 @@ func stories(h *History) []*story {
 // the story shows that it took effect, or became without effect, before some moment:
 // each open operation can double the search.
 func (s *story) operations() []porcupine.Operation {
-	ends, places := s.ends(), s.places()
+	places := s.places()
+	ends := s.ends(places)
 	var list []porcupine.Operation
 	add := func(m *move, end time.Duration) {
 		list = append(list, porcupine.Operation{
-			ClientId: m.Client, Input: m, Call: int64(m.Invoked), Return: int64(end),
+			ClientId: m.Client, Input: m, Call: int64(min(s.begin(m), end)), Return: int64(end),
 		})
 	}
 	for _, o := range s.ops {
 		if o.Outcome != Refused && o.Outcome != Unknown && o.Outcome != Part {
 			add(newMove(o), o.Returned)
+		}
+		if s.mayReachTwoLives(o) {
+			first := *o
+			first.Outcome = Unknown
+			add(newMove(&first), o.Returned)
 		}
 	}
 	crashes := map[time.Duration]bool{}
@@ -86,6 +92,16 @@ func (s *story) operations() []porcupine.Operation {
 	}
 	add(&move{Op: &Op{Stream: s.stream, Kind: "end", Invoked: never - 1}, last: true}, never-1)
 	return list
+}
+
+// mayReachTwoLives reports whether an accepted append may also be in an earlier life of the stream. A server resends a
+// producer's append if the answer is lost. A stream that was deleted and created again in between does not know the
+// producer, and accepts its first append once more.
+func (s *story) mayReachTwoLives(o *Op) bool {
+	return o.Kind == Append && o.Producer > 0 && o.Seq == 0 && (o.Outcome == OK || o.Outcome == Repeated) &&
+		slices.ContainsFunc(s.ops, func(d *Op) bool {
+			return d.Kind == Delete && d.Invoked <= o.Returned && (d.Outcome == Unknown || d.Outcome == OK && d.Returned >= o.Invoked)
+		})
 }
 
 // open is the operations of unknown outcome. In a stream with one life the attempts of
@@ -116,6 +132,21 @@ type attempt struct {
 	kind     Kind
 	token    Token
 	deadline time.Duration
+}
+
+// begin is the moment before which an operation has no effect. A stream with one life only grows, so an append of
+// unknown outcome comes after every read that lacks it, and after every answer with a tail before its known place.
+func (s *story) begin(m *move) time.Duration {
+	at := m.Invoked
+	if !s.single || m.Kind != Append || m.Outcome != Unknown {
+		return at
+	}
+	for _, o := range s.ops {
+		if o.Invoked > at && o.tells() && (o.Tail < m.end || o.Kind == Read && !slices.Contains(o.Content, m.Token)) {
+			at = o.Invoked
+		}
+	}
+	return at
 }
 
 // end is the moment after which an open operation has no effect.
@@ -173,9 +204,9 @@ func (s *story) placesInReads() map[Token]int64 {
 }
 
 // ends maps each append to a moment at which it was in the stream for certain: a read
-// held it, or an attempt of the same append was confirmed. In a stream with one life
-// it took effect before, and its other attempts have none after.
-func (s *story) ends() map[Token]time.Duration {
+// held it, an answer had a tail at or beyond its place, or an attempt of the same append was confirmed. In a
+// stream with one life it took effect before, and its other attempts have none after.
+func (s *story) ends(places map[Token]int64) map[Token]time.Duration {
 	ends := map[Token]time.Duration{}
 	seen := func(token Token, at time.Duration) {
 		if before, ok := ends[token]; !ok || at < before {
@@ -189,6 +220,12 @@ func (s *story) ends() map[Token]time.Duration {
 		case o.Kind == Read && o.Outcome == OK:
 			for _, token := range o.Content {
 				seen(token, o.Returned)
+			}
+		case o.Kind == Append && o.Outcome == Unknown && places[o.Token] != 0:
+			for _, later := range s.ops {
+				if later.tells() && later.Tail >= places[o.Token] {
+					seen(o.Token, later.Returned)
+				}
 			}
 		}
 	}
