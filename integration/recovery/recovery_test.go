@@ -35,11 +35,22 @@ func plan(seed uint64) (shape, []action) {
 	return s, deck[:length]
 }
 
+// swarmPlan is plan for exploration. Most seeds use only one or two kinds of actions, so that an action also meets
+// what an earlier one of its kind has left.
+func swarmPlan(seed uint64) (shape, []action) {
+	s, steps := plan(seed)
+	kinds := []int{1, 2, 2, len(steps)}[seed%4]
+	for i := range steps {
+		steps[i] = steps[i%kinds]
+	}
+	return s, steps
+}
+
 func TestHistories(t *testing.T) {
 	t.Parallel()
-	seeds, counts := fixedSeeds(), new(tally)
+	seeds, planOf, counts := fixedSeeds(), plan, new(tally)
 	if *seedCount > 0 {
-		seeds = nil
+		seeds, planOf = nil, swarmPlan
 		for i := range uint64(*seedCount) {
 			seeds = append(seeds, *firstSeed+i)
 		}
@@ -51,7 +62,7 @@ func TestHistories(t *testing.T) {
 		}
 	})
 	for _, seed := range seeds {
-		s, steps := plan(seed)
+		s, steps := planOf(seed)
 		t.Run(fmt.Sprintf("seed=%d,%v", seed, s), func(t *testing.T) {
 			t.Parallel()
 			counts.addAll(simulate(t, s, s.plan(seed), func(h *history) {

@@ -122,7 +122,7 @@ func (m mutants) build(t *testing.T, dir string) {
 func hunt(t *testing.T, dir string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), *mutantTime)
 	defer cancel()
-	const seeds, histories = 30, 4 // in each round
+	const seeds, histories = 30, 8 // in each round
 	for round := uint64(0); ctx.Err() == nil; round++ {
 		for _, args := range [][]string{
 			{"sim.test", "-test.run=^TestSeeds$", "-sim.failfast", fmt.Sprint("-sim.seed=", *firstSeed+round*seeds), fmt.Sprint("-sim.seeds=", seeds), fmt.Sprint("-sim.workers=", *workers)},
