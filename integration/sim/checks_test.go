@@ -42,7 +42,7 @@ func lies() []lie {
 		{`POST .*/release$`, `(?s)^409.*`, "204 ", "want the refusal of an old lease"},
 		{`GET .*/streams\?limit`, `"lasting/2"`, `"lasting/0"`, "lists"},
 		{`HEAD .*/lasting/0$`, `^200`, "503", "unavailable"},
-		{request: `GET .*/watched\?live=sse`, surprise: "stalled"},
+		{request: `GET .*/watched/\d+\?live=sse`, surprise: "stalled"},
 		{request: `POST .*/streams\?live=sse`, surprise: "the followers of many streams are behind"},
 	}
 }

@@ -58,6 +58,7 @@ func faults() []fault {
 		{"partition", peers, onLinks(rule{hold: true}, (*incident).halves)},
 		{"broken links", peers, onLinks(rule{hold: true}, (*incident).someLinks)},
 		{"refused connections", peers, onLinks(rule{refuse: true}, around(true, true))},
+		{"cut-off edge", func(c *Cluster) bool { return c.Plan.Edges > 0 }, onLinks(rule{refuse: true}, (*incident).edgeLinks)},
 		{"slow network", nil, onLinks(rule{delay: 300 * time.Millisecond}, (*incident).machine)},
 		{"stall", nil, onLinks(rule{hold: true}, (*incident).machine)},
 		{"stalled connections", peers, onLinks(rule{hold: true, some: 0.3}, around(true, true))},
@@ -295,6 +296,15 @@ func around(outbound, inbound bool) func(*incident) links {
 		return func(from, to netip.Addr) bool {
 			return outbound && from == s.ip && to != clients || inbound && to == s.ip && from != clients
 		}
+	}
+}
+
+// edgeLinks selects the links between one edge and the other servers.
+func (in *incident) edgeLinks() links {
+	s, clients := pick(in.random, in.cluster.Edges()...), in.cluster.clients.ip
+	in.cluster.Logf("%s: links of %s", in.name, s)
+	return func(from, to netip.Addr) bool {
+		return (from == s.ip || to == s.ip) && from != clients && to != clients
 	}
 }
 

@@ -23,6 +23,10 @@ type Plan struct {
 	Shards       int           // of each journal
 	PerNode      int           // see server.Environment.GroupsPerNode
 
+	// Steady makes a few clients work without a pause, instead of many in bursts. The network is slow then, so that a
+	// client is nearly always in the middle of a request, at little cost in CPU time.
+	Steady bool
+
 	// FeatureVersion is the highest that the initial members support. 0 stands for that of this build.
 	FeatureVersion uint64
 
@@ -87,6 +91,9 @@ func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 	}
 	if p.Edges > 0 && r.IntN(2) == 0 { // edges serve from checkpoints, so short-lived streams must get into one
 		p.Config.Cold.Interval = time.Second
+	}
+	if p.Steady = p.Nodes > 1 && r.IntN(2) == 0; p.Steady {
+		p.NetworkLatency = pick(r, 4*time.Millisecond, 10*time.Millisecond)
 	}
 	return p
 }

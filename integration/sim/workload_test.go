@@ -72,8 +72,13 @@ func newLoad(c *Cluster) (*load, error) {
 	r := c.Plan.Rand("workload")
 	l := &load{cluster: c, steps: pick(r, 20, 50, 120), rate: pick(r, 60, 150, 300), disturbers: map[string]bool{}}
 	l.serve(c.Servers())
-	roles := c.choose("client", pick(r, 1, 2, 4, 6, 9), clients.Roles())
-	for role, n := range map[string]int{"contenders": 2, "expiry contenders": 4, "bulk": 2} { // bulk makes journals and flushers work
+	count, extra := pick(r, 1, 2, 4, 6, 9), map[string]int{"contenders": 2, "expiry contenders": 4, "bulk": 2} // bulk makes journals and flushers work
+	if c.Plan.Steady {
+		count, l.steps, l.rate = pick(r, 1, 2, 3, 4), 10, pick(r, 40, 80)
+		extra["contenders"], extra["bulk"] = 1, 4
+	}
+	roles := c.choose("client", count, clients.Roles())
+	for role, n := range extra {
 		if !slices.Contains(roles, role) && c.uses("client/"+role, n) {
 			roles = append(roles, role)
 		}
@@ -81,7 +86,8 @@ func newLoad(c *Cluster) (*load, error) {
 	o := clients.Options{
 		Seed: c.Plan.Seed, Skew: c.Plan.Skew, Quiet: pick(r, 5*time.Second, 15*time.Second), Edges: c.Plan.Edges > 0,
 		Bulk: int(c.Plan.Config.SegmentBytes) / pick(r, 16, 8), Webhook: fmt.Sprint("http://127.0.0.1:", webhookPort),
-		Uses: func(role string) bool { return slices.Contains(roles, role) },
+		Slowest: 1000 * c.Plan.NetworkLatency, // a contended deletion of a bucket takes dozens of round trips, and pauses
+		Uses:    func(role string) bool { return slices.Contains(roles, role) },
 	}
 	for slot := range len(c.Servers()) + min(c.Plan.Nodes-1, 1) { // one node may join
 		o.Nodes = append(o.Nodes, wire.Over("http://slot", router{l, slot, c.Client().Transport.(*http.Transport)}))
@@ -157,6 +163,9 @@ func (l *load) run(op *operator) {
 	c.logged.Store(&logged)
 	trouble.Go(func() { c.InjectFaults(faulty, l) })
 	trouble.Go(func() { op.run(faulty) })
+	for c.Plan.Steady && !c.Failed() && sleep(faulty, 100*time.Millisecond) {
+		l.burst()
+	}
 	trouble.Wait()
 	if !c.Failed() {
 		l.disturb("faults", false)

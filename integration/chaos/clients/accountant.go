@@ -59,7 +59,7 @@ func (a *accountant) open(newName bool) {
 	if a.reused = time.Now(); newName {
 		a.buckets, a.reused = a.buckets+1, time.Time{}
 	}
-	a.bucket, a.usage = fmt.Sprint("/account-", a.buckets), usage{}
+	a.bucket, a.usage = fmt.Sprintf("/account-%d%04d", a.id, a.buckets), usage{}
 	a.lateWrites, a.fullSince = false, map[string]time.Time{}
 	a.write(http.MethodPut, "", nil, a.expect("", http.StatusCreated, http.StatusConflict))
 	a.write(http.MethodPatch, "", encode(map[string]int{"max_streams": maxStreams, "max_bytes": maxBytes}),

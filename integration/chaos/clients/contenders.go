@@ -16,6 +16,7 @@ type arena struct {
 	ttl   time.Duration // of its streams; 0 if they are deleted and created again instead
 	think time.Duration // the mean pause of a contender
 	visit int           // operations on a stream before it rests
+	rest  time.Duration // the least time between two visits of a stream
 	moves []move        // an operation is listed as often as it is likely
 
 	mu      sync.Mutex
@@ -39,8 +40,6 @@ const (
 	// The operations on one contested stream, and the writes of unknown outcome among them. Each of the latter
 	// can double the search.
 	maxContestedOps, maxContestedOpen = 120, 4
-	// minRest is the least time between two visits of a stream.
-	minRest = 4 * time.Second
 	// edgeLag is how long an edge may serve a closed stream from the object store after its deletion.
 	edgeLag = time.Second
 )
@@ -50,7 +49,8 @@ type move func(c *contender, ctx context.Context, o *linear.Op)
 
 func newArena(random *rand.Rand, ttl time.Duration) *arena {
 	a := &arena{ttl: ttl, think: []time.Duration{think / 2, 4 * think, 25 * think, 50 * think}[random.IntN(4)], streams: make([]*contested, 1+random.IntN(2))}
-	a.visit = maxContestedOps
+	// Edges read the object store with a lag of some seconds, so only the longer rest lets them serve a stream from there.
+	a.visit, a.rest = maxContestedOps, []time.Duration{4 * time.Second, 15 * time.Second}[random.IntN(2)]
 	add := func(weights []int, moves ...move) {
 		for _, m := range moves {
 			for range weights[random.IntN(len(weights))] {
@@ -59,11 +59,11 @@ func newArena(random *rand.Rand, ttl time.Duration) *arena {
 		}
 	}
 	add([]int{1, 2, 6}, (*contender).head, (*contender).read)
-	add([]int{0, 1, 4}, (*contender).append, (*contender).produce)
+	add([]int{0, 1, 2, 4}, (*contender).append, (*contender).produce)
 	if ttl == 0 {
-		a.visit = []int{12, 30, maxContestedOps}[random.IntN(3)]
+		a.visit = []int{8, 12, 30, maxContestedOps}[random.IntN(4)]
 		add([]int{1, 2}, (*contender).create, (*contender).create, (*contender).delete)
-		add([]int{0, 1, 3}, (*contender).close, (*contender).appendLong)
+		add([]int{0, 1, 2, 3}, (*contender).close, (*contender).appendLong)
 	} else {
 		add([]int{1}, (*contender).append)
 		a.think = ttl / 8
@@ -78,7 +78,7 @@ func (a *arena) take(p *person) (s *contested, fresh bool) {
 	i := p.random.IntN(len(a.streams))
 	if s = a.streams[i]; s != nil && s.ops%a.visit == 0 && s.ops < maxContestedOps {
 		s.rests, a.resting, a.streams[i] = time.Now(), append(a.resting, s), nil
-		if oldest := a.resting[0]; time.Since(oldest.rests) >= minRest {
+		if oldest := a.resting[0]; time.Since(oldest.rests) >= a.rest {
 			a.streams[i], a.resting = oldest, a.resting[1:]
 		}
 	}

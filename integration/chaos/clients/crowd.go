@@ -47,6 +47,8 @@ type Options struct {
 	Uses func(role string) bool
 	// Edges says that some of Nodes are edges. Only the contenders need to know.
 	Edges bool
+	// Slowest is how long a healthy cluster may take to answer. It is at least 2 s.
+	Slowest time.Duration
 }
 
 // Roles returns the names of the kinds of clients.
@@ -78,7 +80,7 @@ func NewWith(o Options) *Crowd {
 		random := rand.New(rand.NewPCG(o.Seed, uint64(ids)))
 		return person{id: ids, world: c.world, random: random, idle: []int{1, 1, 3, 8}[random.IntN(4)]}
 	}
-	c.world.edges = o.Edges
+	c.world.edges, c.world.slowest = o.Edges, o.Slowest
 	add := func(role string, workers ...worker) bool {
 		uses := o.Uses == nil && !strings.HasSuffix(role, "contenders") || o.Uses != nil && o.Uses(role)
 		if uses {
@@ -102,7 +104,7 @@ func NewWith(o Options) *Crowd {
 	add("buckets", &tenant{person: hire()}, &tenant{person: hire()})
 	add("documents", &publisher{hire()}, &publisher{hire()})
 	add("records", newRecorder(hire()))
-	add("usage", newAccountant(hire()))
+	add("usage", times(3, func(int) worker { return newAccountant(hire()) })...)
 	add("sequences", newSequencer(hire()))
 	add("pull-wake", newSubscriber(hire(), ""))
 	if hook := newSubscriber(hire(), o.Webhook); add("webhooks") && o.Webhook != "" {

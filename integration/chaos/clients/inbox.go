@@ -167,6 +167,10 @@ func (c *connection) read(in *inbox, reports *wire.Reports, err error, take func
 		if err != nil {
 			return
 		}
+		// The event stands for a GET, which may fail during faults. The stream has left the list, so the reader reconnects.
+		if status, _ := report.Status.(float64); status >= http.StatusInternalServerError && !in.world.notes.settled() {
+			return
+		}
 		in.mu.Lock()
 		c.heard = time.Now()
 		take(report)

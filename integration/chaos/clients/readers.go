@@ -203,19 +203,20 @@ func (t *tailer) take(data []byte, next string) bool {
 // the stream, so the append must reach the reader even if a fault loses its event.
 type watcher struct {
 	person
+	stream  string
 	created bool
 }
 
-const (
-	watchedStream = "watched"
-	// heartbeatGap is longer than the time between two heartbeats on a working SSE connection.
-	heartbeatGap = 20 * time.Second
-)
+// heartbeatGap is longer than the time between two heartbeats on a working SSE connection.
+const heartbeatGap = 20 * time.Second
 
 func (w *watcher) step(ctx context.Context) {
 	defer w.pause(ctx, 5*think)
+	if w.stream == "" {
+		w.stream = w.world.name("watched")
+	}
 	if !w.created {
-		o := &linear.Op{Stream: watchedStream, Kind: linear.Create}
+		o := &linear.Op{Stream: w.stream, Kind: linear.Create}
 		w.create(ctx, o)
 		w.created = present(o)
 		return
@@ -223,13 +224,13 @@ func (w *watcher) step(ctx context.Context) {
 	waiting, cancel := context.WithTimeout(ctx, recovery+10*time.Second) // the server ends a live read after a minute
 	defer cancel()
 	node := w.anyNode()
-	live, err := w.world.nodes[node-1].Follow(waiting, watchedStream, "now")
+	live, err := w.world.nodes[node-1].Follow(waiting, w.stream, "now")
 	if err != nil {
 		return
 	}
 	defer live.Close()
 	batch, err := live.Next()
-	o := &linear.Op{Stream: watchedStream, Kind: linear.Append, Token: w.token(), Size: w.size()}
+	o := &linear.Op{Stream: w.stream, Kind: linear.Append, Token: w.token(), Size: w.size()}
 	if w.ask(ctx, o, write(o)); o.Outcome != linear.OK {
 		return
 	}

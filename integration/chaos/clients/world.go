@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ursula/integration/linear"
 	"ursula/integration/wire"
@@ -30,7 +31,8 @@ type world struct {
 	nodes   []*wire.Client
 	notes   *notebook
 	pace    pace
-	edges   bool // see Options
+	edges   bool          // see Options
+	slowest time.Duration // see Options
 	lasting []string
 	pairs   []string
 
